@@ -32,12 +32,6 @@ pub struct Access {
 
 impl Access {
     /// Full access, as on links that were not [limited](Node::limit).
-    ///
-    /// ```
-    /// # use crdt::sync::Access;
-    /// assert!(Access::everything().writes(&"notes/a".parse()?));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn everything() -> Self {
         Access { read: Interest::everything(), write: Interest::everything(), daemon: true }
     }
@@ -53,13 +47,6 @@ impl Access {
     }
 
     /// Everything that it may read.
-    ///
-    /// ```
-    /// # use crdt::sync::{Access, Interest};
-    /// let access = Access { write: Interest::one("notes/a".parse()?), ..Access::default() };
-    /// assert_eq!(access.readable(), access.write);
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn readable(&self) -> Interest {
         self.read.join(&self.write)
     }

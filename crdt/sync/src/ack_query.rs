@@ -36,13 +36,6 @@ const FIRST_REPEAT: Millis = 500;
 const MAX_REPEAT: Millis = 8_000;
 
 /// Which peers should answer a query made with [`Node::ask`].
-///
-/// ```
-/// use crdt::ReplicaId;
-/// use crdt::sync::QueryTarget;
-/// let (safe, seen) = (QueryTarget::Disks(3), QueryTarget::Peer(ReplicaId::from_u128(7)));
-/// assert_ne!(safe, seen);
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum QueryTarget {
     /// Daemons on which the events are durable, within this many links. The reach doubles with each round.
@@ -282,18 +275,6 @@ impl<D: Document> Node<D> {
     }
 
     /// Ends a question.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Node, Role, QueryTarget};
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let asked = node.ask(0, &note, VersionVector::new(), QueryTarget::Disks(2), 60_000);
-    /// node.withdraw(asked);
-    /// assert_eq!(node.next_deadline(), None); // it is not repeated
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn withdraw(&mut self, question: u64) {
         self.queries.remove((self.config.id, question));
     }

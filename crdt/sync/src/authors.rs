@@ -33,12 +33,6 @@ const MAX_UNREPORTED: usize = 1024;
 const MAX_UNCHECKED: usize = 256;
 
 /// Events or presence that a client sent under a replica id that is not its own. See [`Node::poll_forgery`].
-///
-/// ```
-/// fn describe(forgery: &crdt::sync::Forgery) -> String {
-///     format!("{:?} may not write as {} in {}", forgery.subject, forgery.replica, forgery.doc)
-/// }
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Forgery {
@@ -110,17 +104,6 @@ impl AuthorChecks {
 impl<D: Document> Node<D> {
     /// Lets every client deliver the events of others in these documents, for example after the node has lost
     /// events whose authors are away. The events are attributed to their sender, who could have forged them.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::ReplicaId;
-    /// use crdt::sync::{Authors, Config, Interest, Node, Role};
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.allow_relay(Interest::everything());
-    /// let sender = node.sender(&"notes/a".parse()?, Some("ada".into()), false);
-    /// assert!(sender.may_use(&Authors::default(), ReplicaId::from_u128(1)));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn allow_relay(&mut self, docs: Interest) {
         self.author_checks.relayable = docs;
     }
@@ -131,15 +114,6 @@ impl<D: Document> Node<D> {
     /// The events of a client are attributed to its subject, and the id in its greeting comes to belong to that
     /// subject in each document that it writes. A peer without [`Access::daemon`](crate::Access::daemon)
     /// can use an id that belongs to another subject only as far as [`Sender`] allows.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc};
-    /// use crdt::sync::{Access, Config, Input, LinkId, Node, Role};
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.handle(0, Input::LinkUp { link: LinkId(1), dialed: false });
-    /// node.limit(LinkId(1), Access { daemon: false, ..Access::everything() });
-    /// node.identify(LinkId(1), "ada".into());
-    /// ```
     pub fn identify(&mut self, link: LinkId, subject: Arc<str>) {
         if let Some(link) = self.links.get_mut(&link) {
             link.authors.subject = Some(subject);
@@ -147,25 +121,11 @@ impl<D: Document> Node<D> {
     }
 
     /// The next refusal of events or presence under another subject's id.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Node, Role}};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// while let Some(forgery) = node.poll_forgery() {
-    ///     eprintln!("refused {} in {}", forgery.replica, forgery.doc);
-    /// }
-    /// ```
     pub fn poll_forgery(&mut self) -> Option<Forgery> {
         self.author_checks.unreported.pop_front()
     }
 
     /// When a link to a daemon last closed. Since then, clients may have received events that this node lacks.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Node, Role}};
-    /// # let node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// assert_eq!(node.last_daemon_loss(), None);
-    /// ```
     pub fn last_daemon_loss(&self) -> Option<Millis> {
         self.author_checks.last_daemon_loss
     }

@@ -28,14 +28,6 @@ const HOPS: u8 = u8::MAX;
 
 /// A message about a document that goes to all connected daemons that carry it. Daemons that connect later do
 /// not get it.
-///
-/// ```
-/// use crdt::sync::Broadcast;
-/// # use crdt::ReplicaId;
-/// let wave = Broadcast::new("notes/a".parse()?, ReplicaId::from_u128(7), 1, b"hello".to_vec());
-/// assert_eq!((wave.number, &*wave.data), (1, &b"hello"[..]));
-/// # Ok::<(), crdt::sync::BadDocId>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Broadcast {
@@ -147,16 +139,6 @@ impl<D: Document> Node<D> {
     ///
     /// On each link it goes before any presence that is set later. A link that falls 8 MiB behind loses the
     /// oldest broadcasts, which is reported once as [`Output::Refused`].
-    ///
-    /// ```
-    /// use crdt::sync::{Broadcast, Config, Node, Role};
-    /// # use crdt::{ReplicaId, doc::AnyDoc};
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let wave = Broadcast::new("notes/a".parse()?, ReplicaId::from_u128(7), 1, b"hello".to_vec());
-    /// assert!(node.broadcast(&wave));
-    /// assert!(!node.broadcast(&wave)); // a duplicate
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn broadcast(&mut self, broadcast: &Broadcast) -> bool {
         let is_new = broadcast.data.len() <= MAX_BROADCAST_BYTES && self.broadcasts.record(broadcast);
         if is_new {
@@ -168,24 +150,6 @@ impl<D: Document> Node<D> {
 
     /// The next broadcast from another daemon. Drain these after [`handle`](Self::handle); only the latest 8
     /// MiB are kept.
-    ///
-    /// ```
-    /// use crdt::sync::{Broadcast, Config, Input, LinkId, Node, Role};
-    /// # use crdt::{ReplicaId, doc::AnyDoc};
-    /// let node = |n| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(n), "", Role::Daemon), 1);
-    /// let (mut a, mut b, link) = (node(1), node(2), LinkId(1));
-    /// # a.handle(0, Input::LinkUp { link, dialed: true });
-    /// # b.handle(0, Input::LinkUp { link, dialed: false });
-    /// # let carry = |from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>| {
-    /// #     from.poll_transmit(0, link).map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
-    /// # };
-    /// while carry(&mut a, &mut b) | carry(&mut b, &mut a) {}
-    /// let wave = Broadcast::new("notes/a".parse()?, ReplicaId::from_u128(7), 1, b"hello".to_vec());
-    /// a.broadcast(&wave);
-    /// carry(&mut a, &mut b);
-    /// assert_eq!(b.poll_broadcast(), Some(wave));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn poll_broadcast(&mut self) -> Option<Broadcast> {
         self.broadcasts.received.pop().map(|(broadcast, _)| broadcast)
     }

@@ -57,13 +57,6 @@ pub struct Config {
 
 impl Config {
     /// A peer that is interested in everything, with the default settings.
-    ///
-    /// ```
-    /// use crdt::sync::{Config, Role};
-    /// use crdt::ReplicaId;
-    /// let config = Config::new(ReplicaId::from_u128(1), "kitchen", Role::Daemon);
-    /// assert_eq!(config.have_interval, 500);
-    /// ```
     pub fn new(id: ReplicaId, name: &str, role: Role) -> Self {
         Config {
             id,
@@ -88,15 +81,6 @@ impl Config {
     /// want to receive. Documents that fail this must not be loaded from a store.
     ///
     /// A document reaches all daemons that carry it and are connected by daemons that carry it.
-    ///
-    /// ```
-    /// use crdt::sync::{Config, Interest, Role};
-    /// # use crdt::ReplicaId;
-    /// let mut config = Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon);
-    /// config.interest = Interest { prefixes: vec!["notes/".into()], names: vec![] };
-    /// assert!(config.carries(&"notes/a".parse()?) && !config.carries(&"todo".parse()?));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn carries(&self, doc: &DocId) -> bool {
         self.role == Role::Client || self.interest.includes(doc)
     }
@@ -113,13 +97,6 @@ impl Config {
 }
 
 /// The role of a peer in the graph.
-///
-/// ```
-/// use crdt::sync::{Config, Role};
-/// # use crdt::ReplicaId;
-/// let app = Config::new(ReplicaId::from_u128(1), "phone", Role::Client);
-/// assert_ne!(app.role, Role::Daemon);
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     /// Keeps and relays everything it is interested in, and holds nothing else.

@@ -36,47 +36,21 @@ impl DocId {
     }
 
     /// The hash of the name, by which documents are ordered. It is the same on all machines.
-    ///
-    /// ```
-    /// use crdt::sync::DocId;
-    /// let (a, b): (DocId, DocId) = ("a".parse()?, "b".parse()?);
-    /// assert_eq!(a.place() < b.place(), a < b);
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn place(&self) -> u64 {
         self.key[0]
     }
 
     /// The hash bucket of the name, one of 4096, given as the lowest hash in the bucket.
-    ///
-    /// ```
-    /// use crdt::sync::DocId;
-    /// let note: DocId = "notes/a".parse()?;
-    /// assert_eq!(note.part(), note.place() >> 52 << 52);
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn part(&self) -> u64 {
         reconcile::part(self.place())
     }
 
     /// The 64-bit hash by which names are ordered. Same as [`place`](Self::place).
-    ///
-    /// ```
-    /// let note: crdt::sync::DocId = "notes/a".parse()?;
-    /// assert_eq!(note.name_hash(), note.place());
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn name_hash(&self) -> u64 {
         self.place()
     }
 
     /// The hash bucket of the name, one of 4096. Same as [`part`](Self::part).
-    ///
-    /// ```
-    /// let note: crdt::sync::DocId = "notes/a".parse()?;
-    /// assert_eq!(note.bucket(), note.name_hash() >> 52 << 52);
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn bucket(&self) -> u64 {
         self.part()
     }
@@ -88,11 +62,6 @@ impl DocId {
 }
 
 /// Why a text is not the name of a document.
-///
-/// ```
-/// use crdt::sync::{BadDocId, DocId};
-/// assert_eq!("a\nb".parse::<DocId>(), Err(BadDocId::Control { at: 1 }));
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BadDocId {

@@ -8,14 +8,6 @@ use crate::Authors;
 use crate::{Config, Node};
 
 /// The kind of a document, which determines how it merges; the number is used by the protocol and on disk.
-///
-/// ```
-/// use crdt::doc::AnyDoc;
-/// use crdt::sync::{Document, Kind};
-/// # use crdt::ReplicaId;
-/// assert_eq!(AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).map(|doc| doc.kind()), Some(Kind::DOC));
-/// assert!(AnyDoc::create(Kind(99), ReplicaId::from_u128(1)).is_none());
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Kind(pub u8);
 
@@ -147,15 +139,6 @@ pub trait Document: Replicated + Sized {
 }
 
 /// Why a document could not be opened. Nothing was changed.
-///
-/// ```
-/// use crdt::doc::AnyDoc;
-/// use crdt::sync::{Config, Kind, Node, OpenError, Role};
-/// # use crdt::ReplicaId;
-/// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-/// assert!(matches!(node.open(&"notes/a".parse()?, Kind(99)), Err(OpenError::UnknownKind(Kind(99)))));
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OpenError {

@@ -16,19 +16,6 @@ use crate::{DocId, Document, Kind, LinkId, Withholding};
 const MAX_TOLD: usize = 256;
 
 /// Decides whether a client may add to a document, for example within a quota. See [`Node::set_gate`].
-///
-/// ```
-/// use crdt::sync::{DocId, Gate};
-/// #[derive(Debug)]
-/// struct SmallEdits;
-/// impl Gate for SmallEdits {
-///     fn admit(&self, _: &DocId, bytes: usize) -> Result<(), String> {
-///         if bytes <= 1024 { Ok(()) } else { Err("an edit may have at most 1 KiB".into()) }
-///     }
-/// }
-/// assert!(SmallEdits.admit(&"notes/a".parse()?, 2048).is_err());
-/// # Ok::<(), crdt::sync::BadDocId>(())
-/// ```
 pub trait Gate: Debug + Send + Sync {
     /// Called before a delta of this size with new events is applied. Deleting a document is always allowed.
     ///

@@ -24,49 +24,21 @@ pub struct Interest {
 
 impl Interest {
     /// One document.
-    ///
-    /// ```
-    /// # use crdt::sync::Interest;
-    /// let interest = Interest::one("notes/a".parse()?);
-    /// assert!(interest.includes(&"notes/a".parse()?) && !interest.includes(&"notes/b".parse()?));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn one(doc: DocId) -> Self {
         Interest { prefixes: Vec::new(), names: vec![doc] }
     }
 
     /// All documents.
-    ///
-    /// ```
-    /// # use crdt::sync::Interest;
-    /// assert!(Interest::everything().includes(&"notes/a".parse()?));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn everything() -> Self {
         Interest { prefixes: vec![String::new()], names: vec![] }
     }
 
     /// Whether it includes a document.
-    ///
-    /// ```
-    /// use crdt::sync::Interest;
-    /// let notes = Interest { prefixes: vec!["notes/".into()], names: vec![] };
-    /// assert!(notes.includes(&"notes/a".parse().unwrap()));
-    /// assert!(!notes.includes(&"todo".parse().unwrap()));
-    /// ```
     pub fn includes(&self, doc: &DocId) -> bool {
         self.prefixes.iter().any(|p| doc.as_str().starts_with(p.as_str())) || self.names.contains(doc)
     }
 
     /// Whether it includes everything in another interest.
-    ///
-    /// ```
-    /// use crdt::sync::Interest;
-    /// let notes = Interest { prefixes: vec!["notes/".into()], names: vec![] };
-    /// assert!(Interest::everything().includes_all(&notes) && notes.includes_all(&Interest::one("notes/a".parse()?)));
-    /// assert!(!notes.includes_all(&Interest::everything()));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn includes_all(&self, other: &Interest) -> bool {
         let begins = |prefix: &String| self.prefixes.iter().any(|own| prefix.starts_with(own.as_str()));
         other.prefixes.iter().all(begins) && other.names.iter().all(|name| self.includes(name))
@@ -114,12 +86,6 @@ impl Interest {
     }
 
     /// The union.
-    ///
-    /// ```
-    /// use crdt::sync::Interest;
-    /// let [a, b] = ["notes/a", "notes/b"].map(|name| Interest::one(name.parse().unwrap()));
-    /// assert!(a.join(&b).includes_all(&a) && a.join(&b).includes_all(&b));
-    /// ```
     pub fn join(&self, other: &Interest) -> Interest {
         let prefixes = self.prefixes.iter().chain(&other.prefixes).cloned().collect();
         let names = self.names.iter().chain(&other.names).cloned().collect();

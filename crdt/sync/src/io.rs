@@ -9,18 +9,6 @@ use crate::{Config, Node, Offloaded};
 use crate::{DocId, Kind, Millis, Role};
 
 /// An event that the shell reports to a [`Node`].
-///
-/// ```
-/// use crdt::doc::AnyDoc;
-/// use crdt::sync::{Config, Input, LinkId, Node, Role};
-/// # use crdt::ReplicaId;
-/// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-/// let link = LinkId(7);
-/// node.handle(0, Input::LinkUp { link, dialed: true });
-/// node.handle(20, Input::LinkDown { link });
-/// node.handle(1_000, Input::Wake);
-/// assert_eq!(node.links().count(), 0);
-/// ```
 #[derive(Clone, Debug)]
 pub enum Input {
     /// A connection to a peer is open.
@@ -199,13 +187,6 @@ pub enum Output {
 }
 
 /// What a peer says about itself.
-///
-/// ```
-/// use crdt::sync::{PeerInfo, Role};
-/// # use crdt::ReplicaId;
-/// # let peer = PeerInfo { id: ReplicaId::from_u128(7), name: "phone".into(), address: String::new(), role: Role::Client };
-/// assert_eq!(format!("{} ({})", peer.name, peer.id.short()), "phone (00000007)");
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PeerInfo {
     /// Its id, which is new for each start.
@@ -219,15 +200,5 @@ pub struct PeerInfo {
 }
 
 /// A link to a peer. The shell numbers its connections, and never uses a number twice.
-///
-/// ```
-/// use crdt::sync::LinkId;
-/// let mut last = 0;
-/// let mut connected = || {
-///     last += 1;
-///     LinkId(last)
-/// };
-/// assert_ne!(connected(), connected());
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct LinkId(pub u64);

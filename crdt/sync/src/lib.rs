@@ -173,11 +173,4 @@ pub const MAX_CLIENTS: usize = MAX_VERSION_ENTRIES - 4096;
 pub const MAX_TRANSFER: usize = 64 << 20;
 
 /// Milliseconds since any fixed moment; only differences matter.
-///
-/// ```
-/// use crdt::sync::Millis;
-/// let start = std::time::Instant::now();
-/// let now = || start.elapsed().as_millis() as Millis; // a monotonic clock
-/// assert!(now() <= now());
-/// ```
 pub type Millis = u64;

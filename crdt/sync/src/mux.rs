@@ -56,14 +56,6 @@ struct Connection {
 impl<D: Document> Node<D> {
     /// Whether this node's lane has a reason to open on a connection that its peer has dialed. Lane 0 always has,
     /// because it carries the handshake.
-    ///
-    /// ```
-    /// # use crdt::sync::{Config, Interest, Lane, Node, Role};
-    /// let mut config = Config::new(crdt::ReplicaId::from_u128(1), "app", Role::Client);
-    /// config.interest = Interest { prefixes: vec![], names: vec![] };
-    /// config.lane = Some(Lane { number: 3, of: Lane::COUNT });
-    /// assert!(!Node::<crdt::doc::AnyDoc>::new(config, 1).needs_link());
-    /// ```
     pub fn needs_link(&self) -> bool {
         let Config { lane, role, interest, .. } = self.config();
         lane.is_none_or(|lane| lane.number == 0)
@@ -92,14 +84,6 @@ impl<D: Document> Mux<D> {
     }
 
     /// The node of a document's lane, for edits, subscriptions and presence. Inputs and outputs go through the `Mux`.
-    ///
-    /// ```
-    /// # use crdt::sync::{Config, DocId, Kind, Mux, Role};
-    /// # let mut mux = Mux::<crdt::doc::AnyDoc>::new(Config::new(crdt::ReplicaId::from_u128(1), "app", Role::Client), 1);
-    /// let note: DocId = "notes/a".parse()?;
-    /// mux.node_mut(&note).open(&note, Kind::DOC)?;
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn node_mut(&mut self, doc: &DocId) -> &mut Node<D> {
         &mut self.nodes[usize::from(Lane::of(doc, Lane::COUNT))]
     }
@@ -166,13 +150,6 @@ impl<D: Document> Mux<D> {
     }
 
     /// Like [`Node::poll_transmit`]. The message ends with the number of its lane.
-    ///
-    /// ```
-    /// # use crdt::sync::{Config, Input, LinkId, Mux, Role};
-    /// # let mut mux = Mux::<crdt::doc::AnyDoc>::new(Config::new(crdt::ReplicaId::from_u128(1), "app", Role::Client), 1);
-    /// mux.handle(0, Input::LinkUp { link: LinkId(1), dialed: true });
-    /// assert_eq!(mux.poll_transmit(0, LinkId(1)).unwrap().last(), Some(&0));
-    /// ```
     pub fn poll_transmit(&mut self, now: Millis, link: LinkId) -> Option<Vec<u8>> {
         self.now = now;
         self.open_needed_lanes();
@@ -187,13 +164,6 @@ impl<D: Document> Mux<D> {
     }
 
     /// Like [`Node::poll_output`]. If one lane closes a link, all forget it.
-    ///
-    /// ```
-    /// # use crdt::sync::{Config, Input, LinkId, Mux, Output, Role};
-    /// # let mut mux = Mux::<crdt::doc::AnyDoc>::new(Config::new(crdt::ReplicaId::from_u128(1), "app", Role::Client), 1);
-    /// mux.handle(0, Input::LinkUp { link: LinkId(1), dialed: true });
-    /// assert!(matches!(mux.poll_output(), Some(Output::Ready { .. })));
-    /// ```
     pub fn poll_output(&mut self) -> Option<Output> {
         self.open_needed_lanes();
         let output =

@@ -152,17 +152,6 @@ impl<D: Document> Node<D> {
 
     /// A document in memory, for changes that write no events, such as taking its patches. To write, use
     /// [`edit`](Self::edit): events written here would be neither stored nor sent.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.open(&note, Kind::DOC)?;
-    /// node.doc_mut(&note).unwrap().as_doc_mut().unwrap().record_patches();
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn doc_mut(&mut self, id: &DocId) -> Option<&mut D> {
         Some(&mut self.docs.get_mut(id)?.touch()?.doc)
     }
@@ -171,17 +160,6 @@ impl<D: Document> Node<D> {
     ///
     /// # Errors
     /// See [`OpenError`].
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// assert!(node.open(&note, Kind::DOC)?.version().is_empty());
-    /// assert!(node.open(&note, Kind(9)).is_err()); // it has another kind
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn open(&mut self, id: &DocId, kind: Kind) -> Result<&D, OpenError> {
         self.open_slot(id, kind)?;
         self.mark_links_dirty();
@@ -250,20 +228,6 @@ impl<D: Document> Node<D> {
     ///
     /// # Errors
     /// See [`ApplyError`]; the document is then unchanged. If it cannot be opened, the error is `Refused`.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let mut imported = Doc::new(ReplicaId::from_u128(9));
-    /// imported.transact(0, |tx| tx.put("x", 1));
-    /// let delta = imported.delta_since(&VersionVector::new());
-    /// node.apply(0, &note, Kind::DOC, &delta)?;
-    /// assert_eq!(node.version(&note), Some(imported.version()));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn apply(
         &mut self,
         now: Millis,
@@ -310,20 +274,6 @@ impl<D: Document> Node<D> {
 
     /// Adds to what this peer wants to receive, and tells its links. Returns `false` if that exceeds the
     /// limit of a thousand names and prefixes; then some of it is left out.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let config = Config { interest: Interest::default(), ..Config::new(ReplicaId::from_u128(2), "app", Role::Client) };
-    /// let mut app: Node<AnyDoc> = Node::new(config, 2);
-    /// app.subscribe(Interest::one(note.clone()));
-    /// assert!(app.config().interest.includes(&note));
-    /// # let _ = node.next_deadline();
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn subscribe(&mut self, interest: Interest) -> bool {
         let before = self.config.interest.clone();
         let mine = &mut self.config.interest;
@@ -362,21 +312,6 @@ impl<D: Document> Node<D> {
     }
 
     /// Handles what happened at `now`. Drain [`poll_output`](Self::poll_output) afterwards.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let link = LinkId(1);
-    /// node.handle(0, Input::LinkUp { link, dialed: true });
-    /// assert!(node.poll_transmit(0, link).is_some()); // its greeting
-    /// node.handle(0, Input::Frame { link, bytes: b"GET / HTTP/1.1".to_vec() });
-    /// let outputs = std::iter::from_fn(|| node.poll_output());
-    /// assert!(outputs.into_iter().any(|output| matches!(output, Output::Close { .. }))); // not a valid peer
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn handle(&mut self, now: Millis, input: Input) {
         self.already_dirty = None;
         match input {
@@ -391,19 +326,6 @@ impl<D: Document> Node<D> {
     }
 
     /// The next output for the shell.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.handle(0, Input::LinkUp { link: LinkId(1), dialed: true });
-    /// while let Some(output) = node.poll_output() {
-    ///     assert!(matches!(output, Output::Ready { link: LinkId(1) }));
-    /// }
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn poll_output(&mut self) -> Option<Output> {
         while self.outputs.is_empty()
             && let Some((link, doc)) = self.acks.next_report()

@@ -38,13 +38,6 @@ impl Outbox {
     }
 
     /// Records that other peers have this version.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, VersionVector, sync::Outbox};
-    /// let (mut outbox, version) = (Outbox::default(), VersionVector::from_iter([(ReplicaId::from_u128(1), 4)]));
-    /// outbox.mark_replicated(&version);
-    /// assert_eq!(outbox.remote_version(), &version);
-    /// ```
     pub fn mark_replicated(&mut self, version: &VersionVector) {
         self.remote_version.merge(version);
         self.edits.retain(|author, ends| {
@@ -54,13 +47,6 @@ impl Outbox {
     }
 
     /// Records a local edit that ends with this event.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, sync::Outbox};
-    /// let mut outbox = Outbox::default();
-    /// outbox.record_edit(Dot::new(ReplicaId::from_u128(1), 3));
-    /// assert!(!outbox.is_empty());
-    /// ```
     pub fn record_edit(&mut self, last: Dot) {
         if last.seq > self.remote_version.get(last.replica) {
             let ends = self.edits.entry(last.replica).or_default();

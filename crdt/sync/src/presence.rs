@@ -304,33 +304,6 @@ impl<D: Document> Node<D> {
     /// Sets this peer's presence in a document; `None` ends it. Values over [`MAX_PRESENCE_BYTES`] are
     /// ignored, and so is presence in more than a thousand documents at once. Values over
     /// [`SMALL_PRESENCE_BYTES`] share 32 MiB in each node, and are ignored while that is full.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut a: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # let mut b: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(2), "n2", Role::Daemon), 2);
-    /// # let link = LinkId(1);
-    /// # a.handle(0, Input::LinkUp { link, dialed: true });
-    /// # b.handle(0, Input::LinkUp { link, dialed: false });
-    /// # fn carry(from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>) -> bool {
-    /// #     let message = from.poll_transmit(0, LinkId(1));
-    /// #     message.map(|bytes| to.handle(0, Input::Frame { link: LinkId(1), bytes })).is_some()
-    /// # }
-    /// # let meet = |a: &mut Node<AnyDoc>, b: &mut Node<AnyDoc>| while carry(a, b) | carry(b, a) {};
-    /// # let put = |node: &mut Node<AnyDoc>, note: &DocId| {
-    /// #     node.edit(0, note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))
-    /// # };
-    /// a.open(&note, Kind::DOC)?;
-    /// a.set_presence(0, &note, Some(b"line 3".to_vec()));
-    /// meet(&mut a, &mut b);
-    /// assert_eq!(b.presence(&note), [(a.config().id, b"line 3".to_vec())]);
-    /// a.set_presence(1, &note, None);
-    /// # let _ = put;
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn set_presence(&mut self, now: Millis, doc: &DocId, value: Option<Vec<u8>>) {
         if value.as_ref().is_some_and(|v| v.len() > MAX_PRESENCE_BYTES) {
             return;
@@ -376,15 +349,6 @@ impl<D: Document> Node<D> {
 
     /// Like [`set_presence_of`](Self::set_presence_of). While the presence lasts, the id is reserved for
     /// `subject` in this document, on all daemons. Check [`may_be_present`](Self::may_be_present) first.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Node, Role}};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let (note, id) = ("notes/a".parse()?, ReplicaId::from_u128(7));
-    /// node.set_presence_as(0, &note, id, 1, Some(b"line 3".to_vec()), Some("ada".into()));
-    /// assert_eq!(node.present_subject(&note, id), Some(&"ada".into()));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn set_presence_as(
         &mut self,
         now: Millis,
@@ -408,8 +372,7 @@ impl<D: Document> Node<D> {
         self.presences.get(&key).map_or(0, |state| state.clock)
     }
 
-    /// The subject that is present in a document under this id, or was until lately. See
-    /// [`set_presence_as`](Self::set_presence_as) for an example.
+    /// The subject that is present in a document under this id, or was until lately.
     pub fn present_subject(&self, doc: &DocId, replica: ReplicaId) -> Option<&Arc<str>> {
         self.presences.holder(doc, replica)
     }

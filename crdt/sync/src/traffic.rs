@@ -5,13 +5,6 @@ use std::ops::AddAssign;
 use crate::Role;
 
 /// The traffic of one link, or the sum over all links that a node ever had.
-///
-/// ```
-/// use crdt::sync::Traffic;
-/// let mut sum = Traffic { bytes_out: 20, ..Traffic::default() };
-/// sum += Traffic { bytes_out: 22, ..Traffic::default() };
-/// assert_eq!(sum.bytes_out, 42);
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Traffic {

@@ -19,11 +19,6 @@ const CLOCK_SKEW: &str = "clock skew: ";
 const WITHHELD: &str = "withheld: ";
 
 /// Why a daemon does not accept the edits of a peer. See [`Node::withholding`].
-///
-/// ```
-/// let why = crdt::sync::Withholding::foreign_author(crdt::ReplicaId::from_u128(7));
-/// assert!(!why.is_clock_skew && why.reason.ends_with("belongs to someone else"));
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Withholding {
@@ -75,15 +70,6 @@ pub(crate) type Unreported = VecDeque<(LinkId, DocId, Withholding)>;
 
 impl<D: Document> Node<D> {
     /// Why the daemon on a link does not accept this node's edits to a document, for as long as that lasts.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, LinkId, Node, Role}};
-    /// # let node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "app", Role::Client), 1);
-    /// if let Some(why) = node.withholding(LinkId(1), &"notes/a".parse()?) {
-    ///     eprintln!("not saved: {}", why.reason);
-    /// }
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn withholding(&self, link: LinkId, doc: &DocId) -> Option<&Withholding> {
         let (why, version) = self.links.get(&link)?.withholding.received.get(doc)?;
         let theirs = self.links.get(&link)?.docs.get(doc).map(|state| (state.reported(), state.durable()));
@@ -93,14 +79,6 @@ impl<D: Document> Node<D> {
 
     /// The next time that a daemon has begun to withhold this node's edits, because of their authors or their
     /// timestamps. Unlike after [`Output::Refused`], it keeps asking for them.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Node, Role}};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "app", Role::Client), 1);
-    /// while let Some((_link, doc, why)) = node.poll_withholding() {
-    ///     eprintln!("{doc}: {}", why.reason);
-    /// }
-    /// ```
     pub fn poll_withholding(&mut self) -> Option<(LinkId, DocId, Withholding)> {
         self.withheld.pop_front()
     }

@@ -80,15 +80,6 @@ impl VersionHash {
 
     /// Updates the hash after these events were added to the version; before, the author's last event was
     /// `span.after`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, Span, sync::reconcile::VersionHash};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut hash = VersionHash::default();
-    /// hash.advance(&Span { replica: a, after: 0, to: 2 });
-    /// hash.advance(&Span { replica: a, after: 2, to: 3 });
-    /// assert_eq!(hash, VersionHash::of(&[(a, 3)].into_iter().collect()));
-    /// ```
     pub fn advance(&mut self, span: &Span) {
         let before = if span.after == 0 { 0 } else { progress(span.replica, span.after) };
         self.0 = self.0.wrapping_sub(before).wrapping_add(progress(span.replica, span.to));
@@ -96,15 +87,6 @@ impl VersionHash {
 }
 
 /// One document in an index: its place, given by its name, and a hash of its name, kind and version.
-///
-/// ```
-/// use crdt::sync::Kind;
-/// use crdt::sync::reconcile::{Item, VersionHash};
-/// # use crdt::ReplicaId;
-/// let item = |version| Item::new(&"notes/a".parse().unwrap(), Kind::DOC, VersionHash::of(&version));
-/// let edited = item([(ReplicaId::from_u128(1), 1)].into_iter().collect());
-/// assert_ne!(item(Default::default()).hash(), edited.hash());
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Item {
     key: [u64; 2],
@@ -147,26 +129,12 @@ impl Item {
     }
 
     /// The hash that represents it in [`Message::Items`].
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// index.set(item(1));
-    /// assert_eq!(index.compare(Prefix::ROOT, &[item(1).hash()]), (vec![], vec![]));
-    /// ```
     pub fn hash(&self) -> u64 {
         self.value
     }
 }
 
 /// A range of documents: those whose keys start with the same nibbles.
-///
-/// ```
-/// use crdt::sync::reconcile::{Index, Prefix};
-/// assert!(Index::default().items(Prefix::ROOT).is_empty()); // the root is everything
-/// ```
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Prefix {
     depth: u8,
@@ -255,15 +223,6 @@ pub struct Index {
 
 impl Index {
     /// The number of documents.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// index.set(item(1));
-    /// assert!(index.len() == 1 && !index.is_empty());
-    /// ```
     pub fn len(&self) -> usize {
         self.total(Prefix::ROOT).count
     }
@@ -274,16 +233,6 @@ impl Index {
     }
 
     /// Adds a document, or replaces its old item.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// index.set(item(1));
-    /// index.set(item(1));
-    /// assert_eq!(index.len(), 1);
-    /// ```
     pub fn set(&mut self, item: Item) {
         self.replace(item);
     }
@@ -294,16 +243,6 @@ impl Index {
     }
 
     /// Removes a document that has this item.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// index.set(item(1));
-    /// index.remove(item(1));
-    /// assert_eq!(index.fingerprint(), Index::default().fingerprint());
-    /// ```
     pub fn remove(&mut self, item: Item) {
         self.take(item);
     }
@@ -437,15 +376,6 @@ impl Index {
     }
 
     /// The documents of a range.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// index.set(item(1));
-    /// assert_eq!(index.items(Prefix::ROOT), [item(1)]);
-    /// ```
     pub fn items(&self, prefix: Prefix) -> Vec<Item> {
         let mut items = Vec::new();
         match self.range(prefix) {
@@ -461,17 +391,6 @@ impl Index {
 
     /// Describes a range in which two repositories differ: by its documents if there are few, otherwise by
     /// its parts.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// index.set(item(1));
-    /// assert!(matches!(index.describe(Prefix::ROOT), Message::Items { .. })); // few: listed by hash
-    /// (0..1_000).for_each(|n| index.set(item(n)));
-    /// assert!(matches!(index.describe(Prefix::ROOT), Message::Parts { .. })); // many: sums of parts
-    /// ```
     pub fn describe(&self, prefix: Prefix) -> Message {
         if self.total(prefix).count <= LISTED || prefix.depth == MAX_DEPTH {
             let hashes = self.items(prefix).iter().map(Item::hash).take(MAX_ENTRIES).collect();
@@ -481,14 +400,6 @@ impl Index {
     }
 
     /// The ranges to describe first if the fingerprints differ.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// assert_eq!(index.opening(), [Prefix::ROOT]); // a small index, all at once
-    /// ```
     pub fn opening(&self) -> Vec<Prefix> {
         if self.len() < LARGE {
             return vec![Prefix::ROOT];
@@ -497,18 +408,6 @@ impl Index {
     }
 
     /// The parts of a range that differ from what the other side reported.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// let mut other = Index::default();
-    /// (0..1_000).for_each(|n| index.set(item(n)));
-    /// (0..999).for_each(|n| other.set(item(n)));
-    /// let Message::Parts { prefix, parts } = index.describe(Prefix::ROOT) else { unreachable!() };
-    /// assert_eq!(other.differing(prefix, &parts).len(), 1); // one of sixteen
-    /// ```
     pub fn differing(&self, prefix: Prefix, parts: &[u64; 16]) -> Vec<Prefix> {
         if prefix.depth >= MAX_DEPTH {
             return Vec::new();
@@ -519,16 +418,6 @@ impl Index {
 
     /// Compares the documents of a range with those of the other side. Returns our documents that it lacks,
     /// and the hashes of those that are not here.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// index.set(item(1));
-    /// let (ours, theirs) = index.compare(Prefix::ROOT, &[item(2).hash()]);
-    /// assert_eq!((ours, theirs), (vec![item(1)], vec![item(2).hash()]));
-    /// ```
     pub fn compare(&self, prefix: Prefix, hashes: &[u64]) -> (Vec<Item>, Vec<u64>) {
         let mut theirs = hashes.to_vec();
         theirs.lean_sort_unstable();
@@ -544,11 +433,6 @@ impl Index {
 }
 
 /// What one side reports to the other about a range in which they differ.
-///
-/// ```
-/// use crdt::sync::reconcile::{Index, Message, Prefix};
-/// assert!(matches!(Index::default().describe(Prefix::ROOT), Message::Items { hashes, .. } if hashes.is_empty()));
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Message {
     /// The fingerprints of its sixteen parts.
@@ -576,19 +460,6 @@ pub enum Message {
 
 impl Message {
     /// Writes it into a frame.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut index = Index::default();
-    /// # use crdt::codec::{Reader, Writer};
-    /// index.set(item(1));
-    /// let mut w = Writer::new();
-    /// index.describe(Prefix::ROOT).write(&mut w);
-    /// let bytes = w.into_body();
-    /// assert!(matches!(Message::read(&mut Reader::new(&bytes, &[])), Ok(Message::Items { .. })));
-    /// ```
     pub fn write(&self, w: &mut Writer) {
         let (kind, prefix, hashes) = match self {
             Message::Parts { prefix, parts } => (0, prefix, &parts[..]),

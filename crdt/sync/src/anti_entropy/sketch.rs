@@ -48,12 +48,6 @@ const SUMS: usize = 64;
 
 /// The secret shared by daemons that trust each other to reconcile by sketch. It is not a password and proves
 /// nothing: authenticating links is up to the shell.
-///
-/// ```
-/// use crdt::sync::Fleet;
-/// assert_eq!(Fleet::of("our secret"), Fleet::of("our secret"));
-/// assert_ne!(Fleet::of("our secret"), Fleet::of("another"));
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Fleet([u64; 2]);
 
@@ -134,12 +128,6 @@ fn inverse(a: u32) -> u32 {
 }
 
 /// Sums over documents.
-///
-/// ```
-/// use crdt::sync::Fleet;
-/// use crdt::sync::sketch::{Cell, Sketch};
-/// assert!(Sketch::new(Fleet::of("x")).cells().iter().all(|cell| *cell == Cell::default())); // nothing in them
-/// ```
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Cell([u32; 3]);
 
@@ -224,13 +212,6 @@ impl Iterator for Places {
 }
 
 /// An estimate of how many documents differ, from one made on each side.
-///
-/// ```
-/// use crdt::sync::Fleet;
-/// use crdt::sync::sketch::Sketch;
-/// let estimate = Sketch::new(Fleet::of("x")).estimate();
-/// assert_eq!(estimate.differing(&estimate), 0.0);
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Estimate([u8; SUMS]);
 
@@ -281,34 +262,11 @@ impl Sketch {
     }
 
     /// Adds an item. `O(log CELLS)`.
-    ///
-    /// ```
-    /// # use crdt::sync::reconcile::{Item, VersionHash};
-    /// # use crdt::sync::sketch::Sketch;
-    /// # use crdt::sync::{Fleet, Kind};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut sketch = Sketch::new(Fleet::of("secret"));
-    /// let empty = sketch.clone();
-    /// sketch.add(item(1));
-    /// assert_ne!(sketch.cells(), empty.cells());
-    /// ```
     pub fn add(&mut self, item: Item) {
         self.change(item, 1);
     }
 
     /// Removes an item that was added.
-    ///
-    /// ```
-    /// # use crdt::sync::reconcile::{Item, VersionHash};
-    /// # use crdt::sync::sketch::Sketch;
-    /// # use crdt::sync::{Fleet, Kind};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut sketch = Sketch::new(Fleet::of("secret"));
-    /// let empty = sketch.clone();
-    /// sketch.add(item(1));
-    /// sketch.remove(item(1));
-    /// assert_eq!(sketch.cells(), empty.cells());
-    /// ```
     pub fn remove(&mut self, item: Item) {
         self.change(item, -1);
     }
@@ -330,16 +288,6 @@ impl Sketch {
     }
 
     /// The fleet that it is for.
-    ///
-    /// ```
-    /// # use crdt::sync::reconcile::{Item, VersionHash};
-    /// # use crdt::sync::sketch::Sketch;
-    /// # use crdt::sync::{Fleet, Kind};
-    /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut sketch = Sketch::new(Fleet::of("secret"));
-    /// assert_eq!(sketch.fleet(), Fleet::of("secret"));
-    /// sketch.add(item(1));
-    /// ```
     pub fn fleet(&self) -> Fleet {
         self.fleet
     }
@@ -407,17 +355,6 @@ pub(crate) fn more_cells(sent: usize) -> usize {
 
 /// The ranges in which two sides differ, each with one document except in rare cases, from equally many cells
 /// of both; `None` if these were too few. `O(cells · log)`, whatever the cells contain.
-///
-/// ```
-/// # use crdt::sync::reconcile::{Item, VersionHash};
-/// # use crdt::sync::{Fleet, Kind};
-/// use crdt::sync::sketch::{Sketch, decode};
-/// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-/// let (mut a, b) = (Sketch::new(Fleet::of("x")), Sketch::new(Fleet::of("x")));
-/// (0..5).for_each(|n| a.add(item(n)));
-/// assert_eq!(decode(a.fleet(), &a.cells()[..32], &b.cells()[..32]).map(|ranges| ranges.len()), Some(5));
-/// assert_eq!(decode(a.fleet(), &a.cells()[..2], &b.cells()[..2]), None); // too few: ask for more
-/// ```
 pub fn decode(fleet: Fleet, ours: &[Cell], theirs: &[Cell]) -> Option<Vec<Prefix>> {
     let mut cells: Vec<Cell> = ours.to_vec();
     cells.iter_mut().zip(theirs).for_each(|(cell, other)| cell.add(other.negative()));

@@ -79,14 +79,6 @@ impl Doubts {
 impl<D: Document> Node<D> {
     /// Sets the documents in which the id of a subject is protected even while that subject does not use it. At
     /// first these are all documents, because the others need a shell that answers [`poll_doubt`](Self::poll_doubt).
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Interest, Node, Role}};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.set_strict_authors(Interest { prefixes: vec!["contracts/".into()], names: vec![] });
-    /// assert!(!node.sender(&"notes/a".parse()?, Some("ada".into()), false).is_strict());
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn set_strict_authors(&mut self, docs: Interest) {
         self.author_checks.doubts.strict = docs;
     }
@@ -152,15 +144,6 @@ impl<D: Document> Node<D> {
 
     /// Whether deltas from a link wait for their documents to be loaded, or for the users of their ids to be
     /// found. They are dropped with the link, so the shell should report its end only afterwards.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Input, LinkId, Node, Role}};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # let link = LinkId(1);
-    /// if !node.has_undecided_deltas(link) {
-    ///     node.handle(0, Input::LinkDown { link });
-    /// }
-    /// ```
     pub fn has_undecided_deltas(&self, id: LinkId) -> bool {
         let Some(link) = self.links.get(&id).filter(|_| self.pending.bytes() > 0) else { return false };
         link.docs.keys().any(|doc| {

@@ -65,24 +65,23 @@ impl Sender {
         self.subject.as_ref()
     }
 
-    /// Whether the client may pass on the events of others. See [`Sender`] for an example.
+    /// Whether the client may pass on the events of others.
     pub fn may_relay(&self) -> bool {
         self.may_relay
     }
 
-    /// Whether the ids of others are protected even while they are not in use. See [`Sender`] for an example.
+    /// Whether the ids of others are protected even while they are not in use.
     pub fn is_strict(&self) -> bool {
         self.is_strict
     }
 
-    /// The same rules, except that a user who is only [a guess](IdUser::is_guess) does not protect an id. See
-    /// [`Sender`] for an example.
+    /// The same rules, except that a user who is only [a guess](IdUser::is_guess) does not protect an id.
     #[must_use]
     pub fn ignoring_guesses(self) -> Self {
         Sender { ignores_guesses: true, ..self }
     }
 
-    /// Whether the client may write or be present under an id. See [`Sender`] for an example.
+    /// Whether the client may write or be present under an id.
     pub fn may_use(&self, authors: &Authors, replica: ReplicaId) -> bool {
         self.may_relay
             || match self.claim(authors, replica) {
@@ -93,12 +92,12 @@ impl Sender {
     }
 
     /// Whether the client may show the id of another subject as its own, because nobody else uses it any more.
-    /// That happens when a guest signs in. See [`Sender`] for an example.
+    /// That happens when a guest signs in.
     pub fn may_take_over(&self, authors: &Authors, replica: ReplicaId) -> bool {
         matches!(self.claim(authors, replica), Claim::Subject(_)) && self.is_unused(authors, replica)
     }
 
-    /// Whether [`admit`](Self::admit) accepts these events now. See [`Sender`] for an example.
+    /// Whether [`admit`](Self::admit) accepts these events now.
     pub fn may_deliver(&self, authors: &Authors, events: Span) -> bool {
         self.may_use(authors, events.replica)
             || authors.is_offered(events)
@@ -107,7 +106,7 @@ impl Sender {
     }
 
     /// Whether these events are refused for a reason that is certain, and not just until the users of their id
-    /// have been found or have proved to be gone. See [`Sender`] for an example.
+    /// have been found or have proved to be gone.
     pub fn is_denied(&self, authors: &Authors, events: Span) -> bool {
         let is_in_use = || self.protectors(authors, events.replica).any(|user| user.is_responsive);
         !self.may_deliver(authors, events) && (self.is_strict || is_in_use())

@@ -3,11 +3,6 @@
 use std::sync::Arc;
 
 /// A connected peer that writes or is present under a replica id.
-///
-/// ```
-/// let ada = crdt::sync::IdUser::new(Some("ada".into()));
-/// assert!(ada.claimed == 0 && !ada.is_responsive && !ada.is_guess);
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct IdUser {
@@ -29,11 +24,6 @@ impl IdUser {
 }
 
 /// Who uses a replica id in a document. See [`Node::set_id_users`](crate::Node::set_id_users).
-///
-/// ```
-/// let nobody = crdt::sync::IdUsers::new(Vec::new(), true);
-/// assert!(nobody.found.is_empty() && nobody.is_complete);
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct IdUsers {

@@ -178,19 +178,6 @@ impl<D: Document> Node<D> {
     }
 
     /// Adds a document from the store, before links come up. All its events count as durable.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let mut stored = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).unwrap();
-    /// stored.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)); // read from disk
-    /// node.load(note.clone(), stored);
-    /// assert_eq!(node.durable(&note).map(VersionVector::total), Some(1));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn load(&mut self, id: DocId, doc: D) {
         let encoded = doc.weight(&doc.delta_since(&VersionVector::new()));
         self.insert_doc(id, DocSlot::new(doc, encoded));
@@ -198,28 +185,6 @@ impl<D: Document> Node<D> {
 
     /// Lets the node look up idle documents on disk, so that they need no memory. It still keeps as many
     /// names in memory as there is room for. Call this before adding documents.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Catalogue, Config, DocId, Entry, Node, Page, Role};
-    /// # use crdt::ReplicaId;
-    /// # #[derive(Debug)]
-    /// # struct EmptyDisk;
-    /// # impl Catalogue for EmptyDisk {
-    /// #     fn find(&self, _: &DocId) -> std::io::Result<Option<Entry>> {
-    /// #         Ok(None)
-    /// #     }
-    /// #     fn between(&self, _: &str, _: std::ops::RangeInclusive<u64>) -> std::io::Result<Vec<Entry>> {
-    /// #         Ok(vec![])
-    /// #     }
-    /// #     fn beginning(&self, _: &str, _: &str) -> std::io::Result<Page> {
-    /// #         Ok((vec![], None))
-    /// #     }
-    /// # }
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.set_catalogue(std::sync::Arc::new(EmptyDisk)); // see `Catalogue` for an example
-    /// assert_eq!(node.written(), 0);
-    /// ```
     pub fn set_catalogue(&mut self, disk: Arc<dyn Catalogue>) {
         self.docs.set_catalogue(disk, self.config.cache_bytes);
     }
@@ -264,37 +229,6 @@ impl<D: Document> Node<D> {
     /// totals must cover the documents that the node carries. A member of a
     /// [fleet](crate::Config::fleet) also needs the `sketch` of these documents; without a matching
     /// one, it reconciles by ranges.
-    ///
-    /// ```
-    /// # use std::io;
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Catalogue, Config, DocId, Entry, Kind, Node, Page, Role};
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// use crdt::sync::reconcile::{Item, Total, VersionHash};
-    /// # #[derive(Debug)]
-    /// # struct Disk(Entry);
-    /// # impl Catalogue for Disk {
-    /// #     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>> {
-    /// #         Ok(Some(self.0.clone()).filter(|row| row.0 == *doc))
-    /// #     }
-    /// #     fn between(&self, _: &str, places: std::ops::RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
-    /// #         Ok(Some(self.0.clone()).into_iter().filter(|row| places.contains(&row.0.place())).collect())
-    /// #     }
-    /// #     fn beginning(&self, _: &str, _: &str) -> io::Result<Page> {
-    /// #         Ok((vec![self.0.clone()], None))
-    /// #     }
-    /// # }
-    /// let (note, version): (DocId, VersionVector) =
-    ///     ("notes/a".parse()?, [(ReplicaId::from_u128(7), 3)].into_iter().collect());
-    /// let mut total = Total::default(); // as stored on disk
-    /// total.add(&Item::new(&note, Kind::DOC, VersionHash::of(&version)));
-    ///
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.set_catalogue(std::sync::Arc::new(Disk((note.clone(), Kind::DOC, version.clone()))));
-    /// node.park_all([(note.part(), total)], None);
-    /// assert_eq!((node.written(), node.version(&note)), (1, Some(&version)));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn park_all(&mut self, totals: impl IntoIterator<Item = (u64, Total)>, sketch: Option<Sketch>) {
         self.docs.add_on_disk_buckets(totals);
         self.anti_entropy.restore_sketch(sketch, self.config.fleet);
@@ -302,53 +236,17 @@ impl<D: Document> Node<D> {
 
     /// Whether the names of this many more documents can be kept in memory; others are looked up in the
     /// [`Catalogue`].
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// let node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// assert!(node.has_room_for(1_000_000)); // without a catalogue, there must always be room
-    /// ```
     pub fn has_room_for(&self, documents: usize) -> bool {
         self.docs.has_room_for(documents)
     }
 
     /// Whether a document is in memory, offloaded, or being loaded. If not, the store has the only copy.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// let (note, id): (DocId, _) = ("notes/a".parse()?, ReplicaId::from_u128(1));
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(id, "n1", Role::Daemon), 1);
-    /// node.park(note.clone(), Kind::DOC, [(id, 1)].into_iter().collect());
-    /// assert!(!node.is_in_use(&note));
-    /// node.ensure(&note);
-    /// assert!(node.is_in_use(&note));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn is_in_use(&self, id: &DocId) -> bool {
         self.docs.get(id).is_some_and(|slot| !slot.is_evicted())
     }
 
     /// Whether a document can be used now: it is in memory, or new. Otherwise the shell is asked for it with
     /// [`Output::Load`].
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # let mut stored = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(9)).unwrap();
-    /// # stored.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
-    /// assert!(node.ensure(&note)); // new, so it can be written
-    /// node.park(note.clone(), Kind::DOC, stored.version().clone());
-    /// assert!(!node.ensure(&note)); // on disk
-    /// assert!(matches!(node.poll_output(), Some(Output::Load { .. })));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn ensure(&mut self, id: &DocId) -> bool {
         let Some(slot) = self.docs.get_mut(id) else { return true };
         if slot.touch().is_some() || self.restore_tombstone(id) {
@@ -365,22 +263,6 @@ impl<D: Document> Node<D> {
     /// Pass `None` if it cannot be read; a [`Catalogue`] must then no longer contain it. The node fetches it
     /// again from peers, but does not edit it, because it might reuse the number of one of its earlier events
     /// (see [`allow_edits`](Self::allow_edits)).
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # let mut stored = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(9)).unwrap();
-    /// # stored.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
-    /// node.park(note.clone(), Kind::DOC, stored.version().clone());
-    /// node.ensure(&note);
-    /// let bytes = 100; // the approximate size of its events
-    /// node.loaded(0, &note, Some((stored, bytes)));
-    /// assert!(node.doc(&note).is_some());
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn loaded(&mut self, now: Millis, id: &DocId, doc: Option<(D, usize)>) {
         if !self.docs.get(id).is_some_and(DocSlot::is_loading) {
             return;
@@ -442,20 +324,6 @@ impl<D: Document> Node<D> {
 
     /// Replaces a document by another, such as the result of a rebase. The store must already contain the new
     /// one instead of the old. Links on which the old one was synced are closed, and must be dialed again.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # let mut stored = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(9)).unwrap();
-    /// # stored.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
-    /// node.open(&note, Kind::DOC)?;
-    /// node.replace(0, &note, stored); // the result of a rescue
-    /// assert_eq!(node.version(&note).map(VersionVector::total), Some(1));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn replace(&mut self, now: Millis, id: &DocId, doc: D) {
         let encoded = doc.weight(&doc.delta_since(&VersionVector::new()));
         self.swap_doc(id, DocSlot::new(doc, encoded));

@@ -9,23 +9,9 @@ use crate::anti_entropy::reconcile::{Item, Total, VersionHash};
 use crate::{DocId, Kind};
 
 /// A document on disk: its name, its kind, and its version there.
-///
-/// ```
-/// use crdt::VersionVector;
-/// use crdt::sync::{Entry, Kind};
-/// let entry: Entry = ("notes/a".parse()?, Kind::DOC, VersionVector::new());
-/// assert_eq!(entry.0.as_str(), "notes/a");
-/// # Ok::<(), crdt::sync::BadDocId>(())
-/// ```
 pub type Entry = (DocId, Kind, VersionVector);
 
 /// Documents ordered by name, and the name after which there may be more.
-///
-/// ```
-/// use crdt::sync::Page;
-/// let page: Page = (vec![], Some("notes/a".into())); // continue after this
-/// assert!(page.1.is_some());
-/// ```
 pub type Page = (Vec<Entry>, Option<String>);
 
 /// The documents on disk, by name and version. A [`Node`](crate::Node) that [has

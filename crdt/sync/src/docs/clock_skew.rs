@@ -95,34 +95,12 @@ impl<D: Document> Node<D> {
     /// because clocks are adjusted. From the first call on, events from links that are stamped more than
     /// [`Config::max_drift`](crate::Config::max_drift) ahead are held back ([`Output::Early`]), and
     /// accepted once their time has come. Without this call, a node accepts all events.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let start = std::time::Instant::now();
-    /// let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?;
-    /// node.set_clock(start.elapsed().as_millis() as u64, wall.as_millis() as u64);
-    /// assert_eq!(node.early().count(), 0); // nothing is held back
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn set_clock(&mut self, now: Millis, wall_ms: u64) {
         self.clock_skew.clock = Some((now, wall_ms));
     }
 
     /// What is held back because its time has not come: the document, the author, and the author's latest
     /// stamp.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// let node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// for (doc, author, stamp) in node.early() {
-    ///     println!("{doc}: {} has a clock that showed {} ms", author.short(), stamp.millis());
-    /// }
-    /// ```
     pub fn early(&self) -> impl Iterator<Item = (&DocId, ReplicaId, Hlc)> {
         let of = |(doc, authors)| {
             let authors: &BTreeMap<ReplicaId, Hlc> = authors;

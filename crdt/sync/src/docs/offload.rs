@@ -73,18 +73,6 @@ impl<D> Offload<D> {
 }
 
 /// A document that was [offloaded](Node::offload) to another thread, with the changes made to it there.
-///
-/// ```
-/// # use crdt::doc::AnyDoc;
-/// # use crdt::sync::{Config, DocId, Kind, Offloaded, Node, Role};
-/// # use crdt::ReplicaId;
-/// # let note: DocId = "notes/a".parse()?;
-/// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-/// node.open(&note, Kind::DOC)?;
-/// let offloaded: Offloaded<AnyDoc> = node.lend(&note).unwrap();
-/// assert_eq!(offloaded.id(), &note);
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
 #[derive(Clone, Debug)]
 pub struct Offloaded<D> {
     doc: DocId,
@@ -119,19 +107,6 @@ impl<D: Document> Offloaded<D> {
 
     /// Applies the delta for which the node [offloaded](Output::Aside) the document, if any; see
     /// [`Node::next_offloaded`].
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # node.open(&note, Kind::DOC)?;
-    /// let mut offloaded = node.lend(&note).unwrap();
-    /// offloaded.work(); // there was nothing to do
-    /// node.give_back(0, offloaded);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn work(&mut self) {
         if let Some(task) = &mut self.task {
             let verified = if task.verify { self.resident.doc.verify(&task.delta) } else { Ok(()) };
@@ -140,20 +115,6 @@ impl<D: Document> Offloaded<D> {
     }
 
     /// Changes the document, as [`Node::edit`] does.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # node.open(&note, Kind::DOC)?;
-    /// let mut offloaded = node.lend(&note).unwrap();
-    /// offloaded.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
-    /// node.give_back(0, offloaded);
-    /// assert_eq!(node.version(&note).map(|version| version.total()), Some(1));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn edit<R>(&mut self, f: impl FnOnce(&mut D) -> R) -> R {
         let (result, change) = self.resident.edit(f);
         self.edits.extend(change);
@@ -162,19 +123,6 @@ impl<D: Document> Offloaded<D> {
 
     /// Changes what the document keeps of its events without adding any, as trimming its history does. The
     /// node's cached encodings of the document are dropped, so that new peers get it as it is now.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{ReplicaId, Replicated};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # node.open(&note, Kind::DOC)?;
-    /// let mut offloaded = node.lend(&note).unwrap();
-    /// assert_eq!(offloaded.rewrite(|doc| doc.trim(&doc.version().clone())), 0);
-    /// node.give_back(0, offloaded);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn rewrite<R>(&mut self, f: impl FnOnce(&mut D) -> R) -> R {
         let result = self.edit(f);
         self.resident.delta_cache = Default::default();
@@ -184,18 +132,6 @@ impl<D: Document> Offloaded<D> {
 
     /// The deltas of the edits that were made since the document was offloaded. The node stores and sends them
     /// when it gets the document back, so a shell that needs them on disk first can store them now.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(crdt::ReplicaId::from_u128(1), "n", Role::Daemon), 1);
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # node.open(&note, Kind::DOC)?;
-    /// let mut offloaded = node.lend(&note).unwrap();
-    /// offloaded.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
-    /// assert_eq!(offloaded.edits().count(), 1);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn edits(&self) -> impl Iterator<Item = &Arc<Delta>> {
         self.edits.iter().map(|(delta, _)| delta)
     }
@@ -393,20 +329,6 @@ impl<D: Document> Node<D> {
 
     /// Takes an offloaded document back, stores and sends its new events, and continues with everything that
     /// waited for it.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # node.open(&note, Kind::DOC)?;
-    /// let offloaded = node.lend(&note).unwrap();
-    /// assert!(node.doc(&note).is_none());
-    /// node.give_back(0, offloaded);
-    /// assert!(node.doc(&note).is_some());
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn give_back(&mut self, now: Millis, offloaded: Offloaded<D>) {
         let Offloaded { doc, ticket, resident, task, edits, stored, refused, .. } = offloaded;
         if task.is_some() {

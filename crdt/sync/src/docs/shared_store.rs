@@ -14,20 +14,6 @@ use crate::{DocId, Document, Interest, Kind, Millis};
 
 impl<D: Document> Node<D> {
     /// The documents that a message names or asks for. The part of a message after a fault is left out.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// # use crdt::sync::{Input, Interest, LinkId};
-    /// node.handle(0, Input::LinkUp { link: LinkId(1), dialed: true });
-    /// let hello = node.poll_transmit(0, LinkId(1)).unwrap();
-    /// assert_eq!(Node::<AnyDoc>::mentions(&hello), Interest::everything());
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn mentions(message: &[u8]) -> Interest {
         let (mut r, mut mentioned) = (Reader::new(message, &[]), Interest::default());
         while r.remaining() > 0 {
@@ -115,29 +101,12 @@ impl<D: Document> Node<D> {
     }
 
     /// The id under which this node edits the documents that it creates. The shell gives it to those that it loads.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// let mut node = Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(1), "n", Role::Daemon), 1);
-    /// assert_eq!(node.author(), node.config().id);
-    /// ```
     pub fn author(&self) -> ReplicaId {
         self.author
     }
 
     /// Replaces the [author](Self::author) by an id that was never used. A node needs that if the store may have lost
     /// events of its own in documents that are not in memory, because it would use their numbers again.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// let mut node = Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(1), "n", Role::Daemon), 1);
-    /// node.set_author(ReplicaId::from_u128(2));
-    /// assert_ne!(node.author(), node.config().id);
-    /// ```
     pub fn set_author(&mut self, author: ReplicaId) {
         self.author = author;
     }

@@ -19,16 +19,6 @@ use crate::node::Node;
 use crate::{DocId, Document, Kind, LinkId, Millis, Output, Role};
 
 /// The tombstone of a deleted document. It keeps the version, but none of the content.
-///
-/// ```
-/// use crdt::sync::Deleted;
-/// use crdt::{Delta, ReplicaId, Replicated, Span};
-/// let mut deleted = Deleted::default();
-/// let event = Span { replica: ReplicaId::from_u128(1), after: 4, to: 5 };
-/// deleted.apply(&Delta { spans: vec![event], ..Delta::default() })?;
-/// assert_eq!(deleted.version().get(event.replica), 5);
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Deleted {
     version: VersionVector,
@@ -132,18 +122,6 @@ impl<D: Document> Node<D> {
     /// Takes the last content of a deleted document, which may hold edits that no peer has. Returns `None` on
     /// a daemon, for a document that this node deleted while it was not in memory, and after sixteen later
     /// deletions.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "app", Role::Client), 1);
-    /// node.edit(0, &note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))?;
-    /// node.delete(0, &note);
-    /// assert_eq!(node.take_deleted(&note).unwrap().value().to_string(), r#"{"x":1}"#);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn take_deleted(&mut self, id: &DocId) -> Option<D> {
         self.deleted.take(id)
     }

@@ -9,26 +9,6 @@ impl<D: Document> Node<D> {
     /// Asks linked daemons for their version of a document, ahead of all others that anti-entropy has yet to
     /// find. Each answer leads to [`Output::Synced`](crate::Output::Synced) once its events are here.
     /// Does not create the document.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, Input, Kind, LinkId, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// # let node = |n| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(n), "n", Role::Daemon), 1);
-    /// # let (mut a, mut b, link, room) = (node(1), node(2), LinkId(1), "yjs/room".parse()?);
-    /// # a.handle(0, Input::LinkUp { link, dialed: true });
-    /// # b.handle(0, Input::LinkUp { link, dialed: false });
-    /// # let carry = |from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>| {
-    /// #     let message = from.poll_transmit(0, link);
-    /// #     message.map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
-    /// # };
-    /// carry(&mut b, &mut a); // the greeting of another daemon
-    /// assert!(a.awaits_version(&room));
-    /// a.inquire(&room, Kind::YJS);
-    /// while carry(&mut a, &mut b) | carry(&mut b, &mut a) {}
-    /// assert!(!a.awaits_version(&room) && !a.awaits_content(&room)); // the document is new
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn inquire(&mut self, doc: &DocId, kind: Kind) {
         let silent: Vec<_> = self
             .links

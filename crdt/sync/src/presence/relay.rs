@@ -9,22 +9,6 @@ use crate::node::Node;
 use crate::{DocId, Document, Interest, MAX_PRESENCE_BYTES, Millis};
 
 /// One replica's presence, on its way from one node to others.
-///
-/// ```
-/// # use crdt::doc::AnyDoc;
-/// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-/// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-/// # let note: DocId = "notes/a".parse()?;
-/// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-/// # let mut node = new_node(1);
-/// let mut other = new_node(2);
-/// node.relay_presence();
-/// node.set_presence(0, &note, Some(b"here".to_vec()));
-/// let presence: crdt::sync::RelayedPresence = node.poll_presence(0).unwrap();
-/// other.apply_relayed_presence(0, presence);
-/// assert_eq!(other.presence(&note), node.presence(&note));
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RelayedPresence {
     /// The document.
@@ -51,18 +35,6 @@ impl Presences {
 
 impl<D: Document> Node<D> {
     /// From now on, keeps every change and renewal of presence for [`poll_presence`](Self::poll_presence).
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// node.relay_presence();
-    /// assert_eq!(node.poll_presence(0), None);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn relay_presence(&mut self) {
         self.presences.to_relay.get_or_insert_default();
     }

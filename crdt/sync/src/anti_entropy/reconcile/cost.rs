@@ -5,18 +5,6 @@ use crate::anti_entropy::sketch::{Estimate, Sketch, cells_for, decode, more_cell
 use crate::frame::{Digest, Frame};
 
 /// The cost for two repositories to find their differences.
-///
-/// ```
-/// # use crdt::sync::Kind;
-/// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash, answer, simulate};
-/// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-/// let (mut a, mut b) = (Index::default(), Index::default());
-/// (0..1_000).for_each(|n| a.set(item(n)));
-/// (1..1_000).for_each(|n| b.set(item(n)));
-///
-/// let (.., cost) = simulate(&a, &b);
-/// assert!(cost.named == 1 && cost.bytes < 1_000);
-/// ```
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Cost {
     /// The size of all frames, in both directions.

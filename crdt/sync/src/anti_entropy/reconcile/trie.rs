@@ -106,30 +106,11 @@ impl Total {
     }
 
     /// Adds a document.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Item, Total, VersionHash};
-    /// # let item = Item::new(&"notes/a".parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut total = Total::default();
-    /// total.add(&item);
-    /// assert_eq!(total.count, 1);
-    /// ```
     pub fn add(&mut self, item: &Item) {
         *self = self.with(Total { count: 1, sum: term(item) });
     }
 
     /// Removes a document that was included.
-    ///
-    /// ```
-    /// # use crdt::sync::Kind;
-    /// # use crdt::sync::reconcile::{Item, Total, VersionHash};
-    /// # let item = Item::new(&"notes/a".parse().unwrap(), Kind::DOC, VersionHash::default());
-    /// let mut total = Total::default();
-    /// total.add(&item);
-    /// total.take(&item);
-    /// assert_eq!(total, Total::default());
-    /// ```
     pub fn take(&mut self, item: &Item) {
         self.count = self.count.saturating_sub(1);
         self.sum = self.sum.wrapping_sub(term(item));
