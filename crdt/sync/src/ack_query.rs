@@ -13,21 +13,21 @@
 //! daemons within that reach. Some may have no disk, so each round doubles the reach (expanding ring search).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 
 use crdt_core::util::sort::LeanCollect;
 use crdt_core::{ReplicaId, VersionVector};
 
-use crate::docs::slot::DocSlot;
+use crate::docs::{DocSlot, Docs};
 use crate::frame::{Frame, QueryFrame};
-use crate::link::{Fault, Link};
-use crate::node::Node;
+use crate::io::Outputs;
+use crate::link::queries::{MAX_ANSWERS, QueryId};
+use crate::link::{Fault, Link, Links};
 use crate::quota::Quota;
-use crate::{DocId, Document, Kind, LinkId, Millis, Output, Role};
+use crate::{Config, DocId, Document, Kind, LinkId, Millis, Output, Role};
 
 /// The maximum size of the open queries from one link, in version entries.
 const MAX_QUERY_ENTRIES: usize = 65_536;
-/// The maximum number of questions or answers that wait on a link, and of answers counted for one query.
-pub(super) const MAX_ANSWERS: usize = 65_536;
 /// How long a node keeps a question of another, in ms.
 const KEPT_FOR: Millis = 20_000;
 /// When the asking node first repeats a query, in ms. The interval then doubles.
@@ -43,9 +43,6 @@ pub enum QueryTarget {
     /// This peer, a daemon or a client in its current run, once it has the events.
     Peer(ReplicaId),
 }
-
-/// The asking node, and the number that it gave the query.
-type QueryId = (ReplicaId, u64);
 
 /// A query as one node stores it.
 #[derive(Clone, Debug)]
@@ -166,95 +163,70 @@ impl AckQuery {
             QueryTarget::Peer(_) => usize::MAX,
         }
     }
-}
 
-/// The Question and Answer frames to send on one link. What does not fit is sent in a later round.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct LinkQueries {
-    questions: BTreeSet<QueryId>,
-    answers: BTreeSet<(QueryId, ReplicaId)>,
-}
-
-impl LinkQueries {
-    fn push_question(&mut self, query_id: QueryId) {
-        // An entry may outlive its query, so the set needs a limit of its own.
-        if self.questions.len() < MAX_ANSWERS {
-            self.questions.insert(query_id);
-        }
-    }
-
-    fn push_answer(&mut self, query_id: QueryId, by: ReplicaId) {
-        if self.answers.len() < MAX_ANSWERS {
-            self.answers.insert((query_id, by));
-        }
-    }
-
-    pub(crate) fn has_question(&self) -> bool {
-        !self.questions.is_empty()
-    }
-
-    pub(crate) fn has_answer(&self) -> bool {
-        !self.answers.is_empty()
-    }
-
-    #[cfg(test)]
-    pub(crate) fn queued_questions(&self) -> usize {
-        self.questions.len()
+    /// Whether it may go over a link: peers that do not carry a document know nothing about it.
+    fn may_forward(&self, link: &Link, our_role: Role) -> bool {
+        let Some(peer) = link.handshake.peer().filter(|_| self.from != Some(link.id())) else { return false };
+        let relays = self.from.is_none() || our_role == Role::Daemon;
+        let about = self.target == QueryTarget::Peer(peer.id);
+        let carries = peer.role == Role::Daemon && link.scope.wants(&self.doc);
+        relays && self.reach() > 0 && (about || carries) && link.scope.may_read(&self.doc)
     }
 }
 
-impl<D: Document> Node<D> {
-    /// Asks the network which peers have these events of a document, over any number of links, until a moment
-    /// or until [`withdraw`](Self::withdraw). Returns the number of the question: [`Output::Answered`] and
-    /// [`answers`](Self::answers) report who said yes; this node's own disk does not count. A daemon that
-    /// restarts gets a new id, so one disk may be reported twice.
-    ///
-    /// It costs a frame for each link within reach, repeated after half a second and then less and less
-    /// often, and one for each answer and link on its way back. Only the [heads](VersionVector::heads) of `wanted` are sent.
-    /// Questions with more than 65,535 of them,
-    /// or about a document that is not here, are never answered.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Kind, LinkId, Node, Output, Role, QueryTarget};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut a: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # let mut b: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(2), "n2", Role::Daemon), 2);
-    /// # let link = LinkId(1);
-    /// # a.handle(0, Input::LinkUp { link, dialed: true });
-    /// # b.handle(0, Input::LinkUp { link, dialed: false });
-    /// # fn carry(from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>) -> bool {
-    /// #     let message = from.poll_transmit(0, LinkId(1));
-    /// #     message.map(|bytes| to.handle(0, Input::Frame { link: LinkId(1), bytes })).is_some()
-    /// # }
-    /// # let meet = |a: &mut Node<AnyDoc>, b: &mut Node<AnyDoc>| while carry(a, b) | carry(b, a) {};
-    /// # let put = |node: &mut Node<AnyDoc>, note: &DocId| {
-    /// #     node.edit(0, note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))
-    /// # };
-    /// meet(&mut a, &mut b);
-    /// put(&mut a, &note)?;
-    /// let version = a.version(&note).unwrap().clone();
-    /// let seen = a.ask(0, &note, version.clone(), QueryTarget::Peer(b.config().id), 60_000);
-    /// let safe = a.ask(0, &note, version.clone(), QueryTarget::Disks(1), 60_000);
-    /// meet(&mut a, &mut b);
-    /// assert!(a.answers(seen).eq([b.config().id]));
-    /// assert_eq!(a.answers(safe).count(), 0); // it is not on a disk there
-    /// b.handle(9, Input::Durable { doc: note, version });
-    /// meet(&mut a, &mut b);
-    /// assert!(a.answers(safe).eq([b.config().id]));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn ask(
+/// A Question frame, decoded.
+pub(crate) struct Question {
+    id: QueryId,
+    query: AckQuery,
+}
+
+impl Question {
+    /// Returns `None` if the peer may not ask in that name.
+    pub(crate) fn decode(
+        now: Millis,
+        asked: &QueryFrame,
+        link: &Link,
+        our_id: ReplicaId,
+    ) -> Result<Option<Self>, Fault> {
+        let (doc, kind) = link.wire.doc_at(asked.doc)?;
+        let asker = link.wire.replica_at(asked.asker)?;
+        let wanted = link.wire.decode_version(&asked.wanted)?;
+        let target = match asked.peer {
+            Some(peer) => QueryTarget::Peer(link.wire.replica_at(peer)?),
+            // This link was one of them.
+            None => QueryTarget::Disks(usize::try_from(asked.reach).unwrap_or(usize::MAX).saturating_sub(1)),
+        };
+        let query = AckQuery {
+            doc,
+            kind: Some(kind),
+            wanted,
+            target,
+            round: asked.round,
+            from: Some(link.id()),
+            due: now.saturating_add(KEPT_FOR),
+            until: 0,
+            answered: false,
+            by: BTreeSet::new(),
+        };
+        let may_ask = link.handshake.may_speak_for(asker) && asker != our_id;
+        Ok(may_ask.then_some(Question { id: (asker, asked.number), query }))
+    }
+}
+
+/// Asking, forwarding and answering.
+impl AckQueries {
+    /// Opens a query of this node, which must then be [forwarded](Self::forward).
+    pub(crate) fn ask(
         &mut self,
         now: Millis,
         doc: &DocId,
         wanted: VersionVector,
         target: QueryTarget,
         until: Millis,
-    ) -> u64 {
-        self.queries.last += 1;
-        let number = self.queries.last;
+        our_id: ReplicaId,
+    ) -> QueryId {
+        self.last += 1;
+
         let question = AckQuery {
             doc: doc.clone(),
             kind: None,
@@ -267,63 +239,41 @@ impl<D: Document> Node<D> {
             answered: true,
             by: BTreeSet::new(),
         };
-        let query_id = (self.config.id, number);
-        self.queries.put(query_id, question);
-        self.forward_query(query_id);
-        self.mark_links_dirty();
-        number
+        let query_id = (our_id, self.last);
+        self.put(query_id, question);
+        query_id
     }
 
-    /// Ends a question.
-    pub fn withdraw(&mut self, question: u64) {
-        self.queries.remove((self.config.id, question));
+    pub(crate) fn withdraw(&mut self, query_id: QueryId) {
+        self.remove(query_id);
     }
 
-    /// The peers that have answered a question of this node with yes, in order; none if there is no such
-    /// question. See [`ask`](Self::ask).
-    pub fn answers(&self, question: u64) -> impl Iterator<Item = ReplicaId> {
-        let question = self.queries.all.get(&(self.config.id, question));
-        question.into_iter().flat_map(|question| question.by.iter().copied())
-    }
-
-    /// Whether a question may go over a link: peers that do not carry a document know nothing about it.
-    fn may_forward(&self, question: &AckQuery, of: LinkId, link: &Link) -> bool {
-        let Some(peer) = link.handshake.peer().filter(|_| question.from != Some(of)) else { return false };
-        let relays = question.from.is_none() || self.config.role == Role::Daemon;
-        let about = question.target == QueryTarget::Peer(peer.id);
-        let carries = peer.role == Role::Daemon && link.scope.wants(&question.doc);
-        relays && question.reach() > 0 && (about || carries) && link.scope.may_read(&question.doc)
+    /// The peers that have answered a query of this node.
+    pub(crate) fn answers(&self, query_id: QueryId) -> impl Iterator<Item = ReplicaId> {
+        self.all.get(&query_id).into_iter().flat_map(|question| question.by.iter().copied())
     }
 
     /// Queues a query on all links that it may cross.
-    fn forward_query(&mut self, query_id: QueryId) {
-        let Some(question) = self.queries.all.get(&query_id) else { return };
-        let over = self.links.iter().filter(|(id, link)| self.may_forward(question, *id, link));
-        let over: Vec<LinkId> = over.map(|(id, _)| id).collect();
-        for id in over {
-            if let Some(link) = self.links.get_mut(&id) {
+    pub(crate) fn forward(&self, query_id: QueryId, links: &mut Links, our_role: Role) {
+        let Some(question) = self.all.get(&query_id) else { return };
+        for id in links.matching(|link| question.may_forward(link, our_role)) {
+            if let Some(link) = links.get_mut(&id) {
                 link.queries.push_question(query_id);
             }
         }
     }
 
     /// Queues all queries that may cross a new link.
-    pub(crate) fn queue_all_queries(&mut self, id: LinkId) {
-        let Some(link) = self.links.get(&id) else { return };
-        let all = self.queries.all.iter();
-        let query_ids: BTreeSet<QueryId> = all
-            .filter(|(_, question)| self.may_forward(question, id, link))
-            .map(|(query_id, _)| *query_id)
-            .lean_collect();
-        if let Some(link) = self.links.get_mut(&id) {
-            link.queries.questions = query_ids;
-        }
+    pub(crate) fn queue_all(&self, link: &mut Link, our_role: Role) {
+        let crossing = self.all.iter().filter(|(_, question)| question.may_forward(link, our_role));
+        let crossing = crossing.map(|(query_id, _)| *query_id).lean_collect();
+        link.queries.set_questions(crossing);
     }
 
     /// Drops expired queries, and starts the next round of this node's own.
-    pub(crate) fn repeat_queries(&mut self, now: Millis) {
-        while let Some((due, query_id)) = self.queries.due.first().copied().filter(|(due, _)| *due <= now) {
-            let Some(question) = self.queries.remove(query_id) else { return };
+    pub(crate) fn handle_timeout(&mut self, now: Millis, links: &mut Links, our_role: Role) {
+        while let Some((due, query_id)) = self.due.first().copied().filter(|(due, _)| *due <= now) {
+            let Some(question) = self.remove(query_id) else { return };
             if question.until > now {
                 let round = question.round + 1;
                 let later = FIRST_REPEAT.saturating_mul(1 << round.min(10)).min(MAX_REPEAT);
@@ -332,88 +282,62 @@ impl<D: Document> Node<D> {
                     QueryTarget::Disks(links) => QueryTarget::Disks(links.saturating_mul(2)),
                     peer @ QueryTarget::Peer(_) => peer,
                 };
-                self.queries.put(query_id, AckQuery { round, due, target, ..question });
-                self.forward_query(query_id);
+                self.put(query_id, AckQuery { round, due, target, ..question });
+                self.forward(query_id, links, our_role);
             }
         }
     }
 
     /// Answers the queries that were waiting for a document to change or become durable.
-    pub(crate) fn answer_queries_about(&mut self, doc: &DocId) {
-        for query_id in self.queries.unanswered(doc) {
-            self.answer(query_id);
+    pub(crate) fn answer_about<D: Document>(
+        &mut self,
+        doc: &DocId,
+        links: &mut Links,
+        docs: &Docs<D>,
+        config: &Config,
+    ) {
+        for query_id in self.unanswered(doc) {
+            self.answer(query_id, links, docs, config);
         }
     }
 
-    fn answer(&mut self, query_id: QueryId) {
-        let Some(question) = self.queries.all.get_mut(&query_id).filter(|question| !question.answered) else {
+    fn answer<D: Document>(&mut self, query_id: QueryId, links: &mut Links, docs: &Docs<D>, config: &Config) {
+        let Some(question) = self.all.get_mut(&query_id).filter(|question| !question.answered) else {
             return;
         };
         let empty = VersionVector::new();
-        let slot = self.docs.get(&question.doc);
+        let slot = docs.get(&question.doc);
         let have = match question.target {
-            QueryTarget::Peer(peer) if peer == self.config.id => slot.map_or(&empty, DocSlot::version),
-            QueryTarget::Disks(_) if self.config.role == Role::Daemon => {
-                slot.map_or(&empty, DocSlot::durable)
-            }
+            QueryTarget::Peer(peer) if peer == config.id => slot.map_or(&empty, DocSlot::version),
+            QueryTarget::Disks(_) if config.role == Role::Daemon => slot.map_or(&empty, DocSlot::durable),
             _ => return,
         };
         if have.covers(&question.wanted) {
             question.answered = true;
-            if let Some(link) = question.from {
-                self.send_answer(link, query_id, self.config.id);
+            if let Some(link) = question.from.and_then(|from| links.get_mut(&from)) {
+                link.queries.push_answer(query_id, config.id);
             }
         }
     }
 
-    fn send_answer(&mut self, to: LinkId, question: QueryId, by: ReplicaId) {
-        if let Some(link) = self.links.get_mut(&to) {
-            link.queries.push_answer(question, by);
-        }
-    }
-
-    pub(crate) fn handle_question(
+    pub(crate) fn handle_question<D: Document>(
         &mut self,
-        now: Millis,
-        id: LinkId,
-        asked: &QueryFrame,
-    ) -> Result<(), Fault> {
-        let Some(link) = self.links.get(&id) else { return Ok(()) };
-        let (doc, kind) = link.wire.doc_at(asked.doc)?;
-        let (asker, wanted) = (link.wire.replica_at(asked.asker)?, link.wire.decode_version(&asked.wanted)?);
-        let target = match asked.peer {
-            Some(peer) => QueryTarget::Peer(link.wire.replica_at(peer)?),
-            // This link was one of them.
-            None => QueryTarget::Disks(usize::try_from(asked.reach).unwrap_or(usize::MAX).saturating_sub(1)),
-        };
-        if !link.handshake.may_speak_for(asker) || asker == self.config.id || !self.admit_doc(id, &doc, kind)
-        {
-            return Ok(());
+        from: LinkId,
+        Question { id, query }: Question,
+        links: &mut Links,
+        docs: &Docs<D>,
+        config: &Config,
+    ) {
+        let old = self.all.get(&id);
+        if old.is_some_and(|old| (old.round, old.reach()) >= (query.round, query.reach())) {
+            return;
         }
-        let query_id = (asker, asked.number);
-        let question = AckQuery {
-            doc,
-            kind: Some(kind),
-            wanted,
-            target,
-            round: asked.round,
-            from: Some(id),
-            due: now.saturating_add(KEPT_FOR),
-            until: 0,
-            answered: false,
-            by: BTreeSet::new(),
-        };
-        let old = self.queries.all.get(&query_id);
-        if old.is_some_and(|old| (old.round, old.reach()) >= (question.round, question.reach())) {
-            return Ok(());
+        let replaced = old.filter(|old| old.from == Some(from)).map_or(0, AckQuery::weight);
+        if self.make_room(from, id.0, query.weight().saturating_sub(replaced)) {
+            self.put(id, query);
+            self.answer(id, links, docs, config);
+            self.forward(id, links, config.role);
         }
-        let replaced = old.filter(|old| old.from == Some(id)).map_or(0, AckQuery::weight);
-        if self.queries.make_room(id, asker, question.weight().saturating_sub(replaced)) {
-            self.queries.put(query_id, question);
-            self.answer(query_id);
-            self.forward_query(query_id);
-        }
-        Ok(())
     }
 
     pub(crate) fn handle_answer(
@@ -422,11 +346,13 @@ impl<D: Document> Node<D> {
         asker: u64,
         number: u64,
         by: u64,
+        links: &mut Links,
+        outputs: &mut Outputs,
     ) -> Result<(), Fault> {
-        let Some(link) = self.links.get(&id) else { return Ok(()) };
+        let Some(link) = links.get(&id) else { return Ok(()) };
         let (query_id, by) = ((link.wire.replica_at(asker)?, number), link.wire.replica_at(by)?);
         let client = link.handshake.peer().filter(|peer| peer.role == Role::Client);
-        let Some(question) = self.queries.all.get_mut(&query_id) else { return Ok(()) };
+        let Some(question) = self.all.get_mut(&query_id) else { return Ok(()) };
         let fits = match question.target {
             QueryTarget::Disks(_) => client.is_none() && by != query_id.0,
             QueryTarget::Peer(peer) => by == peer && client.is_none_or(|client| client.id == peer),
@@ -435,26 +361,28 @@ impl<D: Document> Node<D> {
             return Ok(());
         }
         match question.from {
-            Some(from) => self.send_answer(from, query_id, by),
+            Some(from) => {
+                if let Some(link) = links.get_mut(&from) {
+                    link.queries.push_answer(query_id, by);
+                }
+            }
             None => {
                 if question.by.len() < MAX_ANSWERS && question.by.insert(by) {
                     let doc = question.doc.clone();
-                    self.outputs.push_back(Output::Answered { question: number, doc, by });
+                    outputs.push_back(Output::Answered { question: number, doc, by });
                 }
             }
         }
         Ok(())
     }
 
-    pub(crate) fn stage_question(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let Some(query_id) = link.queries.questions.pop_first() else { return Ok(()) };
-        let question =
-            self.queries.all.get(&query_id).filter(|question| question.weight() <= MAX_QUERY_ENTRIES);
+    pub(crate) fn stage_question<D: Document>(&self, link: &mut Link, docs: &Docs<D>) -> Result<(), Fault> {
+        let Some(query_id) = link.queries.next_question() else { return Ok(()) };
+        let question = self.all.get(&query_id).filter(|question| question.weight() <= MAX_QUERY_ENTRIES);
         let Some(question) = question else { return Ok(()) };
         // A document that does not exist anywhere yet has no kind; it may have one when the question is
         // repeated.
-        let slot = self.docs.get(&question.doc).map(DocSlot::kind);
+        let slot = docs.get(&question.doc).map(DocSlot::kind);
         let Some(kind) = slot.or(question.kind) else { return Ok(()) };
         let doc = link.doc_index(&question.doc, kind)?;
         let asker = link.wire.replica_index(query_id.0)?;
@@ -467,21 +395,12 @@ impl<D: Document> Node<D> {
         link.wire.stage(&Frame::Question(QueryFrame { doc, asker, number, round, reach, peer, wanted }));
         Ok(())
     }
-
-    pub(crate) fn stage_answer(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let Some((query_id, by)) = link.queries.answers.pop_first() else { return Ok(()) };
-        let (asker, by) = (link.wire.replica_index(query_id.0)?, link.wire.replica_index(by)?);
-        link.wire.stage(&Frame::Answer { asker, number: query_id.1, by });
-        Ok(())
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::frame::Hello;
-    use crate::{Config, Input};
+    use crate::PeerInfo;
     use crdt_doc::Doc;
 
     const LINK: LinkId = LinkId(1);
@@ -490,21 +409,33 @@ mod tests {
         ReplicaId::from_u128(n)
     }
 
-    /// A node linked to peer 2, of this role, which has named a document, and replicas 1 to 4 with indices
-    /// from 0.
-    fn met(role: Role) -> Node<Doc> {
-        let mut node: Node<Doc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
-        node.handle(0, Input::LinkUp { link: LINK, dialed: false });
-        let hello = Hello::of(id(2), role);
-        say(&mut node, &Frame::Hello(hello));
-        say(&mut node, &Frame::DefineDoc { kind: Kind::DOC, name: "doc".parse().unwrap() });
-        (1..=4).for_each(|n| say(&mut node, &Frame::DefineReplica(id(n))));
-        node
+    struct Daemon {
+        queries: AckQueries,
+        links: Links,
+        docs: Docs<Doc>,
+        config: Config,
     }
 
-    fn say(node: &mut Node<Doc>, frame: &Frame) {
-        node.handle(0, Input::Frame { link: LINK, bytes: frame.to_bytes() });
-        assert!(node.links.contains_key(&LINK), "{frame:?}");
+    impl Daemon {
+        /// Peer 2, of this role, has named a document, and replicas 1 to 4 with indices from 0.
+        fn linked_to(role: Role) -> Self {
+            let mut links = Links::default();
+            links.insert(LINK, false);
+            let peer = PeerInfo { id: id(2), name: String::new(), address: String::new(), role };
+            links.set_peer(LINK, peer, Default::default());
+            let wire = &mut links.get_mut(&LINK).unwrap().wire;
+            wire.handle_define_doc("doc".parse().unwrap(), Kind::DOC, None).unwrap();
+            (1..=4).for_each(|n| wire.handle_define_replica(id(n)).unwrap());
+            let config = Config::new(id(1), "n1", Role::Daemon);
+            Daemon { queries: AckQueries::default(), links, docs: Docs::new(&config), config }
+        }
+
+        fn receive(&mut self, asked: &QueryFrame) {
+            if let Some(question) = Question::decode(0, asked, self.links.get(&LINK).unwrap(), id(1)).unwrap()
+            {
+                self.queries.handle_question(LINK, question, &mut self.links, &self.docs, &self.config);
+            }
+        }
     }
 
     #[test]
@@ -520,11 +451,21 @@ mod tests {
             (Role::Daemon, QueryTarget::Peer(id(3)), 3, true),
             (Role::Daemon, QueryTarget::Peer(id(3)), 2, false),
         ] {
-            let mut node = met(role);
-            let number = node.ask(0, &"doc".parse().unwrap(), VersionVector::new(), target, 1_000);
-            say(&mut node, &Frame::Answer { asker: 0, number, by: by - 1 });
-            assert_eq!(node.answers(number).count(), usize::from(counts), "{role:?} for {by} of {target:?}");
-            say(&mut node, &Frame::Answer { asker: 0, number: number + 1, by: by - 1 }); // no such question
+            let mut daemon = Daemon::linked_to(role);
+            let query =
+                daemon.queries.ask(0, &"doc".parse().unwrap(), VersionVector::new(), target, 1_000, id(1));
+            // There is no question with the second number.
+            for number in [query.1, query.1 + 1] {
+                daemon
+                    .queries
+                    .handle_answer(LINK, 0, number, by - 1, &mut daemon.links, &mut Outputs::new())
+                    .unwrap();
+            }
+            assert_eq!(
+                daemon.queries.answers(query).count(),
+                usize::from(counts),
+                "{role:?} for {by} of {target:?}"
+            );
         }
     }
 
@@ -539,41 +480,39 @@ mod tests {
             peer: None,
             wanted: (0..4).map(|replica| (replica, 1)).collect(),
         };
-        let mut node = met(Role::Client);
-        say(&mut node, &Frame::Question(QueryFrame { asker: 2, ..asked(0) }));
-        assert_eq!(node.queries.all.len(), 0);
-        (0..20_000).for_each(|number| say(&mut node, &Frame::Question(asked(number))));
-        assert_eq!(node.queries.all.len(), MAX_QUERY_ENTRIES / 5);
+        let mut daemon = Daemon::linked_to(Role::Client);
+        daemon.receive(&QueryFrame { asker: 2, ..asked(0) });
+        assert_eq!(daemon.queries.all.len(), 0);
+        (0..20_000).for_each(|number| daemon.receive(&asked(number)));
+        assert_eq!(daemon.queries.all.len(), MAX_QUERY_ENTRIES / 5);
         // A repetition in the same round changes nothing; one in a later round replaces the earlier.
-        say(&mut node, &Frame::Question(QueryFrame { round: 1, ..asked(0) }));
-        assert_eq!(node.queries.all.get(&(id(2), 0)).map(|question| question.round), Some(1));
-        assert_eq!(node.queries.asked.get(&LINK).map(Quota::all), Some(MAX_QUERY_ENTRIES / 5 * 5));
-        node.handle(KEPT_FOR, Input::Wake);
-        assert!(node.queries.all.is_empty() && node.queries.of_doc.is_empty());
-        assert!(node.queries.asked.is_empty() && node.queries.due.is_empty());
-        assert!(node.queries.of_link.is_empty());
+        daemon.receive(&QueryFrame { round: 1, ..asked(0) });
+        assert_eq!(daemon.queries.all.get(&(id(2), 0)).map(|question| question.round), Some(1));
+        assert_eq!(daemon.queries.asked.get(&LINK).map(Quota::all), Some(MAX_QUERY_ENTRIES / 5 * 5));
+        daemon.queries.handle_timeout(KEPT_FOR, &mut daemon.links, Role::Daemon);
+        assert!(daemon.queries.all.is_empty() && daemon.queries.of_doc.is_empty());
+        assert!(daemon.queries.asked.is_empty() && daemon.queries.due.is_empty());
+        assert!(daemon.queries.of_link.is_empty());
     }
 
     /// Regression test: one app's questions took all room on the link between two daemons, so nobody else's
     /// were asked there.
     #[test]
     fn who_asks_most_gives_way_to_others() {
-        let asked = |asker, number| {
-            Frame::Question(QueryFrame {
-                doc: 0,
-                asker,
-                number,
-                round: 0,
-                reach: 3,
-                peer: None,
-                wanted: vec![],
-            })
+        let asked = |asker, number| QueryFrame {
+            doc: 0,
+            asker,
+            number,
+            round: 0,
+            reach: 3,
+            peer: None,
+            wanted: vec![],
         };
-        let mut node = met(Role::Daemon);
-        (0..=MAX_QUERY_ENTRIES as u64).for_each(|number| say(&mut node, &asked(2, number)));
-        assert_eq!(node.queries.all.len(), MAX_QUERY_ENTRIES);
-        (0..100).for_each(|number| say(&mut node, &asked(3, number)));
-        assert_eq!(node.queries.all.range((id(4), 0)..).count(), 100);
-        assert_eq!(node.queries.all.len(), MAX_QUERY_ENTRIES);
+        let mut daemon = Daemon::linked_to(Role::Daemon);
+        (0..=MAX_QUERY_ENTRIES as u64).for_each(|number| daemon.receive(&asked(2, number)));
+        assert_eq!(daemon.queries.all.len(), MAX_QUERY_ENTRIES);
+        (0..100).for_each(|number| daemon.receive(&asked(3, number)));
+        assert_eq!(daemon.queries.all.range((id(4), 0)..).count(), 100);
+        assert_eq!(daemon.queries.all.len(), MAX_QUERY_ENTRIES);
     }
 }

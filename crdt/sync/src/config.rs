@@ -1,8 +1,11 @@
 //! The settings of a node: its identity, its [`Role`], the documents that it wants, and its timers.
 
+use std::fmt::Debug;
+
 use crdt_core::ReplicaId;
 
-use crate::{DocId, Fleet, Interest, Millis};
+use crate::sketch::Fleet;
+use crate::{DocId, Interest, Millis};
 #[cfg(doc)]
 use crate::{Node, Output};
 

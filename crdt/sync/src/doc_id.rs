@@ -1,12 +1,11 @@
 //! [`DocId`]: the name of a document.
 
 use std::fmt;
+use std::fmt::Debug;
 use std::str::FromStr;
 use std::sync::Arc;
 
 use crdt_core::messages;
-
-use crate::anti_entropy::reconcile;
 
 /// The name of a document: 1 to 640 bytes of UTF-8 without control characters, such as `notes/shopping`.
 ///
@@ -21,7 +20,7 @@ use crate::anti_entropy::reconcile;
 /// ```
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DocId {
-    /// A hash of the name, by which documents are also [reconciled](reconcile) with peers.
+    /// A hash of the name, by which documents are also [reconciled](crate::reconcile) with peers.
     pub(super) key: [u64; 2],
     name: Arc<str>,
 }
@@ -42,7 +41,7 @@ impl DocId {
 
     /// The hash bucket of the name, one of 4096, given as the lowest hash in the bucket.
     pub fn part(&self) -> u64 {
-        reconcile::part(self.place())
+        part(self.place())
     }
 
     /// The 64-bit hash by which names are ordered. Same as [`place`](Self::place).
@@ -96,7 +95,7 @@ impl FromStr for DocId {
         } else if let Some((at, _)) = s.char_indices().find(|(_, c)| c.is_control()) {
             return Err(BadDocId::Control { at });
         }
-        Ok(DocId { key: reconcile::key(s), name: s.into() })
+        Ok(DocId { key: key(s), name: s.into() })
     }
 }
 
@@ -110,4 +109,31 @@ impl fmt::Debug for DocId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&*self.name, f)
     }
+}
+
+/// For documents that are only on disk, there is a sum for each prefix of this many nibbles.
+pub(crate) const PART_DEPTH: u8 = 3;
+
+/// Mixes two words into one (folded multiplication).
+pub(crate) fn fold(a: u64, b: u64) -> u64 {
+    let product = u128::from(a ^ 0x9e37_79b9_7f4a_7c15) * u128::from(b ^ 0xd1b5_4a32_d192_ed03);
+    (product as u64) ^ ((product >> 64) as u64) ^ a.rotate_left(32)
+}
+
+/// A hash of a document's name. The first half is the document's place among all.
+pub(crate) fn key(name: &str) -> [u64; 2] {
+    let (mut high, mut low) = (name.len() as u64, 1);
+    for chunk in name.as_bytes().chunks(8) {
+        let mut word = [0; 8];
+        word.iter_mut().zip(chunk).for_each(|(to, from)| *to = *from);
+        let word = u64::from_be_bytes(word);
+        high = fold(high, word);
+        low = fold(low ^ word, 0xa076_1d64_78bd_642f);
+    }
+    [fold(high, 0xe703_7ed1_a0b4_28db), low]
+}
+
+/// The first place of the part that contains a place.
+pub(crate) fn part(place: u64) -> u64 {
+    place & !(u64::MAX >> (4 * u32::from(PART_DEPTH)))
 }

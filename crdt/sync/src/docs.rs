@@ -1,33 +1,41 @@
-//! [`Docs`]: the table of a node's documents, by name and by prefix, with the index that anti-entropy
-//! compares.
+//! [`Docs`]: the table of a node's documents, by name and by prefix, with the indexes that anti-entropy
+//! compares. These are updated with each change, so that a comparison scans nothing.
 //!
 //! A document is in one of three tiers: *resident* with its content, *evicted* with only its name and version
 //! in memory, or only on disk, where the [`Catalogue`] finds it. The first two are *here*.
 
-mod apply;
-pub(super) mod cache;
-pub(super) mod catalogue;
-pub(super) mod clock_skew;
-pub(super) mod delta_cache;
+pub(crate) mod cache;
+mod change_feed;
+pub(crate) mod delta_cache;
 mod lifecycle;
-pub(super) mod offload;
-pub(super) mod pending;
+mod lookups;
+pub(crate) mod offload;
+pub(crate) mod pending;
 mod prefix_index;
-mod shared_store;
-pub(super) mod slot;
-pub(super) mod tombstone;
+pub(crate) mod scoped_index;
+pub(crate) mod slot;
+pub(crate) mod steps;
+pub(crate) mod tombstone;
 
 use std::collections::{BTreeMap, btree_map};
+use std::fmt::Debug;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::Arc;
 
-use crdt_core::VersionVector;
+use crdt_core::{ReplicaId, VersionVector};
 
-use crate::anti_entropy::reconcile::{Index, Item, Total};
-use crate::docs::catalogue::{Catalogue, Entry, Page};
+use crate::docs::cache::DocCache;
+use crate::docs::change_feed::ChangeFeed;
+use crate::docs::lookups::Lookups;
 use crate::docs::prefix_index::PrefixIndex;
-use crate::docs::slot::DocSlot;
-use crate::{DocId, Document, Interest, Kind};
+use crate::docs::scoped_index::ScopedIndexes;
+use crate::index::catalogue::{Catalogue, Page};
+use crate::index::{Index, Item, catalogue};
+use crate::sketch::Sketch;
+use crate::{Config, DocId, Document, Entry, Interest, Kind};
+
+pub(crate) use delta_cache::events;
+pub(crate) use slot::DocSlot;
 
 /// The kind assumed for a document that the disk could not report: no program has documents of this kind.
 const UNREADABLE: Kind = Kind(u8::MAX);
@@ -43,8 +51,17 @@ pub(crate) struct Docs<D> {
     here: BTreeMap<DocId, DocSlot<D>>,
     /// The same documents sorted by name, for peers that want a prefix.
     names: PrefixIndex,
+    /// The id under which local edits are made.
+    author: ReplicaId,
+    cache: DocCache,
+
     /// All documents that have any content.
     index: Index,
+    scoped: ScopedIndexes,
+    /// Present if the node belongs to a fleet.
+    sketch: Option<Sketch>,
+    feed: ChangeFeed,
+
     disk: Option<Arc<dyn Catalogue>>,
     /// The documents found in the catalogue since the last [`trim_names`](Self::trim_names).
     lookups: Lookups<D>,
@@ -54,14 +71,32 @@ pub(crate) struct Docs<D> {
     hand: DocId,
 }
 
-impl<D> Default for Docs<D> {
-    fn default() -> Self {
-        let (here, names, index, lookups) = Default::default();
-        Docs { here, names, index, disk: None, lookups, max_names: usize::MAX, hand: DocId::before([0; 2]) }
-    }
-}
-
 impl<D: Document> Docs<D> {
+    pub(crate) fn new(config: &Config) -> Self {
+        Docs {
+            here: BTreeMap::new(),
+            names: PrefixIndex::default(),
+            author: config.id,
+            cache: DocCache::default(),
+            index: Index::default(),
+            scoped: ScopedIndexes::default(),
+            sketch: config.fleet.map(Sketch::new),
+            feed: ChangeFeed::default(),
+            disk: None,
+            lookups: Lookups::default(),
+            max_names: usize::MAX,
+            hand: DocId::before([0; 2]),
+        }
+    }
+
+    pub(crate) fn author(&self) -> ReplicaId {
+        self.author
+    }
+
+    pub(crate) fn set_author(&mut self, author: ReplicaId) {
+        self.author = author;
+    }
+
     /// From now on, documents on disk are looked up there.
     pub(crate) fn set_catalogue(&mut self, disk: Arc<dyn Catalogue>, cache_bytes: usize) {
         self.index.allow_on_disk("", &disk);
@@ -97,26 +132,17 @@ impl<D: Document> Docs<D> {
         &self.index
     }
 
-    /// Brings a document's index item up to date. Returns the old and the new item, unless it is empty.
-    fn reindex(&mut self, id: &DocId) -> Option<(Option<Item>, Item)> {
-        let item = self.item(id)?;
-        Some((self.index.replace(item), item))
+    pub(crate) fn sketch(&self) -> Option<&Sketch> {
+        self.sketch.as_ref()
     }
 
-    /// Removes a document from the index, and returns its item.
-    fn unindex(&mut self, id: &DocId) -> Option<Item> {
-        self.load_name(id);
-        self.item(id).filter(|item| self.index.take(*item))
+    pub(crate) fn feed(&self) -> &ChangeFeed {
+        &self.feed
     }
 
-    /// Indexes a document that is only on disk, without keeping its name.
-    fn add_on_disk(&mut self, item: Item) {
-        self.index.move_to_disk(item);
-    }
-
-    /// Does the same for whole buckets of documents.
-    fn add_on_disk_buckets(&mut self, totals: impl IntoIterator<Item = (u64, Total)>) {
-        self.index.add_on_disk_buckets(totals);
+    /// The document, if it is in memory.
+    pub(crate) fn doc(&self, id: &DocId) -> Option<&D> {
+        self.get(id)?.doc()
     }
 
     /// The version of a document; empty if there is none.
@@ -149,7 +175,7 @@ impl<D: Document> Docs<D> {
     }
 
     /// Moves the name and version of a document that was only on disk into memory.
-    pub(crate) fn load_name(&mut self, id: &DocId) {
+    fn load_name(&mut self, id: &DocId) {
         if !self.index.has_on_disk_near(id.place()) || self.here.contains_key(id) {
             return;
         }
@@ -163,11 +189,11 @@ impl<D: Document> Docs<D> {
         if let Some(item) = slot.item(&id) {
             self.index.move_to_memory(item);
         }
-        self.insert(id, slot);
+        self.insert_slot(id, slot);
     }
 
     /// Inserts a document that is new or whose [name is loaded](Self::load_name).
-    pub(crate) fn insert(&mut self, id: DocId, slot: DocSlot<D>) -> Option<DocSlot<D>> {
+    fn insert_slot(&mut self, id: DocId, slot: DocSlot<D>) -> Option<DocSlot<D>> {
         match self.here.entry(id) {
             btree_map::Entry::Occupied(mut old) => Some(old.insert(slot)),
             btree_map::Entry::Vacant(new) => {
@@ -178,19 +204,13 @@ impl<D: Document> Docs<D> {
         }
     }
 
-    pub(crate) fn remove(&mut self, id: &DocId) -> Option<DocSlot<D>> {
+    fn remove_slot(&mut self, id: &DocId) -> Option<DocSlot<D>> {
         self.names.remove(id);
         self.here.remove(id)
     }
 
-    /// Drops the content of a document that is on disk at this version.
-    pub(crate) fn evict(&mut self, id: &DocId, kind: Kind, version: VersionVector) {
-        self.here.insert(id.clone(), DocSlot::evicted(kind, version));
-    }
-
     /// After each input: keeps the names that were looked up, and drops names while there are too many.
-    /// `resident` is the number of resident documents, and `moved` is told of each dropped name.
-    pub(crate) fn trim_names(&mut self, resident: usize, mut moved: impl FnMut(&DocId, Item)) {
+    fn trim_names(&mut self) {
         match self.lookups.len() {
             0 => {}
             lookups if lookups > self.max_names => self.lookups = Lookups::default(),
@@ -202,7 +222,7 @@ impl<D: Document> Docs<D> {
                 }
             }
         }
-        let over = self.here.len().saturating_sub(self.max_names.saturating_add(resident));
+        let over = self.here.len().saturating_sub(self.max_names.saturating_add(self.cache.len()));
         // At most half of the documents here are in memory, because one takes more space there than a name is
         // allowed.
         for _ in 0..2 * over {
@@ -210,7 +230,7 @@ impl<D: Document> Docs<D> {
             let next = self.here.range(after).next().or(self.here.first_key_value());
             let Some(id) = next.map(|(id, _)| id.clone()) else { return };
             if let Some(item) = self.move_to_disk(&id) {
-                moved(&id, item);
+                self.scoped.move_to_disk(&id, item);
             }
             self.hand = id;
         }
@@ -224,7 +244,7 @@ impl<D: Document> Docs<D> {
                 || self.look_up(id).is_some_and(|on_disk| on_disk.item(id) == slot.item(id)),
             "{id} differs from its state on disk"
         );
-        self.remove(id)?.item(id).inspect(|item| self.index.move_to_disk(*item))
+        self.remove_slot(id)?.item(id).inspect(|item| self.index.move_to_disk(*item))
     }
 
     /// All documents: first those that are here, ordered by [`DocId`], then those on disk, bucket by bucket.
@@ -290,68 +310,6 @@ impl<D: Document> Docs<D> {
         by_name.chain(interest.prefixes.iter().flat_map(|prefix| self.here_with_prefix(prefix)))
     }
 
-    /// An index of the documents within an interest. Costs the same, but keeps nothing about documents on
-    /// disk.
-    pub(crate) fn index_of(&self, interest: &Interest) -> Index {
-        let mut scoped = self.begin_scoped_index(interest);
-        while !scoped.is_complete() {
-            self.scan_next_page(&mut scoped);
-        }
-        scoped.index
-    }
-
-    /// Starts an index of the documents within an interest: with the totals that the disk keeps for its
-    /// prefixes; for the other ones with everything kept here, and as much of the disk as can be looked up at
-    /// once.
-    pub(crate) fn begin_scoped_index(&self, interest: &Interest) -> ScopedIndex {
-        let mut scoped = ScopedIndex { index: Index::default(), unscanned: vec![], after: String::new() };
-        let disk = self.disk.as_ref().filter(|_| self.index.on_disk() > 0);
-        for prefix in interest.outermost() {
-            let mut listed = self.here_with_prefix(prefix);
-            if let Some(disk) = disk {
-                let unsettled = listed.iter().filter(|(_, slot)| !slot.is_settled());
-                let unsettled: Vec<&DocId> = unsettled.map(|(doc, _)| *doc).collect();
-                if let Ok(Some(totals)) = disk.totals(prefix, &unsettled) {
-                    scoped.index.allow_on_disk(prefix, disk);
-                    scoped.index.add_on_disk_buckets(totals);
-                    listed.retain(|(_, slot)| !slot.is_settled());
-                } else {
-                    scoped.unscanned.push(prefix.to_owned());
-                }
-            }
-            for item in listed.into_iter().filter_map(|(doc, slot)| slot.item(doc)) {
-                scoped.index.set(item);
-            }
-        }
-        for doc in &interest.names {
-            let item =
-                self.get(doc).and_then(|slot| slot.item(doc)).filter(|_| !scoped.index.may_be_on_disk(doc));
-            if let Some(item) = item {
-                scoped.index.set(item);
-            }
-        }
-        self.scan_next_page(&mut scoped);
-        scoped
-    }
-
-    /// Adds one page of the catalogue to an incomplete index. The caller must apply changes made between
-    /// pages.
-    pub(crate) fn scan_next_page(&self, scoped: &mut ScopedIndex) {
-        let Some(prefix) = scoped.unscanned.last() else { return };
-        let (rows, next) = self.read_page(prefix, &scoped.after);
-        for row in rows {
-            // It may have been loaded since, and is newer then.
-            let here = self.here.get(&row.0).map(|slot| slot.item(&row.0));
-            if let Some(item) = here.unwrap_or_else(|| catalogue::item(&row)) {
-                scoped.index.set(item);
-            }
-        }
-        if next.is_none() {
-            scoped.unscanned.pop();
-        }
-        scoped.after = next.unwrap_or_default();
-    }
-
     fn read_page(&self, prefix: &str, after: &str) -> Page {
         self.disk.as_ref().and_then(|disk| disk.beginning(prefix, after).ok()).unwrap_or_default()
     }
@@ -380,110 +338,5 @@ impl<D: Document> Docs<D> {
         if interest.prefixes.iter().any(|prefix| !prefix.is_empty()) {
             self.names.keep(self.here.keys());
         }
-    }
-}
-
-/// An index of the documents within an interest, which may still be incomplete.
-#[derive(Clone, Debug)]
-pub(crate) struct ScopedIndex {
-    index: Index,
-    /// The prefixes still to be scanned. The last of them continues after the name in `after`.
-    unscanned: Vec<String>,
-    after: String,
-}
-
-impl ScopedIndex {
-    /// Whether nothing is left to be looked up.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.unscanned.is_empty()
-    }
-
-    /// The index, if it is complete.
-    pub(crate) fn complete(&self) -> Option<&Index> {
-        self.is_complete().then_some(&self.index)
-    }
-
-    /// How many documents take memory in it.
-    pub(crate) fn listed(&self) -> usize {
-        self.index.len() - self.index.on_disk()
-    }
-
-    /// One of its documents has changed; `None` if it was or is without content.
-    pub(crate) fn update(&mut self, doc: &DocId, old: Option<Item>, new: Option<Item>) {
-        if let Some(old) = old.filter(|old| self.index.may_be_on_disk(doc) && !self.index.lists(old)) {
-            self.index.move_to_memory(old);
-        }
-        match (old, new) {
-            (_, Some(new)) => self.index.set(new),
-            (Some(old), None) => self.index.remove(old),
-            (None, None) => {}
-        }
-    }
-
-    /// One of its documents is only on disk from now on.
-    pub(crate) fn move_to_disk(&mut self, doc: &DocId, item: Item) {
-        if self.index.may_be_on_disk(doc) && self.index.lists(&item) {
-            self.index.move_to_disk(item);
-        }
-    }
-}
-
-/// The results of catalogue lookups. It can grow through a shared reference while its entries are borrowed.
-#[derive(Debug)]
-struct Lookups<D> {
-    /// The number of each document.
-    numbers: Mutex<BTreeMap<DocId, usize>>,
-    /// The documents are in rows that never move, each with twice the capacity of the previous one.
-    rows: [OnceLock<Row<D>>; 32],
-}
-
-type Row<D> = Box<[OnceLock<(DocId, Option<DocSlot<D>>)>]>;
-
-impl<D> Default for Lookups<D> {
-    fn default() -> Self {
-        Lookups { numbers: Mutex::default(), rows: [const { OnceLock::new() }; 32] }
-    }
-}
-
-/// The clone is empty: it can look everything up again.
-impl<D> Clone for Lookups<D> {
-    fn clone(&self) -> Self {
-        Lookups::default()
-    }
-}
-
-impl<D> Lookups<D> {
-    fn find(
-        &self,
-        id: &DocId,
-        look_up: impl FnOnce() -> Option<DocSlot<D>>,
-    ) -> Option<(&DocId, &DocSlot<D>)> {
-        let mut numbers = self.numbers.lock().unwrap_or_else(PoisonError::into_inner);
-        let next = numbers.len() + 1;
-        let number = *numbers.entry(id.clone()).or_insert(next);
-        drop(numbers);
-        let row = number.ilog2() as usize;
-        let room = || (0..1 << row).map(|_| OnceLock::new()).collect();
-        let lookups = &self.rows[row % 32].get_or_init(room)[number - (1 << row)];
-        let (id, slot) = lookups.get_or_init(|| (id.clone(), look_up()));
-        Some((id, slot.as_ref()?))
-    }
-
-    fn len(&mut self) -> usize {
-        self.numbers.get_mut().unwrap_or_else(PoisonError::into_inner).len()
-    }
-
-    /// Removes an entry: for the rest of the input, the document is no longer only on disk.
-    fn take(&mut self, id: &DocId) -> Option<DocSlot<D>> {
-        let number = *self.numbers.get_mut().unwrap_or_else(PoisonError::into_inner).get(id)?;
-        let row = number.ilog2() as usize;
-        self.rows[row % 32].get_mut()?.get_mut(number - (1 << row))?.get_mut()?.1.take()
-    }
-
-    /// All that were there.
-    fn all(self) -> impl Iterator<Item = (DocId, DocSlot<D>)> {
-        let rows = self.rows.into_iter().filter_map(OnceLock::into_inner);
-        let lookups = rows.flat_map(|row| row.into_iter().filter_map(OnceLock::into_inner));
-        lookups.filter_map(|(id, slot)| Some((id, slot?)))
     }
 }

@@ -3,12 +3,17 @@
 //! A message is one or more frames, each encoded as `[type][length][body]`. Frames of unknown type are
 //! skipped. Documents and replicas appear as indices into the sender's [dictionary](super::link::wire).
 
+pub(crate) mod table;
+pub(crate) mod version;
+
+use std::fmt::Debug;
+
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::{Delta, Dot, ReplicaId};
 
-use crate::anti_entropy::reconcile::Message;
-use crate::anti_entropy::sketch::{CELLS, Cell, Estimate};
-use crate::summaries::VersionFrame;
+use crate::frame::version::VersionFrame;
+use crate::index::Message;
+use crate::sketch::{CELLS, Cell, Estimate};
 use crate::{
     DocId, Interest, Kind, MAX_BROADCAST_BYTES, MAX_FRAME_ENTRIES, MAX_INTERESTS, MAX_PRESENCE_BYTES, Role,
 };
@@ -101,7 +106,7 @@ pub(crate) enum Frame {
     LongInterest(Interest),
     /// A Summary, Expand or Page frame, for a version with many writers.
     Version(VersionFrame),
-    /// Says why the sender takes no more deltas for a document on this link, or [not yet](super::withholding).
+    /// Says why the sender takes no more deltas for a document on this link, or [not yet](crate::Withholding).
     Refused { name: DocId, reason: String },
     /// Names the subject of the Presence frame that follows.
     Holder(String),
@@ -602,12 +607,29 @@ fn rest(r: &mut Reader<'_>) -> Result<Vec<u8>, DecodeError> {
     Ok(r.raw(n)?.to_vec())
 }
 
+/// The documents that a message names or asks for, up to the first fault.
+pub(crate) fn mentions(message: &[u8]) -> Interest {
+    let (mut r, mut mentioned) = (Reader::new(message, &[]), Interest::default());
+    while r.remaining() > 0 {
+        let interest = match Frame::read(&mut r) {
+            Ok(Some(Frame::Hello(hello))) => hello.interest,
+            Ok(Some(Frame::Interest(interest) | Frame::LongInterest(interest))) => interest,
+            Ok(Some(Frame::DefineDoc { name, .. })) => Interest::one(name),
+            Ok(_) => continue,
+            Err(_) => break,
+        };
+        mentioned.prefixes.extend(interest.prefixes);
+        mentioned.names.extend(interest.names);
+    }
+    mentioned
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Fleet;
-    use crate::anti_entropy::reconcile::{Item, VersionHash};
-    use crate::anti_entropy::sketch::Sketch;
+    use crate::index::{Item, VersionHash};
+    use crate::sketch::Sketch;
     use proptest::prelude::*;
 
     fn hex(frame: &Frame) -> String {

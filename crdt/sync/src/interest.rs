@@ -1,9 +1,10 @@
 //! [`Interest`]: a set of documents, given by names and prefixes, that a peer wants, carries or may access.
 
+use std::fmt::Debug;
+
 use crdt_core::util::sort::LeanSort;
 
-use crate::DocId;
-use crate::anti_entropy::reconcile;
+use crate::{DocId, MAX_INTERESTS, doc_id};
 
 /// The documents that a peer wants to receive. A daemon carries exactly these.
 ///
@@ -92,11 +93,33 @@ impl Interest {
         Interest { prefixes, names }.sorted()
     }
 
+    /// Adds prefixes and names, up to [`MAX_INTERESTS`]. Returns `false` if any had to be left out.
+    pub(crate) fn extend(&mut self, more: Interest) -> bool {
+        let mut all = true;
+        for prefix in more.prefixes {
+            let fits = self.prefixes.len() + self.names.len() < MAX_INTERESTS;
+            if !self.prefixes.contains(&prefix) && fits {
+                self.prefixes.push(prefix);
+            } else {
+                all &= fits || self.prefixes.contains(&prefix);
+            }
+        }
+        for name in more.names {
+            let fits = self.prefixes.len() + self.names.len() < MAX_INTERESTS;
+            if !self.names.contains(&name) && fits {
+                self.names.push(name);
+            } else {
+                all &= fits || self.includes(&name);
+            }
+        }
+        all
+    }
+
     /// A fingerprint of a sorted interest, as [`meet`](Self::meet) returns it.
     pub(crate) fn fingerprint(&self) -> u64 {
         let names = self.names.iter().map(DocId::as_str);
         let parts: Vec<&str> = self.prefixes.iter().map(String::as_str).chain(["\0"]).chain(names).collect();
-        reconcile::key(&parts.join("\n"))[0]
+        doc_id::key(&parts.join("\n"))[0]
     }
 
     /// Sorted, without duplicates.

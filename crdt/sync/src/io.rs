@@ -1,5 +1,7 @@
 //! The interface between a node and the shell that does its I/O: [`Input`] goes in and [`Output`] comes out.
 
+use std::collections::VecDeque;
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
@@ -202,3 +204,6 @@ pub struct PeerInfo {
 /// A link to a peer. The shell numbers its connections, and never uses a number twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct LinkId(pub u64);
+
+/// The outputs that the shell has not taken yet, oldest first.
+pub(crate) type Outputs = VecDeque<Output>;

@@ -39,24 +39,23 @@
 //!
 //! # For contributors
 //!
-//! Each feature keeps its state in one struct per link and, if needed, one per node. Their fields are
-//! private. The feature's `handle_*` functions, for received frames, and `stage_*` functions, for frames to
-//! send, are beside them.
+//! Each feature keeps its state in one struct per link and, if needed, one per node, with private fields. Its
+//! `handle_*` methods take received frames, and its `stage_*` methods write the frames to send. They are given
+//! the other parts that they need, and never the node. Each row of this table imports only rows below it.
 //!
-//! | in `src/sync` | contents |
+//! | in `src` | contents |
 //! |---|---|
-//! | `node.rs`, `node/` | the entry points; `receive.rs` dispatches frames, `transmit.rs` orders senders |
-//! | `mux.rs`, `outbox.rs` | for clients: all lanes of a connection to a daemon; counting unsynced edits |
-//! | `frame.rs` | the encoding of frames, which `docs/formats.md` in the repository specifies |
-//! | `link.rs`, `link/` | one connection: handshake, permissions, peer versions, send queue, transfers |
-//! | `gossip/` | pushing deltas, announcing versions, requesting missing events, Plumtree |
-//! | `anti_entropy.rs`, `anti_entropy/` | digests, change feeds, sketches, range reconciliation |
-//! | `docs.rs`, `docs/` | the documents: applying deltas, eviction, offloading, tombstones, clock skew |
-//! | `acks.rs`, `ack_query.rs` | acknowledgements from neighbours, and from peers further away |
-//! | `summaries.rs`, `summaries/` | versions with many writers, sent as fingerprints and differences |
+//! | `mux.rs` | for clients: all lanes of a connection to a daemon |
+//! | `node.rs`, `node/` | the public methods; `receive.rs` dispatches frames, `transmit.rs` runs tasks |
+//! | `authors.rs` | under which ids a client may write and be present |
 //! | `presence.rs`, `broadcast.rs` | ephemeral data |
-//! | `authors.rs`, `authors/` | which subject wrote which events, and under which ids a client may write |
-//! | `gate.rs`, `withholding.rs` | refusing the edits of a peer, and telling it why |
+//! | `progress.rs`, `ack_query.rs` | what has synced; acknowledgements from neighbours, and from further away |
+//! | `plumtree.rs`, `cursors.rs` | the tree of each author; positions in change feeds |
+//! | `clock_skew.rs` | events that are held back because of their timestamps |
+//! | `link.rs`, `link/` | one connection: handshake, permissions, gossip, anti-entropy, transfers |
+//! | `docs.rs`, `docs/` | the documents: their indexes, eviction, offloading, tombstones, buffered deltas |
+//! | `frame.rs`, `frame/` | the encoding of frames, which `docs/formats.md` in the repository specifies |
+//! | `io.rs`, `config.rs`, `index.rs` and others | the vocabulary: inputs, outputs, settings, names, sums |
 //!
 //! To add a frame:
 //!
@@ -65,52 +64,54 @@
 //!    are checked. Describe it in `docs/formats.md`.
 //! 2. Older peers skip unknown frames. If the sender must know whether the peer understands the frame, add a
 //!    bit to `Capabilities` in `link/handshake.rs`.
-//! 3. Write `handle_x` in the feature's file, and add an arm for it in `node/receive.rs`.
+//! 3. Write `handle_x` on the part that owns the state, and add an arm for it in `node/receive.rs`.
 //! 4. Record the need to send it, with a limit, in the feature's part of `Link`. Write `stage_x`, which
-//!    clears that record, and add one line to the list of senders in `node/transmit.rs`.
+//!    clears that record, list it in `link/tasks.rs`, and add an arm for it in `node/transmit.rs`.
 
+// The vocabulary.
 mod access;
-mod ack_query;
-mod acks;
-mod anti_entropy;
-pub(crate) mod authors;
-mod broadcast;
 mod config;
 mod doc_id;
-mod docs;
 mod document;
 pub(crate) mod frame;
-#[cfg(feature = "testkit")]
-mod fuzzing;
 mod gate;
-mod gossip;
+mod index;
 mod interest;
 mod io;
-#[cfg(test)]
-mod limit_tests;
+mod jitter;
+mod outbox;
+mod quota;
+pub mod reconcile;
+pub mod sketch;
+mod traffic;
+
+// The documents, and the state of each connection.
+mod docs;
 mod link;
+
+// The parts that span links.
+mod ack_query;
+mod authors;
+mod broadcast;
+mod clock_skew;
+mod cursors;
+mod plumtree;
+mod presence;
+mod progress;
+
+// The entry points.
 #[cfg(feature = "testkit")]
-mod model_check;
+mod fuzzing;
 mod mux;
 mod node;
-mod outbox;
-mod presence;
-mod quota;
-mod summaries;
 #[cfg(test)]
 mod test_doc;
-mod traffic;
-mod withholding;
 
 pub use access::Access;
 pub use ack_query::QueryTarget;
-pub use anti_entropy::sketch::Fleet;
-pub use anti_entropy::{reconcile, sketch};
 pub use authors::{Attribution, Authors, Basis, Forgery, IdUser, IdUsers, Sender};
-pub use broadcast::Broadcast;
 pub use config::{Config, Lane, Role};
 pub use doc_id::{BadDocId, DocId};
-pub use docs::catalogue::{Catalogue, Entry, Page};
 pub use docs::offload::Offloaded;
 #[doc(hidden)]
 pub use docs::offload::checked::CheckedEdits;
@@ -120,16 +121,19 @@ pub use document::{Document, Kind, OpenError};
 #[doc(hidden)]
 pub use fuzzing::round_trip_frames;
 pub use gate::Gate;
+pub use index::catalogue::{Catalogue, Entry, Page};
 pub use interest::Interest;
 pub use io::{Input, LinkId, Output, PeerInfo};
-#[cfg(feature = "testkit")]
-pub use model_check::InjectedBug;
+pub use link::broadcasts::Broadcast;
+pub use link::withholding::Withholding;
 pub use mux::Mux;
 pub use node::Node;
+#[cfg(feature = "testkit")]
+pub use node::model_check::InjectedBug;
 pub use outbox::Outbox;
 pub use presence::RelayedPresence;
+pub use sketch::Fleet;
 pub use traffic::Traffic;
-pub use withholding::Withholding;
 
 // Second names for the same types. Programs may use either.
 pub use ack_query::QueryTarget as Whom;
@@ -137,7 +141,7 @@ pub use config::Lane as Shard;
 pub use docs::offload::Offloaded as Lent;
 pub use docs::tombstone::Deleted as Tombstone;
 #[cfg(feature = "testkit")]
-pub use model_check::InjectedBug as Planted;
+pub use node::model_check::InjectedBug as Planted;
 
 /// The protocol version of this program.
 pub const PROTOCOL: u64 = 1;

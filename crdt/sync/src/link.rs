@@ -1,46 +1,66 @@
 //! [`Link`]: the state of one connection, made of one part per protocol feature.
 //!
 //! A link records what must be sent as marks, such as "this document is dirty", and does not queue deltas.
-//! Each part keeps its fields private. This file has only the operations that span several parts.
+//! Each part keeps its fields private. The methods of `Link` are the steps that span several parts; those that
+//! also need the state of the node, or other links, belong to the modules above.
 
-pub(super) mod doc_index;
-pub(super) mod handshake;
-pub(super) mod peer_doc;
-pub(super) mod peer_docs;
-pub(super) mod resume;
+pub(crate) mod acks;
+pub(crate) mod anti_entropy;
+pub(crate) mod authors;
+pub(crate) mod broadcasts;
+pub(crate) mod charges;
+pub(crate) mod doc_index;
+pub(crate) mod gossip;
+pub(crate) mod handshake;
+pub(crate) mod peer_doc;
+pub(crate) mod peer_docs;
+pub(crate) mod presence;
+pub(crate) mod queries;
+pub(crate) mod resume;
 mod scheduler;
-pub(super) mod scope;
-pub(super) mod send_queue;
-pub(super) mod table;
-pub(super) mod transfer;
-pub(super) mod wire;
+pub(crate) mod scope;
+mod send_queue;
+pub(crate) mod summaries;
+pub(crate) mod table;
+pub(crate) mod tasks;
+pub(crate) mod transfer;
+pub(crate) mod wire;
+pub(crate) mod withholding;
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
-use crdt_core::{ReplicaId, Span, VersionVector};
+use crdt_core::{Span, VersionVector};
 
-use crate::ack_query::LinkQueries;
-use crate::acks::LinkAcks;
-use crate::anti_entropy::change_feed::FeedCursor;
-use crate::anti_entropy::differences::Differences;
-use crate::anti_entropy::digest::DigestExchange;
-use crate::anti_entropy::range_exchange::RangeExchange;
-use crate::anti_entropy::sketch_exchange::SketchExchange;
-use crate::authors::LinkAuthors;
-use crate::broadcast::LinkBroadcasts;
-use crate::gossip::announce::Announcements;
-use crate::gossip::link_tree::LinkTree;
-use crate::gossip::requests::Requests;
-use crate::link::handshake::{Capabilities, Handshake};
+use crate::docs::Docs;
+use crate::frame::Frame;
+use crate::link::acks::LinkAcks;
+use crate::link::anti_entropy::cursor::FeedCursor;
+use crate::link::anti_entropy::differences::Differences;
+use crate::link::anti_entropy::digest::DigestExchange;
+use crate::link::anti_entropy::range_exchange::RangeExchange;
+use crate::link::anti_entropy::sketch_exchange::SketchExchange;
+use crate::link::authors::LinkAuthors;
+use crate::link::broadcasts::{Broadcast, LinkBroadcasts};
+use crate::link::gossip::announce::Announcements;
+use crate::link::gossip::atomic::MAX_ATOMIC_TRANSFER;
+use crate::link::gossip::requests::Requests;
+use crate::link::gossip::tree::LinkTree;
+use crate::link::handshake::Handshake;
 use crate::link::peer_docs::PeerDocs;
+use crate::link::presence::LinkPresence;
+use crate::link::queries::LinkQueries;
 use crate::link::scope::Scope;
 use crate::link::send_queue::SendQueue;
+use crate::link::summaries::Summaries;
 use crate::link::transfer::Transfers;
-use crate::link::wire::Wire;
-use crate::presence::LinkPresence;
-use crate::summaries::Summaries;
-use crate::withholding::LinkWithholding;
-use crate::{DocId, Gate, Interest, Kind, Millis};
+use crate::link::withholding::LinkWithholding;
+use crate::{Config, DocId, Document, Gate, Interest, Kind, LinkId, MAX_TRANSFER, Millis};
+
+pub(crate) use handshake::Capabilities;
+pub(crate) use peer_docs::Reported;
+pub(crate) use table::Links;
+pub(crate) use wire::Wire;
 
 /// The reason why a link must be closed.
 pub(crate) type Fault = String;
@@ -49,41 +69,50 @@ pub(crate) type Fault = String;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Link {
     // The connection and the peer.
-    pub(super) handshake: Handshake,
-    pub(super) scope: Scope,
-    pub(super) gate: Option<Arc<dyn Gate>>,
-    pub(super) authors: LinkAuthors,
-    pub(super) withholding: LinkWithholding,
-    pub(super) wire: Wire,
-    pub(super) docs: PeerDocs,
+    id: u64,
+    pub(crate) handshake: Handshake,
+    pub(crate) scope: Scope,
+    gate: Option<Arc<dyn Gate>>,
+    pub(crate) authors: LinkAuthors,
+    pub(crate) withholding: LinkWithholding,
+    pub(crate) wire: Wire,
+    pub(crate) docs: PeerDocs,
 
     // Sending deltas.
-    pub(super) queue: SendQueue,
-    pub(super) transfers: Transfers,
+    pub(crate) queue: SendQueue,
+    pub(crate) transfers: Transfers,
 
     // Gossip.
-    pub(super) tree: LinkTree,
-    pub(super) announcements: Announcements,
-    pub(super) requests: Requests,
-    pub(super) summaries: Summaries,
+    pub(crate) tree: LinkTree,
+    pub(crate) announcements: Announcements,
+    pub(crate) requests: Requests,
+    pub(crate) summaries: Summaries,
 
     // Anti-entropy.
-    pub(super) digests: DigestExchange,
-    pub(super) cursor: FeedCursor,
-    pub(super) sketch: SketchExchange,
-    pub(super) ranges: RangeExchange,
-    pub(super) differences: Differences,
+    pub(crate) digests: DigestExchange,
+    pub(crate) cursor: FeedCursor,
+    sketch: SketchExchange,
+    ranges: RangeExchange,
+    pub(crate) differences: Differences,
 
     // Acknowledgements.
-    pub(super) acks: LinkAcks,
-    pub(super) queries: LinkQueries,
+    pub(crate) acks: LinkAcks,
+    pub(crate) queries: LinkQueries,
 
     // Ephemeral data.
-    pub(super) presence: LinkPresence,
-    pub(super) broadcasts: LinkBroadcasts,
+    pub(crate) presence: LinkPresence,
+    pub(crate) broadcasts: LinkBroadcasts,
 }
 
 impl Link {
+    fn new(id: LinkId, dialed: bool) -> Self {
+        Link { id: id.0, handshake: Handshake::new(dialed), ..Link::default() }
+    }
+
+    pub(crate) fn id(&self) -> LinkId {
+        LinkId(self.id)
+    }
+
     /// When the earliest timer of any part expires.
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let deadlines = [
@@ -94,6 +123,13 @@ impl Link {
             self.presence.deadline(),
         ];
         deadlines.into_iter().flatten().min()
+    }
+
+    /// Runs the timers that need nothing from the node.
+    pub(crate) fn handle_timeout(&mut self, now: Millis, config: &Config) {
+        self.announcements.handle_timeout(now);
+        self.differences.handle_timeout(now, self.requests.awaited(), config.after_announcements(now));
+        self.presence.handle_timeout(now);
     }
 
     /// The index of a document in our dictionary. A new entry is defined on the wire first.
@@ -125,23 +161,30 @@ impl Link {
         self.docs.infer_version(ours, &self.scope, doc, version, new_spans)
     }
 
-    /// Asks the peer to push an author's events again.
-    pub(crate) fn graft(&mut self, author: ReplicaId) {
-        if self.tree.graft(author) {
-            // The peer will send what it withheld, so it must first learn what has arrived by other paths.
-            self.announcements.flush_delayed();
-        }
+    /// The kind under which to name a document: ours, or else the one that the peer gave it.
+    pub(crate) fn kind_of<D: Document>(&self, doc: &DocId, docs: &Docs<D>) -> Option<Kind> {
+        docs.kind(doc).or_else(|| self.docs.kind(doc))
+    }
+
+    /// The largest transfer in either direction.
+    pub(crate) fn max_transfer(&self) -> usize {
+        if self.handshake.supports(Capabilities::ATOMIC) { MAX_ATOMIC_TRANSFER } else { MAX_TRANSFER }
     }
 
     /// Whether presence and broadcasts must let a delta or fragment go first.
-    pub(crate) fn is_content_due(&self) -> bool {
+    fn is_content_due(&self) -> bool {
         self.queue.is_content_due(self.transfers.is_sending())
     }
 
-    /// Whether the documents announced so far have mostly been exchanged, so that anti-entropy may announce
-    /// more.
-    pub(crate) fn has_room_for_differences(&self) -> bool {
-        !self.queue.has_evicted() && self.differences.has_room(self.requests.awaited())
+    pub(crate) fn stage_broadcast<D: Document>(&mut self, docs: &Docs<D>) -> Result<(), Fault> {
+        let Some((Broadcast { doc, author, number, data }, hops)) = self.broadcasts.next() else {
+            return Ok(());
+        };
+        let kind = self.kind_of(&doc, docs).unwrap_or(Kind::DOC);
+        let (doc, author) = (self.doc_index(&doc, kind)?, self.wire.replica_index(author)?);
+        let frame = Frame::Broadcast { doc, author, number, hops, data: data.to_vec() };
+        self.queue.record_ephemeral(self.wire.stage(&frame));
+        Ok(())
     }
 
     /// Whether any part has unfinished work for a document.
@@ -162,5 +205,18 @@ impl Link {
             && self.requests.is_idle()
             && self.summaries.is_idle()
             && self.transfers.is_idle()
+    }
+
+    /// Shifts all times so that `now` is 0 and forgets the counters, for the model checker.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self, now: Millis, never: Millis) {
+        self.wire.normalize();
+        self.queue.normalize();
+        self.transfers.normalize(now);
+        self.announcements.normalize(now);
+        self.requests.normalize(now);
+        self.digests.normalize(now, never);
+        self.differences.normalize(now);
+        self.presence.normalize(now);
     }
 }

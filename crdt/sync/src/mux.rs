@@ -1,8 +1,10 @@
 //! [`Mux`]: the nodes of all lanes behind one interface, for a client that talks to a daemon from a single thread.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Debug;
 
-use crate::{Config, DocId, Document, Input, Lane, LinkId, Millis, Node, Output, Role};
+use crate::node::Node;
+use crate::{Config, DocId, Document, Input, Lane, LinkId, Millis, Output};
 
 const LANES: usize = Lane::COUNT as usize;
 
@@ -51,19 +53,6 @@ pub struct Mux<D> {
 struct Connection {
     dialed: bool,
     is_open: [bool; LANES],
-}
-
-impl<D: Document> Node<D> {
-    /// Whether this node's lane has a reason to open on a connection that its peer has dialed. Lane 0 always has,
-    /// because it carries the handshake.
-    pub fn needs_link(&self) -> bool {
-        let Config { lane, role, interest, .. } = self.config();
-        lane.is_none_or(|lane| lane.number == 0)
-            || *role == Role::Daemon
-            || !interest.prefixes.is_empty()
-            || !interest.names.is_empty()
-            || self.versions().next().is_some()
-    }
 }
 
 impl<D: Document> Mux<D> {

@@ -1,44 +1,43 @@
 //! [`Node`]: one peer of the network, and its entry points for edits, inputs and outputs.
 //!
-//! The node holds one part per protocol feature. The handlers of a feature are in that feature's file.
+//! The node holds one part per protocol feature. Each part owns its state and its handlers, and is given the
+//! other parts that it needs. The node dispatches to them, and orders the steps that involve several.
 
-mod aliases;
-mod inquiry;
-mod inspect;
-mod jitter;
-pub(super) mod progress;
+mod changes;
+mod clients;
+mod documents;
+#[cfg(feature = "testkit")]
+pub(crate) mod model_check;
+mod peers;
 mod receive;
+#[cfg(test)]
+mod tests;
 mod transmit;
 
 use std::collections::VecDeque;
-use std::panic::resume_unwind;
+use std::fmt::Debug;
 
-use crdt_core::{Applied, ApplyError, Delta, Span};
+use crdt_core::VersionVector;
 
 use crate::ack_query::AckQueries;
-use crate::acks::Acks;
-use crate::anti_entropy::AntiEntropy;
 use crate::authors::AuthorChecks;
 use crate::broadcast::Broadcasts;
+use crate::clock_skew::ClockSkew;
+use crate::cursors::Cursors;
 use crate::docs::Docs;
-use crate::docs::cache::DocCache;
-use crate::docs::clock_skew::ClockSkew;
 use crate::docs::offload::Offload;
 use crate::docs::pending::PendingBudget;
-use crate::docs::slot::DocSlot;
 use crate::docs::tombstone::RecentlyDeleted;
-use crate::gossip::plumtree::Plumtree;
-use crate::link::doc_index::DocLinks;
+use crate::io::Outputs;
+use crate::jitter::Jitter;
+use crate::link::Links;
 use crate::link::resume::Unfinished;
-use crate::link::table::Links;
-use crate::link::wire::DEFAULT_DOC_INDICES;
-use crate::node::jitter::Jitter;
+use crate::link::withholding::Unreported;
+use crate::plumtree::Plumtree;
 use crate::presence::Presences;
+use crate::progress::Progress;
 use crate::traffic::TrafficByRole;
-use crate::{
-    Config, DocId, Document, Input, Interest, Kind, LinkId, MAX_INTERESTS, MAX_LOCAL_WRITERS, Millis,
-    OpenError, Output, Role, withholding,
-};
+use crate::{Config, DocId, Document, Input, Interest, LinkId, Millis, Output, Role};
 
 /// One peer of the network, without I/O: its documents, its links, and the protocol state of each.
 ///
@@ -73,45 +72,38 @@ use crate::{
 /// ```
 #[derive(Clone, Debug)]
 pub struct Node<D> {
-    pub(super) config: Config,
-    /// The id under which local edits are made.
-    pub(super) author: crdt_core::ReplicaId,
-    pub(super) rng: Jitter,
-    pub(super) outputs: VecDeque<Output>,
+    config: Config,
+    rng: Jitter,
+    outputs: Outputs,
 
     // Documents.
-    pub(super) docs: Docs<D>,
-    pub(super) cache: DocCache,
-    pub(super) pending: PendingBudget,
-    pub(super) offload: Offload<D>,
-    pub(super) deleted: RecentlyDeleted<D>,
-    pub(super) clock_skew: ClockSkew,
+    docs: Docs<D>,
+    pending: PendingBudget,
+    offload: Offload<D>,
+    deleted: RecentlyDeleted<D>,
+    clock_skew: ClockSkew,
 
     // Links, and the protocol state that outlives or spans them.
-    pub(super) links: Links,
-    pub(super) plumtree: Plumtree,
-    pub(super) anti_entropy: AntiEntropy,
-    pub(super) unfinished: Unfinished,
-    pub(super) acks: Acks,
-    pub(super) queries: AckQueries,
-    pub(super) presences: Presences,
-    pub(super) broadcasts: Broadcasts,
-    pub(super) author_checks: AuthorChecks,
-    pub(super) withheld: withholding::Unreported,
-    /// Whether peers with the role of a client may only read.
-    pub(super) refuses_client_writes: bool,
-    /// The links on which `Output::Synced` is still to be reported for a document.
-    pub(super) unsynced: DocLinks,
+    links: Links,
+    plumtree: Plumtree,
+    cursors: Cursors,
+    unfinished: Unfinished,
+    progress: Progress,
+    queries: AckQueries,
+    presences: Presences,
+    broadcasts: Broadcasts,
+    author_checks: AuthorChecks,
+    withheld: Unreported,
+    closed_traffic: TrafficByRole,
 
+    /// Whether peers with the role of a client may only read.
+    refuses_client_writes: bool,
     /// Whether links may have become ready since that was last checked.
     links_dirty: bool,
     /// A document that is known to be dirty on all links but the one that it came from.
     already_dirty: Option<(DocId, Option<LinkId>)>,
-    /// The number of documents at which a link's dictionary is reset and its state is compacted.
-    max_doc_indices: usize,
-    closed_traffic: TrafficByRole,
     #[cfg(feature = "testkit")]
-    pub(super) injected_bug: Option<crate::InjectedBug>,
+    injected_bug: Option<model_check::InjectedBug>,
 }
 
 impl<D: Document> Node<D> {
@@ -119,30 +111,28 @@ impl<D: Document> Node<D> {
     /// outputs.
     pub fn new(config: Config, seed: u64) -> Self {
         Node {
-            author: config.id,
             rng: Jitter::new(seed),
             outputs: VecDeque::new(),
-            docs: Docs::default(),
-            cache: DocCache::default(),
+            docs: Docs::new(&config),
             pending: PendingBudget::default(),
             offload: Offload::default(),
             deleted: RecentlyDeleted::default(),
             clock_skew: ClockSkew::default(),
             links: Links::default(),
-            plumtree: Plumtree::new(config.want_delay),
-            anti_entropy: AntiEntropy::new(config.fleet),
+            plumtree: Plumtree::new(&config),
+            cursors: Cursors::default(),
             unfinished: Unfinished::default(),
-            acks: Acks::default(),
+            progress: Progress::new(),
             queries: AckQueries::default(),
             presences: Presences::default(),
             broadcasts: Broadcasts::default(),
             author_checks: AuthorChecks::default(),
             withheld: VecDeque::new(),
             refuses_client_writes: false,
-            unsynced: DocLinks::default(),
+
             links_dirty: false,
             already_dirty: None,
-            max_doc_indices: DEFAULT_DOC_INDICES,
+
             closed_traffic: TrafficByRole::default(),
             #[cfg(feature = "testkit")]
             injected_bug: None,
@@ -150,162 +140,22 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// A document in memory, for changes that write no events, such as taking its patches. To write, use
-    /// [`edit`](Self::edit): events written here would be neither stored nor sent.
-    pub fn doc_mut(&mut self, id: &DocId) -> Option<&mut D> {
-        Some(&mut self.docs.get_mut(id)?.touch()?.doc)
-    }
-
-    /// Opens a document, and creates it if it does not exist.
-    ///
-    /// # Errors
-    /// See [`OpenError`].
-    pub fn open(&mut self, id: &DocId, kind: Kind) -> Result<&D, OpenError> {
-        self.open_slot(id, kind)?;
-        self.mark_links_dirty();
-        self.doc(id).ok_or(OpenError::Parked)
-    }
-
-    /// Opens a document for the app. It stays even while it is empty, and peers are told about it.
-    fn open_slot(&mut self, id: &DocId, kind: Kind) -> Result<&mut DocSlot<D>, OpenError> {
-        if !self.docs.contains_key(id) {
-            self.slot_or_create(id, kind)?;
-            for link in self.links.wanting(id) {
-                if let Some(link) = self.links.get_mut(&link) {
-                    link.queue.push_backlog(id);
-                }
-            }
-        }
-        let slot = self.slot_or_create(id, kind)?;
-        slot.mark_opened();
-        Ok(slot)
-    }
-
-    /// Changes a document, creating it if it does not exist. The new events are stored and sent, even if `f`
-    /// panics after writing them.
-    ///
-    /// # Errors
-    /// See [`OpenError`]; `f` is then not called.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.edit(1_000, &note, Kind::DOC, |doc| {
-    ///     doc.as_doc_mut().unwrap().transact(1_000, |tx| tx.put("title", "hello"))
-    /// })?;
-    /// assert!(matches!(node.poll_output(), Some(Output::Store { .. }))); // to be stored
-    /// assert!(matches!(node.poll_output(), Some(Output::Changed { .. })));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn edit<R>(
-        &mut self,
-        now: Millis,
-        id: &DocId,
-        kind: Kind,
-        f: impl FnOnce(&mut D) -> R,
-    ) -> Result<R, OpenError> {
-        if self.cache.is_lost(id) {
-            return Err(OpenError::Lost);
-        }
-        let author = self.author;
-        let resident = self.open_slot(id, kind)?.touch().ok_or(OpenError::Parked)?;
-        if resident.doc.version().get(author) == 0 && resident.doc.version().len() >= MAX_LOCAL_WRITERS {
-            return Err(OpenError::TooManyWriters);
-        }
-        let (result, change) = resident.edit(f);
-        if let Some((delta, new_spans)) = change {
-            self.publish_change(now, id, delta, new_spans, None);
-        }
-        self.evict_idle(now);
-        self.mark_links_dirty();
-        Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
-    }
-
-    /// Applies a delta from outside any link: an import, or one that an app made itself.
-    ///
-    /// # Errors
-    /// See [`ApplyError`]; the document is then unchanged. If it cannot be opened, the error is `Refused`.
-    pub fn apply(
-        &mut self,
-        now: Millis,
-        id: &DocId,
-        kind: Kind,
-        delta: &Delta,
-    ) -> Result<Applied, ApplyError> {
-        let slot = self.open_slot(id, kind).map_err(|error| match error {
-            OpenError::NotCarried => {
-                ApplyError::Refused("this daemon does not carry documents with that name")
-            }
-            _ => ApplyError::Refused("the document cannot be opened"),
-        })?;
-        if slot.doc().is_none() {
-            return Err(ApplyError::Refused("the document is not in memory"));
-        }
-        let applied = self.apply_delta(now, id, delta, None);
-        self.mark_links_dirty();
-        applied
-    }
-
-    /// Marks a document as dirty on all links that want it, except the one that it came from. In a burst of
-    /// edits, only the first does any work.
-    pub(super) fn mark_dirty(&mut self, id: &DocId, new_spans: &[Span], from: Option<LinkId>) {
-        if self.already_dirty.as_ref().is_some_and(|(doc, source)| doc == id && *source == from) {
-            return;
-        }
-        let Some(slot) = self.docs.get(id) else { return };
-        for link_id in self.links.wanting(id).into_iter().filter(|link| Some(*link) != from) {
-            let Some(link) = self.links.get_mut(&link_id) else { continue };
-            if link.infer_version(&self.config.interest, id, slot.version(), new_spans) {
-                self.unsynced.insert(id, link_id);
-            }
-            link.queue.push_live(id);
-        }
-        self.already_dirty = Some((id.clone(), from));
-    }
-
-    /// Makes [`poll_output`](Self::poll_output) look for links that have become ready. Every public method
-    /// that may give a link work calls this.
-    pub(super) fn mark_links_dirty(&mut self) {
-        self.links_dirty = true;
+    /// The settings; the interest grows with [`subscribe`](Self::subscribe).
+    pub fn config(&self) -> &Config {
+        &self.config
     }
 
     /// Adds to what this peer wants to receive, and tells its links. Returns `false` if that exceeds the
     /// limit of a thousand names and prefixes; then some of it is left out.
     pub fn subscribe(&mut self, interest: Interest) -> bool {
         let before = self.config.interest.clone();
-        let mine = &mut self.config.interest;
-        let mut all = true;
-        for prefix in interest.prefixes {
-            let fits = mine.prefixes.len() + mine.names.len() < MAX_INTERESTS;
-            if !mine.prefixes.contains(&prefix) && fits {
-                mine.prefixes.push(prefix);
-            } else {
-                all &= fits || mine.prefixes.contains(&prefix);
-            }
-        }
-        for name in interest.names {
-            let fits = mine.prefixes.len() + mine.names.len() < MAX_INTERESTS;
-            if !mine.names.contains(&name) && fits {
-                mine.names.push(name);
-            } else {
-                all &= fits || mine.includes(&name);
-            }
-        }
-        self.anti_entropy.handle_interest_change();
+        let all = self.config.interest.extend(interest);
+        self.docs.handle_interest_change();
+        self.cursors.handle_interest_change();
         let ours = &self.config.interest;
         let docs = self.docs.within(ours);
         for link in self.links.values_mut() {
-            link.scope.queue_interest();
-            let theirs = link.scope.interest();
-            link.docs.handle_interest_change(&before.meet(theirs), &ours.meet(theirs));
-            for doc in docs.keys() {
-                if link.docs.get(doc).is_none_or(|state| !state.is_have_sent()) {
-                    link.announcements.push(doc);
-                }
-            }
+            link.handle_our_interest(&before, ours, docs.keys().copied());
         }
         self.mark_links_dirty();
         all
@@ -321,14 +171,13 @@ impl<D: Document> Node<D> {
             Input::Durable { doc, version } => self.handle_durable(&doc, &version),
             Input::Wake => self.handle_timeout(now),
         }
-        self.evict_idle(now);
-        self.mark_links_dirty();
+        self.settle(now);
     }
 
     /// The next output for the shell.
     pub fn poll_output(&mut self) -> Option<Output> {
         while self.outputs.is_empty()
-            && let Some((link, doc)) = self.acks.next_report()
+            && let Some((link, doc)) = self.progress.next_acked()
         {
             if let Some(version) = self.peer_durable(link, &doc).cloned() {
                 return Some(Output::Acked { link, doc, version });
@@ -341,8 +190,54 @@ impl<D: Document> Node<D> {
         self.outputs.pop_front()
     }
 
+    /// When to call [`handle`](Self::handle) with [`Input::Wake`](crate::Input::Wake); `None` if
+    /// nothing is waiting for a time.
+    pub fn next_deadline(&self) -> Option<Millis> {
+        let deadlines = [
+            self.links.next_deadline(),
+            self.cursors.next_deadline(),
+            self.unfinished.next_deadline(),
+            self.docs.next_deadline(),
+            self.presences.next_deadline(),
+            self.queries.next_deadline(),
+            self.clock_skew.next_deadline(self.config.max_drift),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Tells the node the wall clock at `now`, in milliseconds since 1970. Repeat it from time to time,
+    /// because clocks are adjusted. From the first call on, events from links that are stamped more than
+    /// [`Config::max_drift`](crate::Config::max_drift) ahead are held back ([`Output::Early`]), and
+    /// accepted once their time has come. Without this call, a node accepts all events.
+    pub fn set_clock(&mut self, now: Millis, wall_ms: u64) {
+        self.clock_skew.set_clock(now, wall_ms);
+    }
+
+    /// Whether this node's lane has a reason to open on a connection that its peer has dialed. Lane 0 always has,
+    /// because it carries the handshake.
+    pub fn needs_link(&self) -> bool {
+        let Config { lane, role, interest, .. } = self.config();
+        lane.is_none_or(|lane| lane.number == 0)
+            || *role == Role::Daemon
+            || !interest.prefixes.is_empty()
+            || !interest.names.is_empty()
+            || self.versions().next().is_some()
+    }
+
+    /// Makes [`poll_output`](Self::poll_output) look for links that have become ready. Every public method
+    /// that may give a link work calls this.
+    fn mark_links_dirty(&mut self) {
+        self.links_dirty = true;
+    }
+
+    /// Ends a call that may have changed documents: frees memory, and lets links become ready.
+    fn settle(&mut self, now: Millis) {
+        self.docs.evict_idle(now, self.config.cache_bytes);
+        self.mark_links_dirty();
+    }
+
     /// Closes a link because of a fault, and tells the shell why.
-    pub(super) fn close(&mut self, now: Millis, id: LinkId, reason: String) {
+    fn close(&mut self, now: Millis, id: LinkId, reason: String) {
         self.outputs.push_back(Output::Close { link: id, reason });
         self.handle_link_down(now, id);
         self.mark_links_dirty();
@@ -350,53 +245,63 @@ impl<D: Document> Node<D> {
 
     fn handle_link_down(&mut self, now: Millis, id: LinkId) {
         let Some(link) = self.links.remove(&id) else { return };
-        self.abandon_scoped_index(link.scope.interest());
-        self.drop_pending_from(id, link.docs.keys());
-        self.acks.forget(id, link.docs.keys());
-        self.unsynced.forget(id, link.docs.keys());
+        self.docs.abandon_index(link.scope.interest(), || self.links.has_interest(link.scope.interest()));
+        self.pending.handle_link_down(id, link.docs.keys(), &mut self.docs);
+        self.progress.forget(id, link.docs.keys());
         self.queries.handle_link_down(now, id, self.config.id);
         let Some(peer) = link.handshake.peer() else { return };
         self.author_checks.handle_link_down(now, id, peer.role, link.scope.may_relay());
         self.unfinished.handle_link_down(now, peer.id, link.transfers);
         self.closed_traffic.add(peer.role, *link.wire.traffic());
-        self.repair_trees(now, id);
+        self.plumtree.handle_link_down(now, id, &mut self.links);
         // The client may have reconnected already.
         if peer.role == Role::Client && self.links.to(peer.id).next().is_none() {
-            self.end_presence_of(now, peer.id, link.authors.subject());
+            let subject = link.authors.subject();
+            self.presences.end_all_of(
+                now,
+                peer.id,
+                subject,
+                &mut self.links,
+                &self.config,
+                &mut self.outputs,
+            );
         }
+    }
+
+    fn handle_durable(&mut self, doc: &DocId, version: &VersionVector) {
+        let Some(slot) = self.docs.get_mut(doc) else { return };
+        slot.mark_durable(version);
+        self.progress.handle_durable(doc, slot.durable(), &mut self.links);
+        self.queries.answer_about(doc, &mut self.links, &self.docs, &self.config);
     }
 
     fn handle_timeout(&mut self, now: Millis) {
-        self.release_held_back(now);
+        self.clock_skew.handle_timeout(now, self.config.max_drift, &mut self.links, &self.docs);
         self.continue_indexing(now);
         self.unfinished.expire(now);
-        for id in self.links.due(now) {
-            let next_digest = now.saturating_add(self.rng.jitter(self.config.anti_entropy_interval));
-            let Some(link) = self.links.get_mut(&id) else { continue };
-            link.announcements.handle_timeout(now);
-            link.differences.handle_timeout(
-                now,
-                link.requests.awaited(),
-                self.config.after_announcements(now),
-            );
-            link.presence.handle_timeout(now);
-            self.handle_digest_timeout(now, id, next_digest);
-            self.request_overdue(now, id);
+        let Node { config, outputs, docs, links, .. } = self;
+        for id in links.due(now) {
+            let next_digest = now.saturating_add(self.rng.jitter(config.anti_entropy_interval));
+            let Some(link) = links.get_mut(&id) else { continue };
+            link.handle_timeout(now, config);
+            if link.digests.handle_timeout(now, next_digest, &link.differences, config) {
+                self.progress.retry_ack_all(now, link, docs, config, outputs);
+            }
+            self.plumtree.request_overdue(now, id, links, docs, &self.clock_skew);
         }
-        self.advance_cursors(now);
-        self.repeat_queries(now);
-        self.handle_presence_timeout(now);
+        self.cursors.handle_timeout(now, links, docs, config);
+        self.queries.handle_timeout(now, links, config.role);
+        self.presences.handle_timeout(now, links, config, outputs);
     }
 
-    #[cfg(any(test, feature = "testkit"))]
-    pub(super) fn set_max_doc_indices(&mut self, docs: usize) {
-        self.max_doc_indices = docs.clamp(1, crate::link::wire::MAX_DOC_INDICES);
-    }
-
-    /// Forgets the random state and the traffic of closed links, for the model checker.
-    #[cfg(feature = "testkit")]
-    pub(super) fn reset_counters(&mut self) {
-        (self.rng, self.closed_traffic) = (Jitter::new(0), TrafficByRole::default());
-        self.forget_daemon_loss();
+    /// Builds more of an incomplete index. Once it is complete, the links that waited for it continue.
+    fn continue_indexing(&mut self, now: Millis) {
+        let Some(interest) = self.docs.continue_indexing() else { return };
+        for id in self.links.matching(|link| *link.scope.interest() == interest) {
+            let Some(link) = self.links.get_mut(&id) else { continue };
+            for frame in link.digests.resume() {
+                self.handle_comparison(now, id, frame);
+            }
+        }
     }
 }

@@ -4,85 +4,31 @@
 mod relay;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::ReplicaId;
 
+use crate::docs::Docs;
 use crate::frame::{AGE_STEP, Frame};
-use crate::link::Fault;
-use crate::link::handshake::Capabilities;
-use crate::node::Node;
+use crate::io::Outputs;
+use crate::link::presence::{Key, MAX_PRESENCES};
+use crate::link::{Capabilities, Fault, Link, Links};
 use crate::quota::Quota;
 use crate::{
-    DocId, Document, Interest, Kind, LinkId, MAX_PRESENCE_BYTES, Millis, Output, PRESENCE_INTERVAL, Role,
-    SMALL_PRESENCE_BYTES,
+    Config, DocId, Document, Kind, LinkId, MAX_PRESENCE_BYTES, Millis, Output, Role, SMALL_PRESENCE_BYTES,
 };
 
 pub use relay::RelayedPresence;
 
-/// The maximum number of presences that a node keeps.
-pub(super) const MAX_PRESENCES: usize = 16_384;
 /// The maximum number of documents in which one replica is present.
-pub(super) const MAX_PRESENCES_OF_ONE: usize = 1024;
+pub(crate) const MAX_PRESENCES_OF_ONE: usize = 1024;
 /// The maximum size of all values over [`SMALL_PRESENCE_BYTES`] together.
 const MAX_LARGE_PRESENCES_BYTES: usize = 32 << 20;
 
-/// The presences to send on one link, at most one batch per [`PRESENCE_INTERVAL`].
-#[derive(Clone, Debug, Default)]
-pub(crate) struct LinkPresence {
-    due: BTreeSet<Key>,
-    /// Presences that changed too soon after the last batch.
-    throttled: BTreeSet<Key>,
-    /// The earliest time for the next batch.
-    next_at: Millis,
-}
-
-impl LinkPresence {
-    fn push(&mut self, now: Millis, key: Key) {
-        let keys = if now < self.next_at { &mut self.throttled } else { &mut self.due };
-        // A key may outlive its presence, so the sets need a limit. One that does not fit is sent when
-        // renewed.
-        if keys.len() < MAX_PRESENCES {
-            keys.insert(key);
-        }
-    }
-
-    pub(crate) fn has_work(&self) -> bool {
-        !self.due.is_empty()
-    }
-
-    fn next(&mut self, now: Millis) -> Option<Key> {
-        let key = self.due.pop_first()?;
-        if self.due.is_empty() {
-            self.next_at = now.saturating_add(PRESENCE_INTERVAL);
-        }
-        Some(key)
-    }
-
-    pub(crate) fn deadline(&self) -> Option<Millis> {
-        (!self.throttled.is_empty()).then_some(self.next_at)
-    }
-
-    pub(crate) fn handle_timeout(&mut self, now: Millis) {
-        if self.next_at <= now {
-            self.due.append(&mut self.throttled);
-        }
-    }
-
-    #[cfg(test)]
-    pub(crate) fn queued(&self) -> (usize, usize) {
-        (self.due.len(), self.throttled.len())
-    }
-
-    #[cfg(feature = "testkit")]
-    pub(crate) fn normalize(&mut self, now: Millis) {
-        self.next_at = self.next_at.saturating_sub(now);
-    }
-}
-
 /// One replica's presence in one document.
 #[derive(Clone, Debug)]
-pub(crate) struct PresenceState {
+struct PresenceState {
     /// Increased by the owner with every renewal.
     clock: u64,
     /// `None` after it has ended; kept until it expires, so that older messages cannot revive it.
@@ -92,10 +38,28 @@ pub(crate) struct PresenceState {
     flooded: Option<Millis>,
 }
 
-type Key = (DocId, ReplicaId);
-
 /// The subjects that are present in one document, by the ids that they use. Edits on other threads share it.
 pub(crate) type Holders = Arc<BTreeMap<ReplicaId, Arc<str>>>;
+
+/// A message about one replica's presence.
+#[derive(Clone, Debug)]
+pub(crate) struct Update {
+    pub(crate) key: Key,
+    state: PresenceState,
+    /// The subject for whom the replica's id is reserved while the presence lasts.
+    pub(crate) holder: Option<Arc<str>>,
+}
+
+impl Update {
+    /// An update without a holder, which lasts for `ttl`.
+    pub(crate) fn new(now: Millis, key: Key, clock: u64, value: Option<Vec<u8>>, ttl: Millis) -> Self {
+        Update { key, state: PresenceState::new(now, clock, value, ttl), holder: None }
+    }
+
+    pub(crate) fn held_by(self, holder: Option<Arc<str>>) -> Self {
+        Update { holder, ..self }
+    }
+}
 
 /// Everyone's presence in every document.
 #[derive(Clone, Debug, Default)]
@@ -115,7 +79,7 @@ pub(crate) struct Presences {
     /// Nothing expires before this.
     expire_at: Option<Millis>,
     renew_at: BTreeMap<DocId, Millis>,
-    /// The presences that the shell has yet to relay, if it [does that](Node::relay_presence).
+    /// The presences that the shell has yet to relay, if it [does that](crate::Node::relay_presence).
     to_relay: Option<BTreeSet<Key>>,
 }
 
@@ -131,10 +95,6 @@ enum PresenceChange {
 }
 
 impl Presences {
-    fn get(&self, key: &Key) -> Option<&PresenceState> {
-        self.states.get(key)
-    }
-
     pub(crate) fn contains(&self, key: &Key) -> bool {
         self.states.contains_key(key)
     }
@@ -143,7 +103,7 @@ impl Presences {
         self.holders.get(doc)
     }
 
-    fn holder(&self, doc: &DocId, replica: ReplicaId) -> Option<&Arc<str>> {
+    pub(crate) fn holder(&self, doc: &DocId, replica: ReplicaId) -> Option<&Arc<str>> {
         self.holders.get(doc)?.get(&replica)
     }
 
@@ -152,10 +112,6 @@ impl Presences {
         if self.holder(doc, *replica) != Some(&subject) {
             Arc::make_mut(self.holders.entry(doc.clone()).or_default()).insert(*replica, subject);
         }
-    }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, &PresenceState)> {
-        self.states.iter()
     }
 
     /// Those in one document.
@@ -231,7 +187,7 @@ impl Presences {
     }
 
     /// Sets our own presence, to be renewed three times in its life.
-    fn set_own(&mut self, now: Millis, key: Key, value: Option<Vec<u8>>, ttl: Millis) -> PresenceChange {
+    fn apply_own(&mut self, now: Millis, key: Key, value: Option<Vec<u8>>, ttl: Millis) -> PresenceChange {
         match value {
             Some(_) => self.renew_at.insert(key.0.clone(), now.saturating_add(ttl / 3)),
             None => self.renew_at.remove(&key.0),
@@ -250,16 +206,6 @@ impl Presences {
             state.flooded = Some(now);
         }
         due
-    }
-
-    /// Our own presences that are due for renewal.
-    fn due(&self, now: Millis) -> Vec<DocId> {
-        self.renew_at.iter().filter(|(_, at)| **at <= now).map(|(doc, _)| doc.clone()).collect()
-    }
-
-    /// The documents in which this node is present.
-    fn own(&self) -> Vec<DocId> {
-        self.renew_at.keys().cloned().collect()
     }
 
     /// Removes expired presences. Returns those that still had a value, and those that were evicted.
@@ -300,224 +246,183 @@ impl PresenceState {
     }
 }
 
-impl<D: Document> Node<D> {
-    /// Sets this peer's presence in a document; `None` ends it. Values over [`MAX_PRESENCE_BYTES`] are
-    /// ignored, and so is presence in more than a thousand documents at once. Values over
-    /// [`SMALL_PRESENCE_BYTES`] share 32 MiB in each node, and are ignored while that is full.
-    pub fn set_presence(&mut self, now: Millis, doc: &DocId, value: Option<Vec<u8>>) {
-        if value.as_ref().is_some_and(|v| v.len() > MAX_PRESENCE_BYTES) {
-            return;
-        }
-        let key = (doc.clone(), self.config.id);
-        if self.presences.set_own(now, key.clone(), value, self.config.presence_ttl) != PresenceChange::Stale
-        {
-            self.spread_presence(now, &key, None);
-        }
-        self.mark_links_dirty();
-    }
-
-    /// Sets the presence of somebody who is connected through this daemon, such as a client with another
-    /// protocol; `None` ends it. `clock` must grow with each of their messages, through whichever daemon, and
-    /// the latest counts. Renew it regularly: it ends [`presence_ttl`](crate::Config::presence_ttl)
-    /// after the last message.
-    ///
-    /// Returns the latest known clock of that client: a later one if this message was too late, 0 if there is
-    /// no room for the client. The limits for values are those of [`set_presence`](Self::set_presence).
-    ///
-    /// ```
-    /// use crdt::sync::{Config, DocId, Input, Node, Role};
-    /// # use crdt::{ReplicaId, doc::AnyDoc};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let (note, ann) = ("notes/a".parse::<DocId>()?, ReplicaId::from_u128(7));
-    /// assert_eq!(node.set_presence_of(0, &note, ann, 5, Some(b"line 3".to_vec())), 5);
-    /// assert_eq!(node.set_presence_of(1, &note, ann, 4, Some(b"line 2".to_vec())), 5); // too late
-    /// assert_eq!(node.presence(&note), [(ann, b"line 3".to_vec())]);
-    /// node.handle(30_000, Input::Wake);
-    /// assert_eq!(node.presence(&note), []);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn set_presence_of(
+/// Spreading presence over links.
+impl Presences {
+    /// Sets or ends this node's own presence.
+    pub(crate) fn set_own(
         &mut self,
         now: Millis,
         doc: &DocId,
-        replica: ReplicaId,
-        clock: u64,
         value: Option<Vec<u8>>,
-    ) -> u64 {
-        self.set_presence_as(now, doc, replica, clock, value, None)
+        links: &mut Links,
+        config: &Config,
+    ) {
+        let key = (doc.clone(), config.id);
+        if self.apply_own(now, key.clone(), value, config.presence_ttl) != PresenceChange::Stale {
+            self.spread(now, &key, None, links, config);
+        }
     }
 
-    /// Like [`set_presence_of`](Self::set_presence_of). While the presence lasts, the id is reserved for
-    /// `subject` in this document, on all daemons. Check [`may_be_present`](Self::may_be_present) first.
-    pub fn set_presence_as(
+    /// Records an update that came over no link, and passes it on.
+    pub(crate) fn publish(
         &mut self,
         now: Millis,
-        doc: &DocId,
-        replica: ReplicaId,
-        clock: u64,
-        value: Option<Vec<u8>>,
-        subject: Option<Arc<str>>,
-    ) -> u64 {
-        let key = (doc.clone(), replica);
-        if value.as_ref().is_none_or(|value| value.len() <= MAX_PRESENCE_BYTES) {
-            self.apply_presence(
-                now,
-                key.clone(),
-                PresenceState::new(now, clock, value, self.config.presence_ttl),
-                subject,
-                None,
-            );
-            self.mark_links_dirty();
+        update: Update,
+        links: &mut Links,
+        config: &Config,
+        outputs: &mut Outputs,
+    ) {
+        if let Some(key) = self.record(update, outputs) {
+            self.spread(now, &key, None, links, config);
         }
-        self.presences.get(&key).map_or(0, |state| state.clock)
     }
 
-    /// The subject that is present in a document under this id, or was until lately.
-    pub fn present_subject(&self, doc: &DocId, replica: ReplicaId) -> Option<&Arc<str>> {
-        self.presences.holder(doc, replica)
-    }
-
-    /// Everyone's presence in a document, ordered by replica.
-    pub fn presence(&self, doc: &DocId) -> Vec<(ReplicaId, Vec<u8>)> {
-        let here = self.presences.within(doc);
-        here.filter_map(|(key, state)| state.value.clone().map(|v| (key.1, v))).collect()
+    /// Records an update, and reports it if the value has changed. Returns its key unless it is stale.
+    pub(crate) fn record(
+        &mut self,
+        Update { key, state, holder }: Update,
+        outputs: &mut Outputs,
+    ) -> Option<Key> {
+        let value = state.value.clone();
+        match self.apply(key.clone(), state) {
+            PresenceChange::Stale => return None,
+            PresenceChange::Renewed => {}
+            PresenceChange::Changed => {
+                outputs.push_back(Output::Presence { doc: key.0.clone(), from: key.1, value })
+            }
+        }
+        if let Some(subject) = holder {
+            self.hold(&key, subject);
+        }
+        Some(key)
     }
 
     /// Queues a presence on the links that want it and have not pruned its owner. From time to time it goes
     /// on pruned links too, because nothing else would repair a broken tree.
-    fn spread_presence(&mut self, now: Millis, key: &Key, from: Option<LinkId>) {
-        if self.config.role == Role::Client && key.1 != self.config.id {
+    pub(crate) fn spread(
+        &mut self,
+        now: Millis,
+        key: &Key,
+        from: Option<LinkId>,
+        links: &mut Links,
+        config: &Config,
+    ) {
+        if config.role == Role::Client && key.1 != config.id {
             return;
         }
-        self.presences.queue_relay(key);
-        let everywhere = self.presences.flood_due(now, key, self.config.presence_ttl / 3);
-        for id in self.links.wanting(&key.0).into_iter().filter(|id| Some(*id) != from) {
-            let Some(link) = self.links.get_mut(&id) else { continue };
+        self.queue_relay(key);
+        let everywhere = self.flood_due(now, key, config.presence_ttl / 3);
+        links.for_each_wanting(&key.0, from, |link| {
             if everywhere || !link.tree.is_pruned_by_peer(key.1) {
                 link.presence.push(now, key.clone());
             }
-        }
+        });
     }
 
     /// Ends all presences of a client that has disconnected.
-    pub(crate) fn end_presence_of(&mut self, now: Millis, replica: ReplicaId, subject: Option<&Arc<str>>) {
-        let is_theirs =
-            |doc| self.presences.holder(doc, replica).is_none_or(|holder| Some(holder) == subject);
-        let theirs = self
-            .presences
-            .iter()
-            .filter(|(key, s)| key.1 == replica && s.value.is_some() && is_theirs(&key.0));
-        let ends: Vec<(Key, u64)> = theirs.map(|(key, s)| (key.clone(), s.clock)).collect();
-        for (key, clock) in ends {
-            let end = PresenceState::new(now, clock.saturating_add(1), None, self.config.presence_ttl);
-            self.apply_presence(now, key, end, None, None);
-        }
-    }
-
-    /// Records a presence, reports it if it changed, and passes it on.
-    pub(crate) fn apply_presence(
+    pub(crate) fn end_all_of(
         &mut self,
         now: Millis,
-        key: Key,
-        state: PresenceState,
-        holder: Option<Arc<str>>,
-        from: Option<LinkId>,
+        replica: ReplicaId,
+        subject: Option<&Arc<str>>,
+        links: &mut Links,
+        config: &Config,
+        outputs: &mut Outputs,
     ) {
-        let value = state.value.clone();
-        match self.presences.apply(key.clone(), state) {
-            PresenceChange::Stale => {
-                if let Some(link) = from {
-                    self.record_duplicate(link, key.1);
-                }
-                return;
-            }
-            PresenceChange::Renewed => {}
-            PresenceChange::Changed => {
-                let (doc, from) = key.clone();
-                self.outputs.push_back(Output::Presence { doc, from, value });
-            }
+        let is_theirs = |doc| self.holder(doc, replica).is_none_or(|holder| Some(holder) == subject);
+        let theirs =
+            self.states.iter().filter(|(key, s)| key.1 == replica && s.value.is_some() && is_theirs(&key.0));
+        let ends: Vec<(Key, u64)> = theirs.map(|(key, s)| (key.clone(), s.clock)).collect();
+        for (key, clock) in ends {
+            let end = Update::new(now, key, clock.saturating_add(1), None, config.presence_ttl);
+            self.publish(now, end, links, config, outputs);
         }
-        if let Some(subject) = holder {
-            self.presences.hold(&key, subject);
-        }
-        if let Some(link) = from {
-            self.record_first_delivery(now, link, key.1);
-        }
-        self.spread_presence(now, &key, from);
     }
 
-    fn renew_presence(&mut self, now: Millis, doc: &DocId) {
-        let key = (doc.clone(), self.config.id);
-        let value = self.presences.get(&key).and_then(|state| state.value.clone());
-        self.presences.set_own(now, key.clone(), value, self.config.presence_ttl);
-        self.spread_presence(now, &key, None);
+    fn renew(&mut self, now: Millis, doc: &DocId, links: &mut Links, config: &Config) {
+        let key = (doc.clone(), config.id);
+        let value = self.states.get(&key).and_then(|state| state.value.clone());
+        self.apply_own(now, key.clone(), value, config.presence_ttl);
+        self.spread(now, &key, None, links, config);
     }
 
     /// Renews all of this node's presences. A peer that reconnects may have recorded them as ended.
-    pub(crate) fn renew_own_presence(&mut self, now: Millis) {
-        for doc in self.presences.own() {
-            self.renew_presence(now, &doc);
+    pub(crate) fn renew_all(&mut self, now: Millis, links: &mut Links, config: &Config) {
+        for doc in Vec::from_iter(self.renew_at.keys().cloned()) {
+            self.renew(now, &doc, links, config);
         }
     }
 
     /// Renews this node's presences that are due, and reports those of others that have expired.
-    pub(crate) fn handle_presence_timeout(&mut self, now: Millis) {
-        for doc in self.presences.due(now) {
-            self.renew_presence(now, &doc);
+    pub(crate) fn handle_timeout(
+        &mut self,
+        now: Millis,
+        links: &mut Links,
+        config: &Config,
+        outputs: &mut Outputs,
+    ) {
+        let due = self.renew_at.iter().filter(|(_, at)| **at <= now);
+        for doc in Vec::from_iter(due.map(|(doc, _)| doc.clone())) {
+            self.renew(now, &doc, links, config);
         }
-        for (doc, from) in self.presences.expire(now) {
-            self.outputs.push_back(Output::Presence { doc, from, value: None });
+        for (doc, from) in self.expire(now) {
+            outputs.push_back(Output::Presence { doc, from, value: None });
         }
     }
 
-    /// Queues all presences within an interest on a link. A client sends only its own.
-    pub(crate) fn queue_all_presence(&mut self, now: Millis, id: LinkId, interest: &Interest) {
-        let Some(link) = self.links.get_mut(&id) else { return };
-        for (key, _) in self.presences.iter() {
-            if interest.includes(&key.0) && (self.config.role == Role::Daemon || key.1 == self.config.id) {
+    /// Queues all presences that the peer on a link wants. A client sends only its own.
+    pub(crate) fn queue_all(&self, now: Millis, link: &mut Link, config: &Config) {
+        for key in self.states.keys() {
+            if link.scope.wants(&key.0) && (config.role == Role::Daemon || key.1 == config.id) {
                 link.presence.push(now, key.clone());
             }
         }
     }
 
-    pub(crate) fn stage_presence(&mut self, now: Millis, id: LinkId) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+    pub(crate) fn stage<D: Document>(
+        &self,
+        now: Millis,
+        link: &mut Link,
+        docs: &Docs<D>,
+        config: &Config,
+    ) -> Result<(), Fault> {
         let Some(key) = link.presence.next(now) else { return Ok(()) };
         let is_accepted =
             |state: &&PresenceState| link.scope.accepts_presence(&key.0, state.value.as_deref());
-        let Some(state) = self.presences.get(&key).filter(is_accepted) else { return Ok(()) };
-        let kind = self.docs.kind(&key.0).or_else(|| link.docs.kind(&key.0));
+        let Some(state) = self.states.get(&key).filter(is_accepted) else { return Ok(()) };
+        let kind = link.kind_of(&key.0, docs);
         let doc = link.doc_index(&key.0, kind.unwrap_or(Kind::DOC))?;
         let replica = link.wire.replica_index(key.1)?;
         // With its age, a presence expires at the same time everywhere, whichever path it took.
         let has_ages = link.handshake.supports(Capabilities::AGES);
-        let age = if has_ages { state.age(now, self.config.presence_ttl) / AGE_STEP } else { 0 };
+        let age = if has_ages { state.age(now, config.presence_ttl) / AGE_STEP } else { 0 };
         let frame = Frame::Presence { doc, replica, clock: state.clock, age, value: state.value.clone() };
-        let wants_holder = link.handshake.is_daemon() && link.handshake.supports(Capabilities::AUTHORS);
-        let holder = self.presences.holder(&key.0, key.1).filter(|_| wants_holder);
+
+        let holder = self.holder(&key.0, key.1).filter(|_| link.handshake.wants_authors());
         let named = holder.map_or(0, |subject| link.wire.stage(&Frame::Holder(subject.to_string())));
         link.queue.record_ephemeral(named + link.wire.stage(&frame));
         Ok(())
     }
 
-    pub(crate) fn handle_presence(
-        &mut self,
-        now: Millis,
-        id: LinkId,
-        [doc, replica, clock, age]: [u64; 4],
-        value: Option<Vec<u8>>,
-    ) -> Result<(), Fault> {
-        let holder = self.take_holder(id);
-        let Some(link) = self.links.get(&id) else { return Ok(()) };
-        let (doc, _) = link.wire.doc_at(doc)?;
-        let replica = link.wire.replica_at(replica)?;
-        let wanted = self.docs.contains_key(&doc) || self.config.interest.includes(&doc);
-        let ttl = self.config.presence_ttl.saturating_sub(age.saturating_mul(AGE_STEP));
-        if link.handshake.may_speak_for(replica) && replica != self.config.id && wanted && ttl > 0 {
-            self.check_presence(now, id, (doc, replica), PresenceState::new(now, clock, value, ttl), holder);
-        }
-        Ok(())
+    /// The latest known clock of a presence; 0 if there is none.
+    pub(crate) fn clock(&self, key: &Key) -> u64 {
+        self.states.get(key).map_or(0, |state| state.clock)
     }
+
+    /// The values in a document, ordered by replica.
+    pub(crate) fn values(&self, doc: &DocId) -> Vec<(ReplicaId, Vec<u8>)> {
+        self.within(doc).filter_map(|(key, state)| Some((key.1, state.value.clone()?))).collect()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.states.len()
+    }
+}
+
+/// Whether a value is small enough to be a presence.
+pub(crate) fn fits(value: Option<&[u8]>) -> bool {
+    value.is_none_or(|value| value.len() <= MAX_PRESENCE_BYTES)
 }
 
 #[cfg(test)]

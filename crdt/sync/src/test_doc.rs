@@ -1,7 +1,7 @@
 //! Lets the unit tests host a plain `Doc`. They cannot use `AnyDoc`, which implements the trait of the library
 //! build of this crate, not that of the test build.
 
-use crdt_core::ReplicaId;
+use crdt_core::{Delta, ReplicaId};
 use crdt_doc::Doc;
 
 use crate::{Document, Kind};
@@ -13,5 +13,9 @@ impl Document for Doc {
 
     fn kind(&self) -> Kind {
         Kind::DOC
+    }
+
+    fn weight(&self, delta: &Delta) -> usize {
+        delta.body.len().max(crdt_doc::hosting::compressed_weight(delta))
     }
 }

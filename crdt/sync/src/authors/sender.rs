@@ -1,11 +1,14 @@
 //! [`Sender`]: decides under which replica ids a client may write, and to whom its events are attributed.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::sync::Arc;
 
+use crdt_core::authors::{Attribution, Authors, Basis};
 use crdt_core::{ReplicaId, Span};
 
-use super::{Attribution, Authors, Basis, IdUser, IdUsers};
+use crate::authors::{IdUser, IdUsers};
+use crate::link::Links;
 use crate::presence::Holders;
 
 /// A client that sends events for one document, and what its node knew about other writers at that moment.
@@ -152,6 +155,18 @@ impl Sender {
         }
         own.into_iter().for_each(|span| authors.record_offer(span));
         Err(foreign)
+    }
+
+    /// Reserves those of `ids` that peers have greeted with.
+    pub(crate) fn reserving(self, ids: impl Iterator<Item = ReplicaId>, links: &Links) -> Sender {
+        // An id is taken by the oldest link that has greeted with it, before it has written anything.
+        let taken = |replica| {
+            let first = links
+                .to(replica)
+                .find(|link| link.handshake.is_daemon() || link.authors.subject().is_some())?;
+            Some((replica, first.authors.subject().cloned().filter(|_| first.handshake.is_client())))
+        };
+        Sender { linked: ids.filter_map(taken).collect(), ..self }
     }
 
     /// The subject that is present under an id.

@@ -1,19 +1,15 @@
 //! Loading documents from the store, and evicting them when memory is short.
 //!
 //! Eviction approximates least recently used with a second-chance queue: a document that was used since its
-//! last turn goes to the back. Documents that are [unlikely to be needed](Node::evict_early) wait in a short queue of
+//! last turn goes to the back. Documents that are [unlikely to be needed](crate::Node::evict_early) wait in a short queue of
 //! their own, so that an import neither fills the cache nor displaces the documents in use.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::fmt::Debug;
 
-use crdt_core::VersionVector;
-
-use crate::anti_entropy::reconcile::Total;
-use crate::anti_entropy::sketch::Sketch;
-use crate::docs::slot::DocSlot;
-use crate::node::Node;
-use crate::{Catalogue, DocId, Document, Kind, Millis, Output};
+use crate::docs::{DocSlot, Docs};
+use crate::io::Outputs;
+use crate::{DocId, Document, Kind, Millis, Output};
 
 /// How many documents are considered for eviction after one input.
 const MAX_CANDIDATES: usize = 16;
@@ -22,7 +18,7 @@ const MAX_EARLY: usize = 64;
 /// The minimum size in memory of a document that can be [`Pinned`].
 const MIN_PINNED_BYTES: usize = 1 << 20;
 /// How long a document stays pinned after its last use, at least. It may stay for twice as long.
-const PINNED_FOR: Millis = 10_000;
+pub(crate) const PINNED_FOR: Millis = 10_000;
 
 /// A document in use that takes half of the cache or more. It does not count towards the limit for a while,
 /// because otherwise it and the small documents beside it would be read from disk for each edit.
@@ -35,7 +31,7 @@ struct Pinned {
 
 /// The bookkeeping for the documents in memory.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DocCache {
+pub(super) struct DocCache {
     /// The resident documents, in the order in which they are considered for eviction.
     eviction_queue: VecDeque<DocId>,
     /// The resident documents that are evicted before those, oldest first.
@@ -48,16 +44,12 @@ pub(crate) struct DocCache {
 }
 
 impl DocCache {
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.eviction_queue.len() + self.early.len()
     }
 
-    pub(crate) fn memory(&self) -> usize {
-        self.memory
-    }
-
     /// Records that the size of one document has changed.
-    pub(crate) fn resize(&mut self, before: usize, after: usize) {
+    pub(super) fn resize(&mut self, before: usize, after: usize) {
         self.memory = self.memory.saturating_sub(before).saturating_add(after);
     }
 
@@ -72,11 +64,6 @@ impl DocCache {
         if self.eviction_queue.back() == Some(id) {
             self.eviction_queue.pop_back();
         }
-    }
-
-    pub(super) fn retain(&mut self, mut keep: impl FnMut(&DocId) -> bool) {
-        self.eviction_queue.retain(&mut keep);
-        self.early.retain(keep);
     }
 
     /// Takes the next document to consider for eviction, if the documents take more than `limit` or too many are to be
@@ -103,45 +90,63 @@ impl DocCache {
     fn is_pinned(&self, id: &DocId) -> bool {
         self.pinned.as_ref().is_some_and(|pinned| pinned.id == *id)
     }
-
-    fn expire_pin(&mut self, now: Millis) {
-        self.pinned.take_if(|pinned| pinned.until <= now);
-    }
-
-    pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        self.pinned.as_ref().map(|pinned| pinned.until)
-    }
-
-    pub(crate) fn is_lost(&self, id: &DocId) -> bool {
-        self.lost.contains(id)
-    }
-
-    pub(super) fn mark_lost(&mut self, id: &DocId) {
-        self.lost.insert(id.clone());
-    }
 }
 
-impl<D: Document> Node<D> {
-    /// Evicts idle documents while those in memory exceed `Config::cache_bytes`.
-    pub(crate) fn evict_idle(&mut self, now: Millis) {
-        self.docs.trim_names(self.cache.len(), |doc, item| self.anti_entropy.move_to_disk(doc, item));
-        self.cache.expire_pin(now);
+impl<D: Document> Docs<D> {
+    /// How many documents are in memory, and roughly how many bytes they take.
+    pub(crate) fn memory(&self) -> (usize, usize) {
+        (self.cache.len(), self.cache.memory)
+    }
+
+    /// Runs `change` on a document, and accounts for the memory that it takes afterwards.
+    pub(crate) fn update<R>(&mut self, id: &DocId, change: impl FnOnce(&mut DocSlot<D>) -> R) -> Option<R> {
+        let slot = self.get_mut(id)?;
+        let before = slot.memory();
+        let result = change(slot);
+        let after = slot.memory();
+        self.cache.resize(before, after);
+        Some(result)
+    }
+
+    /// Whether a document can be used now. If not, this asks the shell to load it.
+    pub(crate) fn ensure(&mut self, id: &DocId, outputs: &mut Outputs) -> bool {
+        let Some(slot) = self.get_mut(id) else { return true };
+        if slot.touch().is_some() {
+            return true;
+        }
+        // An evicted tombstone can be restored without the disk.
+        if slot.kind() == Kind::DELETED
+            && let Some((_, tombstone)) = slot.tombstone()
+        {
+            self.insert(id.clone(), tombstone);
+            return true;
+        }
+        if slot.begin_load() {
+            outputs.push_back(Output::Load { doc: id.clone() });
+        }
+        false
+    }
+
+    /// Evicts idle documents while those in memory take more than `limit` bytes.
+    pub(crate) fn evict_idle(&mut self, now: Millis, limit: usize) {
+        self.trim_names();
+        self.cache.pinned.take_if(|pinned| pinned.until <= now);
         for _ in 0..MAX_CANDIDATES.min(self.cache.len()) {
-            let Some((id, second_chance)) = self.cache.next_candidate(self.config.cache_bytes) else {
+            let Some((id, second_chance)) = self.cache.next_candidate(limit) else {
                 return;
             };
-            let Some(slot) = self.docs.get_mut(&id) else { continue };
+            let Some(slot) = self.get_mut(&id) else { continue };
             let (kind, memory) = (slot.kind(), slot.memory());
             let stays = match slot.poll_evictable(second_chance) {
                 Some(_) if self.cache.is_pinned(&id) => true,
-                Some(version) if version.is_empty() => self.remove_doc(&id).is_none(),
+                Some(version) if version.is_empty() => self.remove(&id).is_none(),
                 Some(version) => {
-                    self.docs.evict(&id, kind, version);
+                    self.here.insert(id.clone(), DocSlot::evicted(kind, version));
                     self.cache.resize(memory, 0);
                     false
                 }
                 None => {
-                    self.cache.pin_if_large(now, &id, memory, self.config.cache_bytes);
+                    self.cache.pin_if_large(now, &id, memory, limit);
                     // A document that was loaded again may be in the queue twice, and be evicted already.
                     memory > 0
                 }
@@ -152,218 +157,44 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Says that the document that has just been created is unlikely to be needed soon, as during an import. It is
-    /// evicted once 64 more documents were marked like this, even if the cache has room. If it is not durable by then,
-    /// or is loaded again later, it is cached like any other. The call has no effect on an older document.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Input, Kind, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// for n in 0..200 {
-    ///     let doc: DocId = format!("archive/{n}").parse()?;
-    ///     node.edit(0, &doc, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("n", n)))?;
-    ///     node.evict_early(&doc);
-    ///     let version = node.version(&doc).unwrap().clone();
-    ///     node.handle(0, Input::Durable { doc, version });
-    /// }
-    /// assert_eq!((node.written(), node.memory().0), (200, 64));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn evict_early(&mut self, id: &DocId) {
+    /// Moves a document to the short queue, if it is the latest in the cache.
+    pub(crate) fn evict_early(&mut self, id: &DocId) {
         if self.cache.eviction_queue.back() == Some(id) {
             self.cache.early.extend(self.cache.eviction_queue.pop_back());
         }
     }
 
-    /// Adds a document from the store, before links come up. All its events count as durable.
-    pub fn load(&mut self, id: DocId, doc: D) {
-        let encoded = doc.weight(&doc.delta_since(&VersionVector::new()));
-        self.insert_doc(id, DocSlot::new(doc, encoded));
+    /// Takes the documents that were removed out of the eviction queues. This scans the queues.
+    pub(crate) fn purge_queues(&mut self) {
+        self.cache.eviction_queue.retain(|doc| self.here.contains_key(doc));
+        self.cache.early.retain(|doc| self.here.contains_key(doc));
     }
 
-    /// Lets the node look up idle documents on disk, so that they need no memory. It still keeps as many
-    /// names in memory as there is room for. Call this before adding documents.
-    pub fn set_catalogue(&mut self, disk: Arc<dyn Catalogue>) {
-        self.docs.set_catalogue(disk, self.config.cache_bytes);
-    }
-
-    /// Adds a document in the evicted state, before links come up. Its content stays in the store until it is
-    /// needed, and all its events count as durable.
-    ///
-    /// ```
-    /// use crdt::doc::AnyDoc;
-    /// use crdt::sync::{Config, DocId, Document, Kind, Node, Output, Role};
-    /// use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    ///
-    /// let mut stored = Doc::new(ReplicaId::from_u128(1));
-    /// stored.transact(0, |tx| tx.put("x", 1));
-    /// let (note, id): (DocId, _) = ("notes/a".parse()?, ReplicaId::from_u128(2));
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(id, "n2", Role::Daemon), 1);
-    /// node.park(note.clone(), Kind::DOC, stored.version().clone());
-    /// assert!(node.doc(&note).is_none() && node.version(&note) == Some(stored.version()));
-    ///
-    /// assert!(!node.ensure(&note));
-    /// assert!(matches!(node.poll_output(), Some(Output::Load { .. })));
-    /// let mut doc = AnyDoc::create(Kind::DOC, id).unwrap();
-    /// doc.apply(&stored.delta_since(&VersionVector::new()))?;
-    /// node.loaded(0, &note, Some((doc, 100)));
-    /// assert!(node.ensure(&note) && node.doc(&note).is_some());
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    #[doc(alias = "evict")]
-    pub fn park(&mut self, id: DocId, kind: Kind, version: VersionVector) {
-        let slot = DocSlot::evicted(kind, version);
-        match slot.item(&id).filter(|_| !self.docs.has_room_for(1)) {
-            Some(item) => {
-                self.docs.add_on_disk(item);
-                self.anti_entropy.add_on_disk(item);
-            }
-            None => drop(self.insert_doc(id, slot)),
+    /// At once if an index is incomplete, and otherwise when the pinned document may be evicted.
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
+        if self.has_incomplete_index() {
+            Some(0)
+        } else {
+            self.cache.pinned.as_ref().map(|pinned| pinned.until)
         }
     }
 
-    /// Does the same as [`park`](Self::park) for all documents of the [`Catalogue`] at once, from the total
-    /// of each [bucket](DocId::bucket), so that starting takes the same time however many there are. The
-    /// totals must cover the documents that the node carries. A member of a
-    /// [fleet](crate::Config::fleet) also needs the `sketch` of these documents; without a matching
-    /// one, it reconciles by ranges.
-    pub fn park_all(&mut self, totals: impl IntoIterator<Item = (u64, Total)>, sketch: Option<Sketch>) {
-        self.docs.add_on_disk_buckets(totals);
-        self.anti_entropy.restore_sketch(sketch, self.config.fleet);
+    pub(crate) fn is_lost(&self, id: &DocId) -> bool {
+        self.cache.lost.contains(id)
     }
 
-    /// Whether the names of this many more documents can be kept in memory; others are looked up in the
-    /// [`Catalogue`].
-    pub fn has_room_for(&self, documents: usize) -> bool {
-        self.docs.has_room_for(documents)
+    /// Removes a document that could not be read, and forbids local edits to it.
+    pub(crate) fn remove_lost(&mut self, id: &DocId) -> Option<DocSlot<D>> {
+        self.cache.lost.insert(id.clone());
+        self.remove(id)
     }
 
-    /// Whether a document is in memory, offloaded, or being loaded. If not, the store has the only copy.
-    pub fn is_in_use(&self, id: &DocId) -> bool {
-        self.docs.get(id).is_some_and(|slot| !slot.is_evicted())
-    }
-
-    /// Whether a document can be used now: it is in memory, or new. Otherwise the shell is asked for it with
-    /// [`Output::Load`].
-    pub fn ensure(&mut self, id: &DocId) -> bool {
-        let Some(slot) = self.docs.get_mut(id) else { return true };
-        if slot.touch().is_some() || self.restore_tombstone(id) {
-            return true;
-        }
-        if self.docs.get_mut(id).is_some_and(DocSlot::begin_load) {
-            self.outputs.push_back(Output::Load { doc: id.clone() });
-        }
-        false
-    }
-
-    /// Supplies a document that the node asked for, with the encoded size of its events in bytes.
-    ///
-    /// Pass `None` if it cannot be read; a [`Catalogue`] must then no longer contain it. The node fetches it
-    /// again from peers, but does not edit it, because it might reuse the number of one of its earlier events
-    /// (see [`allow_edits`](Self::allow_edits)).
-    pub fn loaded(&mut self, now: Millis, id: &DocId, doc: Option<(D, usize)>) {
-        if !self.docs.get(id).is_some_and(DocSlot::is_loading) {
-            return;
-        }
-        let old = match doc {
-            Some((doc, encoded)) => self.insert_doc(id.clone(), DocSlot::new(doc, encoded)),
-            None => {
-                self.cache.mark_lost(id);
-                self.request_lost_doc(now, id);
-                self.remove_doc(id)
-            }
-        };
-        let Some((_, waiting)) = old.map(DocSlot::into_parts) else { return };
-        self.resume_waiting(now, id, waiting);
-    }
-
-    /// Requests a document that is about to be dropped from the peers that have it. They assume that it is
-    /// here, and would otherwise send it only after the next periodic comparison.
-    fn request_lost_doc(&mut self, now: Millis, id: &DocId) {
-        let (had, nothing) = (self.docs.version(id).clone(), VersionVector::new());
-        for link in self.links.wanting(id) {
-            let Some(link) = self.links.get_mut(&link) else { continue };
-            link.infer_version(&self.config.interest, id, &had, &[]);
-            link.digests.queue();
-            if let Some(state) =
-                link.docs.get(id).filter(|state| !state.is_refused() && link.scope.may_write(id))
-            {
-                link.requests.schedule(id, now, 0, state.reported(), &nothing);
-            }
-        }
-    }
-
-    /// Allows edits to a document again that could not be [read from disk](Self::loaded). Call it only if the
-    /// document has all the events that this node wrote in it, or if there were none. If the document is in
-    /// memory, it has the nil id as its author, and the caller must set the node's id. Returns `false`, and
-    /// changes nothing, while the document is offloaded or being loaded.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, OpenError, Role};
-    /// # use crdt::ReplicaId;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.park(note.clone(), Kind::DOC, [(ReplicaId::from_u128(9), 1)].into_iter().collect());
-    /// node.ensure(&note);
-    /// node.loaded(0, &note, None);
-    /// assert_eq!(node.edit(0, &note, Kind::DOC, |_| ()), Err(OpenError::Lost));
-    /// assert!(node.allow_edits(&note)); // only another replica had written in it
-    /// assert_eq!(node.edit(0, &note, Kind::DOC, |_| ()), Ok(()));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn allow_edits(&mut self, id: &DocId) -> bool {
-        let is_away = self.docs.get(id).is_some_and(DocSlot::is_in_transit);
+    /// Allows edits to a lost document again, unless it is in transit. Returns whether they are allowed.
+    pub(crate) fn allow_edits(&mut self, id: &DocId) -> bool {
+        let is_away = self.get(id).is_some_and(DocSlot::is_in_transit);
         if !is_away {
             self.cache.lost.remove(id);
         }
         !is_away
-    }
-
-    /// Replaces a document by another, such as the result of a rebase. The store must already contain the new
-    /// one instead of the old. Links on which the old one was synced are closed, and must be dialed again.
-    pub fn replace(&mut self, now: Millis, id: &DocId, doc: D) {
-        let encoded = doc.weight(&doc.delta_since(&VersionVector::new()));
-        self.swap_doc(id, DocSlot::new(doc, encoded));
-        let ours = &self.config.interest;
-        for link in self.links.matching(|link| link.docs.contains(id) || link.was_in_sync(ours, id)) {
-            self.close(now, link, format!("{id} was replaced"));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::PINNED_FOR;
-    use crate::{Config, DocId, Input, Kind, Millis, Node, Role};
-    use crdt_core::ReplicaId;
-    use crdt_doc::Doc;
-
-    /// Writes, and lets the disk report all of it as durable.
-    fn edit(node: &mut Node<Doc>, now: Millis, doc: &DocId, text: &str) {
-        let write = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", text));
-        node.edit(now, doc, Kind::DOC, write).unwrap();
-        let version = node.version(doc).unwrap().clone();
-        node.handle(now, Input::Durable { doc: doc.clone(), version });
-    }
-
-    #[test]
-    fn a_document_larger_than_the_cache_stays_while_it_is_edited_and_so_do_small_ones() {
-        let mut config = Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon);
-        config.cache_bytes = 1 << 20;
-        let mut node = Node::new(config, 1);
-        let (large, small): (DocId, DocId) = ("large".parse().unwrap(), "small".parse().unwrap());
-        edit(&mut node, 0, &large, &"x".repeat(1 << 19));
-        for n in 1..100 {
-            edit(&mut node, n * 200, &small, "a");
-            edit(&mut node, n * 200, &large, "b");
-        }
-
-        while let Some(at) = node.next_deadline().filter(|at| *at < 20_000 + 2 * PINNED_FOR) {
-            node.handle(at, Input::Wake);
-        }
-        assert!(node.doc(&large).is_none());
     }
 }

@@ -2,6 +2,7 @@
 //! one encoding.
 
 use std::collections::VecDeque;
+use std::fmt::Debug;
 use std::sync::{Arc, Weak};
 
 use crdt_core::authors::section;
@@ -90,13 +91,9 @@ fn start(span: &Span) -> (crdt_core::ReplicaId, u64) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::docs::slot::DocSlot;
-    use crate::frame::Frame;
-    use crate::limit_tests::{link_up, met};
-    use crate::{Config, DocId, Input, Kind, LinkId, Node, Role};
     use crdt_core::ReplicaId;
-    use crdt_doc::Doc;
+
+    use super::*;
 
     const A: ReplicaId = ReplicaId::from_u128(1);
     const B: ReplicaId = ReplicaId::from_u128(2);
@@ -148,68 +145,5 @@ mod tests {
         let later = version(&[(A, 11), (B, 1)]);
         cache.put(large(&at(0), &later), || Some(later.clone()));
         assert_eq!(cache.large(&at(0)).unwrap().0, later);
-    }
-
-    /// Regression test: for a value that takes long to send, each reader had the difference made again, and
-    /// kept its own copy.
-    #[test]
-    fn what_cannot_be_divided_is_made_once() {
-        let (mut node, doc): (Node<Doc>, DocId) = (met(0), "a".parse().unwrap());
-        let mut state = 1_u64;
-        let noise = std::iter::repeat_with(|| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (state >> 33).to_be_bytes()
-        });
-        let noise: Vec<u8> = noise.flatten().take(40 << 20).collect();
-        node.edit(0, &doc, Kind::DOC, |doc| doc.transact(0, |tx| tx.put("x", noise))).unwrap();
-        let sent: Vec<Arc<Delta>> = [LinkId(1), LinkId(2)]
-            .into_iter()
-            .map(|link| {
-                link_up(&mut node, link);
-                let define = Frame::DefineDoc { kind: Kind::DOC, name: doc.clone() };
-                for frame in [define, Frame::Have { doc: 0, version: vec![], ages: vec![] }] {
-                    node.handle(0, Input::Frame { link, bytes: frame.to_bytes() });
-                }
-                while node.links.get(&link).unwrap().transfers.outgoing().is_none() {
-                    node.poll_transmit(0, link).unwrap();
-                }
-                node.links.get(&link).unwrap().transfers.outgoing().unwrap().delta().clone()
-            })
-            .collect();
-        assert!(sent[0].body.len() > 16 << 20 && Arc::ptr_eq(&sent[0], &sent[1]));
-    }
-
-    /// The second peer that opens a large document gets what was encoded for the first, and what is new.
-    #[test]
-    fn a_large_document_is_written_once() {
-        let node = |id: u128| {
-            Node::<Doc>::new(Config::new(ReplicaId::from_u128(id), "a node", Role::Daemon), id as u64)
-        };
-        let (mut a, doc): (_, DocId) = (node(1), "large".parse().unwrap());
-        let write = |a: &mut Node<Doc>, text: &str| {
-            a.edit(0, &doc, Kind::DOC, |doc| {
-                doc.transact(0, |tx| tx.text("t").insert(0, text));
-            })
-            .unwrap();
-        };
-        (0..20).for_each(|_| write(&mut a, &"many words ".repeat(100)));
-        let mut written: Vec<Arc<Delta>> = Vec::new();
-        for n in 0..2 {
-            let (link, mut reader) = (LinkId(n), node(2 + u128::from(n)));
-            a.handle(0, Input::LinkUp { link, dialed: true });
-            reader.handle(0, Input::LinkUp { link, dialed: false });
-            while reader.version(&doc) != a.version(&doc) {
-                let (to, from) = (a.poll_transmit(0, link), reader.poll_transmit(0, link));
-                assert!(to.is_some() || from.is_some());
-                to.into_iter().for_each(|bytes| reader.handle(0, Input::Frame { link, bytes }));
-                from.into_iter().for_each(|bytes| a.handle(0, Input::Frame { link, bytes }));
-            }
-            assert_eq!(reader.doc(&doc).unwrap().value(), a.doc(&doc).unwrap().value());
-            let resident = a.docs.get_mut(&doc).and_then(DocSlot::resident).unwrap();
-            written.extend(resident.cached_large(&VersionVector::new()));
-            write(&mut a, "new");
-        }
-        assert!(Arc::ptr_eq(&written[0], &written[1]));
-        assert_eq!(a.memory().1, a.docs.here().map(|(_, slot)| slot.memory()).sum::<usize>());
     }
 }

@@ -7,14 +7,16 @@ pub(crate) mod checked;
 mod journal;
 
 use std::collections::VecDeque;
+use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use crdt_core::{ApplyError, Delta, ReplicaId, Span, VersionVector};
 
-use crate::docs::slot::{ApplyResult, LocalDelta, Resident};
-use crate::node::Node;
-use crate::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_TRANSFER, Millis, Output};
+use crate::docs::Docs;
+use crate::docs::slot::{ApplyResult, LocalDelta, Resident, Waiting};
+use crate::io::Outputs;
+use crate::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_TRANSFER, Output};
 
 pub(crate) use journal::Journal;
 
@@ -40,28 +42,62 @@ impl<D> Default for Offload<D> {
     }
 }
 
-impl<D> Offload<D> {
-    fn next_ticket(&mut self) -> u64 {
+impl<D: Document> Offload<D> {
+    /// Takes a document out of the table; `None` if it is not in memory.
+    pub(crate) fn lend(&mut self, id: &DocId, docs: &mut Docs<D>) -> Option<Offloaded<D>> {
         self.last_ticket += 1;
-        self.last_ticket
+        Some(Offloaded {
+            doc: id.clone(),
+            ticket: self.last_ticket,
+            resident: docs.get_mut(id)?.offload(self.last_ticket)?,
+            task: None,
+            edits: Vec::new(),
+            stored: Vec::new(),
+            author: docs.author(),
+            refused: None,
+        })
     }
 
-    fn has_room(&self) -> bool {
+    /// Whether another slow delta may be queued.
+    pub(crate) fn has_room(&self) -> bool {
         let tasks = self.queued.iter().filter_map(|offloaded| offloaded.task.as_ref());
         tasks.map(|task| task.delta.size()).sum::<usize>() <= MAX_TRANSFER
     }
 
-    fn push(&mut self, task: Offloaded<D>, outputs: &mut VecDeque<Output>) {
-        self.queued.push_back(task);
+    /// Queues a slow delta with its document.
+    pub(crate) fn push(&mut self, offloaded: Offloaded<D>, task: SlowDelta, outputs: &mut Outputs) {
+        self.queued.push_back(Offloaded { task: Some(task), ..offloaded });
         self.start_next(outputs);
     }
 
-    fn finish_task(&mut self, outputs: &mut VecDeque<Output>) {
-        self.in_flight -= 1;
-        self.start_next(outputs);
+    pub(crate) fn next_ready(&mut self) -> Option<Offloaded<D>> {
+        self.ready.pop_front()
     }
 
-    fn start_next(&mut self, outputs: &mut VecDeque<Output>) {
+    /// Puts a document back into the table. Returns `None` if another one has replaced it.
+    pub(crate) fn take_back(
+        &mut self,
+        offloaded: Offloaded<D>,
+        docs: &mut Docs<D>,
+        outputs: &mut Outputs,
+    ) -> Option<Returned> {
+        let Offloaded { doc, ticket, resident, task, edits, stored, refused, .. } = offloaded;
+        if task.is_some() {
+            self.in_flight -= 1;
+            self.start_next(outputs);
+        }
+        let waiting = docs.get_mut(&doc)?.take_back(ticket, resident)?;
+        let unapplied = ApplyError::Refused("the document was given back before the delta was applied");
+        let task = task.map(|task| (task.from, task.delta, task.done.unwrap_or(Err(unapplied))));
+        Some(Returned { doc, waiting, edits, stored, task, is_lost: refused.is_some() })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn in_flight(&self) -> usize {
+        self.in_flight
+    }
+
+    fn start_next(&mut self, outputs: &mut Outputs) {
         while self.in_flight < MAX_IN_FLIGHT
             && let Some(next) = self.queued.pop_front()
         {
@@ -78,7 +114,7 @@ pub struct Offloaded<D> {
     doc: DocId,
     ticket: u64,
     resident: Box<Resident<D>>,
-    task: Option<Task>,
+    task: Option<SlowDelta>,
     edits: Vec<LocalDelta>,
     /// New events that the store has already.
     stored: Vec<LocalDelta>,
@@ -90,13 +126,32 @@ pub struct Offloaded<D> {
 
 /// A delta that takes long to apply.
 #[derive(Clone, Debug)]
-struct Task {
+pub(crate) struct SlowDelta {
     from: LinkId,
     delta: Delta,
     latest: u64,
     /// Whether the delta is to be [verified](crdt_core::Replicated::verify) first.
     verify: bool,
     done: Option<Result<ApplyResult, ApplyError>>,
+}
+
+impl SlowDelta {
+    pub(crate) fn new(from: LinkId, delta: Delta, latest: u64, verify: bool) -> Self {
+        SlowDelta { from, delta, latest, verify, done: None }
+    }
+}
+
+/// What happened to a document while it was offloaded.
+pub(crate) struct Returned {
+    pub(crate) doc: DocId,
+    pub(crate) waiting: Waiting,
+    pub(crate) edits: Vec<LocalDelta>,
+    /// New events that the store has already.
+    pub(crate) stored: Vec<LocalDelta>,
+    /// The slow delta, with its link and the result of applying it.
+    pub(crate) task: Option<(LinkId, Delta, Result<ApplyResult, ApplyError>)>,
+    /// Whether it still contains a refused edit, because the rollback failed.
+    pub(crate) is_lost: bool,
 }
 
 impl<D: Document> Offloaded<D> {
@@ -252,287 +307,5 @@ impl<D: Document> Offloaded<D> {
         }
         self.resident.doc = doc;
         Some(&mut self.resident.doc)
-    }
-}
-
-impl<D: Document> Node<D> {
-    /// Offloads a document, so that another thread can work on it while this node continues with others.
-    /// Returns `None` if it is not in memory. It must be [given back](Self::give_back).
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.open(&note, Kind::DOC)?;
-    /// let mut offloaded = node.lend(&note).unwrap();
-    /// let work = std::thread::spawn(move || {
-    ///     offloaded.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("body").insert(0, "a long story")));
-    ///     offloaded
-    /// });
-    /// assert!(!node.ensure(&note)); // not available until it is given back
-    /// node.give_back(0, work.join().unwrap());
-    /// assert_eq!(node.version(&note).map(VersionVector::total), Some(12));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn lend(&mut self, id: &DocId) -> Option<Offloaded<D>> {
-        let (ticket, author) = (self.offload.next_ticket(), self.author);
-        let resident = self.docs.get_mut(id)?.offload(ticket)?;
-        Some(Offloaded {
-            doc: id.clone(),
-            ticket,
-            resident,
-            task: None,
-            edits: Vec::new(),
-            stored: Vec::new(),
-            author,
-            refused: None,
-        })
-    }
-
-    /// The next document with a slow delta, after [`Output::Aside`]. Call [`Offloaded::work`] on it, and give
-    /// it back.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::ReplicaId;
-    /// use crdt::sync::{Config, DocId, Input, Kind, LinkId, Node, Output, Role};
-    /// # let id = ReplicaId::from_u128;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut a: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
-    /// let mut b: Node<AnyDoc> = Node::new(Config { aside_bytes: 1_000, ..Config::new(id(2), "n2", Role::Daemon) }, 2);
-    /// let story = "a long story ".repeat(1_000);
-    /// a.edit(0, &note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("t").insert(0, &story)))?;
-    /// # let link = LinkId(1);
-    /// # a.handle(0, Input::LinkUp { link, dialed: true });
-    /// # b.handle(0, Input::LinkUp { link, dialed: false });
-    /// # let carry = |from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>| {
-    /// #     let message = from.poll_transmit(0, link);
-    /// #     message.map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
-    /// # };
-    /// while carry(&mut a, &mut b) | carry(&mut b, &mut a) {}
-    /// while let Some(output) = b.poll_output() {
-    ///     if let Output::Aside { doc } = output {
-    ///         let mut offloaded = b.next_aside().unwrap();
-    ///         assert_eq!(offloaded.id(), &doc);
-    ///         offloaded.work(); // in another thread
-    ///         b.give_back(0, offloaded);
-    ///     }
-    /// }
-    /// assert_eq!(b.version(&note), a.version(&note));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn next_aside(&mut self) -> Option<Offloaded<D>> {
-        self.offload.ready.pop_front()
-    }
-
-    /// Takes an offloaded document back, stores and sends its new events, and continues with everything that
-    /// waited for it.
-    pub fn give_back(&mut self, now: Millis, offloaded: Offloaded<D>) {
-        let Offloaded { doc, ticket, resident, task, edits, stored, refused, .. } = offloaded;
-        if task.is_some() {
-            self.offload.finish_task(&mut self.outputs);
-        }
-        let Some(waiting) = self.docs.get_mut(&doc).and_then(|slot| slot.take_back(ticket, resident)) else {
-            return;
-        };
-        if refused.is_some() {
-            // The rollback failed. The document is treated like one that the store cannot read.
-            self.cache.mark_lost(&doc);
-            self.remove_doc(&doc);
-            return self.resume_waiting(now, &doc, waiting);
-        }
-        for (delta, novel) in edits {
-            self.record_local_source(now, &novel);
-            self.publish_change(now, &doc, delta, novel, None);
-        }
-        for (delta, novel) in stored {
-            self.record_local_source(now, &novel);
-            self.spread_change(now, &doc, delta, novel, None);
-        }
-        if let Some(Task { from, delta, done, .. }) = task {
-            let done = done.unwrap_or(Err(ApplyError::Refused(
-                "the document was given back before the delta was applied",
-            )));
-            let taken = done.map(|result| self.after_apply(now, &doc, &delta, result, Some(from)));
-            let end = self.handle_apply_result(now, from, &doc, delta, taken.map(drop));
-            self.finish_deferred(now, from, &doc, end);
-        }
-        self.resume_waiting(now, &doc, waiting);
-        self.drop_if_unused(&doc);
-    }
-
-    /// Offloads a delta that takes long to apply. Gives it back if it should be applied at once.
-    pub(super) fn try_offload(
-        &mut self,
-        now: Millis,
-        from: LinkId,
-        id: &DocId,
-        delta: Delta,
-    ) -> Option<Delta> {
-        let is_slow = delta.body.len() >= self.config.aside_bytes && self.offload.has_room();
-        if !is_slow || self.version(id).is_some_and(|version| delta.is_known_to(version)) {
-            return Some(delta);
-        }
-        let Some(offloaded) = self.lend(id) else { return Some(delta) };
-        let latest = self.clock_skew.latest(now, self.config.max_drift);
-        let task = Task { from, delta, latest, verify: self.verifies(Some(from)), done: None };
-        self.offload.push(Offloaded { task: Some(task), ..offloaded }, &mut self.outputs);
-        None
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Config, Input, Kind, Role};
-    use crdt_core::{ReplicaId, Replicated, VersionVector};
-    use crdt_doc::Doc;
-
-    const LINK: LinkId = LinkId(1);
-
-    fn node(n: u128, aside_bytes: usize) -> Node<Doc> {
-        let config = Config { aside_bytes, ..Config::new(ReplicaId::from_u128(n), "a node", Role::Daemon) };
-        Node::new(config, n as u64)
-    }
-
-    /// Another document has replaced it meanwhile: the offloaded copy is dropped, and others can be offloaded
-    /// as before.
-    #[test]
-    fn what_was_replaced_does_not_come_back() {
-        let [mut a, mut b] = [node(1, usize::MAX), node(2, 0)];
-        let doc: DocId = "a".parse().unwrap();
-        let write = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", 1));
-        a.edit(0, &doc, Kind::DOC, write).unwrap();
-        let delta = a.doc(&doc).unwrap().delta_since(&VersionVector::new());
-        b.open(&doc, Kind::DOC).unwrap();
-        assert!(b.try_offload(0, LINK, &doc, delta).is_none());
-        let mut offloaded = b.next_aside().unwrap();
-        offloaded.work();
-        b.replace(0, &doc, Doc::create(Kind::DOC, ReplicaId::from_u128(3)).unwrap());
-        b.give_back(0, offloaded);
-        assert_eq!((b.offload.in_flight, b.version(&doc).map(VersionVector::total)), (0, Some(0)));
-    }
-
-    /// Regression test: a document that was loaded while it was being deleted came back, if what was left of
-    /// it was loaded then, too.
-    #[test]
-    fn what_was_deleted_meanwhile_does_not_come_back_from_an_earlier_loan() {
-        let (mut a, doc) = (node(1, usize::MAX), "a".parse().unwrap());
-        let write = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", 1));
-        a.edit(0, &doc, Kind::DOC, write).unwrap();
-        let first = a.lend(&doc).unwrap();
-        assert!(a.delete(0, &doc));
-        let second = a.lend(&doc).unwrap();
-        a.give_back(0, first);
-        assert!(a.doc(&doc).is_none());
-        a.give_back(0, second);
-        assert_eq!(a.doc(&doc).map(Document::kind), Some(Kind::DELETED));
-    }
-
-    /// Regression test: while two were offloaded, the node applied a delta for a third itself.
-    #[test]
-    fn what_takes_long_waits_for_its_turn_and_never_holds_up_others() {
-        let [mut a, mut b] = [node(1, usize::MAX), node(2, 0)];
-        let docs: Vec<DocId> = ["a", "b", "c"].iter().map(|name| name.parse().unwrap()).collect();
-        for doc in &docs {
-            let write = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", 1));
-            a.edit(0, doc, Kind::DOC, write).unwrap();
-            let delta = a.doc(doc).unwrap().delta_since(&VersionVector::new());
-            b.open(doc, Kind::DOC).unwrap();
-            assert!(b.try_offload(0, LINK, doc, delta).is_none());
-        }
-        let mut asides = || {
-            let all = std::iter::from_fn(|| b.poll_output());
-            let docs: Vec<DocId> = all
-                .filter_map(|output| if let Output::Aside { doc } = output { Some(doc) } else { None })
-                .collect();
-            let mut out: Vec<Offloaded<Doc>> = docs.iter().filter_map(|_| b.next_aside()).collect();
-            assert!(out.iter().map(Offloaded::id).eq(&docs));
-            out.iter_mut().for_each(Offloaded::work);
-            let many = out.len();
-            out.into_iter().for_each(|offloaded| b.give_back(0, offloaded));
-            many
-        };
-        assert_eq!([asides(), asides(), asides()], [2, 1, 0]);
-        assert!(docs.iter().all(|doc| b.version(doc) == a.version(doc)));
-    }
-
-    /// All deltas are applied elsewhere and return at random times; meanwhile both sides write, and the disk
-    /// continues.
-    #[test]
-    fn whatever_is_out_however_long_all_have_the_same_in_the_end() {
-        for seed in 0..60_u64 {
-            let mut state = seed;
-            let mut up_to = |bound: u64| {
-                state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-                (state >> 33) % bound
-            };
-            let docs: Vec<DocId> = ["a", "b", "c"].iter().map(|name| name.parse().unwrap()).collect();
-            let mut nodes = [node(1, usize::MAX), node(2, 0)];
-            nodes.iter_mut().for_each(|node| node.handle(0, Input::LinkUp { link: LINK, dialed: true }));
-            let (mut out, mut now) = (Vec::new(), 0);
-            let mut steps = 200;
-            loop {
-                steps -= 1;
-                now += 100;
-                let [a, b] = &mut nodes;
-                match up_to(if steps > 0 { 8 } else { 5 }) {
-                    0 | 1 => a.poll_transmit(now, LINK).into_iter().for_each(|bytes| {
-                        b.handle(now, Input::Frame { link: LINK, bytes });
-                    }),
-                    2 | 3 => b.poll_transmit(now, LINK).into_iter().for_each(|bytes| {
-                        a.handle(now, Input::Frame { link: LINK, bytes });
-                    }),
-                    4 if !out.is_empty() => {
-                        let mut offloaded: Offloaded<Doc> = out.swap_remove(up_to(out.len() as u64) as usize);
-                        offloaded.work();
-                        if up_to(3) == 0 && steps > 0 {
-                            offloaded.edit(|doc| doc.transact(now, |tx| tx.put("aside", 1)));
-                        }
-                        b.give_back(now, offloaded);
-                    }
-                    5 => out.extend(b.lend(&docs[up_to(3) as usize])),
-                    which => {
-                        let node = if which == 6 { a } else { b };
-                        let write = |doc: &mut Doc| doc.transact(now, |tx| tx.text("t").insert(0, "text"));
-                        let _ = node.edit(now, &docs[up_to(3) as usize], Kind::DOC, write);
-                    }
-                }
-                for node in &mut nodes {
-                    node.handle(now, Input::Wake);
-                    while let Some(output) = node.poll_output() {
-                        match output {
-                            Output::Store { doc, .. } => {
-                                let version = node.version(&doc).unwrap().clone();
-                                node.handle(now, Input::Durable { doc, version });
-                            }
-                            Output::Aside { doc } => {
-                                let offloaded = node.next_aside().unwrap();
-                                assert_eq!(*offloaded.id(), doc);
-                                out.push(offloaded);
-                            }
-                            Output::Close { reason, .. } | Output::Refused { reason, .. } => {
-                                panic!("{reason}")
-                            }
-                            _ => {}
-                        }
-                    }
-                }
-                let quiet = out.is_empty() && nodes.iter().all(|node| !node.owes(LINK));
-                if steps < 0 && quiet && nodes[0].versions().eq(nodes[1].versions()) {
-                    break;
-                }
-                assert!(steps > -5_000, "seed {seed} does not terminate");
-            }
-            let [a, b] = &nodes;
-            assert_eq!((b.offload.in_flight, b.pending.bytes()), (0, 0));
-            for doc in &docs {
-                let shows = |node: &Node<Doc>| node.doc(doc).map(|doc| doc.value().to_string());
-                assert_eq!(shows(a), shows(b), "seed {seed}");
-                assert_eq!(b.durable(doc), b.version(doc), "seed {seed}");
-            }
-        }
     }
 }

@@ -2,16 +2,18 @@
 //! loaded, or offloaded to another thread.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use crdt_core::util::sort::LeanCollect;
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Span, VersionVector};
 
-use crate::anti_entropy::reconcile::{Item, VersionHash};
-use crate::docs::delta_cache::{DeltaCache, LARGE_EVENTS, events};
+use crate::docs::delta_cache::{DeltaCache, LARGE_EVENTS};
+use crate::docs::events;
 use crate::docs::offload::Journal;
 use crate::docs::pending::Pending;
+use crate::index::{Item, VersionHash};
 use crate::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_VERSION_ENTRIES, Millis};
 
 /// Roughly how many bytes of memory a byte of encoded events takes.
@@ -132,6 +134,12 @@ impl<D: Document> DocSlot<D> {
         DocSlot { kind: resident.doc.kind(), hash, state: State::Resident(Box::new(resident)) }
     }
 
+    /// Like [`new`](Self::new), and measures the document.
+    pub(crate) fn measured(doc: D) -> Self {
+        let encoded = doc.weight(&doc.delta_since(&VersionVector::new()));
+        Self::new(doc, encoded)
+    }
+
     /// A document that is only on disk.
     pub(crate) fn evicted(kind: Kind, version: VersionVector) -> Self {
         DocSlot { kind, hash: VersionHash::of(&version), state: State::Evicted(version) }
@@ -148,8 +156,9 @@ impl<D: Document> DocSlot<D> {
         }
     }
 
-    /// Adds stored events to the version of a document that is evicted or being loaded. Returns `false` for others.
-    pub(super) fn advance_stored(&mut self, new_spans: &[Span]) -> bool {
+    /// Adds stored events to the version of a document that is evicted or being loaded. Returns `false` for
+    /// others. Call `Docs::record_events` next.
+    pub(crate) fn advance_stored(&mut self, new_spans: &[Span]) -> bool {
         let versions = match &mut self.state {
             State::Evicted(version) => [Some(version), None],
             State::InTransit(transit) if transit.offloaded.is_none() => {
@@ -162,7 +171,6 @@ impl<D: Document> DocSlot<D> {
                 version.advance(span.replica, span.to);
             }
         }
-        self.advance_hash(new_spans);
         true
     }
 
@@ -174,14 +182,14 @@ impl<D: Document> DocSlot<D> {
     }
 
     /// Records that none of the document is on disk.
-    pub(super) fn mark_unstored(&mut self) {
+    pub(crate) fn mark_unstored(&mut self) {
         if let Some(resident) = self.resident() {
             resident.durable = VersionVector::new();
         }
     }
 
     /// Records that at most this much of a resident document is on disk.
-    pub(super) fn lower_durable(&mut self, stored: &VersionVector) {
+    pub(crate) fn lower_durable(&mut self, stored: &VersionVector) {
         if let Some(resident) = self.resident() {
             resident.durable = resident.durable.meet(stored);
         }
@@ -433,7 +441,7 @@ impl<D: Document> DocSlot<D> {
     }
 
     /// Whether all of it is durable, and nothing waits for it or listens to it.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         match &self.state {
             State::Resident(resident) => {
                 resident.durable.covers(resident.doc.version()) && resident.is_quiet()

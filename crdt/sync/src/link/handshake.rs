@@ -1,13 +1,16 @@
 //! The handshake: each side starts with a Hello frame that says who it is, what it wants and what it
-//! supports.
+//! supports. Either side may change its interest later.
+
+use std::fmt::Debug;
 
 use crdt_core::ReplicaId;
 
+use crate::docs::Docs;
 use crate::frame::{Frame, Hello};
-use crate::link::Fault;
+use crate::index::NAMED_AT_ONCE;
 use crate::link::scope::split_long_names;
-use crate::node::Node;
-use crate::{Document, Interest, LinkId, Millis, Output, PROTOCOL, PeerInfo, Role};
+use crate::link::{Fault, Link};
+use crate::{Config, DocId, Document, Interest, PROTOCOL, PeerInfo, Role};
 
 /// The optional features that a peer supports, as the bits of its Hello.
 #[derive(Clone, Copy, Debug, Default)]
@@ -124,67 +127,93 @@ impl Handshake {
         }
         Ok(())
     }
+
+    /// Whether the peer is a daemon that takes the attributions of events and presence.
+    pub(crate) fn wants_authors(&self) -> bool {
+        self.is_daemon() && self.supports(Capabilities::AUTHORS)
+    }
 }
 
-impl<D: Document> Node<D> {
-    pub(crate) fn stage_hello(&mut self, id: LinkId) {
-        let Some(link) = self.links.get_mut(&id) else { return };
-        link.handshake.hello_sent = true;
-        let (interest, long) = split_long_names(link.scope.restrict(&self.config.interest));
+impl Link {
+    pub(crate) fn stage_hello(&mut self, config: &Config, has_sketch: bool) {
+        self.handshake.hello_sent = true;
+        let (interest, long) = split_long_names(self.scope.restrict(&config.interest));
         if long != Interest::default() {
-            link.wire.stage(&Frame::LongInterest(long));
+            self.wire.stage(&Frame::LongInterest(long));
         }
-        link.wire.stage(&Frame::Hello(Hello {
+        self.wire.stage(&Frame::Hello(Hello {
             oldest: PROTOCOL,
             newest: PROTOCOL,
-            id: self.config.id,
-            name: printable(&self.config.name),
-            address: printable(&self.config.address),
-            role: self.config.role,
+            id: config.id,
+            name: printable(&config.name),
+            address: printable(&config.address),
+            role: config.role,
             interest,
             required: 0,
-            optional: Capabilities::ours(self.anti_entropy.has_sketch(), self.config.role).0,
+            optional: Capabilities::ours(has_sketch, config.role).0,
         }));
     }
 
-    pub(crate) fn handle_hello(&mut self, now: Millis, id: LinkId, hello: Hello) -> Result<(), Fault> {
-        check_hello(&hello, self.config.id)?;
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+    /// Checks the peer's Hello. Returns the peer, its capabilities, and the part of its interest that applies.
+    pub(crate) fn admit_hello(
+        &mut self,
+        hello: Hello,
+        our_id: ReplicaId,
+    ) -> Result<(PeerInfo, Capabilities, Interest), Fault> {
+        check_hello(&hello, our_id)?;
         let capabilities = Capabilities(hello.optional);
         let is_legacy = !capabilities.contains(Capabilities::LONG_NAMES);
-        if self.refuses_client_writes && hello.role == Role::Client {
-            link.scope.forbid_writes();
-        }
-        let theirs = link.scope.admit(hello.role, hello.interest, is_legacy)?;
+        let theirs = self.scope.admit(hello.role, hello.interest, is_legacy)?;
         if hello.role == Role::Daemon && capabilities.contains(Capabilities::BROADCASTS) {
-            link.broadcasts.enable();
+            self.broadcasts.enable();
         }
-        let next_digest = now.saturating_add(self.rng.jitter(self.config.anti_entropy_interval));
         let peer = PeerInfo { id: hello.id, name: hello.name, address: hello.address, role: hello.role };
-        self.renew_own_presence(now);
-        self.links.set_interest(id, theirs.clone());
-        self.links.set_peer(id, peer.clone(), capabilities);
-        if let Some(link) = self.links.get_mut(&id) {
-            link.digests.start_round(next_digest);
-        }
-        self.offer_resume(now, id, peer.id);
-        self.outputs.push_back(Output::Hello { link: id, peer });
-        self.docs.index_prefixes_for(&theirs);
-        self.announce_write_only_docs(id, &theirs);
-        self.queue_all_presence(now, id, &theirs);
-        self.queue_all_queries(id);
-        Ok(())
+        Ok((peer, capabilities, theirs))
     }
 
     /// Announces the documents that this client has written and only the peer wants. No digest covers them.
-    fn announce_write_only_docs(&mut self, id: LinkId, theirs: &Interest) {
-        let ours = &self.config.interest;
-        if self.config.role != Role::Client || *ours == Interest::everything() {
-            return;
+    pub(crate) fn announce_write_only_docs<D: Document>(&mut self, docs: &Docs<D>, config: &Config) {
+        let ours = &config.interest;
+        if config.role == Role::Client && *ours != Interest::everything() {
+            for doc in docs.within(self.scope.interest()).into_keys().filter(|doc| !ours.includes(doc)) {
+                self.announcements.push(doc);
+            }
         }
-        let Some(link) = self.links.get_mut(&id) else { return };
-        for doc in self.docs.within(theirs).into_keys().filter(|doc| !ours.includes(doc)) {
-            link.announcements.push(doc);
+    }
+
+    /// Follows up on a change of the peer's interest, and announces the documents that it did not want `before`.
+    pub(crate) fn handle_their_interest<D: Document>(
+        &mut self,
+        before: &Interest,
+        docs: &Docs<D>,
+        config: &Config,
+    ) {
+        let theirs = self.scope.interest();
+        self.docs.handle_interest_change(&config.interest.meet(before), &config.interest.meet(theirs));
+        self.digests.queue();
+        // A daemon leaves all but the first few to anti-entropy. A client cannot, because it may have
+        // documents that only the peer wants, which no digest covers.
+        let limit = if config.role == Role::Daemon { NAMED_AT_ONCE } else { usize::MAX };
+        for (doc, _) in docs.each_within(&theirs.beyond(before)).take(limit) {
+            self.queue.push_backlog(doc);
+            self.announcements.push(doc);
+        }
+    }
+
+    /// Tells the peer that our interest has grown from `before` to `ours`, and announces the `wanted` documents.
+    pub(crate) fn handle_our_interest<'a>(
+        &mut self,
+        before: &Interest,
+        ours: &Interest,
+        wanted: impl Iterator<Item = &'a DocId>,
+    ) {
+        self.scope.queue_interest();
+        let theirs = self.scope.interest();
+        self.docs.handle_interest_change(&before.meet(theirs), &ours.meet(theirs));
+        for doc in wanted {
+            if self.docs.get(doc).is_none_or(|state| !state.is_have_sent()) {
+                self.announcements.push(doc);
+            }
         }
     }
 }

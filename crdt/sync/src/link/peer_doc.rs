@@ -1,12 +1,13 @@
 //! [`PeerDocState`]: what the peer on a link has of one document, and what it has been told about it.
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
-use crate::docs::slot::DocSlot;
-use crate::gossip::atomic::Dropped;
-use crate::gossip::steps::StepSize;
+use crate::docs::DocSlot;
+use crate::docs::steps::StepSize;
+use crate::link::gossip::atomic::Dropped;
 use crate::{Document, Kind};
 
 /// What each document that a peer mentions is charged, in version entries, on top of its versions.

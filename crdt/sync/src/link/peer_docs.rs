@@ -5,8 +5,9 @@
 //! the local version when it is next needed. Entries that the peer causes are charged to it.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
-use crdt_core::{Span, VersionVector};
+use crdt_core::{Delta, Span, VersionVector};
 
 use crate::link::peer_doc::{PeerDocState, Reservation};
 use crate::link::scope::Scope;
@@ -251,81 +252,31 @@ impl PeerDocs {
         }
         Some(dropped.into_keys().collect())
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Config, Input, Lane, LinkId, Node, Output, Role};
-    use crdt_core::{Delta, ReplicaId};
-    use crdt_doc::Doc;
-
-    /// Regression test: an app that wanted a million documents cost its daemon half a kilobyte for each until
-    /// it had all of them.
-    #[test]
-    fn idle_documents_are_compacted() {
-        const DOCS: usize = 2_000;
-        let (link, id) = (LinkId(1), ReplicaId::from_u128);
-        let node = |n, role| Node::<Doc>::new(Config::new(id(n), "", role), n as u64);
-        let (mut daemon, mut app) = (node(1, Role::Daemon), node(2, Role::Client));
-        daemon.set_max_doc_indices(100);
-        let name = |n: usize| -> DocId { format!("shelf/{n}").parse().unwrap() };
-        let write = |daemon: &mut Node<Doc>, n| {
-            let put = |doc: &mut Doc| doc.transact(0, |tx| tx.put("n", 1));
-            daemon.edit(0, &name(n), Kind::DOC, put).unwrap();
-        };
-        (0..DOCS).for_each(|n| write(&mut daemon, n));
-        daemon.handle(0, Input::LinkUp { link, dialed: false });
-        app.handle(0, Input::LinkUp { link, dialed: true });
-        let carry = |from: &mut Node<Doc>, to: &mut Node<Doc>| {
-            let message = from.poll_transmit(0, link);
-            message.map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
-        };
-        while carry(&mut daemon, &mut app) | carry(&mut app, &mut daemon) {}
-        assert_eq!(app.written(), DOCS);
-        let kept = |daemon: &Node<Doc>| daemon.links.get(&link).map(|link| link.docs.len());
-        assert!(kept(&daemon) <= Some(101), "{:?}", kept(&daemon));
-
-        // A compacted document changes: the app has the change after one message.
-        write(&mut daemon, 0);
-        assert!(carry(&mut daemon, &mut app));
-        assert_eq!(app.version(&name(0)), daemon.version(&name(0)));
-        assert!(kept(&daemon) <= Some(101), "{:?}", kept(&daemon));
+    /// Records that a delta of a document that needs atomic delivery was dropped.
+    pub(crate) fn record_dropped(&mut self, doc: &DocId, delta: &Delta) {
+        if let Some(state) = self.get_mut(doc) {
+            state.record_dropped(delta);
+        }
     }
 
-    /// Regression test: the first documents used up the peer's memory allowance, and the others were
-    /// skipped whenever they were announced.
-    #[test]
-    fn documents_of_many_writers_all_come() {
-        let (lane, link, id) = (Lane { number: 0, of: 8 }, LinkId(1), ReplicaId::from_u128);
-        let config = |n| Config { lane: Some(lane), ..Config::new(id(n), "", Role::Daemon) };
-        let mut nodes = [1, 2].map(|n| Node::<Doc>::new(config(n), n as u64));
-        let spans: Vec<Span> = (100..300).map(|n| Span { replica: id(n), after: 0, to: 1 }).collect();
-        let deleted = Delta { spans, ..Delta::default() }; // cheap to make with many writers
-        let names = (0..).map(|n: u32| n.to_string().parse().unwrap());
-        for doc in names.filter(|doc| lane.includes(doc)).take(2_500) {
-            nodes[0].apply(0, &doc, Kind::DELETED, &deleted).unwrap();
-        }
-        nodes.iter_mut().for_each(|node| node.handle(0, Input::LinkUp { link, dialed: true }));
-        let all_come = (0..600_000).step_by(1_000).any(|now| {
-            let mut said = true;
-            while std::mem::take(&mut said) {
-                for from in [0, 1] {
-                    while let Some(bytes) = nodes[from].poll_transmit(now, link) {
-                        nodes[1 - from].handle(now, Input::Frame { link, bytes });
-                        said = true;
-                    }
-                    while let Some(output) = nodes[from].poll_output() {
-                        if let Output::Store { doc, .. } = output {
-                            let version = nodes[from].version(&doc).unwrap().clone();
-                            nodes[from].handle(now, Input::Durable { doc, version });
-                        }
-                    }
-                }
-            }
-            nodes.iter_mut().for_each(|node| node.handle(now, Input::Wake));
-            nodes[1].written() == nodes[0].written()
-        });
-        assert!(all_come, "{} came", nodes[1].written());
+    pub(crate) fn is_refused(&self, doc: &DocId) -> bool {
+        self.get(doc).is_some_and(PeerDocState::is_refused)
+    }
+}
+
+/// Entries of a version that a peer has announced or acknowledged.
+#[derive(Clone, Copy)]
+pub(crate) struct Reported<'a> {
+    pub(crate) doc: &'a DocId,
+    pub(crate) version: &'a VersionVector,
+    /// How many of them the peer is charged for at most. The rest share their memory with another version.
+    pub(crate) max_charge: usize,
+}
+
+impl<'a> Reported<'a> {
+    /// Entries that were listed one by one, and so are all charged.
+    pub(crate) fn listed(doc: &'a DocId, version: &'a VersionVector) -> Self {
+        Reported { doc, version, max_charge: usize::MAX }
     }
 }

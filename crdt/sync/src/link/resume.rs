@@ -6,14 +6,15 @@
 //! keep. A transfer that either side has dropped starts again from the beginning.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::{Delta, ReplicaId, VersionVector};
 
-use crate::frame::{Frame, Offer};
-use crate::link::Fault;
+use crate::docs::Docs;
+use crate::frame::Offer;
 use crate::link::transfer::{Reassembly, Transfer, Transfers};
-use crate::node::Node;
+use crate::link::{Fault, Link, Links};
 use crate::{DocId, Document, LinkId, MAX_TRANSFER, Millis};
 
 /// How long an unfinished transfer is kept, in ms.
@@ -95,6 +96,43 @@ impl Unfinished {
         let received = self.received.iter().map(|kept| kept.until);
         self.sent.iter().map(|kept| kept.until).chain(received).min()
     }
+
+    /// Offers a peer that has just connected to resume its interrupted transfer. Returns whether there is one.
+    pub(crate) fn offer<D: Document>(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        peer: ReplicaId,
+        links: &mut Links,
+        docs: &Docs<D>,
+    ) -> bool {
+        // The peer may have noticed before us that its old link broke, so that link can still be open here. A
+        // link dialed in the other direction is a separate connection, and is left alone.
+        let dialed = links.get(&id).is_some_and(|link| link.handshake.is_dialed());
+        let half_open = || {
+            let mut links = links.to(peer).filter(|link| link.handshake.is_dialed() == dialed);
+            links.find_map(|link| link.transfers.incoming().cloned())
+        };
+        let Some(part) = self.take(peer).or_else(half_open) else { return false };
+        let known = docs.get(part.doc()).is_some_and(|slot| part.is_known_to(slot.version()));
+        let link = links.get_mut(&id).filter(|link| !known && link.scope.may_read(part.doc()));
+        link.map(|link| link.transfers.inherit(now, part)).is_some()
+    }
+
+    /// Continues a transfer at the offered offset. If the transfer is no longer kept, the offer is ignored
+    /// and the delta is sent afresh.
+    pub(crate) fn handle_resume(&self, link: &mut Link, doc: u64, offer: Offer) -> Result<(), Fault> {
+        let (doc, _) = link.wire.doc_at(doc)?;
+        if link.transfers.admit_resume()
+            && link.scope.wants(&doc)
+            && let Some(peer) = link.handshake.peer_id()
+            && let Some(transfer) = self.find(peer, &doc, offer)
+        {
+            link.docs.entry(&doc).record_sent(&transfer.delta().spans);
+            link.transfers.start(transfer, usize::try_from(offer.offset).unwrap_or_default());
+        }
+        Ok(())
+    }
 }
 
 /// Drops the oldest transfers while the total is too large. The newest always stays, because one atomic
@@ -110,50 +148,6 @@ fn size_of_sent(sent: &VecDeque<Kept<Arc<Transfer>>>) -> usize {
     let mut seen = BTreeSet::new();
     let mut shared = |delta: &Arc<Delta>| if seen.insert(Arc::as_ptr(delta)) { 0 } else { delta.body.len() };
     sent.iter().map(|kept| kept.part.len() - shared(kept.part.delta())).sum()
-}
-
-impl<D: Document> Node<D> {
-    /// Offers a peer that has just connected to resume its interrupted transfer.
-    pub(super) fn offer_resume(&mut self, now: Millis, id: LinkId, peer: ReplicaId) {
-        // The peer may have noticed before us that its old link broke, so that link can still be open here. A
-        // link dialed in the other direction is a separate connection, and is left alone.
-        let dialed = self.links.get(&id).is_some_and(|link| link.handshake.is_dialed());
-        let half_open = || {
-            let mut links = self.links.to(peer).filter(|link| link.handshake.is_dialed() == dialed);
-            links.find_map(|link| link.transfers.incoming().cloned())
-        };
-        let Some(part) = self.unfinished.take(peer).or_else(half_open) else { return };
-        let known = self.docs.get(part.doc()).is_some_and(|slot| part.is_known_to(slot.version()));
-        if let Some(link) = self.links.get_mut(&id).filter(|link| !known && link.scope.may_read(part.doc())) {
-            link.transfers.inherit(now, part);
-            self.limit_incoming_transfers(now);
-        }
-    }
-
-    pub(crate) fn stage_resume(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        if let Some((doc, kind, offer)) = link.transfers.next_resume() {
-            let doc = link.doc_index(&doc, kind)?;
-            link.wire.stage(&Frame::Resume { doc, offer });
-        }
-        Ok(())
-    }
-
-    /// Continues a transfer at the offered offset. If the transfer is no longer kept, the offer is ignored
-    /// and the delta is sent afresh.
-    pub(crate) fn handle_resume(&mut self, id: LinkId, doc: u64, offer: Offer) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let (doc, _) = link.wire.doc_at(doc)?;
-        if link.transfers.admit_resume()
-            && link.scope.wants(&doc)
-            && let Some(peer) = link.handshake.peer_id()
-            && let Some(transfer) = self.unfinished.find(peer, &doc, offer)
-        {
-            link.docs.entry(&doc).record_sent(&transfer.delta().spans);
-            link.transfers.start(transfer, usize::try_from(offer.offset).unwrap_or_default());
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

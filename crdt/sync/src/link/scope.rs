@@ -7,14 +7,14 @@
 //! interest travel just before it in a LongInterest frame, which legacy peers skip.
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 
-use crate::anti_entropy::reconcile::NAMED_AT_ONCE;
+use crate::docs::Docs;
+use crate::docs::scoped_index::Compared;
 use crate::frame::Frame;
-use crate::link::Fault;
-use crate::link::wire::Wire;
-use crate::node::Node;
+use crate::link::{Fault, Wire};
 use crate::{
-    Access, DocId, Document, Interest, LinkId, MAX_INTERESTS, Millis, Output, Role, SMALL_PRESENCE_BYTES,
+    Access, Config, DocId, Document, Interest, LinkId, MAX_INTERESTS, Output, Role, SMALL_PRESENCE_BYTES,
 };
 
 /// The longest name or prefix that legacy peers accept, in bytes.
@@ -68,6 +68,32 @@ impl Scope {
         [ours, &self.interest].iter().all(|interest| interest.prefixes.iter().any(String::is_empty))
     }
 
+    /// Which index anti-entropy compares on this link.
+    pub(crate) fn compared(&self, config: &Config) -> Compared<'_> {
+        let ours = &config.interest;
+        if self.shares_all(ours) {
+            return Compared::All;
+        }
+        // Both sides know both interests, so they decide this alike.
+        let shared = ours.meet(&self.interest);
+        if self.accepted_names(shared.clone()).prefixes.is_empty() {
+            return Compared::Unindexed;
+        }
+        // A daemon holds only documents that it wants.
+        if config.role == Role::Daemon && self.interest.includes_all(ours) {
+            return Compared::All;
+        }
+        Compared::Scoped { theirs: &self.interest, shared }
+    }
+
+    /// The documents that both sides of the link want.
+    pub(crate) fn shared_docs<D: Document>(&self, docs: &Docs<D>, ours: &Interest) -> Vec<DocId> {
+        let theirs = &self.interest;
+        let (narrow, wide) = if ours.prefixes.is_empty() { (ours, theirs) } else { (theirs, ours) };
+        let docs = docs.within(narrow).into_keys();
+        docs.filter(|doc| wide.includes(doc) && self.accepts_name(doc)).cloned().collect()
+    }
+
     /// The documents that the peer lets us write.
     pub(crate) fn writable(&self) -> &Interest {
         self.writable.as_ref().unwrap_or(&self.interest)
@@ -85,7 +111,7 @@ impl Scope {
     }
 
     /// Leaves the peer only the permission to read.
-    pub(super) fn forbid_writes(&mut self) {
+    pub(crate) fn forbid_writes(&mut self) {
         let access = self.access.take().map_or_else(Access::everything, |access| *access);
         self.limit(Access { read: access.readable(), write: Interest::default(), ..access });
     }
@@ -200,15 +226,15 @@ impl Scope {
         self.send_writable
     }
 
-    fn next_interest(&mut self, ours: &Interest) -> Frame {
+    pub(crate) fn stage_interest(&mut self, ours: &Interest, wire: &mut Wire) {
         self.send_interest = false;
-        Frame::Interest(self.restrict(ours))
+        wire.stage(&Frame::Interest(self.restrict(ours)));
     }
 
-    fn next_writable(&mut self, ours: &Interest) -> Frame {
+    pub(crate) fn stage_writable(&mut self, ours: &Interest, wire: &mut Wire) {
         self.send_writable = false;
         let writable = self.access.as_ref().map(|access| ours.meet(&access.write));
-        Frame::Writable(self.accepted_names(writable.unwrap_or_default()))
+        wire.stage(&Frame::Writable(self.accepted_names(writable.unwrap_or_default())));
     }
 }
 
@@ -218,44 +244,4 @@ pub(super) fn split_long_names(interest: Interest) -> (Interest, Interest) {
         interest.prefixes.into_iter().partition(|prefix| prefix.len() <= SHORT_NAME);
     let (names, long_names) = interest.names.into_iter().partition(|name| name.as_str().len() <= SHORT_NAME);
     (Interest { prefixes, names }, Interest { prefixes: long_prefixes, names: long_names })
-}
-
-impl<D: Document> Node<D> {
-    pub(crate) fn stage_interest(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
-        if let Some(link) = self.links.get_mut(&id) {
-            link.wire.stage(&link.scope.next_interest(&self.config.interest));
-        }
-        Ok(())
-    }
-
-    pub(crate) fn stage_writable(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
-        if let Some(link) = self.links.get_mut(&id) {
-            link.wire.stage(&link.scope.next_writable(&self.config.interest));
-        }
-        Ok(())
-    }
-
-    /// Replaces the peer's interest, and announces the documents that it did not want before.
-    pub(crate) fn handle_interest(&mut self, now: Millis, id: LinkId, interest: &Interest) {
-        let Some(link) = self.links.get(&id) else { return };
-        let theirs = link.scope.restrict(interest);
-        self.docs.index_prefixes_for(&theirs);
-        // A daemon leaves all but the first few to anti-entropy. A client cannot, because it may have
-        // documents that only the peer wants, which no digest covers.
-        let limit = if self.config.role == Role::Daemon { NAMED_AT_ONCE } else { usize::MAX };
-        let added = theirs.beyond(link.scope.interest());
-        let docs = self.docs.each_within(&added).map(|(doc, _)| doc.clone());
-        let docs: Vec<DocId> = docs.take(limit.saturating_add(1)).collect();
-        let before = self.links.set_interest(id, theirs.clone());
-        self.abandon_scoped_index(&before);
-        let Some(link) = self.links.get_mut(&id) else { return };
-        let ours = &self.config.interest;
-        link.docs.handle_interest_change(&ours.meet(&before), &ours.meet(&theirs));
-        link.digests.queue();
-        for doc in docs.iter().take(limit) {
-            link.queue.push_backlog(doc);
-            link.announcements.push(doc);
-        }
-        self.queue_all_presence(now, id, &theirs);
-    }
 }

@@ -4,13 +4,13 @@
 //! checked for work and deadlines, once per batch of events.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 
 use crdt_core::ReplicaId;
 use crdt_core::util::sort::LeanSort;
 
-use crate::link::Link;
 use crate::link::doc_index::DocLinks;
-use crate::link::handshake::{Capabilities, Handshake};
+use crate::link::{Capabilities, Link};
 use crate::{DocId, Interest, LinkId, Millis, PeerInfo, Role};
 
 #[derive(Clone, Debug, Default)]
@@ -94,7 +94,7 @@ impl Links {
     /// Adds a link, replacing any other with this id.
     pub(crate) fn insert(&mut self, id: LinkId, dialed: bool) {
         self.remove(&id);
-        let link = Link { handshake: Handshake::new(dialed), ..Link::default() };
+        let link = Link::new(id, dialed);
         self.all.insert(id, Box::new(Entry { link, ..Entry::default() }));
         self.touch(id);
     }
@@ -163,6 +163,25 @@ impl Links {
         wanting.lean_sort_unstable();
         wanting.dedup();
         wanting
+    }
+
+    /// Changes each of the links that [want](Self::wanting) a document, except one.
+    pub(crate) fn for_each_wanting(
+        &mut self,
+        doc: &DocId,
+        except: Option<LinkId>,
+        mut change: impl FnMut(&mut Link),
+    ) {
+        for id in self.wanting(doc).into_iter().filter(|id| Some(*id) != except) {
+            if let Some(link) = self.get_mut(&id) {
+                change(link);
+            }
+        }
+    }
+
+    /// Whether any peer has exactly this interest. This scans all links.
+    pub(crate) fn has_interest(&self, interest: &Interest) -> bool {
+        self.values().any(|link| link.scope.interest() == interest)
     }
 
     /// Updates the deadlines of the touched links, and returns those that have newly become ready to send.

@@ -1,6 +1,7 @@
 //! [`Transfers`]: large deltas travel in Fragment frames, one delta at a time in each direction, so that
 //! other frames can go in between. An interrupted transfer can be [resumed](super::resume).
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::codec::Reader;
@@ -9,11 +10,8 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::{Delta, ReplicaId, VersionVector};
 
 use crate::frame::{Frame, Offer};
-use crate::link::Fault;
-use crate::link::handshake::Capabilities;
-use crate::link::wire::Wire;
-use crate::node::Node;
-use crate::{DocId, Document, Kind, LinkId, MAX_TRANSFER, Millis};
+use crate::link::{Capabilities, Fault, Links, Wire};
+use crate::{Config, DocId, Kind, LinkId, MAX_TRANSFER, Millis};
 
 /// The size of a fragment. Deltas up to this size are sent in one frame.
 pub(crate) const FRAGMENT_BYTES: usize = 64 * 1024;
@@ -98,6 +96,11 @@ impl Reassembly {
     /// The number of bytes that have arrived.
     pub(crate) fn len(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// The same in full-sized fragments, rounded up.
+    fn fragments(&self) -> usize {
+        self.len().div_ceil(FRAGMENT_BYTES)
     }
 
     /// Appends the next fragment, and returns whether it was the last.
@@ -195,13 +198,15 @@ impl Transfers {
         self.send_resume
     }
 
-    /// The contents of the Resume frame; `None` if the inherited bytes have been dropped or continued since.
-    pub(super) fn next_resume(&mut self) -> Option<(DocId, Kind, Offer)> {
+    /// Stages the Resume frame, unless the inherited bytes have been dropped or continued since.
+    pub(crate) fn stage_resume(&mut self, wire: &mut Wire) -> Result<(), Fault> {
         self.send_resume = false;
-        let part = self.incoming.as_ref().filter(|part| part.inherited)?;
+        let Some(part) = self.incoming.as_ref().filter(|part| part.inherited) else { return Ok(()) };
         let offer =
             Offer { total: part.total as u64, offset: part.len() as u64, sum: crc32fast::hash(&part.bytes) };
-        Some((part.doc.clone(), part.kind, offer))
+        let doc = wire.doc_index(&part.doc, part.kind)?;
+        wire.stage(&Frame::Resume { doc, offer });
+        Ok(())
     }
 
     /// Whether to consider a Resume frame. Checking one takes time for each offered byte, so only the first
@@ -210,7 +215,7 @@ impl Transfers {
         !std::mem::replace(&mut self.resume_received, true) && !self.is_sending()
     }
 
-    fn stage_fragment(&mut self, wire: &mut Wire) -> Result<(), Fault> {
+    pub(super) fn stage_fragment(&mut self, wire: &mut Wire) -> Result<(), Fault> {
         let Some((transfer, offset)) = self.outgoing.take() else { return Ok(()) };
         let doc = wire.doc_index(&transfer.doc, transfer.kind)?;
         let end = transfer.len().min(offset + FRAGMENT_BYTES);
@@ -222,30 +227,33 @@ impl Transfers {
         Ok(())
     }
 
-    /// Adds a fragment, and returns the delta after the last one.
-    fn reassemble(
+    /// Adds a fragment. Returns the delta after the last one, and whether the memory in use has changed by a
+    /// full-sized fragment.
+    pub(crate) fn reassemble(
         &mut self,
+        now: Millis,
         doc: &DocId,
         kind: Kind,
         total: usize,
         offset: u64,
         bytes: &[u8],
-    ) -> Result<Option<Delta>, Fault> {
+    ) -> Result<(Option<Delta>, bool), Fault> {
+        let before = self.incoming.as_ref().map_or(0, Reassembly::fragments);
         // The peer is free to ignore a Resume frame and start again.
         if offset == 0 && self.incoming.as_ref().is_none_or(|part| part.inherited) {
             self.incoming = Some(Reassembly::new(doc.clone(), kind, total));
         }
         let part = self.incoming.as_mut().ok_or("a fragment arrived without the start of its transfer")?;
         if !part.add(doc, total, offset, bytes)? {
-            return Ok(None);
+            let has_progressed = part.fragments() != before;
+            if has_progressed {
+                part.progress_at = now;
+            }
+            return Ok((None, has_progressed));
         }
         let bytes = self.incoming.take().map(|whole| whole.bytes).unwrap_or_default();
-        Delta::from_bytes(&bytes).map(Some).map_err(|e| e.to_string())
-    }
-
-    /// The size of the incoming transfer so far, in full-sized fragments, rounded up.
-    fn incoming_fragments(&self) -> usize {
-        self.incoming.as_ref().map_or(0, |part| part.len().div_ceil(FRAGMENT_BYTES))
+        let delta = Delta::from_bytes(&bytes).map_err(|e| e.to_string())?;
+        Ok((Some(delta), before > 0))
     }
 
     #[cfg(feature = "testkit")]
@@ -256,61 +264,34 @@ impl Transfers {
     }
 }
 
-impl<D: Document> Node<D> {
-    pub(crate) fn stage_fragment(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        debug_assert!(link.transfers.outgoing().is_none_or(|transfer| link.scope.may_read(&transfer.doc)));
-        link.queue.record_fragment();
-        link.transfers.stage_fragment(&mut link.wire)
-    }
-
-    pub(crate) fn handle_fragment(
-        &mut self,
-        now: Millis,
-        id: LinkId,
-        [index, total, offset]: [u64; 3],
-        bytes: &[u8],
-    ) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let (doc, kind) = link.wire.doc_at(index)?;
-        let total = usize::try_from(total).ok().filter(|total| *total <= link.max_transfer());
-        let total = total.ok_or("a delta exceeds the maximum transfer size")?;
-        let before = link.transfers.incoming_fragments();
-        let delta = link.transfers.reassemble(&doc, kind, total, offset, bytes)?;
-        // The limit is not checked for every tiny fragment, because the check scans all links.
-        if link.transfers.incoming_fragments() != before {
-            if let Some(part) = &mut link.transfers.incoming {
-                part.progress_at = now;
-            }
-            self.limit_incoming_transfers(now);
-        }
-        delta.map_or(Ok(()), |delta| self.handle_delta(now, id, index, delta))
-    }
-
-    /// Drops the incoming transfers that have stalled longest until the rest fit in memory.
-    pub(super) fn limit_incoming_transfers(&mut self, now: Millis) {
+impl Links {
+    /// Picks the incoming transfers that have stalled longest, until the rest fit in memory. Drops those that
+    /// were inherited, and returns the links of the others, which must be closed. This scans all links.
+    pub(crate) fn shed_transfers(&mut self, config: &Config) -> Vec<LinkId> {
         // The largest atomic transfer comes on top of the limit, so that it does not crowd out all others.
-        let atomic = self.links.values().filter(|link| link.handshake.supports(Capabilities::ATOMIC));
+        let atomic = self.values().filter(|link| link.handshake.supports(Capabilities::ATOMIC));
         let largest = atomic.filter_map(|link| link.transfers.incoming()).map(|part| part.total).max();
-        let limit = (MAX_TOTAL_INCOMING / self.config.lane_count()).max(MAX_TRANSFER) + largest.unwrap_or(0);
-        let parts = self.links.iter().filter_map(|(id, link)| Some((link.transfers.incoming()?, id)));
+        let limit = (MAX_TOTAL_INCOMING / config.lane_count()).max(MAX_TRANSFER) + largest.unwrap_or(0);
+        let parts = self.iter().filter_map(|(id, link)| Some((link.transfers.incoming()?, id)));
         let mut parts: Vec<_> =
             parts.map(|(part, id)| (part.progress_at, part.len(), id, part.inherited)).collect();
         let mut total: usize = parts.iter().map(|(_, bytes, ..)| bytes).sum();
+        let mut stalled = Vec::new();
         if total <= limit {
-            return;
+            return stalled;
         }
         parts.lean_sort_unstable();
         for (_, bytes, id, inherited) in parts {
             if total <= limit {
-                return;
+                break;
             }
             total -= bytes;
             if !inherited {
-                self.close(now, id, "too many incoming transfers, and this one has stalled longest".into());
-            } else if let Some(link) = self.links.get_mut(&id) {
+                stalled.push(id);
+            } else if let Some(link) = self.get_mut(&id) {
                 link.transfers.incoming = None;
             }
         }
+        stalled
     }
 }

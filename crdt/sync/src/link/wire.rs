@@ -5,6 +5,7 @@
 //! DefineReplica frames, and starts again from 0 with ResetDictionary.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Debug;
 
 use crdt_core::codec::Reader;
 use crdt_core::util::sort::LeanSort;
@@ -181,11 +182,16 @@ impl Wire {
         id.copied().ok_or_else(|| "a frame refers to an undefined replica".into())
     }
 
-    pub(crate) fn decode_version(&self, entries: &[Entry]) -> Result<VersionVector, Fault> {
-        let mut version = Vec::with_capacity(entries.len());
+    pub(crate) fn decode_entries(&self, entries: &[Entry]) -> Result<Vec<(ReplicaId, u64)>, Fault> {
+        let mut decoded = Vec::with_capacity(entries.len());
         for (index, seq) in entries {
-            version.push((self.replica_at(*index)?, *seq));
+            decoded.push((self.replica_at(*index)?, *seq));
         }
+        Ok(decoded)
+    }
+
+    pub(crate) fn decode_version(&self, entries: &[Entry]) -> Result<VersionVector, Fault> {
+        let mut version = self.decode_entries(entries)?;
         version.lean_sort_unstable();
         Ok(version.into_iter().collect())
     }

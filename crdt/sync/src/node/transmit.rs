@@ -1,98 +1,10 @@
-//! Fills outgoing messages. One list of senders, in order of priority, decides both whether a link has work
-//! and what it sends next.
+//! Fills outgoing messages, by running the [tasks](crate::link::tasks) of a link in order of priority.
 
 use crate::frame::BATCH_BYTES;
-use crate::link::handshake::Capabilities;
-use crate::link::{Fault, Link};
+use crate::link::tasks::Task;
+use crate::link::{Capabilities, Fault};
 use crate::node::Node;
-use crate::{Document, LinkId, Millis};
-
-/// Defines `Link::has_ready_sender` and `Node::run_first_sender` from one list, each as a plain chain of
-/// tests.
-///
-/// An entry reads `condition => method`. The method must make progress towards making its condition false,
-/// though it need not stage a frame. An optional `else` runs when the sender's turn comes and it has no work.
-macro_rules! senders {
-    (|$link:ident| $($has_work:expr => $stage:ident $(else $skip:expr)?;)+) => {
-        impl Link {
-            fn has_ready_sender(&self) -> bool {
-                let $link = self;
-                $($has_work)||+
-            }
-        }
-
-        impl<D: Document> Node<D> {
-            /// Runs the first sender that has work. Returns `false` if there is none.
-            fn run_first_sender(&mut self, now: Millis, id: LinkId) -> Result<bool, Fault> {
-                let Some($link) = self.links.get_mut(&id) else { return Ok(false) };
-                $(
-                    if $has_work {
-                        return self.$stage(now, id).map(|()| true);
-                    }
-                    $($skip;)?
-                )+
-                Ok(false)
-            }
-        }
-    };
-}
-
-senders! { |link|
-    // These change the meaning of later frames: which documents a digest covers, and which may be sent.
-    link.scope.has_interest_to_send() => stage_interest;
-    link.scope.has_writable_to_send() => stage_writable;
-    // The peer must see this before a Digest or Have makes it start the same transfer from the beginning.
-    link.transfers.has_resume() => stage_resume;
-
-    // Control frames are small and each saves or unblocks deltas, so they all go before content.
-    link.digests.has_work() => stage_digest;
-    link.acks.has_ack_all() => stage_ack_all;
-    link.tree.has_prune() => stage_prune;
-    link.requests.has_work() => stage_want;
-    // Have precedes Graft, so that the peer does not send withheld events that have arrived by another path.
-    link.announcements.has_work() => stage_have;
-    link.summaries.has_request() => stage_expand;
-    link.summaries.has_answer() => stage_expansion;
-    link.tree.has_graft() => stage_graft;
-    link.ranges.has_work() => stage_reconcile;
-    link.sketch.has_work() => stage_sketch;
-    link.acks.has_ack() => stage_ack;
-    link.withholding.has_work() => stage_withheld;
-    link.queries.has_question() => stage_question;
-    link.queries.has_answer() => stage_answer;
-
-    // Ephemeral data is useless when late, so it precedes content until it has used up its share. A broadcast
-    // must not be overtaken by presence that was set after it.
-    link.broadcasts.has_work() && !link.is_content_due() => stage_broadcast;
-    link.presence.has_work() && !link.is_content_due() => stage_presence;
-
-    // Small deltas precede large ones, except that large ones get a turn after every so many bytes.
-    link.queue.is_large_turn() && (link.transfers.is_sending() || link.queue.has_large()) => stage_large_turn
-        else link.queue.end_large_turn();
-    link.queue.has_dirty() => stage_dirty
-        else link.queue.skip_dirty_turn();
-
-    // These two create more dirty documents, so they wait until the earlier ones have been sent.
-    link.queue.can_load() => load_dirty;
-    link.differences.has_backlog() && link.has_room_for_differences() => announce_differences;
-
-    // Large deltas get whatever bandwidth is left.
-    link.transfers.is_sending() => stage_fragment;
-    link.queue.has_large() => stage_large;
-
-    // A cursor vouches for everything sent before it, so it goes last.
-    link.cursor.has_work() => stage_cursor;
-}
-
-impl Link {
-    /// Whether `poll_transmit` may have something to send. Only our Hello is sent before the peer's has
-    /// arrived.
-    pub(crate) fn has_work(&self) -> bool {
-        self.handshake.has_work()
-            || self.wire.has_staged()
-            || self.handshake.peer().is_some() && self.has_ready_sender()
-    }
-}
+use crate::{DocId, Document, LinkId, Millis};
 
 impl<D: Document> Node<D> {
     /// The next message for this link, if there is anything to send. It has at most
@@ -127,18 +39,94 @@ impl<D: Document> Node<D> {
                 break;
             }
             // The dictionary is reset between senders, because a frame must not mix old and new indices.
-            if link.wire.is_dictionary_full(self.max_doc_indices)
+            if link.wire.is_dictionary_full(self.progress.max_docs())
                 && link.handshake.supports(Capabilities::DICTIONARY_RESET)
                 && link.has_work()
             {
                 link.wire.reset_dictionary();
             }
             if link.handshake.has_work() {
-                self.stage_hello(id);
-            } else if link.handshake.peer().is_none() || !self.run_first_sender(now, id)? {
+                link.stage_hello(&self.config, self.docs.sketch().is_some());
+            } else if link.handshake.peer().is_some()
+                && let Some(task) = link.next_task()
+            {
+                self.run(now, id, task)?;
+            } else {
                 break;
             }
         }
         Ok(message)
+    }
+
+    fn run(&mut self, now: Millis, id: LinkId, task: Task) -> Result<(), Fault> {
+        let Node { config, outputs, docs, links, progress, .. } = self;
+        let Some(link) = links.get_mut(&id) else { return Ok(()) };
+        match task {
+            Task::Interest => link.scope.stage_interest(&config.interest, &mut link.wire),
+            Task::Writable => link.scope.stage_writable(&config.interest, &mut link.wire),
+            Task::Resume => link.transfers.stage_resume(&mut link.wire)?,
+            Task::Digest => link.stage_digest(self.cursors.position(link), docs, config),
+            Task::AckAll => link.acks.stage_ack_all(&mut link.wire),
+            Task::Prune => link.tree.stage_prune(&mut link.wire)?,
+            Task::Want => link.stage_want(docs)?,
+            Task::Have => {
+                let is_owed_ack = |doc: &DocId| progress.is_ack_owed(doc, id);
+                if let Some(doc) = link.stage_have(now, docs, &config.interest, is_owed_ack, outputs)? {
+                    progress.compact(link, &doc, docs, config);
+                }
+            }
+            Task::Expand => link.stage_expand()?,
+            Task::Expansion => link.stage_expansion(docs)?,
+            Task::Graft => link.tree.stage_graft(&mut link.wire)?,
+            Task::Reconcile => link.stage_reconcile(docs, config),
+            Task::Sketch => link.stage_sketch(docs.sketch()),
+            Task::Ack => progress.stage_ack(link, docs, config)?,
+            Task::Withheld => link.withholding.stage(&mut link.wire),
+            Task::Question => self.queries.stage_question(link, docs)?,
+            Task::Answer => link.queries.stage_answer(&mut link.wire)?,
+            Task::Broadcast => link.stage_broadcast(docs)?,
+            Task::Presence => self.presences.stage(now, link, docs, config)?,
+            Task::LargeTurn => {
+                link.queue.end_large_turn();
+                let task = if link.transfers.is_sending() { Task::Fragment } else { Task::Large };
+                self.run(now, id, task)?;
+            }
+            Task::Dirty => {
+                if let Some(doc) = link.queue.next_dirty() {
+                    self.stage_delta(now, id, &doc)?;
+                }
+            }
+            Task::LoadDirty => link.load_dirty(docs, outputs),
+            Task::AnnounceDifferences => link.announce_differences(now, docs, config, outputs),
+            Task::Fragment => link.stage_fragment()?,
+            Task::Large => {
+                if let Some(doc) = link.queue.next_large() {
+                    self.stage_delta(now, id, &doc)?;
+                }
+            }
+            Task::Cursor => link.stage_cursor(),
+        }
+        Ok(())
+    }
+
+    fn stage_delta(&mut self, now: Millis, id: LinkId, doc: &DocId) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        if !link.scope.accepts_name(doc) {
+            self.outputs.extend(link.scope.hide(id, doc));
+            return Ok(());
+        }
+        let announce_at = now.saturating_add(self.rng.jitter(self.config.have_interval));
+        let was_sending = link.transfers.is_sending();
+        let staged = link.stage_delta(doc, announce_at, &mut self.docs, &mut self.outputs);
+        let Some(result) = staged else { return Ok(()) };
+        self.progress.record_sent(link, doc, &self.config);
+        if !was_sending
+            && let Some(transfer) = link.transfers.outgoing()
+            && let Some(peer) = link.handshake.peer_id()
+        {
+            self.unfinished.begin(now, peer, transfer.clone());
+        }
+        self.progress.compact(link, doc, &self.docs, &self.config);
+        result
     }
 }

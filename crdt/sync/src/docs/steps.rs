@@ -1,0 +1,125 @@
+//! Splits a large delta into steps.
+//!
+//! A receiver applies each delta at once and shows the result, so a step must end between transactions. Where
+//! no such boundary is known, the delta is as large as it has to be, and travels in fragments. Only a delta
+//! that exceeds the transfer limit is cut inside a transaction.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use crdt_core::{Delta, Span, VersionVector};
+
+use crate::Document;
+use crate::docs::events;
+use crate::docs::slot::Resident;
+
+/// A larger delta is sent in steps, if the document can be divided.
+const STEP_BYTES: usize = 1 << 20;
+/// The maximum number of events in a step.
+const STEP_EVENTS: u64 = 1 << 20;
+/// A cached delta up to this size is sent as it is, because that is cheaper than encoding steps.
+const MAX_CACHED_BYTES: usize = 16 << 20;
+
+/// The maximum number of events in the next step for one peer and document. It adapts to the size of events.
+#[derive(Clone, Debug)]
+pub(crate) struct StepSize(u64);
+
+impl Default for StepSize {
+    fn default() -> Self {
+        StepSize(STEP_EVENTS)
+    }
+}
+
+impl<D: Document> Resident<D> {
+    /// The next delta for a peer at `known` that lacks `spans`, which leave out pruned authors unless
+    /// `has_all_authors`. Also returns whether the delta is a step through the events of all authors. It exceeds
+    /// `limit` only if it cannot be divided.
+    pub(crate) fn next_delta(
+        &mut self,
+        known: &VersionVector,
+        step: &mut StepSize,
+        mut spans: Vec<Span>,
+        has_all_authors: bool,
+        atomic: bool,
+        limit: usize,
+    ) -> (Arc<Delta>, bool) {
+        if !has_all_authors {
+            let delta = self.delta_for(known, &spans, true);
+            if !delta.is_larger_than(limit) {
+                return (delta, false);
+            }
+            // Steps follow the causal order, so they need the pruned authors too.
+            spans = self.doc.version().since(known).collect();
+        }
+        let has_nothing = self.doc.version().iter().all(|(author, _)| known.get(author) == 0);
+        if has_nothing && self.needs_snapshot() {
+            self.encode_snapshot();
+        }
+        let cached = self.delta_cache.small(&spans).is_none().then(|| self.cached_large(known)).flatten();
+        if let Some(delta) = cached.filter(|delta| delta.body.len() <= MAX_CACHED_BYTES) {
+            return (delta, true);
+        }
+        let mut delta = if atomic {
+            self.delta_for(known, &spans, false)
+        } else {
+            self.whole_step(known, step, &mut spans)
+        };
+        while delta.is_larger_than(limit) {
+            let until = self.doc.step(known, events(&spans).div_ceil(2));
+            let Some(fewer) = shorter(&spans, known, &until) else { break };
+            spans = fewer;
+            delta = self.delta_for(known, &spans, false);
+        }
+        // One event may have been large while those after it are small.
+        if delta.body.len() < STEP_BYTES / 4 {
+            step.0 = step.0.saturating_mul(2).min(STEP_EVENTS);
+        }
+        (delta, true)
+    }
+
+    /// Reduces `spans`, which are all that the peer lacks, to one step of whole transactions, and returns its
+    /// delta.
+    fn whole_step(
+        &mut self,
+        known: &VersionVector,
+        step: &mut StepSize,
+        spans: &mut Vec<Span>,
+    ) -> Arc<Delta> {
+        loop {
+            let delta = (events(spans) <= step.0).then(|| self.delta_for(known, spans, false));
+            if let Some(delta) = delta.as_ref().filter(|delta| delta.body.len() <= STEP_BYTES) {
+                return Arc::clone(delta);
+            }
+            let smaller = step.0.min(events(spans).div_ceil(2));
+            let Some(fewer) = shorter(spans, known, &self.doc.whole_step(known, smaller)) else {
+                return delta.unwrap_or_else(|| self.delta_for(known, spans, false));
+            };
+            step.0 = smaller.max(1);
+            *spans = fewer;
+        }
+    }
+
+    /// The delta with exactly these spans for a peer at `known`, from the cache if possible. A delta
+    /// `is_partial` if it may depend on events that the peer gets from elsewhere.
+    fn delta_for(&mut self, known: &VersionVector, spans: &[Span], is_partial: bool) -> Arc<Delta> {
+        let small = || self.delta_cache.small(spans).filter(|_| !self.doc.is_behind(known));
+        // A delta that cannot be divided is equally large for all peers that lack it.
+        let large = || self.cached_large(known).filter(|delta| delta.spans == spans);
+        if let Some(delta) = small().or_else(large) {
+            return delta;
+        }
+        let mut until = known.clone();
+        for span in spans {
+            until.advance(span.replica, span.to);
+        }
+        let delta = Arc::new(self.doc.delta_between(known, &until));
+        self.delta_cache.put(delta.clone(), || (!is_partial).then_some(until));
+        delta
+    }
+}
+
+/// The events from `known` to `until`, if there are some and they are fewer than `spans`.
+fn shorter(spans: &[Span], known: &VersionVector, until: &VersionVector) -> Option<Vec<Span>> {
+    let fewer: Vec<Span> = until.since(known).collect();
+    (!fewer.is_empty() && events(&fewer) < events(spans)).then_some(fewer)
+}

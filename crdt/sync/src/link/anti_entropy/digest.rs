@@ -1,0 +1,185 @@
+//! Digests: one hash over the versions of all documents that both sides of a link want. Each side sends one
+//! when the link comes up and periodically afterwards. A digest that differs starts a search.
+
+use std::fmt::Debug;
+
+use crdt_core::codec::{Encode, Writer};
+
+use crate::docs::Docs;
+use crate::frame::{Digest, Frame};
+use crate::index::Item;
+use crate::link::anti_entropy::differences::Differences;
+use crate::link::handshake::Handshake;
+use crate::link::scope::Scope;
+use crate::link::summaries::MAX_LISTED;
+use crate::link::{Capabilities, Wire};
+use crate::{Config, DocId, Document, Millis};
+
+/// How many frames of a peer may wait for a scoped index. Dropping more is harmless, because the next round
+/// finds the same differences.
+const MAX_DEFERRED: usize = 16;
+
+/// The exchange of digests on one link.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DigestExchange {
+    send: bool,
+    /// When the next round starts.
+    next_at: Option<Millis>,
+    /// The number of rounds in a row that needed a follow-up. Each doubles the wait for the next.
+    retries: u32,
+    /// The number of digests received.
+    received: u64,
+    /// The change feed cursor in our last digest.
+    sent_cursor: u64,
+    /// Whether our digest waits for a scoped index to be completed.
+    send_deferred: bool,
+    /// The peer's frames that wait for the same.
+    deferred: Vec<Frame>,
+}
+
+impl DigestExchange {
+    /// Sends a digest now, and sets the time of the next round.
+    pub(crate) fn start_round(&mut self, next_at: Millis) {
+        (self.send, self.next_at) = (true, Some(next_at));
+    }
+
+    /// Starts a round if one is due, and then sets the next for `next_at`. Returns whether it did.
+    pub(crate) fn handle_timeout(
+        &mut self,
+        now: Millis,
+        next_at: Millis,
+        differences: &Differences,
+        config: &Config,
+    ) -> bool {
+        if self.next_at.is_none_or(|at| at > now) {
+            return false;
+        }
+        if differences.has_backlog() {
+            // A round would only find the differences that are still waiting to be announced.
+            self.next_at = Some(now.saturating_add(config.have_interval.max(1)));
+            return false;
+        }
+        self.start_round(next_at);
+        true
+    }
+
+    pub(super) fn stage(&mut self, digest: Digest, wire: &mut Wire) {
+        self.send = false;
+        self.sent_cursor = digest.cursor;
+        wire.stage(&Frame::Digest(digest));
+    }
+
+    /// Makes our digest wait for a scoped index.
+    pub(super) fn defer_ours(&mut self) {
+        self.send = false;
+        self.send_deferred = true;
+    }
+
+    /// Sends an extra digest now.
+    pub(crate) fn queue(&mut self) {
+        self.send = true;
+    }
+
+    /// Starts the next round no later than `at`.
+    pub(crate) fn expedite(&mut self, at: Millis) {
+        self.next_at = self.next_at.map(|next| next.min(at));
+    }
+
+    /// Follows up with another round soon, with exponential backoff from `interval`.
+    pub(crate) fn retry_soon(&mut self, now: Millis, interval: Millis) {
+        self.expedite(now.saturating_add(interval.saturating_mul(1 << self.retries.min(16))));
+        self.retries = self.retries.saturating_add(1);
+    }
+
+    /// Whether exactly one round has needed a follow-up since the digests were last equal.
+    pub(super) fn is_first_search(&self) -> bool {
+        self.retries == 1
+    }
+
+    pub(super) fn record_received(&mut self, is_equal: bool) {
+        self.received += 1;
+        if is_equal {
+            self.retries = 0;
+        }
+    }
+
+    /// Whether both sides had a cursor in their first digests, so that the change feeds can be used.
+    pub(super) fn both_have_cursors(&self, theirs: &Digest) -> bool {
+        self.received == 1 && theirs.cursor > 0 && self.sent_cursor > 0
+    }
+
+    pub(crate) fn defer(&mut self, frame: Frame) {
+        if self.deferred.len() < MAX_DEFERRED {
+            self.deferred.push(frame);
+        }
+    }
+
+    /// Continues after the scoped index is complete, and returns the frames that waited for it.
+    pub(crate) fn resume(&mut self) -> Vec<Frame> {
+        self.send |= std::mem::take(&mut self.send_deferred);
+        std::mem::take(&mut self.deferred)
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        self.send
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        self.next_at
+    }
+
+    /// Shifts the timer so that `now` is 0, and stops it if it is at `never` or later.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self, now: Millis, never: Millis) {
+        self.next_at = self.next_at.filter(|at| *at < never).map(|at| at.saturating_sub(now));
+    }
+}
+
+/// A hash over the names and versions of all non-empty documents that both sides of a link want.
+pub(crate) fn digest<D: Document>(
+    scope: &Scope,
+    handshake: &Handshake,
+    docs: &mut Docs<D>,
+    config: &Config,
+) -> [u8; 16] {
+    let ours = &config.interest;
+    // The digest identifies which documents it covers, because an interest may change while it is in flight.
+    let is_scoped = handshake.supports(Capabilities::SCOPED_DIGESTS) && !scope.shares_all(ours);
+    let covered = if is_scoped { scope.accepted_names(ours.meet(scope.interest())).fingerprint() } else { 0 };
+    let hidden = scope.hidden().filter(|doc| ours.includes(doc));
+    let hidden: Vec<Item> = hidden.filter_map(|doc| docs.item(doc)).collect();
+    let [first, second] = match docs.index_for(scope.compared(config)) {
+        Some(index) => [index.fingerprint_without(&hidden), covered],
+        None => hash_each(
+            &scope.shared_docs(docs, ours),
+            docs,
+            covered,
+            handshake.supports(Capabilities::SUMMARIES),
+        ),
+    };
+    (u128::from(first) << 64 | u128::from(second)).to_be_bytes()
+}
+
+/// Hashes the shared documents one by one, for links that share too few to keep an index.
+fn hash_each<D: Document>(shared: &[DocId], docs: &Docs<D>, covered: u64, summarizes: bool) -> [u64; 2] {
+    let mut hashes = [0xcbf2_9ce4_8422_2325u64, 0x6c62_272e_07bb_0142 ^ covered];
+    for doc in shared {
+        let Some(slot) = docs.get(doc).filter(|slot| !slot.version().is_empty()) else { continue };
+        let mut w = Writer::new();
+        w.str(doc.as_str());
+        w.u8(slot.kind().0);
+        if summarizes && slot.version().len() > MAX_LISTED {
+            w.raw(&slot.version().fingerprint().to_be_bytes());
+        } else {
+            slot.version().encode(&mut w);
+            for (replica, _) in slot.version().iter() {
+                w.raw(replica.as_bytes());
+            }
+        }
+        for byte in w.into_body() {
+            hashes[0] = (hashes[0] ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+            hashes[1] = (hashes[1].rotate_left(5) ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        }
+    }
+    hashes
+}

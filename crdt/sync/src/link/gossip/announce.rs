@@ -1,0 +1,96 @@
+//! Have frames, by which peers announce their versions of a document.
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+
+use crate::{DocId, Millis};
+
+/// The documents to announce on one link.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Announcements {
+    /// Documents to announce now.
+    due: BTreeSet<DocId>,
+    /// Documents to announce at `flush_at`, so that one Have covers many changes.
+    delayed: BTreeSet<DocId>,
+    flush_at: Option<Millis>,
+    /// Documents with events that were not pushed because the peer pruned their authors.
+    withheld: BTreeSet<DocId>,
+}
+
+impl Announcements {
+    /// Announces a document as soon as possible. Returns `false` if it was due already.
+    pub(crate) fn push(&mut self, doc: &DocId) -> bool {
+        self.due.insert(doc.clone())
+    }
+
+    /// Announces a document with the next batch, which is sent at `at` unless it has a time already.
+    pub(crate) fn push_delayed(&mut self, at: Millis, doc: &DocId) {
+        if !self.delayed.contains(doc) {
+            self.delayed.insert(doc.clone());
+            self.flush_at.get_or_insert(at);
+        }
+    }
+
+    /// Records that events of a document are announced instead of pushed.
+    pub(super) fn withhold(&mut self, at: Millis, doc: &DocId) {
+        self.withheld.insert(doc.clone());
+        self.push_delayed(at, doc);
+    }
+
+    /// Records that nothing of a document is withheld any more.
+    pub(super) fn release(&mut self, doc: &DocId) {
+        self.withheld.remove(doc);
+    }
+
+    pub(super) fn withheld(&self) -> impl Iterator<Item = &DocId> {
+        self.withheld.iter()
+    }
+
+    /// Makes the delayed announcements due now.
+    pub(crate) fn flush_delayed(&mut self) {
+        self.due.append(&mut self.delayed);
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        !self.due.is_empty()
+    }
+
+    pub(super) fn next(&mut self) -> Option<DocId> {
+        self.due.pop_first()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        self.flush_at
+    }
+
+    pub(crate) fn handle_timeout(&mut self, now: Millis) {
+        if self.flush_at.take_if(|at| *at <= now).is_some() {
+            self.due.extend(std::mem::take(&mut self.delayed));
+        }
+    }
+
+    pub(crate) fn contains(&self, doc: &DocId) -> bool {
+        [&self.due, &self.delayed, &self.withheld].iter().any(|set| set.contains(doc))
+    }
+
+    /// Whether nothing is due or withheld. A delayed announcement recreates the state that it needs.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.due.is_empty() && self.withheld.is_empty()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.due.len()
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self, now: Millis) {
+        self.flush_at = self.flush_at.map(|at| at.saturating_sub(now));
+    }
+
+    /// Loses the delayed announcements, as an injected bug.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn drop_delayed(&mut self) {
+        (self.flush_at, self.delayed) = Default::default();
+    }
+}

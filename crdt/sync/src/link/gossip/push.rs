@@ -1,0 +1,161 @@
+//! Pushing deltas: when a dirty document has its turn on a link, this computes what the peer lacks and sends
+//! it.
+
+use std::sync::Arc;
+
+use crdt_core::Span;
+
+use crate::docs::{DocSlot, Docs, events};
+use crate::io::Outputs;
+use crate::link::summaries::MAX_WRITERS_OF_OLDER_PEERS;
+use crate::link::transfer::{FRAGMENT_BYTES, Transfer};
+use crate::link::{Capabilities, Fault, Link};
+use crate::{DocId, Document, Millis, Output};
+
+/// A delta that mentions more replicas than this is sent as a transfer, which does not use the dictionary.
+const MAX_INDEXED_REPLICAS: usize = 1024;
+
+impl Link {
+    /// Sends the peer what it lacks of a document whose turn it is; the events of pruned authors are announced at
+    /// `announce_at` instead. Returns `None` if there is no such document.
+    pub(crate) fn stage_delta<D: Document>(
+        &mut self,
+        doc: &DocId,
+        announce_at: Millis,
+        docs: &mut Docs<D>,
+        outputs: &mut Outputs,
+    ) -> Option<Result<(), Fault>> {
+        let link = self.id();
+        let mut report = |reason| outputs.push_back(Output::Refused { link, doc: doc.clone(), reason });
+        // Encoding a snapshot measures the document again.
+        docs.update(doc, |slot| {
+            if !self.accepts_writers(slot.version()) && self.scope.wants(doc) && self.docs.entry(doc).mark_too_large() {
+                report(format!(
+                    "not sent: the peer runs an older version that limits a document to {MAX_WRITERS_OF_OLDER_PEERS} writers"
+                ));
+            }
+            if !self.push(slot, doc, announce_at)? {
+                report("not sent: the peer lacks a change that exceeds the maximum transfer size".to_owned());
+            }
+            Ok(())
+        })
+    }
+
+    pub(crate) fn stage_fragment(&mut self) -> Result<(), Fault> {
+        debug_assert!(self.transfers.outgoing().is_none_or(|transfer| self.scope.may_read(transfer.doc())));
+        self.queue.record_fragment();
+        self.transfers.stage_fragment(&mut self.wire)
+    }
+
+    /// Asks the shell for dirty documents that are not in memory, a few at a time.
+    pub(crate) fn load_dirty<D: Document>(&mut self, docs: &mut Docs<D>, outputs: &mut Outputs) {
+        while let Some(doc) = self.queue.next_to_load() {
+            if docs.ensure(&doc, outputs) {
+                self.queue.push_backlog(&doc);
+            } else if docs.get_mut(&doc).is_some_and(|slot| slot.add_waiting_link(self.id())) {
+                self.queue.begin_load(doc);
+            }
+        }
+    }
+
+    /// Sends the peer a snapshot of a document, unless the document is refused already and it has had one.
+    pub(crate) fn send_snapshot(&mut self, doc: &DocId) {
+        let state = self.docs.entry(doc);
+        if !state.is_refused() {
+            state.resend_all();
+            self.queue.push_backlog(doc);
+        }
+    }
+
+    /// Sends the peer what it lacks of a document, except the events of authors that it has pruned, which are
+    /// announced at `announce_at`. Returns `false` if the delta is too large for the link.
+    fn push<D: Document>(
+        &mut self,
+        slot: &mut DocSlot<D>,
+        doc: &DocId,
+        announce_at: Millis,
+    ) -> Result<bool, Fault> {
+        let max_transfer = self.max_transfer();
+        let state = self.docs.entry(doc);
+        if !self.scope.wants(doc) || state.is_too_large() {
+            return Ok(true);
+        }
+        if !state.has_version() {
+            // The peer answers our Have with its own, which makes the document dirty again.
+            if !state.is_have_sent() {
+                self.announcements.push(doc);
+            }
+            return Ok(true);
+        }
+        if self.scope.is_read_only(doc) {
+            return Ok(true);
+        }
+        if self.transfers.is_sending_doc(doc) {
+            self.queue.push_large(doc);
+            return Ok(true);
+        }
+
+        // Leave out pruned authors. With atomic delivery, that is all or nothing.
+        let (mut spans, atomic) = state.begin_delta(slot);
+        let (missing_authors, missing_events) = (spans.len(), events(&spans));
+        let is_pruned = |span: &Span| self.tree.is_pruned_by_peer(span.replica);
+        if !atomic || spans.iter().all(is_pruned) {
+            spans.retain(|span| !is_pruned(span));
+        }
+        let has_all_authors = spans.len() == missing_authors;
+        if has_all_authors {
+            self.announcements.release(doc);
+        } else {
+            self.announcements.withhold(announce_at, doc);
+        }
+        let (kind, total) = (slot.kind(), slot.total());
+        if spans.is_empty() {
+            state.set_caught_up(has_all_authors.then_some(total));
+            return Ok(true);
+        }
+        let Some(resident) = slot.touch() else {
+            self.queue.push_evicted(doc);
+            return Ok(true);
+        };
+
+        let (known, step) = state.next_step();
+        let (delta, has_all_authors) =
+            resident.next_delta(known, step, spans, has_all_authors, atomic, max_transfer);
+
+        let goes_whole = self.handshake.wants_authors() || resident.doc.authors().is_none();
+        let delta = if goes_whole { delta } else { resident.delta_cache.without_authors(delta) };
+        // The events matter more than their history, so that is left out if the link cannot carry it.
+        let carries_all =
+            self.handshake.supports(Capabilities::HISTORY) && !delta.is_larger_than(max_transfer);
+        let delta =
+            if carries_all { delta } else { D::without_history(kind, &delta).map_or(delta, Arc::new) };
+        let is_last_step = has_all_authors && events(&delta.spans) >= missing_events;
+        if has_all_authors && !is_last_step {
+            self.queue.push_backlog(doc);
+        }
+        if delta.body.len() <= FRAGMENT_BYTES
+            && delta.spans.len() + delta.others.len() <= MAX_INDEXED_REPLICAS
+        {
+            debug_assert!(self.scope.may_read(doc), "the peer must not learn of this document");
+            self.queue.record_delta(self.wire.stage_delta(doc, kind, &delta)?);
+        } else if self.transfers.is_sending() {
+            self.queue.move_to_large(doc);
+            return Ok(true);
+        } else {
+            let transfer = Transfer::new(doc.clone(), kind, delta.clone());
+            if transfer.len() > max_transfer {
+                state.mark_too_large();
+                return Ok(false);
+            }
+            self.transfers.start(transfer.into(), 0);
+        }
+        // The delta may hold more than was asked for: a peer that lacks garbage-collected events gets a
+        // snapshot, including pruned authors.
+        if is_last_step && delta.spans.len() > MAX_INDEXED_REPLICAS {
+            state.record_sent_all(slot.version());
+        }
+        state.record_sent(&delta.spans);
+        state.set_caught_up(is_last_step.then_some(total));
+        Ok(true)
+    }
+}

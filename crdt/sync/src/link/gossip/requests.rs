@@ -1,0 +1,197 @@
+//! Want frames, by which a node requests events that were announced but have not arrived in time.
+//!
+//! Each link has a timer for every document of which the peer has events that we lack. A first sync starts
+//! very many, and the next deadline is needed after every input, so they are also indexed by time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+
+use crdt_core::{ReplicaId, Span, VersionVector};
+
+use crate::{DocId, Millis};
+
+/// How many documents are requested on one link per wake-up. A peer may announce very many and send none.
+pub(crate) const MAX_REQUESTS_AT_ONCE: usize = 256;
+/// How often the interval between unanswered requests doubles.
+const MAX_BACKOFF: u32 = 4;
+
+/// When to request a document.
+#[derive(Clone, Debug)]
+pub(crate) struct Timer {
+    at: Millis,
+    /// Since when announced events have been missing.
+    since: Millis,
+    /// The number of requests without progress, up to [`MAX_BACKOFF`].
+    tries: u32,
+    /// The peer's version when the timer was set. If that has arrived, nothing is stuck, however much is new.
+    announced: VersionVector,
+}
+
+impl Timer {
+    /// The next timer after this one has fired.
+    pub(crate) fn restart(
+        self,
+        now: Millis,
+        timeout: Millis,
+        is_stuck: bool,
+        theirs: &VersionVector,
+        ours: &VersionVector,
+    ) -> Self {
+        let tries = if is_stuck { self.tries.saturating_add(1).min(MAX_BACKOFF) } else { 0 };
+        let at = now.saturating_add(timeout.max(1).saturating_mul(1 << tries));
+        let since = if ours.covers(&self.announced) { now } else { self.since };
+        Timer { at, since, tries, announced: theirs.clone() }
+    }
+
+    /// Whether the events have been missing for this long.
+    pub(crate) fn has_lasted(&self, now: Millis, duration: Millis) -> bool {
+        now >= self.since.saturating_add(duration)
+    }
+
+    /// Whether any of the `missing` events had been announced when the timer was set.
+    pub(crate) fn is_stuck(&self, missing: &[Span], ours: &VersionVector) -> bool {
+        missing.iter().any(|span| ours.get(span.replica) < self.announced.get(span.replica))
+    }
+}
+
+/// The documents awaited from the peer on one link.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Requests {
+    timers: BTreeMap<DocId, Timer>,
+    by_time: BTreeSet<(Millis, DocId)>,
+    /// The Want frames to send: documents, with the authors whose events are missing.
+    send: BTreeMap<DocId, Vec<ReplicaId>>,
+}
+
+impl Requests {
+    /// Starts a timer for a document of which the peer has `theirs` and we have `ours`.
+    ///
+    /// A running timer is kept, so that one author's steady edits do not delay a request for another's. A
+    /// timer that has backed off is restarted once its events have arrived, so that it does not delay later
+    /// requests.
+    pub(crate) fn schedule(
+        &mut self,
+        doc: &DocId,
+        now: Millis,
+        delay: Millis,
+        theirs: &VersionVector,
+        ours: &VersionVector,
+    ) {
+        let is_obsolete = |timer: &Timer| timer.tries > 0 && ours.covers(&timer.announced);
+        if self.timers.get(doc).is_none_or(is_obsolete) {
+            self.set(
+                doc,
+                Timer { at: now.saturating_add(delay), since: now, tries: 0, announced: theirs.clone() },
+            );
+        }
+    }
+
+    /// Stops the timer of a document.
+    pub(crate) fn cancel(&mut self, doc: &DocId) {
+        self.remove(doc);
+    }
+
+    /// Makes all timers expire now.
+    pub(crate) fn expedite(&mut self, now: Millis) {
+        self.map_times(|at| at.min(now));
+    }
+
+    /// Delays a request while another link is being asked, but not beyond `longest` after the events went
+    /// missing: of many peers that announce a document, perhaps only this one will send it.
+    pub(crate) fn postpone(&mut self, doc: &DocId, until: Millis, longest: Millis) {
+        if let Some(timer) = self.remove(doc) {
+            let until = until.min(timer.since.saturating_add(longest));
+            self.set(doc, Timer { at: timer.at.max(until), ..timer });
+        }
+    }
+
+    /// The number of documents with a running timer.
+    pub(crate) fn awaited(&self) -> usize {
+        self.timers.len()
+    }
+
+    /// Queues a Want frame for the authors of these events.
+    pub(crate) fn push(&mut self, doc: &DocId, missing: &[Span]) {
+        self.send.insert(doc.clone(), missing.iter().map(|span| span.replica).collect());
+    }
+
+    pub(super) fn next(&mut self) -> Option<(DocId, Vec<ReplicaId>)> {
+        self.send.pop_first()
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        !self.send.is_empty()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        self.by_time.first().map(|(at, _)| *at)
+    }
+
+    pub(crate) fn contains(&self, doc: &DocId) -> bool {
+        self.send.contains_key(doc) || self.timers.contains_key(doc)
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.send.is_empty() && self.timers.is_empty()
+    }
+
+    pub(crate) fn due(&self, now: Millis) -> Vec<DocId> {
+        let due = self.by_time.iter().take_while(|(at, _)| *at <= now);
+        due.take(MAX_REQUESTS_AT_ONCE).map(|(_, doc)| doc.clone()).collect()
+    }
+
+    pub(crate) fn set(&mut self, doc: &DocId, timer: Timer) {
+        self.remove(doc);
+        self.by_time.insert((timer.at, doc.clone()));
+        self.timers.insert(doc.clone(), timer);
+    }
+
+    pub(crate) fn remove(&mut self, doc: &DocId) -> Option<Timer> {
+        let timer = self.timers.remove(doc)?;
+        self.by_time.remove(&(timer.at, doc.clone()));
+        Some(timer)
+    }
+
+    fn map_times(&mut self, map: impl Fn(Millis) -> Millis) {
+        for timer in self.timers.values_mut() {
+            (timer.at, timer.since) = (map(timer.at), map(timer.since));
+        }
+        self.by_time = self.timers.iter().map(|(doc, timer)| (timer.at, doc.clone())).collect();
+    }
+
+    #[cfg(test)]
+    pub(crate) fn queued(&self) -> usize {
+        self.send.len()
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self, now: Millis) {
+        self.map_times(|at| at.saturating_sub(now));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crdt_core::ReplicaId;
+
+    #[test]
+    fn backoff_ends_when_the_requested_events_arrive() {
+        let (doc, mut requests) = ("doc".parse().unwrap(), Requests::default());
+        let version = |seq| -> VersionVector { [(ReplicaId::from_u128(1), seq)].into_iter().collect() };
+        requests.set(&doc, Timer { at: 200_000, since: 0, tries: 5, announced: version(3) });
+        requests.schedule(&doc, 1_000, 200, &version(4), &version(2));
+        assert_eq!(requests.deadline(), Some(200_000));
+        requests.schedule(&doc, 1_000, 200, &version(4), &version(3));
+        assert_eq!(requests.deadline(), Some(1_200));
+    }
+
+    /// Regression test: the peer that had it was never asked while many others kept announcing it, too.
+    #[test]
+    fn other_links_postpone_a_request_only_up_to_a_limit() {
+        let (doc, mut requests, none) = ("doc".parse().unwrap(), Requests::default(), VersionVector::new());
+        requests.schedule(&doc, 1_000, 200, &none, &none);
+        (1_000..9_000).step_by(100).for_each(|now| requests.postpone(&doc, now + 200, 3_200));
+        assert_eq!(requests.deadline(), Some(4_200));
+    }
+}

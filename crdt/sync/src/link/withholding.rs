@@ -1,0 +1,202 @@
+//! Refusing the edits of a peer, and telling it why.
+//!
+//! [`Withholding`]: a daemon tells a peer that it does not accept some of its edits for now, and why.
+//!
+//! The message is a Refused frame whose reason has one of two prefixes, so that older peers report it too.
+//! Nothing takes it back. It holds until the daemon has everything that the peer had when it was told.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::{Debug, Display};
+use std::sync::Arc;
+
+use crdt_core::{Delta, ReplicaId, VersionVector};
+
+use crate::docs::Docs;
+use crate::frame::{Frame, MAX_LABEL};
+use crate::io::Outputs;
+use crate::link::{Link, Wire};
+use crate::{DocId, Document, Gate, Kind, LinkId, Millis, Output, Role};
+
+/// This many refusals are staged at once on one link. Later ones wait in a bounded table, because the client may
+/// never read the frames.
+const MAX_TOLD: usize = 256;
+/// How many messages wait for one link, or for the shell.
+const MAX_WAITING: usize = 4096;
+/// The start of the reason in a Refused frame, if the edits are withheld because of their timestamps or otherwise.
+const CLOCK_SKEW: &str = "clock skew: ";
+const WITHHELD: &str = "withheld: ";
+
+/// Why a daemon does not accept the edits of a peer. See [`Node::withholding`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Withholding {
+    /// Whether the cause is that their timestamps are ahead of the daemon's clock.
+    pub is_clock_skew: bool,
+    /// The reason, in words.
+    pub reason: String,
+}
+
+impl Withholding {
+    /// The edits include some under an id that their sender may not use.
+    pub fn foreign_author(replica: ReplicaId) -> Self {
+        let reason = format!("some are under the id {replica}, which belongs to someone else");
+        Withholding { is_clock_skew: false, reason }
+    }
+
+    pub(crate) fn clock_skew(ahead: Millis) -> Self {
+        let seconds = ahead.div_ceil(1_000);
+        let reason =
+            format!("their timestamps are {seconds} seconds ahead of its clock, so they are held back");
+        Withholding { is_clock_skew: true, reason }
+    }
+}
+
+/// A Refused frame, with as much of the reason as fits.
+fn refused_frame(name: DocId, mut reason: String) -> Frame {
+    while reason.len() > MAX_LABEL {
+        reason.pop();
+    }
+    Frame::Refused { name, reason }
+}
+
+/// What is withheld on one link, in either direction.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LinkWithholding {
+    to_send: BTreeMap<DocId, Withholding>,
+    /// What the peer has said, with our version at that time.
+    received: BTreeMap<DocId, (Withholding, VersionVector)>,
+}
+
+impl LinkWithholding {
+    pub(crate) fn has_work(&self) -> bool {
+        !self.to_send.is_empty()
+    }
+
+    /// Tells the peer that its edits are withheld. Only a daemon does that.
+    pub(crate) fn tell(&mut self, doc: &DocId, why: Withholding, our_role: Role) {
+        if our_role == Role::Daemon && self.to_send.len() < MAX_WAITING {
+            self.to_send.insert(doc.clone(), why);
+        }
+    }
+
+    pub(crate) fn stage(&mut self, wire: &mut Wire) {
+        if let Some((name, why)) = self.to_send.pop_first() {
+            let prefix = if why.is_clock_skew { CLOCK_SKEW } else { WITHHELD };
+            wire.stage(&refused_frame(name, format!("{prefix}{}", why.reason)));
+        }
+    }
+}
+
+/// The messages that the shell has not taken yet.
+pub(crate) type Unreported = VecDeque<(LinkId, DocId, Withholding)>;
+
+impl Link {
+    /// Why the peer does not accept our edits to a document, for as long as that lasts.
+    pub(crate) fn why_withheld(&self, doc: &DocId) -> Option<&Withholding> {
+        let (why, version) = self.withholding.received.get(doc)?;
+        // The state of a document is only dropped when the peer has all of it.
+        let state = self.docs.get(doc)?;
+        (!state.reported().covers(version) && !state.durable().covers(version)).then_some(why)
+    }
+
+    /// Records and reports that a daemon does not take this node's edits to a document.
+    pub(crate) fn handle_refused<D: Document>(
+        &mut self,
+        doc: DocId,
+        reason: &str,
+        docs: &Docs<D>,
+        unreported: &mut Unreported,
+        outputs: &mut Outputs,
+    ) {
+        let version = docs.get(&doc).map(|slot| slot.version().clone());
+        let Some(version) = version.filter(|_| self.handshake.is_daemon()) else { return };
+        let is_new = self.why_withheld(&doc).is_none();
+        let withheld = reason.strip_prefix(CLOCK_SKEW).or_else(|| reason.strip_prefix(WITHHELD));
+        let why = Withholding {
+            is_clock_skew: reason.starts_with(CLOCK_SKEW),
+            reason: format!("the daemon does not accept the edits: {}", withheld.unwrap_or(reason)),
+        };
+        self.withholding.received.insert(doc.clone(), (why.clone(), version));
+        if withheld.is_none() {
+            outputs.push_back(Output::Refused { link: self.id(), doc, reason: why.reason });
+        } else if is_new && unreported.len() < MAX_WAITING {
+            unreported.push_back((self.id(), doc, why));
+        }
+    }
+
+    pub(crate) fn set_gate(&mut self, gate: Arc<dyn Gate>) {
+        self.gate = Some(gate);
+    }
+
+    /// Asks the link's gate about a delta, and refuses the document if the gate does.
+    pub(crate) fn passes_gate<D: Document>(
+        &mut self,
+        doc: &DocId,
+        kind: Kind,
+        delta: &Delta,
+        docs: &Docs<D>,
+        our_role: Role,
+        outputs: &mut Outputs,
+    ) -> bool {
+        let Some(gate) = self.gate.as_ref().filter(|_| !self.handshake.is_daemon()) else { return true };
+        if kind == Kind::DELETED || docs.get(doc).is_some_and(|slot| delta.is_known_to(slot.version())) {
+            return true;
+        }
+        if self.docs.is_refused(doc) {
+            return false;
+        }
+        let admitted = gate.admit(doc, delta.body.len());
+        admitted.inspect_err(|reason| self.refuse_and_tell(doc, reason, our_role, outputs)).is_ok()
+    }
+
+    /// Accepts no more deltas for a document. The link stays up for the other documents.
+    pub(crate) fn refuse(&mut self, doc: &DocId, reason: &dyn Display, outputs: &mut Outputs) {
+        self.requests.cancel(doc);
+        if self.docs.refuse(doc) {
+            outputs.push_back(Output::Refused {
+                link: self.id(),
+                doc: doc.clone(),
+                reason: reason.to_string(),
+            });
+        }
+    }
+
+    /// Like [`refuse`](Self::refuse), and sends the reason to the peer.
+    pub(crate) fn refuse_and_tell(
+        &mut self,
+        doc: &DocId,
+        reason: &dyn Display,
+        our_role: Role,
+        outputs: &mut Outputs,
+    ) {
+        if !self.docs.is_refused(doc) {
+            let reason = reason.to_string();
+            if self.docs.refused() < MAX_TOLD {
+                self.wire.stage(&refused_frame(doc.clone(), reason));
+            } else {
+                self.withholding.tell(doc, Withholding { is_clock_skew: false, reason }, our_role);
+            }
+        }
+        self.refuse(doc, reason, outputs);
+    }
+
+    /// Refuses a document if the peer has written it with another kind, which cannot be merged.
+    pub(crate) fn refuse_other_kind<D: Document>(
+        &mut self,
+        doc: &DocId,
+        theirs: Kind,
+        docs: &Docs<D>,
+        our_id: ReplicaId,
+        outputs: &mut Outputs,
+    ) {
+        // An empty document can still become one of the peer's kind, if this program supports that.
+        let is_final = !docs.version(doc).is_empty() || D::create(theirs, our_id).is_none();
+        let Some(ours) = docs.kind(doc).filter(|_| is_final && self.scope.may_read(doc)) else { return };
+        if ours != theirs && ours != Kind::DELETED && theirs != Kind::DELETED {
+            self.docs.entry(doc).mark_incompatible();
+            let (ours, theirs) = (ours.describe(), theirs.describe());
+            let reason = format!("the document is {ours} here, but {theirs} at the peer; it is unchanged");
+            self.refuse(doc, &reason, outputs);
+        }
+    }
+}
