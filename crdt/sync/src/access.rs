@@ -5,11 +5,9 @@
 //! cannot find out whether a document exists that it may not read. The peer is also told which documents it
 //! may write, so that it does not send what would be rejected.
 
-use std::fmt::Debug;
-
 use crate::{DocId, Interest};
 
-/// What a peer is allowed to do. See [`Node::limit`].
+/// What a peer is allowed to do. See [`Node::limit`](crate::Node::limit).
 ///
 /// ```
 /// use crdt::sync::{Access, Interest};
@@ -32,7 +30,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// Full access, as on links that were not [limited](Node::limit).
+    /// Full access, as on links that were not [limited](crate::Node::limit).
     pub fn everything() -> Self {
         Access { read: Interest::everything(), write: Interest::everything(), daemon: true }
     }

@@ -13,7 +13,6 @@
 //! daemons within that reach. Some may have no disk, so each round doubles the reach (expanding ring search).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 
 use crdt_core::util::sort::LeanCollect;
 use crdt_core::{ReplicaId, VersionVector};
@@ -35,7 +34,7 @@ const FIRST_REPEAT: Millis = 500;
 /// The longest interval between rounds, in ms.
 const MAX_REPEAT: Millis = 8_000;
 
-/// Which peers should answer a query made with [`Node::ask`].
+/// Which peers should answer a query made with [`Node::ask`](crate::Node::ask).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum QueryTarget {
     /// Daemons on which the events are durable, within this many links. The reach doubles with each round.

@@ -12,7 +12,6 @@ mod sender;
 mod users;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::authors::section;
@@ -33,7 +32,8 @@ const MAX_UNREPORTED: usize = 1024;
 /// How many presences wait to be checked; others are checked when they are renewed.
 const MAX_UNCHECKED: usize = 256;
 
-/// Events or presence that a client sent under a replica id that is not its own. See [`Node::poll_forgery`].
+/// Events or presence that a client sent under a replica id that is not its own. See
+/// [`Node::poll_forgery`](crate::Node::poll_forgery).
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Forgery {

@@ -7,7 +7,6 @@
 //! topology.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use crdt_core::ReplicaId;
 

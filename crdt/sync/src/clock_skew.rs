@@ -5,7 +5,6 @@
 //! requested without them.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use crdt_core::{Hlc, ReplicaId, Span};
 

@@ -1,13 +1,9 @@
 //! The settings of a node: its identity, its [`Role`], the documents that it wants, and its timers.
 
-use std::fmt::Debug;
-
 use crdt_core::ReplicaId;
 
 use crate::sketch::Fleet;
 use crate::{DocId, Interest, Millis};
-#[cfg(doc)]
-use crate::{Node, Output};
 
 /// The settings of a `Node`.
 ///
@@ -45,13 +41,14 @@ pub struct Config {
     /// Roughly how many bytes of memory documents may take before the least recently used ones are evicted.
     /// An evicted document is known by name and version, and is loaded again when needed.
     pub cache_bytes: usize,
-    /// The size, in bytes, from which peers' deltas are offloaded to another thread ([`Output::Aside`]), so
-    /// that other documents need not wait. `usize::MAX` turns that off.
+    /// The size, in bytes, from which peers' deltas are offloaded to another thread
+    /// ([`Output::Aside`](crate::Output::Aside)), so that other documents need not wait. `usize::MAX` turns
+    /// that off.
     #[doc(alias = "offload_bytes")]
     pub aside_bytes: usize,
     /// The tolerated clock skew, in ms. Events from peers with timestamps further ahead of the wall clock are
-    /// held back until their time has come. This takes effect once [`Node::set_clock`] has been called.
-    /// The default, `Millis::MAX`, accepts every timestamp.
+    /// held back until their time has come. This takes effect once [`Node::set_clock`](crate::Node::set_clock)
+    /// has been called. The default, `Millis::MAX`, accepts every timestamp.
     pub max_drift: Millis,
     /// This node's shard, if the documents are spread over several nodes. It rejects documents of other
     /// shards.

@@ -5,7 +5,6 @@
 //! remembers that position, and returns it in its digest on the next link.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use crdt_core::ReplicaId;
 

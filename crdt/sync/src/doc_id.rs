@@ -1,7 +1,6 @@
 //! [`DocId`]: the name of a document.
 
 use std::fmt;
-use std::fmt::Debug;
 use std::str::FromStr;
 use std::sync::Arc;
 

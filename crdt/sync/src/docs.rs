@@ -18,7 +18,6 @@ pub(crate) mod steps;
 pub(crate) mod tombstone;
 
 use std::collections::{BTreeMap, btree_map};
-use std::fmt::Debug;
 use std::ops::Bound;
 use std::sync::Arc;
 

@@ -4,8 +4,6 @@
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, messages};
 
 use crate::Authors;
-#[cfg(doc)]
-use crate::{Config, Node};
 
 /// The kind of a document, which determines how it merges; the number is used by the protocol and on disk.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -18,7 +16,7 @@ impl Kind {
     pub const AUTOMERGE: Kind = Kind(1);
     /// A Yjs document.
     pub const YJS: Kind = Kind(2);
-    /// The tombstone of a [deleted](Node::delete) document. It replaces a document of any other kind.
+    /// The tombstone of a [deleted](crate::Node::delete) document. It replaces a document of any other kind.
     pub const DELETED: Kind = Kind(3);
     /// A `TypedDoc`, which holds any other CRDT.
     pub const TYPED: Kind = Kind(4);
@@ -148,14 +146,14 @@ pub enum OpenError {
     OtherKind(Kind),
     /// The node already holds the maximum number of documents.
     TooMany,
-    /// The document is evicted or offloaded, so it is not in memory: see [`Node::ensure`].
+    /// The document is evicted or offloaded, so it is not in memory: see [`Node::ensure`](crate::Node::ensure).
     #[doc(alias = "Evicted")]
     Parked,
     /// The document could not be read from disk, so it is unknown which events this peer wrote in it.
     Lost,
-    /// It is not among those that this daemon [carries](Config::carries).
+    /// It is not among those that this daemon [carries](crate::Config::carries).
     NotCarried,
-    /// It was [deleted](Node::delete).
+    /// It was [deleted](crate::Node::delete).
     Deleted,
     /// It has the maximum number of writers; only those can continue.
     TooManyWriters,

@@ -6,8 +6,6 @@
 pub(crate) mod table;
 pub(crate) mod version;
 
-use std::fmt::Debug;
-
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::{Delta, Dot, ReplicaId};
 

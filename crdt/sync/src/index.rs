@@ -3,7 +3,6 @@
 pub(crate) mod catalogue;
 mod trie;
 
-use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 

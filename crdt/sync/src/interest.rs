@@ -1,7 +1,5 @@
 //! [`Interest`]: a set of documents, given by names and prefixes, that a peer wants, carries or may access.
 
-use std::fmt::Debug;
-
 use crdt_core::util::sort::LeanSort;
 
 use crate::{DocId, MAX_INTERESTS, doc_id};

@@ -1,16 +1,13 @@
 //! The interface between a node and the shell that does its I/O: [`Input`] goes in and [`Output`] comes out.
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
-#[cfg(doc)]
-use crate::{Config, Node, Offloaded};
 use crate::{DocId, Kind, Millis, Role};
 
-/// An event that the shell reports to a [`Node`].
+/// An event that the shell reports to a [`Node`](crate::Node).
 #[derive(Clone, Debug)]
 pub enum Input {
     /// A connection to a peer is open.
@@ -25,7 +22,7 @@ pub enum Input {
         /// Its number.
         link: LinkId,
     },
-    /// One whole message arrived, as the peer's [`Node::poll_transmit`] returned it.
+    /// One whole message arrived, as the peer's [`Node::poll_transmit`](crate::Node::poll_transmit) returned it.
     Frame {
         /// The link that it came from.
         link: LinkId,
@@ -64,18 +61,20 @@ pub enum Input {
 /// ```
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// The link has something to send. Call [`Node::poll_transmit`] when its socket can take a message.
+    /// The link has something to send. Call [`Node::poll_transmit`](crate::Node::poll_transmit) when its socket
+    /// can take a message.
     Ready {
         /// The link.
         link: LinkId,
     },
-    /// An evicted document is needed. Load it from the store, and call [`Node::loaded`].
+    /// An evicted document is needed. Load it from the store, and call [`Node::loaded`](crate::Node::loaded).
     Load {
         /// The document.
         doc: DocId,
     },
-    /// A slow delta should be offloaded to another thread. Take the document with [`Node::next_offloaded`],
-    /// call [`Offloaded::work`] there, and return it with [`Node::give_back`].
+    /// A slow delta should be offloaded to another thread. Take the document with
+    /// [`Node::next_offloaded`](crate::Node::next_offloaded), call [`Offloaded::work`](crate::Offloaded::work)
+    /// there, and return it with [`Node::give_back`](crate::Node::give_back).
     #[doc(alias = "offload")]
     Aside {
         /// The document.
@@ -113,7 +112,7 @@ pub enum Output {
     },
     /// The peers are in sync: they have the same versions of all documents that both want. This is reported
     /// the first time on a link, and again after either side changes its interest. All of these documents
-    /// then [are synced](Node::is_synced).
+    /// then [are synced](crate::Node::is_synced).
     #[doc(alias = "in_sync")]
     InStep {
         /// The link.
@@ -136,7 +135,7 @@ pub enum Output {
         /// The version that is durable there.
         version: VersionVector,
     },
-    /// A peer has confirmed that it has the events of a query made with [`Node::ask`].
+    /// A peer has confirmed that it has the events of a query made with [`Node::ask`](crate::Node::ask).
     Answered {
         /// The number of the question.
         question: u64,
@@ -165,9 +164,10 @@ pub enum Output {
         /// The reason.
         reason: String,
     },
-    /// Clock skew: a peer sent events whose timestamps are more than [`Config::max_drift`] ahead of the local
-    /// wall clock, so either the author's clock or the local one is wrong. The events, and those that depend
-    /// on them, are held back until their time has come. This is reported once for each author in a document.
+    /// Clock skew: a peer sent events whose timestamps are more than
+    /// [`Config::max_drift`](crate::Config::max_drift) ahead of the local wall clock, so either the author's
+    /// clock or the local one is wrong. The events, and those that depend on them, are held back until their
+    /// time has come. This is reported once for each author in a document.
     #[doc(alias = "clock_skew")]
     Early {
         /// The link.

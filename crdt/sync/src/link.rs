@@ -1,8 +1,8 @@
 //! [`Link`]: the state of one connection, made of one part per protocol feature.
 //!
 //! A link records what must be sent as marks, such as "this document is dirty", and does not queue deltas.
-//! Each part keeps its fields private. The methods of `Link` are the steps that span several parts; those that
-//! also need the state of the node, or other links, belong to the modules above.
+//! Each part keeps its fields private. The methods of `Link` are the steps that span several parts, and may
+//! read the documents. Steps that involve other links belong to the modules above this one.
 
 pub(crate) mod acks;
 pub(crate) mod anti_entropy;
@@ -27,7 +27,6 @@ pub(crate) mod transfer;
 pub(crate) mod wire;
 pub(crate) mod withholding;
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::{Span, VersionVector};

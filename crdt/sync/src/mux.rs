@@ -1,7 +1,6 @@
 //! [`Mux`]: the nodes of all lanes behind one interface, for a client that talks to a daemon from a single thread.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::Debug;
 
 use crate::node::Node;
 use crate::{Config, DocId, Document, Input, Lane, LinkId, Millis, Output};

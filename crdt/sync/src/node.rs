@@ -15,7 +15,6 @@ mod tests;
 mod transmit;
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
 
 use crdt_core::VersionVector;
 
@@ -190,7 +189,7 @@ impl<D: Document> Node<D> {
         self.outputs.pop_front()
     }
 
-    /// When to call [`handle`](Self::handle) with [`Input::Wake`](crate::Input::Wake); `None` if
+    /// When to call [`handle`](Self::handle) with [`Input::Wake`]; `None` if
     /// nothing is waiting for a time.
     pub fn next_deadline(&self) -> Option<Millis> {
         let deadlines = [

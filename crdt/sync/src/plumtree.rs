@@ -5,7 +5,6 @@
 //! [`LinkTree`](crate::link::gossip::tree::LinkTree).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Applied, ReplicaId, Span};

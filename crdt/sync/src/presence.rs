@@ -4,7 +4,6 @@
 mod relay;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::ReplicaId;

@@ -3,7 +3,6 @@
 mod acks;
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crdt_core::{Delta, Span, VersionVector};
 

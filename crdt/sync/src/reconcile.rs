@@ -13,8 +13,6 @@
 //! The hashes are fast, not cryptographic: somebody who can write documents can make two different
 //! repositories look equal. Such a difference is found as soon as either document changes.
 
-use std::fmt::Debug;
-
 use crate::frame::{Digest, Frame};
 use crate::sketch::{Estimate, Sketch, cells_for, decode, more_cells};
 

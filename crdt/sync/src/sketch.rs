@@ -31,8 +31,6 @@
 //! keyed (SipHash-2-4) with the secret of the [`Fleet`], so that nobody who writes documents can choose names
 //! that spoil the cells.
 
-use std::fmt::Debug;
-
 use crdt_core::codec::{DecodeError, Reader, Writer};
 
 use crate::index::{Item, Prefix};

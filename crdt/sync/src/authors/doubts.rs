@@ -4,7 +4,6 @@
 //! sender is told. Its deltas are then dropped and requested again, like those that came too early.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::{Delta, ReplicaId, Span};

@@ -1,7 +1,6 @@
 //! [`Sender`]: decides under which replica ids a client may write, and to whom its events are attributed.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::authors::{Attribution, Authors, Basis};

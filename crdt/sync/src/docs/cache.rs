@@ -1,11 +1,10 @@
 //! Loading documents from the store, and evicting them when memory is short.
 //!
 //! Eviction approximates least recently used with a second-chance queue: a document that was used since its
-//! last turn goes to the back. Documents that are [unlikely to be needed](crate::Node::evict_early) wait in a short queue of
-//! their own, so that an import neither fills the cache nor displaces the documents in use.
+//! last turn goes to the back. Documents that are [unlikely to be needed](crate::Node::evict_early) wait in a
+//! short queue of their own, so that an import neither fills the cache nor displaces the documents in use.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fmt::Debug;
 
 use crate::docs::{DocSlot, Docs};
 use crate::io::Outputs;

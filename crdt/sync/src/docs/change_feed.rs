@@ -2,7 +2,6 @@
 //! that changed while it was away.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use crate::DocId;
 

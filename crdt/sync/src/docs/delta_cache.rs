@@ -2,7 +2,6 @@
 //! one encoding.
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
 use std::sync::{Arc, Weak};
 
 use crdt_core::authors::section;

@@ -1,7 +1,6 @@
 //! [`Lookups`]: the documents that were found in the catalogue while one input was handled.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use crate::DocId;

@@ -7,7 +7,6 @@ pub(crate) mod checked;
 mod journal;
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
@@ -108,7 +107,7 @@ impl<D: Document> Offload<D> {
     }
 }
 
-/// A document that was [offloaded](Node::offload) to another thread, with the changes made to it there.
+/// A document that was [offloaded](crate::Node::offload) to another thread, with the changes made to it there.
 #[derive(Clone, Debug)]
 pub struct Offloaded<D> {
     doc: DocId,
@@ -161,7 +160,7 @@ impl<D: Document> Offloaded<D> {
     }
 
     /// Applies the delta for which the node [offloaded](Output::Aside) the document, if any; see
-    /// [`Node::next_offloaded`].
+    /// [`Node::next_offloaded`](crate::Node::next_offloaded).
     pub fn work(&mut self) {
         if let Some(task) = &mut self.task {
             let verified = if task.verify { self.resident.doc.verify(&task.delta) } else { Ok(()) };
@@ -169,7 +168,7 @@ impl<D: Document> Offloaded<D> {
         }
     }
 
-    /// Changes the document, as [`Node::edit`] does.
+    /// Changes the document, as [`Node::edit`](crate::Node::edit) does.
     pub fn edit<R>(&mut self, f: impl FnOnce(&mut D) -> R) -> R {
         let (result, change) = self.resident.edit(f);
         self.edits.extend(change);
@@ -191,9 +190,9 @@ impl<D: Document> Offloaded<D> {
         self.edits.iter().map(|(delta, _)| delta)
     }
 
-    /// Applies a delta that another node has put into a [shared store](Node::learn_stored). The node sends the new
-    /// events to its peers, but does not store them again. Report them with [`Input::Durable`](crate::Input::Durable),
-    /// and make no edit before the document is given back.
+    /// Applies a delta that another node has put into a [shared store](crate::Node::learn_stored). The node
+    /// sends the new events to its peers, but does not store them again. Report them with
+    /// [`Input::Durable`](crate::Input::Durable), and make no edit before the document is given back.
     ///
     /// # Errors
     /// See [`ApplyError`]; the document is then unchanged.

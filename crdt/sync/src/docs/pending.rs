@@ -1,8 +1,6 @@
 //! Deltas that cannot be applied yet, because their dependencies are missing or their document is not in
 //! memory. They wait in a buffer per document, under one memory budget for the node.
 
-use std::fmt::Debug;
-
 use crdt_core::{Delta, Span};
 
 use crate::docs::{DocSlot, Docs};

@@ -9,7 +9,6 @@
 //! other work can go in between. Anti-entropy on the link waits until the index is complete.
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
 
 use crate::docs::Docs;
 use crate::index::{Index, Item, catalogue};

@@ -2,7 +2,6 @@
 //! loaded, or offloaded to another thread.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -452,7 +451,8 @@ impl<D: Document> DocSlot<D> {
     }
 
     /// Returns the version if the document can be evicted, or removed if it is empty. It cannot if it has
-    /// events that are not durable, if anything waits for it, or if it gets a second chance and was used since the last call.
+    /// events that are not durable, if anything waits for it, or if it gets a second chance and was used since
+    /// the last call.
     pub(crate) fn poll_evictable(&mut self, second_chance: bool) -> Option<VersionVector> {
         let State::Resident(resident) = &mut self.state else { return None };
         let used = std::mem::take(&mut resident.used) && second_chance;

@@ -4,7 +4,6 @@
 //! no such boundary is known, the delta is as large as it has to be, and travels in fragments. Only a delta
 //! that exceeds the transfer limit is cut inside a transaction.
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::{Delta, Span, VersionVector};

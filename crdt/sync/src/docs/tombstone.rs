@@ -10,7 +10,6 @@
 //! | deletes the document | deletes it | a deleted document |
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
 
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 

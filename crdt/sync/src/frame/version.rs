@@ -1,7 +1,5 @@
 //! The three frames by which peers exchange a large version.
 
-use std::fmt::Debug;
-
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::delta::read_id;
 use crdt_core::{Dot, ReplicaId, VersionVector};

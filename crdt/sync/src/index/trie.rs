@@ -2,7 +2,6 @@
 //! for each bucket of those that are only on disk.
 
 use std::collections::{BTreeMap, btree_map};
-use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use crate::doc_id::{fold, part};
 use crate::index::catalogue::Catalogue;
 use crate::index::{Item, LEAF, MAX_DEPTH, catalogue, nibble};
 
-/// Documents that are only on disk: a total for each prefix of [`PART_DEPTH`] nibbles, by the first place
+/// Documents that are only on disk: a total for each prefix of `PART_DEPTH` nibbles, by the first place
 /// with it.
 #[derive(Clone, Debug)]
 pub(super) struct OnDisk {

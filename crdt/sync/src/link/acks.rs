@@ -1,7 +1,6 @@
 //! [`LinkAcks`]: the Ack and AckAll frames that a link has to send.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crate::frame::Frame;
 use crate::link::Wire;

@@ -1,6 +1,5 @@
 //! [`LinkAuthors`]: the subjects (users) that the events and presence on a link come from.
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 /// What a link knows about subjects.

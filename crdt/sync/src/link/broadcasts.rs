@@ -1,7 +1,6 @@
 //! [`Broadcast`], and the bounded queues in which broadcasts wait.
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::ReplicaId;
@@ -24,7 +23,7 @@ pub struct Broadcast {
     pub author: ReplicaId,
     /// Grows with each message of the author; gaps are allowed.
     pub number: u64,
-    /// The message, of at most [`MAX_BROADCAST_BYTES`].
+    /// The message, of at most [`MAX_BROADCAST_BYTES`](crate::MAX_BROADCAST_BYTES).
     pub data: Arc<[u8]>,
 }
 

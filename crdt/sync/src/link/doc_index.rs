@@ -1,7 +1,6 @@
 //! [`DocLinks`]: an index from documents to links, so that an event in one document does not scan all links.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crate::{DocId, LinkId};
 

@@ -1,8 +1,6 @@
 //! The handshake: each side starts with a Hello frame that says who it is, what it wants and what it
 //! supports. Either side may change its interest later.
 
-use std::fmt::Debug;
-
 use crdt_core::ReplicaId;
 
 use crate::docs::Docs;
@@ -31,9 +29,9 @@ impl Capabilities {
     const LONG_NAMES: Self = Self(32);
     /// The Broadcast frame.
     const BROADCASTS: Self = Self(64);
-    /// [Atomic delivery](crate::gossip::atomic), and the larger transfers that it needs.
+    /// [Atomic delivery](crate::link::gossip::atomic), and the larger transfers that it needs.
     pub(crate) const ATOMIC: Self = Self(128);
-    /// [Summaries](crate::summaries) of versions, and documents with more than 65,536 writers.
+    /// [Summaries](crate::link::summaries) of versions, and documents with more than 65,536 writers.
     pub(crate) const SUMMARIES: Self = Self(256);
     /// Deltas that carry the history of a document.
     pub(crate) const HISTORY: Self = Self(512);

@@ -1,7 +1,6 @@
 //! [`PeerDocState`]: what the peer on a link has of one document, and what it has been told about it.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
@@ -73,7 +72,7 @@ pub(crate) struct PeerDocState {
     refused: bool,
     /// Whether the peer's document has another kind or type, so that it refuses our deltas too.
     incompatible: bool,
-    /// Whether the last delta was computed for [atomic delivery](crate::gossip::atomic).
+    /// Whether the last delta was computed for [atomic delivery](crate::link::gossip::atomic).
     atomic: bool,
     dropped: Dropped,
     step: StepSize,

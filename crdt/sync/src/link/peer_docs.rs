@@ -5,7 +5,6 @@
 //! the local version when it is next needed. Entries that the peer causes are charged to it.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use crdt_core::{Delta, Span, VersionVector};
 

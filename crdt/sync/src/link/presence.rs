@@ -1,7 +1,6 @@
 //! [`LinkPresence`]: the rate limit for [presence](crate::presence) on one link.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crdt_core::ReplicaId;
 

@@ -1,7 +1,6 @@
 //! [`LinkQueries`]: the [queries](crate::ack_query) and answers that wait on a link.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crdt_core::ReplicaId;
 

@@ -6,7 +6,6 @@
 //! keep. A transfer that either side has dropped starts again from the beginning.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::{Delta, ReplicaId, VersionVector};
@@ -110,13 +109,15 @@ impl Unfinished {
         // link dialed in the other direction is a separate connection, and is left alone.
         let dialed = links.get(&id).is_some_and(|link| link.handshake.is_dialed());
         let half_open = || {
-            let mut links = links.to(peer).filter(|link| link.handshake.is_dialed() == dialed);
-            links.find_map(|link| link.transfers.incoming().cloned())
+            let mut old = links.to(peer).filter(|link| link.handshake.is_dialed() == dialed);
+            old.find_map(|link| link.transfers.incoming().cloned())
         };
         let Some(part) = self.take(peer).or_else(half_open) else { return false };
         let known = docs.get(part.doc()).is_some_and(|slot| part.is_known_to(slot.version()));
         let link = links.get_mut(&id).filter(|link| !known && link.scope.may_read(part.doc()));
-        link.map(|link| link.transfers.inherit(now, part)).is_some()
+        let Some(link) = link else { return false };
+        link.transfers.inherit(now, part);
+        true
     }
 
     /// Continues a transfer at the offered offset. If the transfer is no longer kept, the offer is ignored

@@ -4,7 +4,6 @@
 //! first sync. The backlog still gets a third of a busy link. Within each group, documents take turns.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 use std::ops::Bound;
 
 use crate::DocId;

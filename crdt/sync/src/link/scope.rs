@@ -7,7 +7,6 @@
 //! interest travel just before it in a LongInterest frame, which legacy peers skip.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crate::docs::Docs;
 use crate::docs::scoped_index::Compared;

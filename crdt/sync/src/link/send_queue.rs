@@ -4,7 +4,6 @@
 //! each class from starving the next.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crate::DocId;
 use crate::link::scheduler::Scheduler;

@@ -7,7 +7,6 @@
 //! answer describes the sender's version at that moment, so edits in between do no harm.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use crdt_core::VersionVector;
 

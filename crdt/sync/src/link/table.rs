@@ -4,7 +4,6 @@
 //! checked for work and deadlines, once per batch of events.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 
 use crdt_core::ReplicaId;
 use crdt_core::util::sort::LeanSort;

@@ -1,7 +1,6 @@
 //! [`Transfers`]: large deltas travel in Fragment frames, one delta at a time in each direction, so that
 //! other frames can go in between. An interrupted transfer can be [resumed](super::resume).
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::codec::Reader;

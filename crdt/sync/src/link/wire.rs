@@ -5,7 +5,6 @@
 //! DefineReplica frames, and starts again from 0 with ResetDictionary.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::Debug;
 
 use crdt_core::codec::Reader;
 use crdt_core::util::sort::LeanSort;

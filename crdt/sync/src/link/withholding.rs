@@ -6,7 +6,7 @@
 //! Nothing takes it back. It holds until the daemon has everything that the peer had when it was told.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::{Debug, Display};
+use std::fmt::Display;
 use std::sync::Arc;
 
 use crdt_core::{Delta, ReplicaId, VersionVector};
@@ -26,7 +26,7 @@ const MAX_WAITING: usize = 4096;
 const CLOCK_SKEW: &str = "clock skew: ";
 const WITHHELD: &str = "withheld: ";
 
-/// Why a daemon does not accept the edits of a peer. See [`Node::withholding`].
+/// Why a daemon does not accept the edits of a peer. See [`Node::withholding`](crate::Node::withholding).
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Withholding {

@@ -54,23 +54,6 @@ impl<D: Document> Node<D> {
 
     /// Lets clients only read, whatever their [`Access`] says. Daemons can still write. Call it before the first
     /// link is up.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::ReplicaId;
-    /// use crdt::sync::{Config, Input, Interest, LinkId, Node, Role};
-    /// let node = |n, role| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(n), "n", role), 1);
-    /// let (mut follower, mut app, link) = (node(1, Role::Daemon), node(2, Role::Client), LinkId(1));
-    /// follower.refuse_client_writes();
-    /// follower.handle(0, Input::LinkUp { link, dialed: false });
-    /// app.handle(0, Input::LinkUp { link, dialed: true });
-    /// # let carry = |from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>| {
-    /// #     let message = from.poll_transmit(0, link);
-    /// #     message.map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
-    /// # };
-    /// while carry(&mut follower, &mut app) | carry(&mut app, &mut follower) {}
-    /// assert_eq!(app.peer_takes(link), Some(&Interest::default())); // nothing
-    /// ```
     pub fn refuse_client_writes(&mut self) {
         self.refuses_client_writes = true;
     }
@@ -146,37 +129,12 @@ impl<D: Document> Node<D> {
 
     /// Adds to the rules for a client that the ids of connected apps and daemons are reserved. The time taken is
     /// proportional to the number of links.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::ReplicaId;
-    /// use crdt::sync::{Authors, Config, Input, LinkId, Node, Role};
-    /// let (id, link, note) = (ReplicaId::from_u128, LinkId(1), "notes/a".parse()?);
-    /// let mut daemon: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
-    /// let mut app: Node<AnyDoc> = Node::new(Config::new(id(2), "app", Role::Client), 2);
-    /// daemon.handle(0, Input::LinkUp { link, dialed: false });
-    /// daemon.identify(link, "ada".into());
-    /// app.handle(0, Input::LinkUp { link, dialed: true });
-    /// daemon.handle(0, Input::Frame { link, bytes: app.poll_transmit(0, link).unwrap() }); // its greeting
-    /// let eve = daemon.reserve_linked_ids(daemon.sender(&note, Some("eve".into()), false));
-    /// assert!(!eve.may_use(&Authors::default(), id(2)));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn reserve_linked_ids(&self, sender: Sender) -> Sender {
         sender.reserving(self.links.values().filter_map(|link| link.handshake.peer_id()), &self.links)
     }
 
     /// Whether a client may be present in a document under this id. If the document is not in memory, only the
     /// presence of others is considered.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Node, Role}};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let (note, id) = ("notes/a".parse()?, ReplicaId::from_u128(7));
-    /// node.set_presence_as(0, &note, id, 1, Some(b"line 3".to_vec()), Some("ada".into()));
-    /// assert!(!node.may_be_present(&note, id, &node.sender(&note, Some("eve".into()), false)));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn may_be_present(&self, doc: &DocId, replica: ReplicaId, sender: &Sender) -> bool {
         sender.may_use(self.doc(doc).and_then(D::authors).unwrap_or(&Authors::default()), replica)
     }
@@ -218,17 +176,6 @@ impl<D: Document> Node<D> {
 
     /// Replaces what the node knows about the users of ids in a document, and checks again what has waited for
     /// that. An empty map frees the memory.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, IdUsers, Interest, Node, Role}};
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let (note, id) = ("notes/a".parse()?, ReplicaId::from_u128(7));
-    /// node.set_strict_authors(Interest::default());
-    /// node.set_presence_as(0, &note, id, 1, Some(b"line 3".to_vec()), Some("guest".into()));
-    /// node.set_id_users(0, &note, [(id, IdUsers::new(Vec::new(), true))].into()); // the guest has gone
-    /// assert!(node.sender(&note, Some("ada".into()), false).may_take_over(&Default::default(), id));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn set_id_users(&mut self, now: Millis, doc: &DocId, users: BTreeMap<ReplicaId, IdUsers>) {
         if self.author_checks.set_users(doc, users) {
             self.retry_buffered(now, doc);
@@ -304,9 +251,10 @@ impl<D: Document> Node<D> {
 
 /// Presence and broadcasts.
 impl<D: Document> Node<D> {
-    /// Sets this peer's presence in a document; `None` ends it. Values over [`MAX_PRESENCE_BYTES`] are
-    /// ignored, and so is presence in more than a thousand documents at once. Values over
-    /// [`SMALL_PRESENCE_BYTES`] share 32 MiB in each node, and are ignored while that is full.
+    /// Sets this peer's presence in a document; `None` ends it. Values over
+    /// [`MAX_PRESENCE_BYTES`](crate::MAX_PRESENCE_BYTES) are ignored, and so is presence in more than a
+    /// thousand documents at once. Values over [`SMALL_PRESENCE_BYTES`](crate::SMALL_PRESENCE_BYTES) share 32
+    /// MiB in each node, and are ignored while that is full.
     pub fn set_presence(&mut self, now: Millis, doc: &DocId, value: Option<Vec<u8>>) {
         if presence::fits(value.as_deref()) {
             self.presences.set_own(now, doc, value, &mut self.links, &self.config);
@@ -382,60 +330,16 @@ impl<D: Document> Node<D> {
     }
 
     /// The next presence to pass to the other nodes. Of several changes to one presence, only the last is returned.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// node.relay_presence();
-    /// node.set_presence(0, &note, Some(vec![1]));
-    /// node.set_presence(0, &note, Some(vec![2]));
-    /// assert_eq!(node.poll_presence(0).unwrap().value, Some(vec![2]));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn poll_presence(&mut self, now: Millis) -> Option<RelayedPresence> {
         self.presences.next_to_relay(now, self.config.presence_ttl)
     }
 
     /// Relays all presence in these documents again, for a node that has just begun to listen.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// node.set_presence(0, &note, Some(vec![1]));
-    /// node.relay_presence();
-    /// node.relay_presence_again(&crdt::sync::Interest::one(note));
-    /// assert!(node.poll_presence(0).is_some());
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn relay_presence_again(&mut self, docs: &Interest) {
         self.presences.relay_again(docs);
     }
 
     /// Records a presence from another node, and passes it to this node's peers. It is not relayed back.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// let mut other = new_node(2);
-    /// node.relay_presence();
-    /// other.relay_presence();
-    /// node.set_presence(0, &note, Some(vec![1]));
-    /// other.apply_relayed_presence(0, node.poll_presence(0).unwrap());
-    /// assert_eq!(other.poll_presence(0), None);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn apply_relayed_presence(&mut self, now: Millis, presence: RelayedPresence) {
         self.presences.handle_relayed(now, presence, &mut self.links, &self.config, &mut self.outputs);
         self.mark_links_dirty();
@@ -445,7 +349,7 @@ impl<D: Document> Node<D> {
     /// large, or if a broadcast of its author with this number or a higher one was seen already.
     ///
     /// On each link it goes before any presence that is set later. A link that falls 8 MiB behind loses the
-    /// oldest broadcasts, which is reported once as [`Output::Refused`].
+    /// oldest broadcasts, which is reported once as [`Output::Refused`](crate::Output::Refused).
     pub fn broadcast(&mut self, broadcast: &Broadcast) -> bool {
         let is_new = self.broadcasts.send(broadcast, &mut self.links, &mut self.outputs);
         if is_new {

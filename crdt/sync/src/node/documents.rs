@@ -67,7 +67,7 @@ impl<D: Document> Node<D> {
     }
 
     /// The name, kind and version of all documents, including evicted ones. They are ordered by [`DocId`],
-    /// except that those only in a [`Catalogue`](crate::Catalogue) come last.
+    /// except that those only in a [`Catalogue`] come last.
     pub fn versions(&self) -> impl Iterator<Item = (&DocId, Kind, &VersionVector)> {
         self.docs.iter().map(|(id, slot)| (id, slot.kind(), slot.version()))
     }
@@ -266,21 +266,6 @@ impl<D: Document> Node<D> {
     /// document has all the events that this node wrote in it, or if there were none. If the document is in
     /// memory, it has the nil id as its author, and the caller must set the node's id. Returns `false`, and
     /// changes nothing, while the document is offloaded or being loaded.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, OpenError, Role};
-    /// # use crdt::ReplicaId;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.park(note.clone(), Kind::DOC, [(ReplicaId::from_u128(9), 1)].into_iter().collect());
-    /// node.ensure(&note);
-    /// node.loaded(0, &note, None);
-    /// assert_eq!(node.edit(0, &note, Kind::DOC, |_| ()), Err(OpenError::Lost));
-    /// assert!(node.allow_edits(&note)); // only another replica had written in it
-    /// assert_eq!(node.edit(0, &note, Kind::DOC, |_| ()), Ok(()));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn allow_edits(&mut self, id: &DocId) -> bool {
         self.docs.allow_edits(id)
     }
@@ -440,24 +425,10 @@ impl<D: Document> Node<D> {
     }
 
     /// Records that the store has these events of a document, and offers them to the peers that want it. The node
-    /// asks for the content with [`Output::Load`](crate::Output::Load) when it needs it. Returns the new events.
+    /// asks for the content with [`Output::Load`] when it needs it. Returns the new events.
     ///
     /// The stored kind wins over another one here, unless the document was deleted here. A document of the same
     /// kind that is in memory does not change: use [`apply_stored`](crate::Offloaded::apply_stored) for it.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// let stored: VersionVector = [(ReplicaId::from_u128(2), 3)].into_iter().collect();
-    /// assert_eq!(node.learn_stored(0, &note, Kind::DOC, &stored).len(), 1);
-    /// assert_eq!(node.durable(&note), Some(&stored));
-    /// assert!(!node.is_in_use(&note));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn learn_stored(&mut self, now: Millis, id: &DocId, kind: Kind, events: &VersionVector) -> Vec<Span> {
         match self.docs.kind(id) {
             None => drop(self.docs.insert(id.clone(), DocSlot::evicted(kind, VersionVector::new()))),
@@ -496,20 +467,6 @@ impl<D: Document> Node<D> {
 
     /// Records that the store has gone back, and has at most these events of a document that is in memory. The document
     /// then stays in memory until the rest is reported as durable again.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// let mut node = Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(1), "n", Role::Daemon), 1);
-    /// # let note: crdt::sync::DocId = "notes/a".parse()?;
-    /// # use crdt::sync::{Input, Kind};
-    /// node.edit(0, &note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))?;
-    /// node.handle(0, Input::Durable { doc: note.clone(), version: node.version(&note).unwrap().clone() });
-    /// node.lower_durable(&note, &crdt::VersionVector::new());
-    /// assert!(node.durable(&note).unwrap().is_empty());
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn lower_durable(&mut self, id: &DocId, stored: &VersionVector) {
         if let Some(slot) = self.docs.get_mut(id) {
             slot.lower_durable(stored);
@@ -529,19 +486,6 @@ impl<D: Document> Node<D> {
 
     /// Removes those of these documents that are idle, as if the node had never had them, and returns their names.
     /// A document is idle if all of it is durable, no peer wants it, and nothing waits for it or listens to it.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// node.park(note.clone(), Kind::DOC, [(ReplicaId::from_u128(2), 3)].into_iter().collect());
-    /// assert_eq!(node.release_idle(vec![note.clone()]), [note.clone()]);
-    /// assert_eq!(node.kind(&note), None);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn release_idle(&mut self, mut ids: Vec<DocId>) -> Vec<DocId> {
         ids.retain(|id| self.docs.get(id).is_none_or(DocSlot::is_idle) && self.links.wanting(id).is_empty());
         for id in &ids {

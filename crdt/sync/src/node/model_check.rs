@@ -1,8 +1,6 @@
 //! Support for model checking a [`Node`]: normalizing its state so that equivalent nodes compare equal, and
 //! injecting bugs to test the checker.
 
-use std::fmt::Debug;
-
 use crdt_core::{Span, VersionVector};
 
 use crate::docs::DocSlot;

@@ -110,7 +110,7 @@ impl<D: Document> Node<D> {
     }
 
     /// The next time that a daemon has begun to withhold this node's edits, because of their authors or their
-    /// timestamps. Unlike after [`Output::Refused`], it keeps asking for them.
+    /// timestamps. Unlike after [`Output::Refused`](crate::Output::Refused), it keeps asking for them.
     pub fn poll_withholding(&mut self) -> Option<(LinkId, DocId, Withholding)> {
         self.withheld.pop_front()
     }
@@ -165,14 +165,13 @@ impl<D: Document> Node<D> {
 /// Asking peers beyond the neighbours which events they have.
 impl<D: Document> Node<D> {
     /// Asks the network which peers have these events of a document, over any number of links, until a moment
-    /// or until [`withdraw`](Self::withdraw). Returns the number of the question: [`Output::Answered`] and
-    /// [`answers`](Self::answers) report who said yes; this node's own disk does not count. A daemon that
-    /// restarts gets a new id, so one disk may be reported twice.
+    /// or until [`withdraw`](Self::withdraw). Returns the number of the question:
+    /// [`Output::Answered`](crate::Output::Answered) and [`answers`](Self::answers) report who said yes; this
+    /// node's own disk does not count. A daemon that restarts gets a new id, so one disk may be reported twice.
     ///
-    /// It costs a frame for each link within reach, repeated after half a second and then less and less
-    /// often, and one for each answer and link on its way back. Only the [heads](VersionVector::heads) of `wanted` are sent.
-    /// Questions with more than 65,535 of them,
-    /// or about a document that is not here, are never answered.
+    /// It costs a frame for each link within reach, repeated after half a second and then less and less often,
+    /// and one for each answer and link on its way back. Only the [heads](VersionVector::heads) of `wanted` are
+    /// sent. Questions with more than 65,535 of them, or about a document that is not here, are never answered.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -189,11 +188,8 @@ impl<D: Document> Node<D> {
     /// #     message.map(|bytes| to.handle(0, Input::Frame { link: LinkId(1), bytes })).is_some()
     /// # }
     /// # let meet = |a: &mut Node<AnyDoc>, b: &mut Node<AnyDoc>| while carry(a, b) | carry(b, a) {};
-    /// # let put = |node: &mut Node<AnyDoc>, note: &DocId| {
-    /// #     node.edit(0, note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))
-    /// # };
     /// meet(&mut a, &mut b);
-    /// put(&mut a, &note)?;
+    /// a.edit(0, &note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))?;
     /// let version = a.version(&note).unwrap().clone();
     /// let seen = a.ask(0, &note, version.clone(), QueryTarget::Peer(b.config().id), 60_000);
     /// let safe = a.ask(0, &note, version.clone(), QueryTarget::Disks(1), 60_000);

@@ -1,10 +1,10 @@
 //! Tests that drive a whole node and look at its state.
 
 mod access;
-mod any_doc;
 mod limits;
 mod memory;
 mod offload;
+mod public;
 
 use crdt_core::ReplicaId;
 use crdt_doc::Doc;

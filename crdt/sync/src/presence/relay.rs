@@ -1,6 +1,5 @@
 //! Presence between nodes that have no link, but share a store and a message bus.
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdt_core::ReplicaId;

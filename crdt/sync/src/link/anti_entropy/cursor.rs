@@ -1,7 +1,5 @@
 //! [`FeedCursor`]: how much of our change feed has been delivered on one link.
 
-use std::fmt::Debug;
-
 use crate::frame::Frame;
 
 /// The position in our feed of the peer on one link.

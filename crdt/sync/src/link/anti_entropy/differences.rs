@@ -4,7 +4,6 @@
 //! any. They are therefore announced a few hundred at a time, as fast as the earlier ones are exchanged.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crate::Millis;
 use crate::index::{Item, NAMED_AT_ONCE, Prefix};

@@ -1,8 +1,6 @@
 //! Digests: one hash over the versions of all documents that both sides of a link want. Each side sends one
 //! when the link comes up and periodically afterwards. A digest that differs starts a search.
 
-use std::fmt::Debug;
-
 use crdt_core::codec::{Encode, Writer};
 
 use crate::docs::Docs;

@@ -1,7 +1,6 @@
 //! Runs [range-based reconciliation](crate::reconcile) over a link, in Reconcile frames.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 
 use crdt_core::util::sort::LeanCollect;
 

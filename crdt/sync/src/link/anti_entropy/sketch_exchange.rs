@@ -1,8 +1,6 @@
 //! Exchanges a [sketch](crate::sketch) over a link. The initiator sends as many cells as the estimated number
 //! of differences needs, and the other side requests more until it can decode them.
 
-use std::fmt::Debug;
-
 use crate::frame::Frame;
 use crate::index::Prefix;
 use crate::link::Fault;

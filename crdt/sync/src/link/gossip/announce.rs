@@ -1,7 +1,6 @@
 //! Have frames, by which peers announce their versions of a document.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 
 use crate::{DocId, Millis};
 

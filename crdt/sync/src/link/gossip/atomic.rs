@@ -9,8 +9,6 @@
 //! - A large delta is one transfer, not a series of steps.
 //! - After a delta was dropped, later ones from that link are applied only if they make up for it.
 
-use std::fmt::Debug;
-
 use crdt_core::{Delta, VersionVector};
 
 /// The largest transfer between peers that support atomic delivery, in bytes.

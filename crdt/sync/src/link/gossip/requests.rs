@@ -4,7 +4,6 @@
 //! very many, and the next deadline is needed after every input, so they are also indexed by time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 
 use crdt_core::{ReplicaId, Span, VersionVector};
 

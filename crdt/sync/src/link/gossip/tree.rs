@@ -4,7 +4,6 @@
 //! one author and one direction, so that it carries only announcements. A Graft frame makes it eager again.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
-use std::fmt::Debug;
 
 use crdt_core::ReplicaId;
 
