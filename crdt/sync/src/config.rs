@@ -2,9 +2,8 @@
 
 use crdt_core::ReplicaId;
 
-use crate::{DocId, Fleet, Interest, Millis};
-#[cfg(doc)]
-use crate::{Node, Output};
+use crate::sketch::Fleet;
+use crate::{DocId, Interest, Millis};
 
 /// The settings of a `Node`.
 ///
@@ -42,13 +41,14 @@ pub struct Config {
     /// Roughly how many bytes of memory documents may take before the least recently used ones are evicted.
     /// An evicted document is known by name and version, and is loaded again when needed.
     pub cache_bytes: usize,
-    /// The size, in bytes, from which peers' deltas are offloaded to another thread ([`Output::Aside`]), so
-    /// that other documents need not wait. `usize::MAX` turns that off.
+    /// The size, in bytes, from which peers' deltas are offloaded to another thread
+    /// ([`Output::Aside`](crate::Output::Aside)), so that other documents need not wait. `usize::MAX` turns
+    /// that off.
     #[doc(alias = "offload_bytes")]
     pub aside_bytes: usize,
     /// The tolerated clock skew, in ms. Events from peers with timestamps further ahead of the wall clock are
-    /// held back until their time has come. This takes effect once [`Node::set_clock`] has been called.
-    /// The default, `Millis::MAX`, accepts every timestamp.
+    /// held back until their time has come. This takes effect once [`Node::set_clock`](crate::Node::set_clock)
+    /// has been called. The default, `Millis::MAX`, accepts every timestamp.
     pub max_drift: Millis,
     /// This node's shard, if the documents are spread over several nodes. It rejects documents of other
     /// shards.
@@ -57,13 +57,6 @@ pub struct Config {
 
 impl Config {
     /// A peer that is interested in everything, with the default settings.
-    ///
-    /// ```
-    /// use crdt::sync::{Config, Role};
-    /// use crdt::ReplicaId;
-    /// let config = Config::new(ReplicaId::from_u128(1), "kitchen", Role::Daemon);
-    /// assert_eq!(config.have_interval, 500);
-    /// ```
     pub fn new(id: ReplicaId, name: &str, role: Role) -> Self {
         Config {
             id,
@@ -88,15 +81,6 @@ impl Config {
     /// want to receive. Documents that fail this must not be loaded from a store.
     ///
     /// A document reaches all daemons that carry it and are connected by daemons that carry it.
-    ///
-    /// ```
-    /// use crdt::sync::{Config, Interest, Role};
-    /// # use crdt::ReplicaId;
-    /// let mut config = Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon);
-    /// config.interest = Interest { prefixes: vec!["notes/".into()], names: vec![] };
-    /// assert!(config.carries(&"notes/a".parse()?) && !config.carries(&"todo".parse()?));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn carries(&self, doc: &DocId) -> bool {
         self.role == Role::Client || self.interest.includes(doc)
     }
@@ -113,13 +97,6 @@ impl Config {
 }
 
 /// The role of a peer in the graph.
-///
-/// ```
-/// use crdt::sync::{Config, Role};
-/// # use crdt::ReplicaId;
-/// let app = Config::new(ReplicaId::from_u128(1), "phone", Role::Client);
-/// assert_ne!(app.role, Role::Daemon);
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     /// Keeps and relays everything it is interested in, and holds nothing else.

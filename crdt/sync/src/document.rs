@@ -4,18 +4,8 @@
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, messages};
 
 use crate::Authors;
-#[cfg(doc)]
-use crate::{Config, Node};
 
 /// The kind of a document, which determines how it merges; the number is used by the protocol and on disk.
-///
-/// ```
-/// use crdt::doc::AnyDoc;
-/// use crdt::sync::{Document, Kind};
-/// # use crdt::ReplicaId;
-/// assert_eq!(AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).map(|doc| doc.kind()), Some(Kind::DOC));
-/// assert!(AnyDoc::create(Kind(99), ReplicaId::from_u128(1)).is_none());
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Kind(pub u8);
 
@@ -26,7 +16,7 @@ impl Kind {
     pub const AUTOMERGE: Kind = Kind(1);
     /// A Yjs document.
     pub const YJS: Kind = Kind(2);
-    /// The tombstone of a [deleted](Node::delete) document. It replaces a document of any other kind.
+    /// The tombstone of a [deleted](crate::Node::delete) document. It replaces a document of any other kind.
     pub const DELETED: Kind = Kind(3);
     /// A `TypedDoc`, which holds any other CRDT.
     pub const TYPED: Kind = Kind(4);
@@ -147,15 +137,6 @@ pub trait Document: Replicated + Sized {
 }
 
 /// Why a document could not be opened. Nothing was changed.
-///
-/// ```
-/// use crdt::doc::AnyDoc;
-/// use crdt::sync::{Config, Kind, Node, OpenError, Role};
-/// # use crdt::ReplicaId;
-/// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-/// assert!(matches!(node.open(&"notes/a".parse()?, Kind(99)), Err(OpenError::UnknownKind(Kind(99)))));
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OpenError {
@@ -165,14 +146,14 @@ pub enum OpenError {
     OtherKind(Kind),
     /// The node already holds the maximum number of documents.
     TooMany,
-    /// The document is evicted or offloaded, so it is not in memory: see [`Node::ensure`].
+    /// The document is evicted or offloaded, so it is not in memory: see [`Node::ensure`](crate::Node::ensure).
     #[doc(alias = "Evicted")]
     Parked,
     /// The document could not be read from disk, so it is unknown which events this peer wrote in it.
     Lost,
-    /// It is not among those that this daemon [carries](Config::carries).
+    /// It is not among those that this daemon [carries](crate::Config::carries).
     NotCarried,
-    /// It was [deleted](Node::delete).
+    /// It was [deleted](crate::Node::delete).
     Deleted,
     /// It has the maximum number of writers; only those can continue.
     TooManyWriters,

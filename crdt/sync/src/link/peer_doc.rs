@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
-use crate::docs::slot::DocSlot;
-use crate::gossip::atomic::Dropped;
-use crate::gossip::steps::StepSize;
+use crate::docs::DocSlot;
+use crate::docs::steps::StepSize;
+use crate::link::gossip::atomic::Dropped;
 use crate::{Document, Kind};
 
 /// What each document that a peer mentions is charged, in version entries, on top of its versions.
@@ -72,7 +72,7 @@ pub(crate) struct PeerDocState {
     refused: bool,
     /// Whether the peer's document has another kind or type, so that it refuses our deltas too.
     incompatible: bool,
-    /// Whether the last delta was computed for [atomic delivery](crate::gossip::atomic).
+    /// Whether the last delta was computed for [atomic delivery](crate::link::gossip::atomic).
     atomic: bool,
     dropped: Dropped,
     step: StepSize,
