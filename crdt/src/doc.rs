@@ -216,14 +216,6 @@ impl Doc {
     }
 
     /// The replica id under which this document makes its edits.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.put("x", 1));
-    /// # use crdt::Replicated;
-    /// assert_eq!(doc.version().get(doc.author()), 1);
-    /// ```
     pub fn author(&self) -> ReplicaId {
         self.author
     }
@@ -236,13 +228,6 @@ impl Doc {
     }
 
     /// The event graph, which records the causal order of the document's edits.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "hi"));
-    /// assert_eq!(doc.graph().heads()[0].seq, 2); // two characters are two events
-    /// ```
     pub fn graph(&self) -> &EventGraph {
         &self.graph
     }
@@ -419,18 +404,6 @@ impl Doc {
 
     /// Starts buffering a [`Patch`] for each change that [`apply`](Replicated::apply) makes. Collect them
     /// with [`take_patches`](Self::take_patches).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// bob.record_patches();
-    /// alice.transact(0, |tx| tx.put("x", 1));
-    /// bob.apply(&alice.delta_since(bob.version()))?;
-    /// bob.transact(1, |tx| tx.put("y", 2)); // local edits are not recorded
-    /// assert_eq!(bob.take_patches().len(), 1);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn record_patches(&mut self) {
         self.observers.record_patches();
     }

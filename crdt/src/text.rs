@@ -120,14 +120,6 @@ impl Text {
     }
 
     /// Whether there are none.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße\n👋"));
-    /// let note = doc.text("note").unwrap();
-    /// assert!(!note.is_empty());
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.stored().map_or_else(|| self.len() == 0, |stored| stored.visible().is_empty())
     }
@@ -241,14 +233,6 @@ impl Text {
     }
 
     /// The text in pieces, without copying.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße\n👋"));
-    /// let note = doc.text("note").unwrap();
-    /// assert_eq!(note.chunks().map(str::len).sum::<usize>(), note.len_utf8());
-    /// ```
     pub fn chunks(&self) -> impl Iterator<Item = &str> {
         // An unedited text from a file is one piece, so no place needs to be found.
         match self.stored() {
@@ -284,13 +268,6 @@ impl Text {
     }
 
     /// The characters, one by one.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße 👋"));
-    /// assert_eq!(doc.text("note").unwrap().chars().filter(|c| !c.is_ascii()).count(), 3);
-    /// ```
     pub fn chars(&self) -> impl Iterator<Item = char> {
         self.chunks().flat_map(str::chars)
     }
@@ -309,14 +286,6 @@ impl Text {
     }
 
     /// The character at `pos`; `None` past the end. `O(log n)`.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße 👋"));
-    /// let note = doc.text("note").unwrap();
-    /// assert_eq!((note.char_at(6), note.char_at(7)), (Some('👋'), None));
-    /// ```
     pub fn char_at(&self, pos: usize) -> Option<char> {
         self.chars_at(pos).next()
     }

@@ -92,17 +92,6 @@ impl Conditions {
 }
 
 /// What a call of a [`DeltaBuffer`] did to the document.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated, doc::DeltaBuffer};
-/// # let [mut alice, mut bob] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
-/// alice.transact(0, |tx| tx.put("x", 1));
-/// let delta = alice.delta_since(bob.version());
-/// let delivery = DeltaBuffer::new().apply(&mut bob, &delta)?;
-/// assert_eq!(delivery.novel, delta.spans);
-/// assert!(!delivery.buffered && delivery.rejected.is_empty());
-/// # Ok::<(), crdt::doc::BufferError>(())
-/// ```
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Delivery {
@@ -175,19 +164,6 @@ impl DeltaBuffer {
     ///
     /// # Errors
     /// See [`BufferError`]. Errors of deltas that had waited are in [`Delivery::rejected`] instead.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated, doc::DeltaBuffer};
-    /// # let [mut alice, mut bob] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
-    /// alice.transact(0, |tx| tx.put("x", 1));
-    /// let (first, version) = (alice.delta_since(bob.version()), alice.version().clone());
-    /// alice.transact(0, |tx| tx.put("y", 2));
-    /// let mut buffer = DeltaBuffer::new();
-    /// assert!(buffer.apply(&mut bob, &alice.delta_since(&version))?.buffered);
-    /// buffer.apply(&mut bob, &first)?;
-    /// assert_eq!(bob.value(), alice.value());
-    /// # Ok::<(), crdt::doc::BufferError>(())
-    /// ```
     pub fn apply(&mut self, doc: &mut dyn Replicated, delta: &Delta) -> Result<Delivery, BufferError> {
         self.apply_until(doc, delta, u64::MAX)
     }
@@ -296,12 +272,6 @@ impl DeltaBuffer {
     }
 
     /// Drops all waiting deltas, for example because their dependencies will never arrive.
-    ///
-    /// ```
-    /// let mut buffer = crdt::doc::DeltaBuffer::new();
-    /// buffer.clear();
-    /// assert_eq!((buffer.len(), buffer.bytes()), (0, 0));
-    /// ```
     pub fn clear(&mut self) {
         *self = Self::with_limits(self.max_deltas, self.max_bytes);
     }

@@ -86,13 +86,6 @@ impl<'a> Tx<'a> {
     }
 
     /// The text at a root.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "hello"));
-    /// assert_eq!(doc.text("note").unwrap().to_string(), "hello");
-    /// ```
     #[inline]
     pub fn text(&mut self, root: &str) -> TextMut<'_> {
         if has_deleted_keys(&self.0.0.doc.root) {

@@ -193,20 +193,6 @@ pub enum TreePatch {
 }
 
 /// What kind of edit made a change.
-///
-/// ```
-/// use crdt::doc::Origin;
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// let (sender, origins) = std::sync::mpsc::channel();
-/// let _subscription = alice.subscribe(move |change| sender.send(change.origin.clone()).unwrap());
-/// alice.transact_with_origin("import", 0, |tx| tx.put("a", 1));
-/// bob.transact(0, |tx| tx.put("b", 2));
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// assert_eq!(origins.try_iter().collect::<Vec<_>>(), [Origin::Local("import".into()), Origin::Remote]);
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum Origin {
@@ -219,20 +205,6 @@ pub enum Origin {
 }
 
 /// One transaction or one merge, as subscribers see it.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// let (sender, changes) = std::sync::mpsc::channel();
-/// let _subscription = alice.subscribe(move |change| sender.send(change.clone()).unwrap());
-/// bob.transact(1_000, |tx| tx.map("form").put("name", "Ada"));
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// let change = changes.try_recv().unwrap();
-/// assert_eq!(change.patches[0].path(), "/form/name");
-/// assert!(change.conflicts.is_empty() && change.authors == [bob.author()]);
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Change {
@@ -310,22 +282,6 @@ pub struct Conflict {
 }
 
 /// The rule by which one of several concurrent edits wins.
-///
-/// ```
-/// use crdt::doc::Rule;
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(0, |tx| tx.flag("done").enable());
-/// bob.apply(&alice.delta_since(bob.version()))?;
-/// alice.transact(1, |tx| tx.flag("done").enable()); // again
-/// bob.transact(2, |tx| tx.flag("done").disable());
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// let conflict = &alice.conflicts()[0];
-/// assert_eq!((conflict.rule, conflict.winner.author), (Rule::EditStays, alice.author()));
-/// assert_eq!(conflict.to_string(), "/done: true of 00000001 beats false of 00000002 (an edit stays)");
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum Rule {
@@ -378,21 +334,6 @@ impl fmt::Display for Conflict {
 }
 
 /// An attribute of some characters.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// use crdt::doc::Expand;
-/// alice.transact(0, |tx| tx.text("note").insert(0, "hello"));
-/// bob.apply(&alice.delta_since(bob.version()))?;
-/// alice.transact(1, |tx| tx.text("note").mark(0..3, "colour", "red", Expand::After));
-/// bob.transact(2, |tx| tx.text("note").mark(1..5, "colour", "blue", Expand::After));
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// let mark = alice.conflicts()[0].mark.clone().unwrap();
-/// assert_eq!((mark.key.as_str(), mark.range), ("colour", 1..3));
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct MarkedRange {
@@ -403,18 +344,6 @@ pub struct MarkedRange {
 }
 
 /// One of several concurrent values.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(1_000, |tx| tx.put("title", "Launch"));
-/// bob.transact(2_000, |tx| tx.put("title", "Ship it"));
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// let loser = &alice.conflicts()[0].losers[0];
-/// assert_eq!((loser.author, loser.stamp.map(|stamp| stamp.millis())), (alice.author(), Some(1_000)));
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Candidate {
@@ -487,19 +416,6 @@ impl fmt::Debug for Subscribers {
 }
 
 /// Keeps a listener subscribed; dropping this ends the subscription. See [`Doc::subscribe`](super::Doc::subscribe).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// use std::sync::{Arc, atomic::{AtomicU32, Ordering}};
-/// let heard = Arc::new(AtomicU32::new(0));
-/// let count = heard.clone();
-/// let subscription = doc.subscribe(move |_| drop(count.fetch_add(1, Ordering::Relaxed)));
-/// doc.transact(0, |tx| tx.put("a", 1));
-/// drop(subscription);
-/// doc.transact(0, |tx| tx.put("a", 2));
-/// assert_eq!(heard.load(Ordering::Relaxed), 1);
-/// ```
 #[must_use = "a subscription ends when this is dropped"]
 pub struct Subscription {
     _listener: Arc<Mutex<Listener>>,

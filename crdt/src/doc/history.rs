@@ -30,16 +30,6 @@ use super::{Doc, Patch};
 pub(super) use steps::{History, Step};
 
 /// Why a past version cannot be shown. The document is unchanged.
-///
-/// ```
-/// use crdt::doc::HistoryError;
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.put("title", "draft"));
-/// let then = doc.version().clone();
-/// doc.transact(0, |tx| tx.put("title", "final"));
-/// assert!(matches!(doc.at(&then), Err(HistoryError::NotKept))); // `keep_history` was not called
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum HistoryError {

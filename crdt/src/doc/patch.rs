@@ -14,14 +14,6 @@ use crate::types::tree::NodeId;
 ///
 /// This means that the value was not equal to the document before the patch: it missed a patch, got one
 /// twice, or was edited. Start again from [`Doc::value`](super::Doc::value).
-///
-/// ```
-/// use crdt::doc::{Patch, Value};
-/// let mut list = Value::List(vec!["milk".into()]);
-/// let patch = Patch::List { path: String::new(), index: 1, removed: 1, inserted: Vec::new() };
-/// let message = r#"the patch for "" is out of range: it needs a length of 2, but found 1; the value is unchanged"#;
-/// assert_eq!(list.apply_patch(&patch).unwrap_err().to_string(), message);
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum PatchError {

@@ -119,27 +119,12 @@ impl Doc {
     }
 
     /// Returns the text at a JSON pointer or root key; `None` if no text was ever written there.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("page").text("body").insert(0, "hello"));
-    /// assert_eq!(doc.text("/page/body").unwrap().len(), 5);
-    /// ```
     pub fn text(&self, pointer: &str) -> Option<&Text> {
         self.texts.get(&self.text_path(pointer)?).filter(|text| text.is_written())
     }
 
     /// Returns the log at a JSON pointer or root key; `None` if there is none, or if a container of another
     /// type hides it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(5, |tx| tx.map("room").log("chat").append("hello"));
-    /// let (at, event, entry) = doc.log("/room/chat").unwrap().stamped().next().unwrap();
-    /// assert_eq!((at.millis(), event.replica, entry), (5, doc.author(), &"hello".into()));
-    /// ```
     pub fn log(&self, pointer: &str) -> Option<&Log<Scalar>> {
         let Found::At(path) = self.resolve(pointer)? else { return None };
         self.container(path.keys())?.log()

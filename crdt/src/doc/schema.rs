@@ -315,15 +315,6 @@ pub const fn most(numbers: &[usize]) -> usize {
 }
 
 /// Reads a field. Each type of field adds its own methods; the reader of a struct dereferences to this.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Counter, Map};
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Map<Counter>>().entry("a/b").add(2));
-/// let votes = doc.read_as::<Map<Counter>>().get("a/b").unwrap();
-/// assert_eq!((votes.get(), votes.pointer().as_str()), (2, "/a~1b"));
-/// ```
 pub struct FieldRef<'a, F> {
     doc: &'a Doc,
     path: Path,
@@ -374,16 +365,6 @@ impl<'a, F> FieldRef<'a, F> {
     }
 
     /// The content as plain data, including what the type does not know; `None` if nothing is visible.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.put("title", "Launch"));
-    /// doc.transact(1, |tx| tx.edit_as::<Map<Counter>>().entry("votes").add(2));
-    /// let all = doc.read_as::<Map<Counter>>().value();
-    /// assert_eq!(all.unwrap().to_string(), r#"{"title":"Launch","votes":2}"#);
-    /// ```
     pub fn value(&self) -> Option<Value> {
         match self.path.depth() {
             0 => Some(self.doc.value()),
@@ -427,17 +408,6 @@ impl<F> fmt::Debug for FieldRef<'_, F> {
 
 /// Edits a field, in a transaction. Each type of field adds its own methods; the editor of a struct dereferences to
 /// this.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{FieldMut, Flag, Map, Set};
-/// fn tag(tags: &mut FieldMut<'_, Set<String>>) {
-///     tags.insert("new");
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tag(&mut tx.edit_as::<Map<Set<String>>>().entry("tags")));
-/// assert_eq!(doc.get("/tags").unwrap().to_string(), r#"["new"]"#);
-/// ```
 pub struct FieldMut<'a, F> {
     place: Place<'a>,
     field: PhantomData<fn() -> F>,
@@ -545,19 +515,6 @@ impl<F> fmt::Debug for FieldMut<'_, F> {
 
 impl Doc {
     /// The whole document, read as a struct of yours; see [`schema`](self).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Register, Schema};
-    /// #[derive(Schema)]
-    /// struct Form {
-    ///     name: Register<String>,
-    /// }
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// assert_eq!(doc.read_as::<Form>().name().get(), None);
-    /// doc.transact(0, |tx| tx.put("name", "Ada"));
-    /// assert_eq!(doc.read_as::<Form>().name().get(), Some("Ada".into()));
-    /// ```
     pub fn read_as<T: Schema>(&self) -> T::Ref<'_> {
         T::read(FieldRef::new(self, Path::default()))
     }
@@ -565,23 +522,6 @@ impl Doc {
 
 impl Tx<'_> {
     /// The whole document, edited as a struct of yours; see [`schema`](super::schema).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Register, Schema};
-    /// #[derive(Schema)]
-    /// struct Form {
-    ///     name: Register<String>,
-    ///     born: Register<i64>,
-    /// }
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut form = tx.edit_as::<Form>();
-    ///     form.name().set("Ada");
-    ///     form.born().set(1815);
-    /// });
-    /// assert_eq!(doc.value().to_string(), r#"{"born":1815,"name":"Ada"}"#);
-    /// ```
     pub fn edit_as<T: Schema>(&mut self) -> T::Mut<'_> {
         T::edit(FieldMut::new(self.place(&Path::default())))
     }

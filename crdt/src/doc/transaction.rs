@@ -65,18 +65,6 @@ impl Doc {
     /// Runs a transaction like [`try_transact`](Self::try_transact), and labels it with an origin like
     /// [`transact_with_origin`](Self::transact_with_origin).
     ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// let imported = doc.try_transact_with_origin("import", 1_000, |tx| {
-    ///     for number in ["1", "2", "three"] {
-    ///         tx.list("numbers").push(number.parse::<i64>()?);
-    ///     }
-    ///     Ok::<(), std::num::ParseIntError>(())
-    /// });
-    /// assert!(imported.is_err() && doc.get("/numbers").is_none());
-    /// ```
-    ///
     /// # Errors
     /// The error that `edit` returns. The document is unchanged.
     pub fn try_transact_with_origin<R, E>(

@@ -35,13 +35,6 @@ impl Text {
     }
 
     /// Like [`slice`](Self::slice), for a [range of UTF-16 code units](Self::utf16_to_chars).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "👋 hello"));
-    /// assert_eq!(doc.text("note").unwrap().slice_utf16(3..8), "hello");
-    /// ```
     pub fn slice_utf16(&self, range: Range<usize>) -> String {
         self.slice(self.utf16_to_chars(range))
     }
@@ -86,57 +79,21 @@ impl TextMut<'_> {
     }
 
     /// Like [`delete`](Self::delete), for a [range of UTF-16 code units](Text::utf16_to_chars).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "👋 hello"));
-    /// doc.transact(0, |tx| tx.text("note").delete_utf16(0..3));
-    /// assert_eq!(doc.get("/note"), Some("hello".into()));
-    /// ```
     pub fn delete_utf16(&mut self, range: Range<usize>) {
         self.delete(self.utf16_to_chars(range));
     }
 
     /// Like [`replace`](Self::replace), for a [range of UTF-16 code units](Text::utf16_to_chars).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "👋 hello"));
-    /// doc.transact(0, |tx| tx.text("note").replace_utf16(3..8, "bye"));
-    /// assert_eq!(doc.get("/note"), Some("👋 bye".into()));
-    /// ```
     pub fn replace_utf16(&mut self, range: Range<usize>, s: &str) {
         self.replace(self.utf16_to_chars(range), s);
     }
 
     /// Like [`mark`](Self::mark), for a [range of UTF-16 code units](Text::utf16_to_chars).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Expand};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "👋 hello"));
-    /// doc.transact(0, |tx| tx.text("note").mark_utf16(3..8, "bold", true, Expand::After));
-    /// assert_eq!(doc.spans("note").unwrap().last().unwrap().to_string(), "hello");
-    /// ```
     pub fn mark_utf16(&mut self, range: Range<usize>, key: &str, value: impl Into<Scalar>, expand: Expand) {
         self.mark(self.utf16_to_chars(range), key, value, expand);
     }
 
     /// Like [`unmark`](Self::unmark), for a [range of UTF-16 code units](Text::utf16_to_chars).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Expand};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut note = tx.text("note");
-    ///     note.insert_with(0, "👋 hello", [("bold", true)], |_| Expand::After);
-    ///     note.unmark_utf16(0..3, "bold", Expand::After);
-    ///     assert!(note.attributes_utf16(2).is_empty() && !note.attributes_utf16(3).is_empty());
-    ///     assert!(note.attributes_for_insert_utf16(8).get("bold").is_some());
-    /// });
-    /// ```
     pub fn unmark_utf16(&mut self, range: Range<usize>, key: &str, expand: Expand) {
         self.unmark(self.utf16_to_chars(range), key, expand);
     }

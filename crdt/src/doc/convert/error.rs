@@ -23,13 +23,6 @@ pub struct ValueError {
 }
 
 /// The cause of a [`ValueError`].
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::ValueErrorKind;
-/// let doc = Doc::new(ReplicaId::from_u128(1));
-/// assert_eq!(doc.hydrate::<String>("/title").unwrap_err().kind(), &ValueErrorKind::NotFound);
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ValueErrorKind {

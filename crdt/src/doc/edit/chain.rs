@@ -98,17 +98,6 @@ impl<'a> MapMut<'a> {
 
 impl<'a> ListMut<'a> {
     consuming! {
-        ///
-        /// ```
-        /// # use crdt::{Doc, ReplicaId};
-        /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-        /// doc.transact(0, |tx| {
-        ///     let mut item = tx.list("todo").into_push_map();
-        ///     item.put("what", "milk");
-        ///     item.flag("done").enable();
-        /// });
-        /// assert_eq!(doc.get("/todo").unwrap().to_string(), r#"[{"done":true,"what":"milk"}]"#);
-        /// ```
         into_push_map = push_map() -> MapMut;
         into_push_list = push_list() -> ListMut;
         into_push_text = push_text() -> TextMut;

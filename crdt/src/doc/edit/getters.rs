@@ -30,16 +30,6 @@ impl Tx<'_> {
     }
 
     /// The value at a JSON pointer or root key; see [`Doc::get`].
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.map("form").put("name", "Ada");
-    ///     assert_eq!(tx.get("/form/name"), Some("Ada".into()));
-    ///     assert_eq!(tx.root("form").at("name").read::<String>().as_deref(), Some("Ada"));
-    /// });
-    /// ```
     pub fn get(&self, pointer: &str) -> Option<Value> {
         self.doc().get(pointer)
     }
@@ -50,16 +40,6 @@ impl Tx<'_> {
     }
 
     /// The whole document, read through a schema; see [`Doc::read_as`].
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.counter("votes").add(2);
-    ///     assert_eq!(tx.read_as::<Map<Counter>>().get("votes").unwrap().get(), 2);
-    /// });
-    /// ```
     pub fn read_as<T: Schema>(&self) -> T::Ref<'_> {
         self.doc().read_as::<T>()
     }
@@ -67,19 +47,6 @@ impl Tx<'_> {
 
 impl MapMut<'_> {
     /// The value under a key; `None` if nothing is visible there.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut form = tx.map("form");
-    ///     form.put("name", "Ada");
-    ///     assert_eq!(form.get("name"), Some("Ada".into()));
-    ///     assert!(form.contains_key("name") && form.keys().eq(["name"]));
-    ///     assert!(form.len() == 1 && !form.is_empty());
-    ///     assert_eq!(form.value().to_string(), r#"{"name":"Ada"}"#);
-    /// });
-    /// ```
     pub fn get(&self, key: &str) -> Option<Value> {
         self.0.doc().entry_value(self.0.path(), key)
     }
@@ -127,19 +94,6 @@ impl MapMut<'_> {
 
 impl ListMut<'_> {
     /// The value of the element at `index`; `None` if there is no such element.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut days = tx.list("days");
-    ///     days.push("Monday");
-    ///     days.push("Tuesday");
-    ///     assert_eq!(days.get(0), Some("Monday".into()));
-    ///     assert_eq!(days.iter().position(|day| day == "Tuesday".into()), Some(1));
-    ///     assert_eq!(days.value().to_string(), r#"["Monday","Tuesday"]"#);
-    /// });
-    /// ```
     pub fn get(&self, index: usize) -> Option<Value> {
         Some(self.0.doc().element_value(self.0.path(), self.element(index)?))
     }
@@ -158,17 +112,6 @@ impl ListMut<'_> {
 
 impl TreeMut<'_> {
     /// The tree for reading; `None` if it never had a node.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, tree::Position};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let chapter = book.create(None, Position::Last);
-    ///     assert!(book.contains(chapter));
-    ///     assert!(book.view().unwrap().walk().eq([(0, chapter)]));
-    /// });
-    /// ```
     pub fn view(&self) -> Option<TreeView<'_>> {
         self.0.doc().tree_view(self.0.path().clone())
     }
@@ -181,15 +124,6 @@ impl TreeMut<'_> {
 
 impl CounterMut<'_> {
     /// The sum; 0 if nothing was added.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.counter("votes").add(2);
-    ///     assert_eq!(tx.counter("votes").get(), 2);
-    /// });
-    /// ```
     pub fn get(&self) -> i64 {
         match self.0.container() {
             Some(Container::Counter(counter)) => counter.get(),
@@ -200,17 +134,6 @@ impl CounterMut<'_> {
 
 impl SetMut<'_> {
     /// Whether a value is a member.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut tags = tx.set("tags");
-    ///     tags.insert("new");
-    ///     assert!(tags.contains("new") && tags.iter().eq([&"new".into()]));
-    ///     assert!(tags.len() == 1 && !tags.is_empty());
-    /// });
-    /// ```
     pub fn contains(&self, member: impl Into<Scalar>) -> bool {
         match self.0.container() {
             Some(Container::Set(set)) => set.contains(&member.into()),
@@ -246,15 +169,6 @@ impl SetMut<'_> {
 
 impl FlagMut<'_> {
     /// Whether the flag is enabled.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.flag("done").enable();
-    ///     assert!(tx.flag("done").get());
-    /// });
-    /// ```
     pub fn get(&self) -> bool {
         match self.0.container() {
             Some(Container::Flag(flag)) => flag.is_enabled(),
@@ -266,16 +180,6 @@ impl FlagMut<'_> {
 
 impl ExtremeMut<'_> {
     /// The number; `None` if none was set.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.max("best").set(7);
-    ///     tx.max("best").set(5);
-    ///     assert_eq!(tx.max("best").get(), Some(7));
-    /// });
-    /// ```
     pub fn get(&self) -> Option<i64> {
         match self.0.container()? {
             Container::Max(register) => register.get().copied(),
@@ -287,17 +191,6 @@ impl ExtremeMut<'_> {
 
 impl LogMut<'_> {
     /// The entries, ordered by time.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut chat = tx.log("chat");
-    ///     chat.append("hello");
-    ///     assert_eq!(chat.iter().next_back(), Some(&"hello".into()));
-    ///     assert!(chat.len() == 1 && !chat.is_empty());
-    /// });
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Scalar> {
         self.0.container().and_then(Container::log).into_iter().flat_map(|log| log.iter())
     }

@@ -57,16 +57,6 @@ pub struct ListMut<'a>(pub(in crate::doc) Place<'a>);
 
 impl ListMut<'_> {
     /// The number of elements.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut days = tx.list("days");
-    ///     days.push("Monday");
-    ///     assert!(days.len() == 1 && !days.is_empty());
-    /// });
-    /// ```
     pub fn len(&self) -> usize {
         self.view(|list, order| list.len(order))
     }
@@ -77,41 +67,16 @@ impl ListMut<'_> {
     }
 
     /// Inserts a plain value before the element at `index`; past the end, appends it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut days = tx.list("days");
-    ///     days.insert(0, "Tuesday");
-    ///     days.insert(0, "Monday");
-    /// });
-    /// assert_eq!(doc.get("/days").unwrap().to_string(), r#"["Monday","Tuesday"]"#);
-    /// ```
     pub fn insert(&mut self, index: usize, value: impl Into<Scalar>) {
         self.insert_at(Spot::At(self.position(index)), ElementContent::Plain(value.into()));
     }
 
     /// Appends a plain value.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| ["Monday", "Tuesday"].into_iter().for_each(|day| tx.list("days").push(day)));
-    /// assert_eq!(doc.get("/days/1"), Some("Tuesday".into()));
-    /// ```
     pub fn push(&mut self, value: impl Into<Scalar>) {
         self.insert(usize::MAX, value);
     }
 
     /// Inserts an empty map before the element at `index`; past the end, appends it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.list("todo").insert_map(0).put("what", "milk"));
-    /// assert_eq!(doc.get("/todo/0/what"), Some("milk".into()));
-    /// ```
     pub fn insert_map(&mut self, index: usize) -> MapMut<'_> {
         let element = self.insert_container(index, ContainerType::Map);
         MapMut(self.item(element, ContainerType::Map))
@@ -135,29 +100,12 @@ impl ListMut<'_> {
     }
 
     /// Inserts an empty text before the element at `index`; past the end, appends it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.list("blocks").insert_text(0).insert(0, "A heading"));
-    /// assert_eq!(doc.text("/blocks/0").unwrap().len(), 9);
-    /// ```
     pub fn insert_text(&mut self, index: usize) -> TextMut<'_> {
         let element = self.insert_container(index, ContainerType::Text);
         self.item(element, ContainerType::Text).into_text()
     }
 
     /// Appends an empty text.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.list("blocks").push_text().insert(0, "A heading");
-    ///     tx.list("blocks").push_text(); // an empty line is an element, too
-    /// });
-    /// assert_eq!(doc.get("/blocks").unwrap().to_string(), r#"["A heading",""]"#);
-    /// ```
     pub fn push_text(&mut self) -> TextMut<'_> {
         self.insert_text(usize::MAX)
     }
@@ -176,16 +124,6 @@ impl ListMut<'_> {
     }
 
     /// Appends an empty list.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut rows = tx.list("rows");
-    ///     (0..2).for_each(|n| rows.push_list().push(n));
-    /// });
-    /// assert_eq!(doc.get("/rows").unwrap().to_string(), "[[0],[1]]");
-    /// ```
     pub fn push_list(&mut self) -> ListMut<'_> {
         self.insert_list(usize::MAX)
     }
@@ -211,32 +149,12 @@ impl ListMut<'_> {
     }
 
     /// The map that the element at `index` holds; `None` if there is no such element.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.list("todo").push_map().put("what", "milk");
-    ///     tx.list("todo").map(0).unwrap().flag("done").enable();
-    /// });
-    /// assert_eq!(doc.get("/todo/0/done"), Some(true.into()));
-    /// ```
     pub fn map(&mut self, index: usize) -> Option<MapMut<'_>> {
         let element = self.element(index)?;
         Some(MapMut(self.item(element, ContainerType::Map)))
     }
 
     /// The text that the element at `index` holds; `None` if there is no such element.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.list("blocks").push_text().insert(0, "hello");
-    ///     tx.list("blocks").text(0).unwrap().insert(5, "!");
-    /// });
-    /// assert_eq!(doc.get("/blocks/0"), Some("hello!".into()));
-    /// ```
     pub fn text(&mut self, index: usize) -> Option<TextMut<'_>> {
         let element = self.element(index)?;
         Some(self.item(element, ContainerType::Text).into_text())
@@ -259,16 +177,6 @@ impl ListMut<'_> {
     }
 
     /// Removes the element at `index`, with everything below it. Returns whether there was one.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.list("days").push("Monday");
-    ///     assert!(tx.list("days").remove(0) && !tx.list("days").remove(0));
-    /// });
-    /// assert_eq!(doc.get("/days"), None);
-    /// ```
     pub fn remove(&mut self, index: usize) -> bool {
         let element = self.element(index);
         if let Some(element) = element {

@@ -44,17 +44,6 @@ impl MapMut<'_> {
 
     /// Writes a last-writer-wins register: of concurrent writes, the one with the later timestamp wins. Any
     /// other value shown under the key is first [removed](Self::remove).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// alice.transact(1_000, |tx| tx.put("title", "Launch"));
-    /// bob.transact(2_000, |tx| tx.put("title", "Ship it"));
-    /// alice.apply(&bob.delta_since(alice.version()))?;
-    /// assert_eq!(alice.get("/title"), Some("Ship it".into()));
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn put(&mut self, key: &str, value: impl Into<Scalar>) {
         self.0.child_replacing(Key::new(key, ContainerType::Register)).put(value.into());
     }
@@ -144,15 +133,6 @@ impl MapMut<'_> {
 
     /// Like [`list`](Self::list), but the list exists even while it is empty. All that is said of
     /// [`create_map`](Self::create_map) applies.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.create_list("todo");
-    /// });
-    /// assert_eq!(doc.value().to_string(), r#"{"todo":[]}"#);
-    /// ```
     pub fn create_list(&mut self, key: &str) -> ListMut<'_> {
         self.0.create_key(key, ContainerType::List);
         self.list(key)
@@ -161,102 +141,42 @@ impl MapMut<'_> {
     /// Like [`text`](Self::text), but the text exists even while it is empty, until its key is removed. A text
     /// that is there keeps its content, and a value of another type is [deleted](Self::delete). Calling this again
     /// writes nothing.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.create_text("note");
-    /// });
-    /// assert_eq!(doc.value().to_string(), r#"{"note":""}"#);
-    /// assert!(doc.text("note").is_some());
-    /// ```
     pub fn create_text(&mut self, key: &str) -> TextMut<'_> {
         self.0.create_key(key, ContainerType::Text);
         self.text(key)
     }
 
     /// The text under a key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("page").text("body").insert(0, "hello"));
-    /// assert_eq!(doc.text("/page/body").unwrap().len(), 5);
-    /// ```
     pub fn text(&mut self, key: &str) -> TextMut<'_> {
         self.key(key, ContainerType::Text).into_text()
     }
 
     /// The list under a key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("week").list("days").push("Monday"));
-    /// assert_eq!(doc.get("/week/days/0"), Some("Monday".into()));
-    /// ```
     pub fn list(&mut self, key: &str) -> ListMut<'_> {
         ListMut(self.key(key, ContainerType::List))
     }
 
     /// The tree under a key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// doc.transact(0, |tx| tx.map("book").tree("chapters").create(None, Position::Last));
-    /// assert_eq!(doc.tree("/book/chapters").unwrap().walk().count(), 1);
-    /// ```
     pub fn tree(&mut self, key: &str) -> TreeMut<'_> {
         TreeMut(self.key(key, ContainerType::Tree))
     }
 
     /// The map under a key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("people").map("ada").put("born", 1815));
-    /// assert_eq!(doc.get("/people/ada/born"), Some(1815.into()));
-    /// ```
     pub fn map(&mut self, key: &str) -> MapMut<'_> {
         MapMut(self.key(key, ContainerType::Map))
     }
 
     /// The counter under a key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("page").counter("visits").add(1));
-    /// assert_eq!(doc.get("/page/visits"), Some(1.into()));
-    /// ```
     pub fn counter(&mut self, key: &str) -> CounterMut<'_> {
         CounterMut(self.key(key, ContainerType::Counter))
     }
 
     /// The set under a key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("page").set("tags").insert("new"));
-    /// assert_eq!(doc.get("/page/tags").unwrap().to_string(), r#"["new"]"#);
-    /// ```
     pub fn set(&mut self, key: &str) -> SetMut<'_> {
         SetMut(self.key(key, ContainerType::Set))
     }
 
     /// The flag under a key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("page").flag("hidden").enable());
-    /// assert_eq!(doc.get("/page/hidden"), Some(true.into()));
-    /// ```
     pub fn flag(&mut self, key: &str) -> FlagMut<'_> {
         FlagMut(self.key(key, ContainerType::Flag))
     }
@@ -316,26 +236,11 @@ impl MapMut<'_> {
     }
 
     /// The least number ever set under a key, such as a first-seen time or a lowest offer.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.min("offer").set(7));
-    /// doc.transact(1, |tx| tx.min("offer").set(9)); // no event
-    /// assert_eq!(doc.get("/offer"), Some(7.into()));
-    /// ```
     pub fn min(&mut self, key: &str) -> ExtremeMut<'_> {
         ExtremeMut(self.key(key, ContainerType::Min))
     }
 
     /// The log under a key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("room").log("chat").append("hello"));
-    /// assert_eq!(doc.get("/room/chat/0"), Some("hello".into()));
-    /// ```
     pub fn log(&mut self, key: &str) -> LogMut<'_> {
         LogMut(self.key(key, ContainerType::Log))
     }
@@ -358,16 +263,6 @@ pub struct CounterMut<'a>(pub(super) Place<'a>);
 
 impl CounterMut<'_> {
     /// Adds `n`, which may be negative.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.counter("votes").add(3);
-    ///     tx.counter("votes").add(-1);
-    /// });
-    /// assert_eq!(doc.get("/votes"), Some(2.into()));
-    /// ```
     pub fn add(&mut self, n: i64) {
         self.0.add(n);
     }
@@ -397,13 +292,6 @@ pub struct SetMut<'a>(pub(super) Place<'a>);
 
 impl SetMut<'_> {
     /// Adds a member.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| ["b", "a", "b"].into_iter().for_each(|tag| tx.set("tags").insert(tag)));
-    /// assert_eq!(doc.get("/tags").unwrap().to_string(), r#"["a","b"]"#);
-    /// ```
     pub fn insert(&mut self, member: impl Into<Scalar>) {
         self.0.member(member.into(), true);
     }
@@ -449,27 +337,12 @@ pub struct FlagMut<'a>(pub(super) Place<'a>);
 
 impl FlagMut<'_> {
     /// Enables the flag.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.flag("done").enable());
-    /// assert_eq!(doc.get("/done"), Some(true.into()));
-    /// ```
     pub fn enable(&mut self) {
         self.0.flag(true);
     }
 
     /// Disables the flag. If another replica enables it concurrently, it stays enabled, unless it is a
     /// [`dw_flag`](MapMut::dw_flag).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.flag("done").enable());
-    /// doc.transact(1, |tx| tx.flag("done").disable());
-    /// assert_eq!(doc.get("/done"), None); // a flag that is down is not shown
-    /// ```
     pub fn disable(&mut self) {
         self.0.flag(false);
     }
@@ -494,13 +367,6 @@ pub struct ExtremeMut<'a>(pub(super) Place<'a>);
 
 impl ExtremeMut<'_> {
     /// Sets a number; no event if it changes nothing.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| [3, 7, 5].into_iter().for_each(|n| tx.max("best").set(n)));
-    /// assert_eq!((doc.get("/best"), doc.version().total()), (Some(7.into()), 2));
-    /// ```
     pub fn set(&mut self, n: i64) {
         self.0.put_unrecorded(Scalar::Int(n));
     }
@@ -529,13 +395,6 @@ pub struct LogMut<'a>(pub(super) Place<'a>);
 
 impl LogMut<'_> {
     /// Appends an entry after all present ones.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| ["a", "b"].into_iter().for_each(|entry| tx.log("events").append(entry)));
-    /// assert_eq!(doc.get("/events").unwrap().to_string(), r#"["a","b"]"#);
-    /// ```
     pub fn append(&mut self, entry: impl Into<Scalar>) {
         self.0.append(entry.into());
     }

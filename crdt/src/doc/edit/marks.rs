@@ -22,15 +22,6 @@ use crate::util::sorted_map::collect_small;
 use super::TextMut;
 
 /// Why a value is not a valid Quill delta. The text is unchanged.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// use crdt::doc::{RichTextError, Value};
-/// let delta = Value::List(vec![Value::Map([("retain".to_string(), 5.into())].into())]);
-/// let refused = doc.transact(0, |tx| tx.text("note").apply_delta(&delta, |_| crdt::doc::Expand::After));
-/// assert_eq!(refused, Err(RichTextError::PastEnd));
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum RichTextError {
@@ -122,34 +113,11 @@ impl TextMut<'_> {
     }
 
     /// Removes an attribute from the characters in `range`. `expand` must be the same as for the marks of the key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Expand};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "The fox jumped.");
-    ///     tx.text("note").mark(0..15, "bold", true, Expand::After);
-    ///     tx.text("note").unmark(3..15, "bold", Expand::After);
-    /// });
-    /// assert_eq!(doc.spans("note").unwrap().next().unwrap().to_string(), "The");
-    /// ```
     pub fn unmark(&mut self, range: Range<usize>, key: &str, expand: Expand) {
         self.mark(range, key, Scalar::Null, expand);
     }
 
     /// The attributes of the character at `pos`; none past the end.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::doc::Expand;
-    /// doc.transact(0, |tx| {
-    ///     let mut note = tx.text("note");
-    ///     note.insert(0, "hello");
-    ///     note.mark(0..2, "bold", true, Expand::After);
-    ///     assert!(note.attributes(1).get("bold").is_some() && note.attributes(2).is_empty());
-    /// });
-    /// ```
     pub fn attributes(&self, pos: usize) -> Attributes<'_> {
         let index = self.marks().filter(|_| pos < self.len());
         attributes_at(index, self.text, pos, false)

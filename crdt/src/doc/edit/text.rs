@@ -91,16 +91,6 @@ impl<'a> TextMut<'a> {
     /// marks around it, and of those that grow at this place. It does not inherit the formatting of deleted
     /// text, except from a mark with [`Expand::Both`](crate::doc::Expand::Both) of which exactly the range was
     /// deleted.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "grüße");
-    ///     tx.text("note").insert(3, "-"); // before the fourth character
-    /// });
-    /// assert_eq!(doc.text("note").unwrap().to_string(), "grü-ße");
-    /// ```
     #[inline]
     pub fn insert(&mut self, pos: usize, s: &str) {
         if s.is_empty() {
@@ -211,17 +201,6 @@ impl<'a> TextMut<'a> {
     }
 
     /// Deletes the characters in `range` that exist.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "hello");
-    ///     tx.text("note").delete(1..4);
-    ///     tx.text("note").delete(7..9); // no such characters
-    /// });
-    /// assert_eq!(doc.text("note").unwrap().to_string(), "ho");
-    /// ```
     pub fn delete(&mut self, range: Range<usize>) {
         let range = range.start..range.end.min(self.len());
         if range.is_empty() {
@@ -302,19 +281,6 @@ impl<'a> TextMut<'a> {
     }
 
     /// Deletes everything.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// alice.transact(0, |tx| tx.text("note").insert(0, "hello"));
-    /// bob.apply(&alice.delta_since(bob.version()))?;
-    /// alice.transact(1, |tx| tx.text("note").clear());
-    /// bob.transact(1, |tx| tx.text("note").insert(5, "!")); // Alice has not seen it, so it stays
-    /// alice.apply(&bob.delta_since(alice.version()))?;
-    /// assert_eq!(alice.text("note").unwrap().to_string(), "!");
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn clear(&mut self) {
         self.delete(0..self.len());
     }

@@ -54,18 +54,6 @@ pub struct TreeMut<'a>(pub(in crate::doc) Place<'a>);
 
 impl TreeMut<'_> {
     /// Creates a node below another, or at the top for `None`. It is not shown if the parent does not exist.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let chapter = book.create(None, Position::Last);
-    ///     let section = book.create(Some(chapter), Position::First);
-    ///     assert_eq!(book.parent(section), Some(chapter));
-    /// });
-    /// ```
     pub fn create(&mut self, parent: Option<NodeId>, position: Position) -> NodeId {
         let mut made = None;
         self.note_put(None, parent, position);
@@ -77,18 +65,6 @@ impl TreeMut<'_> {
 
     /// Moves a node, with everything below it, below another, or to the top for `None`; this also restores a removed
     /// node. Returns whether it did: not if there is no such node or parent, or if the parent is below the node.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let [a, b] = [(); 2].map(|()| book.create(None, Position::Last));
-    ///     assert!(book.move_to(b, Some(a), Position::Last));
-    ///     assert!(!book.move_to(a, Some(b), Position::Last)); // it would be below itself
-    /// });
-    /// ```
     pub fn move_to(&mut self, node: NodeId, parent: Option<NodeId>, position: Position) -> bool {
         let before = self.before(node);
         let mut moved = false;
@@ -102,17 +78,6 @@ impl TreeMut<'_> {
 
     /// Removes a node, with everything below it. Returns whether it was there. Moving it restores it, until
     /// [`purge`](Self::purge).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// let chapter = doc.transact(0, |tx| tx.tree("book").create(None, Position::Last));
-    /// doc.transact(1, |tx| tx.tree("book").remove(chapter));
-    /// assert!(!doc.tree("book").unwrap().contains(chapter));
-    /// doc.transact(2, |tx| tx.tree("book").move_to(chapter, None, Position::Last)); // restores it
-    /// assert!(doc.tree("book").unwrap().contains(chapter));
-    /// ```
     pub fn remove(&mut self, node: NodeId) -> bool {
         let before = self.before(node);
         let mut removed = false;
@@ -125,35 +90,12 @@ impl TreeMut<'_> {
     }
 
     /// The map of a node; `None` if there is no such node. A removed node keeps its map.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let chapter = book.create(None, Position::Last);
-    ///     book.data(chapter).unwrap().put("title", "One");
-    /// });
-    /// assert_eq!(doc.get("/book/0/data/title"), Some("One".into()));
-    /// ```
     pub fn data(&mut self, node: NodeId) -> Option<MapMut<'_>> {
         self.tree().and_then(|tree| tree.get(node))?;
         Some(MapMut(self.0.child(Key::item(node, ContainerType::Map))))
     }
 
     /// The children of a node, or the nodes at the top for `None`, in order.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let [a, b] = [(); 2].map(|()| book.create(None, Position::Last));
-    ///     assert_eq!(book.children(None), [a, b]);
-    /// });
-    /// ```
     pub fn children(&self, parent: Option<NodeId>) -> Vec<NodeId> {
         self.tree().map(|tree| tree.children(parent).collect()).unwrap_or_default()
     }

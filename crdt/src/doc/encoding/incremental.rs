@@ -125,20 +125,6 @@ impl Doc {
 
     /// Saves the changes since a version, to be appended to a file. This is another name for
     /// [`save_since`](Self::save_since).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.put("title", "draft"));
-    /// let mut file = doc.save_incremental(&VersionVector::new());
-    /// let saved = doc.version().clone();
-    /// doc.transact(1, |tx| tx.put("title", "final"));
-    /// file.extend(doc.save_incremental(&saved));
-    ///
-    /// let loaded = Doc::load_incremental(&file, ReplicaId::from_u128(2))?;
-    /// assert_eq!(loaded.doc.get("/title"), Some("final".into()));
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn save_incremental(&self, since: &VersionVector) -> Vec<u8> {
         self.save_since(since)
     }

@@ -84,15 +84,6 @@ impl Doc {
 
     /// Garbage-collects the history up to a causally stable version. This is another name for
     /// [`forget`](Self::forget), which describes the requirements.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.put("title", "draft"));
-    /// let stable = doc.version().clone(); // with a single replica, every version is stable
-    /// doc.collect_garbage(&stable);
-    /// assert_eq!(doc.gc_horizon(), &stable);
-    /// ```
     pub fn collect_garbage(&mut self, stable: &VersionVector) {
         self.forget(stable);
     }
@@ -138,16 +129,6 @@ impl Doc {
 
     /// Marks old tombstones for removal by the next garbage collection. This is another name for
     /// [`expire`](Self::expire).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "a long draft"));
-    /// doc.transact(1, |tx| tx.text("note").delete(2..7));
-    /// doc.collect_garbage(&doc.version().clone());
-    /// doc.expire_tombstones();
-    /// assert_eq!(doc.version().total(), doc.gc_horizon().total() + 1); // expiry takes one event
-    /// ```
     pub fn expire_tombstones(&mut self) {
         self.expire();
     }

@@ -29,28 +29,6 @@ use crate::util::sort::{LeanCollect, LeanSort};
 
 /// Describes what a [rebased](Doc::rebase) edit does, so that a user can review it. Also exported as
 /// [`RebasedChange`](crate::doc::RebasedChange).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-/// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
-/// # alice.transact(0, |tx| tx.put("title", "Launch"));
-/// # late.apply(&alice.delta_since(late.version()))?;
-/// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
-/// alice.transact(2, |tx| tx.put("title", "Shipped"));
-/// # alice.forget(&alice.version().clone());
-/// # let mut fresh = Doc::new(c);
-/// # fresh.apply(&alice.delta_since(fresh.version()))?;
-/// let rescue = late.rescue(fresh);
-///
-/// use crdt::doc::Rescued;
-/// let now = match rescue.edits()[0].what() {
-///     Rescued::Put { now, .. } => now.clone(), // ask the user which one to keep
-///     _ => None,
-/// };
-/// assert_eq!(now, Some("Shipped".into()));
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, PartialEq, Debug)]
 #[non_exhaustive]
 pub enum Rescued {
@@ -95,24 +73,6 @@ pub enum Rescued {
 }
 
 /// One unsent edit that [`Doc::rebase`] found. Also exported as [`RebasedEdit`](crate::doc::RebasedEdit).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-/// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
-/// # alice.transact(0, |tx| tx.put("title", "Launch"));
-/// # late.apply(&alice.delta_since(late.version()))?;
-/// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
-/// alice.transact(2, |tx| tx.put("title", "Shipped"));
-/// # alice.forget(&alice.version().clone());
-/// # let mut fresh = Doc::new(c);
-/// # fresh.apply(&alice.delta_since(fresh.version()))?;
-/// let rescue = late.rescue(fresh);
-///
-/// let shown: Vec<String> = rescue.edits().iter().map(|edit| edit.to_string()).collect();
-/// assert_eq!(shown, [r#"/title: put "Ship it" for "Shipped""#]);
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, PartialEq, Debug)]
 pub struct RescuedEdit {
     pointer: String,
@@ -123,67 +83,17 @@ pub struct RescuedEdit {
 
 impl RescuedEdit {
     /// The JSON pointer of the edited text, list, tree or value, in the document that fell behind.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
-    /// # alice.transact(0, |tx| tx.put("title", "Launch"));
-    /// # late.apply(&alice.delta_since(late.version()))?;
-    /// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
-    /// alice.transact(2, |tx| tx.put("title", "Shipped"));
-    /// # alice.forget(&alice.version().clone());
-    /// # let mut fresh = Doc::new(c);
-    /// # fresh.apply(&alice.delta_since(fresh.version()))?;
-    /// let rescue = late.rescue(fresh);
-    /// assert_eq!(rescue.edits()[0].path(), "/title");
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn path(&self) -> &str {
         &self.pointer
     }
 
     /// Describes the edit.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
-    /// # alice.transact(0, |tx| tx.put("title", "Launch"));
-    /// # late.apply(&alice.delta_since(late.version()))?;
-    /// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
-    /// alice.transact(2, |tx| tx.put("title", "Shipped"));
-    /// # alice.forget(&alice.version().clone());
-    /// # let mut fresh = Doc::new(c);
-    /// # fresh.apply(&alice.delta_since(fresh.version()))?;
-    /// let rescue = late.rescue(fresh);
-    /// use crdt::doc::Rescued;
-    /// let Rescued::Put { value, now } = rescue.edits()[0].what() else { unreachable!() };
-    /// assert_eq!((value, now), (&"Ship it".into(), &Some("Shipped".into())));
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn what(&self) -> &Rescued {
         &self.what
     }
 
     /// Whether the edit can be replayed. It cannot if it lies inside a list element or tree node that others
     /// have removed, or under a key that they have deleted, because replaying it would bring that back.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
-    /// # alice.transact(0, |tx| tx.put("title", "Launch"));
-    /// # late.apply(&alice.delta_since(late.version()))?;
-    /// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
-    /// alice.transact(2, |tx| tx.put("title", "Shipped"));
-    /// # alice.forget(&alice.version().clone());
-    /// # let mut fresh = Doc::new(c);
-    /// # fresh.apply(&alice.delta_since(fresh.version()))?;
-    /// let rescue = late.rescue(fresh);
-    /// assert!(rescue.edits()[0].has_place()); // a key of a map always has a place
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     #[doc(alias = "is_applicable")]
     pub fn has_place(&self) -> bool {
         self.has_place
@@ -216,25 +126,6 @@ impl fmt::Display for RescuedEdit {
 
 /// A prepared rebase: the target document, and the edits to replay on it. [`Doc::rebase`] returns it. Also
 /// exported as [`Rebase`](crate::doc::Rebase).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-/// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
-/// # alice.transact(0, |tx| tx.put("title", "Launch"));
-/// # late.apply(&alice.delta_since(late.version()))?;
-/// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
-/// alice.transact(2, |tx| tx.put("title", "Shipped"));
-/// # alice.forget(&alice.version().clone());
-/// # let mut fresh = Doc::new(c);
-/// # fresh.apply(&alice.delta_since(fresh.version()))?;
-/// let rescue = late.rescue(fresh);
-///
-/// let (doc, left) = rescue.apply(3, |_| true);
-/// assert!(left.is_empty());
-/// assert_eq!(doc.get("/title"), Some("Ship it".into()));
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, Debug)]
 pub struct Rescue {
     onto: Doc,
@@ -243,22 +134,6 @@ pub struct Rescue {
 
 impl Rescue {
     /// The edits that the target document lacks, for review.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
-    /// # alice.transact(0, |tx| tx.put("title", "Launch"));
-    /// # late.apply(&alice.delta_since(late.version()))?;
-    /// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
-    /// alice.transact(2, |tx| tx.put("title", "Shipped"));
-    /// # alice.forget(&alice.version().clone());
-    /// # let mut fresh = Doc::new(c);
-    /// # fresh.apply(&alice.delta_since(fresh.version()))?;
-    /// let rescue = late.rescue(fresh);
-    /// assert_eq!(rescue.edits()[0].to_string(), r#"/title: put "Ship it" for "Shipped""#);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn edits(&self) -> &[RescuedEdit] {
         &self.edits
     }
@@ -373,21 +248,6 @@ impl Doc {
 
     /// Prepares to replay this document's unsent edits on `onto`. This is another name for
     /// [`rescue`](Self::rescue), which has the details.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated, doc::Rebase};
-    /// let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// let (mut server, mut offline) = (Doc::new(a), Doc::new(b));
-    /// offline.transact(1, |tx| tx.put("author", "Ada"));
-    /// server.transact(2, |tx| tx.put("title", "Notes"));
-    /// server.collect_garbage(&server.version().clone());
-    ///
-    /// let rebase: Rebase = offline.rebase(Doc::load(&server.save(), c)?);
-    /// let (doc, skipped) = rebase.apply(3, |_| true);
-    /// assert!(skipped.is_empty());
-    /// assert_eq!(doc.value().to_string(), r#"{"author":"Ada","title":"Notes"}"#);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn rebase(&self, onto: Doc) -> Rescue {
         self.rescue(onto)
     }

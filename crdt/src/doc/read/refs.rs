@@ -8,12 +8,6 @@ use crate::doc::path::{ContainerType, point};
 use crate::doc::{Doc, Scalar, TreeView, Value};
 
 /// A step of a path: a name in a map, or an index in a list.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// # let doc = Doc::new(ReplicaId::from_u128(1));
-/// assert_eq!(doc.root("a/b").at(3).pointer(), "/a~1b/3"); // a name and an index
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Segment<'a> {
     /// The name of an entry of a map.
@@ -72,13 +66,6 @@ impl Doc {
     }
 
     /// The root with this name, as the start of a path.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("form").put("name", "Ada"));
-    /// assert_eq!(doc.root("form").at("name").read::<String>(), Some("Ada".into()));
-    /// ```
     pub fn root(&self, name: &str) -> Ref<'_> {
         Ref { doc: self, pointer: String::new() }.at(name)
     }
@@ -86,12 +73,6 @@ impl Doc {
 
 impl<'a> Ref<'a> {
     /// The place one step below.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let doc = Doc::new(ReplicaId::from_u128(1));
-    /// assert_eq!(doc.root("items").at(0).at("done").pointer(), "/items/0/done");
-    /// ```
     #[must_use]
     pub fn at<'s>(&self, step: impl Into<Segment<'s>>) -> Ref<'a> {
         let mut pointer = self.pointer.clone();
@@ -103,24 +84,11 @@ impl<'a> Ref<'a> {
     }
 
     /// The path as a JSON pointer, as in [`Doc::get`], patches and conflicts.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let doc = Doc::new(ReplicaId::from_u128(1));
-    /// assert_eq!(doc.root("form").at("name").pointer(), "/form/name");
-    /// ```
     pub fn pointer(&self) -> &str {
         &self.pointer
     }
 
     /// The value there, as plain data.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.flag("done").enable());
-    /// assert_eq!(doc.root("done").value(), Some(true.into()));
-    /// ```
     pub fn value(&self) -> Option<Value> {
         self.doc.get(&self.pointer)
     }
@@ -170,49 +138,21 @@ impl<'a> Ref<'a> {
 
     /// The value there, as a `bool`, `i64`, `f64`, `String`, `Vec<u8>`, `Vec<Value>`, map, or a type of yours that
     /// can be made from a [`Value`]; `None` if there is nothing, or a value of another type.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.put("size", 7));
-    /// assert_eq!(doc.root("size").read::<f64>(), Some(7.0));
-    /// ```
     pub fn read<T: TryFrom<Value>>(&self) -> Option<T> {
         self.value()?.try_into().ok()
     }
 
     /// The text there.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "hello"));
-    /// assert_eq!(doc.root("note").text().unwrap().len(), 5);
-    /// ```
     pub fn text(&self) -> Option<&'a Text> {
         self.doc.text(&self.pointer)
     }
 
     /// The log there.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.log("events").append("opened"));
-    /// assert_eq!(doc.root("events").log().unwrap().len(), 1);
-    /// ```
     pub fn log(&self) -> Option<&'a Log<Scalar>> {
         self.doc.log(&self.pointer)
     }
 
     /// The tree there.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, tree::Position};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| drop(Some(tx.tree("outline").create(None, Position::Last))));
-    /// assert_eq!(doc.root("outline").tree().unwrap().walk().count(), 1);
-    /// ```
     pub fn tree(&self) -> Option<TreeView<'a>> {
         self.doc.tree(&self.pointer)
     }

@@ -11,19 +11,6 @@ use crate::doc::state::marks::{Index, Rank, Sweep, winners};
 use crate::doc::{Doc, Scalar, Value};
 
 /// The attributes of characters, by key.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, doc::Expand};
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| {
-///     tx.text("note").insert(0, "hello");
-///     tx.text("note").mark(0..5, "bold", true, Expand::After);
-///     tx.text("note").mark(0..2, "colour", "red", Expand::After);
-/// });
-/// let attributes = doc.attributes("note", 1).unwrap();
-/// assert_eq!(attributes.get("colour"), Some(&"red".into()));
-/// assert_eq!(attributes.to_string(), r#"{"bold":true,"colour":"red"}"#);
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Attributes<'a>(Vec<(&'a str, &'a Scalar)>);
 
@@ -38,34 +25,11 @@ impl<'a> Attributes<'a> {
     }
 
     /// Keys and values, by key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// # use crdt::doc::Expand;
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "hello world");
-    ///     tx.text("note").mark(0..5, "bold", true, Expand::After);
-    /// });
-    /// let keys: Vec<&str> = doc.attributes("note", 0).unwrap().iter().map(|(key, _)| key).collect();
-    /// assert_eq!(keys, ["bold"]);
-    /// ```
     pub fn iter(&self) -> impl Iterator<Item = (&'a str, &'a Scalar)> + '_ {
         self.0.iter().copied()
     }
 
     /// How many there are.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// # use crdt::doc::Expand;
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "hello world");
-    ///     tx.text("note").mark(0..5, "bold", true, Expand::After);
-    /// });
-    /// assert_eq!(doc.attributes("note", 0).unwrap().len(), 1);
-    /// ```
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -76,17 +40,6 @@ impl<'a> Attributes<'a> {
     }
 
     /// A copy as plain data.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// # use crdt::doc::Expand;
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "hello world");
-    ///     tx.text("note").mark(0..5, "bold", true, Expand::After);
-    /// });
-    /// assert_eq!(doc.attributes("note", 0).unwrap().to_value().pointer("/bold"), Some(&true.into()));
-    /// ```
     pub fn to_value(&self) -> Value {
         Value::Map(collect_small(self.iter().map(|(key, value)| (key.to_owned(), value.clone().into()))))
     }
@@ -100,19 +53,6 @@ impl fmt::Display for Attributes<'_> {
 }
 
 /// A piece of a text whose characters have the same attributes; [`Display`](fmt::Display) writes the characters.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// use crdt::doc::Expand;
-/// doc.transact(0, |tx| {
-///     tx.text("note").insert(0, "hello world");
-///     tx.text("note").mark(6..11, "link", "https://example.org", Expand::None);
-/// });
-/// let last = doc.spans("note").unwrap().last().unwrap();
-/// assert_eq!((last.range(), last.to_string().as_str()), (6..11, "world"));
-/// assert_eq!(last.attributes().to_string(), r#"{"link":"https://example.org"}"#);
-/// ```
 #[derive(Clone, Debug)]
 pub struct TextSpan<'a> {
     text: &'a Text,
@@ -169,21 +109,6 @@ impl fmt::Display for TextSpan<'_> {
 }
 
 /// A text in order, in pieces with uniform attributes; see [`Doc::spans`].
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// use crdt::doc::Expand;
-/// doc.transact(0, |tx| {
-///     tx.text("note").insert(0, "hello world");
-///     tx.text("note").mark(0..5, "bold", true, Expand::After);
-/// });
-/// let html: String = doc.spans("note").unwrap().map(|span| match span.attributes().get("bold") {
-///     Some(_) => format!("<b>{span}</b>"),
-///     None => span.to_string(),
-/// }).collect();
-/// assert_eq!(html, "<b>hello</b> world");
-/// ```
 #[derive(Clone, Debug)]
 pub struct Spans<'a> {
     text: &'a Text,

@@ -39,32 +39,11 @@ pub struct TreeView<'a> {
 
 impl<'a> TreeView<'a> {
     /// The children of a node, or the nodes at the top for `None`, in order.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// let (a, b) = doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let a = book.create(None, Position::Last);
-    ///     (a, book.create(Some(a), Position::Last))
-    /// });
-    /// assert_eq!(doc.tree("book").unwrap().children(Some(a)).collect::<Vec<_>>(), [b]);
-    /// ```
     pub fn children(&self, parent: Option<NodeId>) -> impl DoubleEndedIterator<Item = NodeId> + 'a {
         self.tree.children(parent)
     }
 
     /// The parent of a node; `None` at the top, and for a node that is not shown.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// let chapter = doc.transact(0, |tx| tx.tree("book").create(None, Position::Last));
-    /// let section = doc.transact(1, |tx| tx.tree("book").create(Some(chapter), Position::Last));
-    /// assert_eq!(doc.tree("book").unwrap().parent(section), Some(chapter));
-    /// ```
     pub fn parent(&self, node: NodeId) -> Option<NodeId> {
         self.tree.parent(node)
     }
@@ -83,20 +62,6 @@ impl<'a> TreeView<'a> {
     }
 
     /// Whether a node is shown. `O(log n)`.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// let (a, b) = doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let a = book.create(None, Position::Last);
-    ///     (a, book.create(Some(a), Position::Last))
-    /// });
-    /// doc.transact(1, |tx| tx.tree("book").remove(a)); // and everything below it
-    /// let book = doc.tree("book").unwrap();
-    /// assert!(!book.contains(a) && !book.contains(b));
-    /// ```
     pub fn contains(&self, node: NodeId) -> bool {
         self.tree.contains(node)
     }

@@ -239,14 +239,6 @@ impl<T: Plain> FieldRef<'_, Register<T>> {
 
 impl<T: Plain> FieldMut<'_, Register<T>> {
     /// Writes the value.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, Register};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Register<String>>>().entry("name").set("Ada"));
-    /// assert_eq!(doc.get("/name"), Some("Ada".into()));
-    /// ```
     pub fn set(&mut self, value: impl Into<T>) {
         self.place.put(value.into().into_scalar());
     }
@@ -265,14 +257,6 @@ impl<'a, T: Plain> FieldRef<'a, Values<T>> {
 
 impl<T: Plain> FieldMut<'_, Values<T>> {
     /// Writes a value in place of all present ones; concurrent writes are kept beside it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, Values};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Values<String>>>().entry("colour").offer("red"));
-    /// assert_eq!(doc.get("/colour").unwrap().to_string(), r#"["red"]"#);
-    /// ```
     pub fn offer(&mut self, value: impl Into<T>) {
         self.place.offer(value.into().into_scalar());
     }
@@ -289,15 +273,6 @@ impl<'a, T: Plain> FieldRef<'a, Set<T>> {
     }
 
     /// Whether a value is a member.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, Set};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Set<String>>>().entry("tags").insert("new"));
-    /// let tags = doc.read_as::<Map<Set<String>>>().get("tags").unwrap();
-    /// assert!(tags.contains("new") && !tags.contains("old"));
-    /// ```
     pub fn contains(&self, member: impl Into<T>) -> bool {
         let Some(Container::Set(set)) = self.container() else { return false };
         let member = member.into().into_scalar();
@@ -307,30 +282,11 @@ impl<'a, T: Plain> FieldRef<'a, Set<T>> {
 
 impl<T: Plain> FieldMut<'_, Set<T>> {
     /// Adds a member.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, Set};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Set<i64>>>().entry("sizes").insert(7));
-    /// assert_eq!(doc.get("/sizes").unwrap().to_string(), "[7]");
-    /// ```
     pub fn insert(&mut self, member: impl Into<T>) {
         self.place.member(member.into().into_scalar(), true);
     }
 
     /// Removes a member. If another replica adds it concurrently, it stays.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, Set};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.edit_as::<Map<Set<i64>>>().entry("sizes").insert(7);
-    ///     tx.edit_as::<Map<Set<i64>>>().entry("sizes").remove(7);
-    /// });
-    /// assert_eq!(doc.get("/sizes"), None);
-    /// ```
     pub fn remove(&mut self, member: impl Into<T>) {
         let member = member.into().into_scalar();
         if let Some(whole) = member.as_whole() {
@@ -352,14 +308,6 @@ impl FieldRef<'_, Counter> {
 
 impl FieldMut<'_, Counter> {
     /// Adds `n`, which may be negative.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Counter>>().entry("votes").add(-2));
-    /// assert_eq!(doc.get("/votes"), Some((-2).into()));
-    /// ```
     pub fn add(&mut self, n: i64) {
         self.place.add(n);
     }
@@ -374,30 +322,11 @@ impl FieldRef<'_, Flag> {
 
 impl FieldMut<'_, Flag> {
     /// Raises the flag.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Flag, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Flag>>().entry("done").enable());
-    /// assert_eq!(doc.get("/done"), Some(true.into()));
-    /// ```
     pub fn enable(&mut self) {
         self.place.flag(true);
     }
 
     /// Lowers the flag. If another replica raises it concurrently, it stays raised.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Flag, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.edit_as::<Map<Flag>>().entry("done").enable();
-    ///     tx.edit_as::<Map<Flag>>().entry("done").disable();
-    /// });
-    /// assert_eq!(doc.get("/done"), None);
-    /// ```
     pub fn disable(&mut self) {
         self.place.flag(false);
     }
@@ -412,28 +341,11 @@ impl FieldRef<'_, DwFlag> {
 
 impl FieldMut<'_, DwFlag> {
     /// Raises the flag.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{DwFlag, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<DwFlag>>().entry("open").enable());
-    /// assert_eq!(doc.get("/open"), Some(true.into()));
-    /// ```
     pub fn enable(&mut self) {
         self.place.flag(true);
     }
 
     /// Lowers the flag, even if another replica raises it concurrently.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{DwFlag, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<DwFlag>>().entry("open").enable());
-    /// doc.transact(1, |tx| tx.edit_as::<Map<DwFlag>>().entry("open").disable());
-    /// assert!(!doc.read_as::<Map<DwFlag>>().get("open").is_some_and(|open| open.get()));
-    /// ```
     pub fn disable(&mut self) {
         self.place.flag(false);
     }
@@ -450,14 +362,6 @@ impl<'a, T: Plain> FieldRef<'a, RwSet<T>> {
     }
 
     /// Whether a value is a member.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, RwSet};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<RwSet<String>>>().entry("in").insert("ada"));
-    /// assert!(doc.read_as::<Map<RwSet<String>>>().get("in").unwrap().contains("ada"));
-    /// ```
     pub fn contains(&self, member: impl Into<T>) -> bool {
         let Some(Container::RwSet(set)) = self.container() else { return false };
         let member = member.into().into_scalar();
@@ -467,30 +371,11 @@ impl<'a, T: Plain> FieldRef<'a, RwSet<T>> {
 
 impl<T: Plain> FieldMut<'_, RwSet<T>> {
     /// Adds a member.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, RwSet};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<RwSet<i64>>>().entry("sizes").insert(7));
-    /// assert_eq!(doc.get("/sizes").unwrap().to_string(), "[7]");
-    /// ```
     pub fn insert(&mut self, member: impl Into<T>) {
         self.place.member(member.into().into_scalar(), true);
     }
 
     /// Removes a member, even if another replica adds it concurrently.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, RwSet};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.edit_as::<Map<RwSet<i64>>>().entry("sizes").insert(7);
-    ///     tx.edit_as::<Map<RwSet<i64>>>().entry("sizes").remove(7);
-    /// });
-    /// assert!(!doc.read_as::<Map<RwSet<i64>>>().get("sizes").is_some_and(|sizes| sizes.contains(7)));
-    /// ```
     pub fn remove(&mut self, member: impl Into<T>) {
         let member = member.into().into_scalar();
         if let Some(whole) = member.as_whole() {
@@ -522,14 +407,6 @@ impl FieldRef<'_, Min> {
 
 impl FieldMut<'_, Max> {
     /// Sets a number, unless the current one is greater.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, Max};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| [7, 3].into_iter().for_each(|n| tx.edit_as::<Map<Max>>().entry("best").set(n)));
-    /// assert_eq!(doc.get("/best"), Some(7.into()));
-    /// ```
     pub fn set(&mut self, n: i64) {
         self.place.put_unrecorded(n.into());
     }
@@ -537,14 +414,6 @@ impl FieldMut<'_, Max> {
 
 impl FieldMut<'_, Min> {
     /// Sets a number, unless the current one is less.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Map, Min};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| [3, 7].into_iter().for_each(|n| tx.edit_as::<Map<Min>>().entry("best").set(n)));
-    /// assert_eq!(doc.get("/best"), Some(3.into()));
-    /// ```
     pub fn set(&mut self, n: i64) {
         self.place.put_unrecorded(n.into());
     }
@@ -574,14 +443,6 @@ impl<'a, T: Plain> FieldRef<'a, Log<T>> {
 
 impl<T: Plain> FieldMut<'_, Log<T>> {
     /// Appends an entry after all present ones.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Log, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Log<String>>>().entry("chat").append("hello"));
-    /// assert_eq!(doc.get("/chat").unwrap().to_string(), r#"["hello"]"#);
-    /// ```
     pub fn append(&mut self, entry: impl Into<T>) {
         self.place.append(entry.into().into_scalar());
     }

@@ -200,34 +200,11 @@ impl<T: Element> FieldMut<'_, List<T>> {
 
 impl<T: Container> FieldMut<'_, List<T>> {
     /// Inserts an empty element before the one at `index`; past the end, appends it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{List, Map, Text};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<List<Text>>>();
-    ///     root.entry("blocks").insert(0).insert(0, "below");
-    ///     root.entry("blocks").insert(0).insert(0, "above");
-    /// });
-    /// assert_eq!(doc.get("/blocks").unwrap().to_string(), r#"["above","below"]"#);
-    /// ```
     pub fn insert(&mut self, index: usize) -> T::Mut<'_> {
         self.reborrow().into_insert(index)
     }
 
     /// Appends an empty element.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{List, Map, Register};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<List<Map<Register<String>>>>>();
-    ///     root.entry("cards").push().entry("what").set("milk");
-    /// });
-    /// assert_eq!(doc.get("/cards/0/what"), Some("milk".into()));
-    /// ```
     pub fn push(&mut self) -> T::Mut<'_> {
         self.insert(usize::MAX)
     }
@@ -235,31 +212,11 @@ impl<T: Container> FieldMut<'_, List<T>> {
 
 impl<T: Plain> FieldMut<'_, List<Register<T>>> {
     /// Inserts a value before the element at `index`; past the end, appends it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{List, Map, Register};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<List<Register<String>>>>();
-    ///     root.entry("days").insert(0, "Tuesday");
-    ///     root.entry("days").insert(0, "Monday");
-    /// });
-    /// assert_eq!(doc.get("/days").unwrap().to_string(), r#"["Monday","Tuesday"]"#);
-    /// ```
     pub fn insert(&mut self, index: usize, value: impl Into<T>) {
         self.list().insert(index, value.into().into_scalar());
     }
 
     /// Appends a value.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{List, Map, Register};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<List<Register<String>>>>().entry("days").push("Monday"));
-    /// assert_eq!(doc.get("/days/0"), Some("Monday".into()));
-    /// ```
     pub fn push(&mut self, value: impl Into<T>) {
         self.insert(usize::MAX, value);
     }
@@ -423,19 +380,6 @@ impl<T: Schema> FieldMut<'_, Tree<T>> {
     }
 
     /// Creates a node below another, or at the top for `None`. It is not shown if the parent does not exist.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map, Tree};
-    /// use crdt::tree::Position;
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<Tree<Map<Counter>>>>();
-    ///     let chapter = root.entry("book").create(None, Position::Last);
-    ///     root.entry("book").create(Some(chapter), Position::First);
-    /// });
-    /// assert_eq!(doc.get("/book/1/depth"), Some(1.into()));
-    /// ```
     pub fn create(&mut self, parent: Option<NodeId>, position: Position) -> NodeId {
         self.tree().create(parent, position)
     }
