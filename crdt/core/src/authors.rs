@@ -48,7 +48,7 @@ impl Attribution {
 /// The attributions of a document's events. Without any, this takes one word of memory.
 ///
 /// Consecutive events with the same attribution share an entry, and each operation costs `O(log n)` in the
-/// number of entries. The deltas of an [`AnyDoc`](crate::doc::AnyDoc) carry the attributions of their events.
+/// number of entries. The deltas of an `AnyDoc` carry the attributions of their events.
 ///
 /// ```
 /// use crdt::doc::AnyDoc;

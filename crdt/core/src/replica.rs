@@ -203,7 +203,7 @@ impl<T: DotStore> Replica<T> {
     ///
     /// Apply changes only from trusted sources. Because any order is allowed, a replica cannot tell a change
     /// that arrived early from one that claims events nobody wrote, even events under its own id. A
-    /// [`Doc`](crate::Doc) applies events in causal order and validates more.
+    /// `Doc` applies events in causal order and validates more.
     ///
     /// ```
     /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};

@@ -5,10 +5,8 @@ pub(super) mod dependencies;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
+use crdt_core::context::DotRanges;
+use crdt_core::{Applied, ApplyError, Delta, Dot, Replicated, Span, VersionVector, messages};
 
 /// Applies deltas to a document in whatever order they arrive.
 ///

@@ -7,15 +7,14 @@
 
 use std::borrow::Cow;
 
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::util::sort::LeanSort;
 use miniz_oxide::DataFormat;
 use miniz_oxide::deflate::core::{
     CompressionStrategy, CompressorOxide, TDEFLFlush, TDEFLStatus, compress,
     create_comp_flags_from_zip_params,
 };
 use zune_inflate::{DeflateDecoder, DeflateOptions};
-
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::util::sort::LeanSort;
 
 mod bit_packed;
 mod huffman;

@@ -17,15 +17,15 @@ pub(super) mod removers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::context::DotRanges;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, Span};
-use crate::dots::{DotSet, DotStore, RemovalLog};
+use crdt_core::context::DotRanges;
+use crdt_core::dots::{DotSet, DotStore, RemovalLog};
+use crdt_core::flag::DwFlag;
+use crdt_core::register::LwwRegister;
+use crdt_core::tree::Parent;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Hlc, Span};
+
 use crate::text::Text;
-use crate::types::flag::DwFlag;
-use crate::types::register::LwwRegister;
-use crate::types::tree::Parent;
-use crate::util::sort::LeanSort;
 
 use super::events::recorder::Recorder;
 use super::events::{Candidate, Conflict, Rule};

@@ -26,10 +26,10 @@ mod tree;
 
 use std::ops::{Deref, DerefMut};
 
-use crate::clock::context::CausalContext;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::dots::{Changes, Cx, DotStore, RemovalLog};
+use crdt_core::context::CausalContext;
+use crdt_core::dots::{Changes, Cx, DotStore, RemovalLog};
+use crdt_core::{Dot, Hlc, ReplicaId, Span};
+
 use crate::graph::EventGraph;
 use crate::text::Text;
 

@@ -22,12 +22,11 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use crdt_core::tree::NodeId;
+use crdt_core::{Dot, Hlc, ReplicaId};
 use smol_str::SmolStr;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId};
 use crate::text::{Extent, TextPatch};
-use crate::types::tree::NodeId;
 
 use super::{Scalar, Value};
 

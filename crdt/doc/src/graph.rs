@@ -21,15 +21,14 @@ mod past;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::context::DotRanges;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::{Dot, ReplicaId, Span, VersionVector, messages};
 use smallvec::SmallVec;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::compress::Compressed;
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::util::sort::LeanSort;
-use crate::util::sorted_map::SortedMap;
+use crate::compress::Compressed;
 
 pub(crate) use ancestry::Ancestry;
 pub(crate) use horizon::Horizon;
@@ -647,7 +646,8 @@ fn decode_parents(of: ReplicaId, r: &mut Reader<'_>) -> Result<ParentList, Decod
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Doc, Replicated};
+    use crate::Doc;
+    use crdt_core::Replicated;
     use proptest::prelude::*;
 
     /// Regression test: an event that merges the concurrent edits of very many authors was checked again whenever one

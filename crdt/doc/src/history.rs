@@ -20,10 +20,8 @@ mod timeline;
 
 use std::ops::Deref;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::{MAX_WITHOUT_HEADS, VersionVector};
-use crate::delta::{Delta, Replicated};
+use crdt_core::context::DotRanges;
+use crdt_core::{Delta, MAX_WITHOUT_HEADS, ReplicaId, Replicated, Span, VersionVector, messages};
 
 use super::merge::validate::Source;
 use super::{Doc, Patch};

@@ -27,10 +27,10 @@
 //! Containers are addressed by string keys. With [`schema`] you can declare them as a struct instead, and
 //! have the compiler check their names and types.
 //!
-//! Documents have no bounded counter. The rights of a [`BoundedCounter`](crate::counter::BoundedCounter)
+//! Documents have no bounded counter. The rights of a [`BoundedCounter`](crdt_core::counter::BoundedCounter)
 //! belong to a replica id, and programs that edit documents usually take a new id at each start, which would
 //! strand the rights of the previous one. A bounded counter also cannot be removed, as every container can.
-//! Keep it in a typed document, or in a [`Replica`](crate::replica::Replica) with a permanent id.
+//! Keep it in a typed document, or in a [`Replica`](crdt_core::replica::Replica) with a permanent id.
 
 // Where things are:
 //
@@ -78,12 +78,10 @@ mod value;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId};
-use crate::clock::version::VersionVector;
-use crate::codec::Reader;
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::dots::RemovalLog;
+use crdt_core::codec::Reader;
+use crdt_core::dots::RemovalLog;
+use crdt_core::{Applied, ApplyError, Delta, Dot, Hlc, ReplicaId, Replicated, VersionVector};
+
 use crate::graph::{Ancestry, EventGraph};
 
 #[cfg(feature = "sync")]
@@ -189,7 +187,7 @@ pub struct Doc {
     #[cfg(feature = "sync")]
     lineage: Lineage,
     #[cfg(feature = "sync")]
-    authors: crate::sync::Authors,
+    authors: crdt_core::authors::Authors,
 }
 
 impl Doc {
@@ -211,7 +209,7 @@ impl Doc {
             #[cfg(feature = "sync")]
             lineage: Lineage::default(),
             #[cfg(feature = "sync")]
-            authors: crate::sync::Authors::default(),
+            authors: crdt_core::authors::Authors::default(),
         }
     }
 

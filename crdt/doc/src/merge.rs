@@ -26,12 +26,11 @@ pub(super) mod validate;
 
 use std::collections::BTreeMap;
 
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::dots::{Changes, DotStore};
+use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Span};
 use smallvec::SmallVec;
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::{ReplicaId, Span};
-use crate::delta::{Applied, ApplyError, Delta};
-use crate::dots::{Changes, DotStore};
 use crate::graph::{Ancestry, GraphError};
 use crate::text::{Ops, Text};
 

@@ -5,10 +5,13 @@ mod rows;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use crdt_core::messages;
+
+use crdt_core::tree::NodeId;
+
 use super::path::segments;
 use super::{Patch, Scalar, Value};
 use crate::text::{Extent, TextPatch};
-use crate::types::tree::NodeId;
 
 /// Why a patch does not fit a value. The value is unchanged.
 ///

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use crdt_core::Dot;
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use smallvec::SmallVec;
 use smol_str::SmolStr;
-
-use crate::clock::id::Dot;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
 use super::state::generation::Generation;
 

@@ -17,8 +17,8 @@
 //! ```
 //!
 //! This is for showing and for logs. It is not how replicas are kept or sent: that is
-//! [`Replica::save`](crate::replica::Replica::save), [`Doc::save`](crate::Doc::save) and
-//! [`Delta`](crate::Delta), which keep what merging needs.
+//! [`Replica::save`](crdt_core::replica::Replica::save), [`Doc::save`](crate::Doc::save) and
+//! [`Delta`](crdt_core::Delta), which keep what merging needs.
 //!
 //! ```
 //! use crdt::counter::PnCounter;
@@ -33,30 +33,28 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::counter::{BoundedCounter, GCounter, PnCounter};
+use crdt_core::dots::DotStore;
+use crdt_core::dvv::DottedVersionVector;
+use crdt_core::flag::{DwFlag, EwFlag};
+use crdt_core::log::Log;
+use crdt_core::map::{GMap, LwwMap, OrMap};
+use crdt_core::matrix::MatrixClock;
+use crdt_core::one_of::{OneOf, Variants};
+use crdt_core::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
+use crdt_core::replica::Replica;
+use crdt_core::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crdt_core::tree::{NodeId, Tree};
+use crdt_core::{Dot, Hlc, ReplicaId, Span, VersionVector};
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::dvv::DottedVersionVector;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::matrix::MatrixClock;
-use crate::clock::version::VersionVector;
-use crate::doc::{
+use crate::text::{Extent, Text, TextPatch};
+use crate::{
     Candidate, Change, Conflict, Cursor, Doc, MarkedRange, Origin, Patch, Rule, Scalar, TreePatch, Value,
     ValueErrorKind,
 };
-use crate::dots::DotStore;
-use crate::replica::Replica;
-use crate::text::{Extent, Text, TextPatch};
-use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
-use crate::types::flag::{DwFlag, EwFlag};
-use crate::types::log::Log;
-use crate::types::map::{GMap, LwwMap, OrMap};
-use crate::types::one_of::{OneOf, Variants};
-use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
-use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
-use crate::types::tree::{NodeId, Tree};
 
 /// One line for each type: its bounds, and what it is as plain data.
 macro_rules! shown {
@@ -444,8 +442,8 @@ mod tests {
 
     #[test]
     fn what_a_document_tells_is_shown() {
-        use crate::Replicated;
         use crate::text::Side;
+        use crdt_core::Replicated;
         let mut a = Doc::new(ReplicaId::from_u128(1));
         let mut b = Doc::new(ReplicaId::from_u128(2));
         a.transact(1, |tx| {
@@ -503,8 +501,8 @@ mod tests {
 
     #[test]
     fn a_tree_is_shown_as_it_nests() {
-        use crate::replica::Replica;
-        use crate::types::tree::Position;
+        use crdt_core::replica::Replica;
+        use crdt_core::tree::Position;
         let mut tree: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
         tree.edit(0, |tree, cx| {
             let top = tree.create(None, Position::Last, cx);

@@ -25,12 +25,12 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crdt_core::Dot;
+use crdt_core::log::Log;
+use crdt_core::util::sort::LeanSort;
 use smallvec::SmallVec;
 
-use crate::clock::id::Dot;
 use crate::text::Text;
-use crate::types::log::Log;
-use crate::util::sort::LeanSort;
 
 use super::conflicts::{contested_dots, sort_by_path};
 use super::events::Conflict;

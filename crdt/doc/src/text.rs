@@ -4,7 +4,7 @@
 //! minimizes interleaving: passages that two people type concurrently at the same position each stay in one
 //! piece. Every inserted or deleted character is one event of the document that contains the text.
 //!
-//! Read a text with [`Doc::text`](crate::Doc::text), and edit it with [`TextMut`](crate::doc::TextMut).
+//! Read a text with [`Doc::text`](crate::Doc::text), and edit it with [`TextMut`](crate::TextMut).
 
 // representation.rs  the forms that a text takes, and the conversions between them
 // core.rs     the CRDT: a sequence and an operation log
@@ -36,15 +36,14 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::context::DotRanges;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 use smallvec::SmallVec;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::compress::Compressed;
-use crate::codec::{DecodeError, Reader, Writer};
+use crate::compress::Compressed;
 use crate::graph::LinearOrder;
-use crate::util::sort::LeanSort;
 
 pub(crate) use compact::appended::PLACEHOLDER;
 use compact::{Compact, Either};
@@ -61,7 +60,7 @@ pub(crate) use sequence::chunk::small;
 
 /// A text of a [`Doc`](crate::Doc), for reading. Positions count characters (Unicode scalar values).
 ///
-/// [`TextMut`](crate::doc::TextMut) edits it, and says how concurrent edits merge. Finding a place costs `O(log n)`.
+/// [`TextMut`](crate::TextMut) edits it, and says how concurrent edits merge. Finding a place costs `O(log n)`.
 ///
 /// ```
 /// use crdt::{Doc, ReplicaId};

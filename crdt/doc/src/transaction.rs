@@ -8,8 +8,7 @@ pub(super) mod open;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use crate::clock::hlc::Hlc;
-use crate::delta::Replicated;
+use crdt_core::{Hlc, Replicated};
 
 use super::undo::InversesEnd;
 use super::{Doc, Tx};

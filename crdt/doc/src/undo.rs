@@ -11,10 +11,11 @@ mod marks;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
+use crdt_core::context::DotRanges;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Span};
+
 use crate::text::Cursor;
-use crate::util::sort::LeanSort;
 
 use super::Doc;
 use super::edit::{Existence, ListMut, Place, Priority, Spot, TextMut, TreeMut, Tx};

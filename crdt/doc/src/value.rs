@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
 use super::path::segments;
 

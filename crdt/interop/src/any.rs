@@ -1,16 +1,15 @@
 //! [`AnyDoc`]: a document of any kind, as a sync node hosts it.
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::compress::MAX_RATIO_OF_LONG;
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
+use crdt_core::authors::{Authors, section};
+use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, VersionVector};
+use crdt_doc::compress::MAX_RATIO_OF_LONG;
+use crdt_sync::{Deleted, Document, Kind};
+
 #[cfg(feature = "automerge")]
-use crate::interop::automerge::AutomergeDoc;
-#[cfg(feature = "yjs")]
-use crate::interop::yjs::YjsDoc;
-use crate::sync::authors::section;
-use crate::sync::{Authors, Deleted, Document, Kind};
+use crate::automerge::AutomergeDoc;
 use crate::typed::TypedDoc;
+#[cfg(feature = "yjs")]
+use crate::yjs::YjsDoc;
 
 use super::encoding::history::{has_history, split, without_history};
 use super::encoding::snapshot::unpacked;
@@ -65,7 +64,7 @@ impl AnyDoc {
             return version.with_heads(doc.graph().heads());
         }
         let written: Vec<_> =
-            version.since(before).map(|span| crate::Dot::new(span.replica, span.to)).collect();
+            version.since(before).map(|span| crdt_core::Dot::new(span.replica, span.to)).collect();
         version.with_heads(&written)
     }
 

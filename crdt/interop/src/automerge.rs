@@ -20,15 +20,12 @@ use automerge::{
     ActorId, AutoCommit, Change, ChangeHash, LoadOptions, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue,
     TextEncoding,
 };
+use crdt_core::authors::{Authors, section};
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
+use crdt_doc::hosting::Lineage;
+use crdt_doc::{Scalar, Value};
 use uuid::Uuid;
-
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::doc::{Lineage, Scalar, Value};
-use crate::sync::Authors;
-use crate::sync::authors::section;
 
 /// Where actor ids that have not 16 bytes are mapped from (UUID version 5).
 const ACTORS: Uuid = Uuid::from_u128(0x6f0c_5f3e_1d1b_4d52_9a57_30c7_0b1e_64a1);

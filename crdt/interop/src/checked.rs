@@ -10,10 +10,8 @@ mod savepoint;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::delta::{ApplyError, Delta, Replicated};
-use crate::sync::{Document, Kind, Lent, MAX_TRANSFER};
+use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector, messages};
+use crdt_sync::{Document, Kind, Lent, MAX_TRANSFER};
 
 use super::{AnyDoc, Doc, Lineage};
 use savepoint::Savepoint;
@@ -204,7 +202,7 @@ impl Rollback {
 
     /// Rebuilds the document as it was before the edit, and returns why the edit was refused. This costs as much as
     /// loading it. `None` if `stored` is needed but missing or incomplete: the node then treats the document as one
-    /// that [could not be read](crate::sync::Node::loaded).
+    /// that [could not be read](crdt_sync::Node::loaded).
     pub fn finish(self, lent: &mut Lent<AnyDoc>, stored: Option<AnyDoc>) -> Option<EditError> {
         let Before { kind, author, savepoint, .. } = *self.before;
         let stored = stored.filter(|doc| doc.kind() == kind);
@@ -269,7 +267,7 @@ fn check_delta(doc: &AnyDoc, before: &VersionVector, delta: &Delta) -> Result<()
     match doc {
         AnyDoc::Doc(_) | AnyDoc::Typed(_) => Doc::validate_authors(&delta.spans)?,
         #[cfg(feature = "automerge")]
-        AnyDoc::Automerge(_) => crate::interop::automerge::check_limits(delta).map_err(ApplyError::from)?,
+        AnyDoc::Automerge(_) => crate::automerge::check_limits(delta).map_err(ApplyError::from)?,
         _ => {}
     }
     Ok(())

@@ -19,13 +19,10 @@ use std::any::Any;
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::codec::DecodeError;
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::doc::Lineage;
-use crate::sync::Authors;
-use crate::sync::authors::section;
+use crdt_core::authors::{Authors, section};
+use crdt_core::codec::DecodeError;
+use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, VersionVector, messages};
+use crdt_doc::hosting::Lineage;
 
 pub use edit::{Ops, Prepared};
 use log::{Form, OpaqueLog};
@@ -145,7 +142,7 @@ impl TypedDoc {
 
     /// Makes all further edits on behalf of a *site*: a device that takes a new author id at each start.
     ///
-    /// All authors of a site share their rights to a [`BoundedCounter`](crate::counter::BoundedCounter). Only
+    /// All authors of a site share their rights to a [`BoundedCounter`](crdt_core::counter::BoundedCounter). Only
     /// one of them may run at a time, and it must have all edits of the earlier ones. The first 64 bits of `site`
     /// identify the site, and its authors must differ in their last 64 bits.
     ///

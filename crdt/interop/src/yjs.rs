@@ -40,14 +40,13 @@ mod view;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{DecodeError, Reader};
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::doc::{Lineage, Scalar, Value};
-use crate::sync::authors::section;
-use crate::sync::{Authors, MAX_CLIENTS};
+use crdt_core::authors::{Authors, section};
+use crdt_core::codec::{DecodeError, Reader};
+use crdt_core::context::DotRanges;
+use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
+use crdt_doc::hosting::Lineage;
+use crdt_doc::{Scalar, Value};
+use crdt_sync::MAX_CLIENTS;
 
 use block::{Block, IdFormat};
 pub use mask::Masked;

@@ -5,8 +5,8 @@
 //! cannot find out whether a document exists that it may not read. The peer is also told which documents it
 //! may write, so that it does not send what would be rejected.
 
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Interest, LinkId};
+use crate::node::Node;
+use crate::{DocId, Document, Interest, LinkId};
 
 /// What a peer is allowed to do. See [`Node::limit`].
 ///
@@ -67,7 +67,7 @@ impl Access {
 
 impl<D: Document> Node<D> {
     /// Limits what the peer on a link may do, for as long as the link lasts. Call it right after
-    /// [`Input::LinkUp`](crate::sync::Input::LinkUp). The caller has to authenticate the peer: the protocol
+    /// [`Input::LinkUp`](crate::Input::LinkUp). The caller has to authenticate the peer: the protocol
     /// proves nothing.
     ///
     /// To this peer, the node carries only what the peer may read. What the peer writes elsewhere is
@@ -129,14 +129,14 @@ impl<D: Document> Node<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ReplicaId;
-    use crate::doc::AnyDoc;
-    use crate::sync::frame::{Frame, Hello};
-    use crate::sync::{Config, Input, Kind, Output, Role};
+    use crate::frame::{Frame, Hello};
+    use crate::{Config, Input, Kind, Output, Role};
+    use crdt_core::ReplicaId;
+    use crdt_doc::Doc;
 
     const LINK: LinkId = LinkId(1);
 
-    fn node(n: u128, role: Role) -> Node<AnyDoc> {
+    fn node(n: u128, role: Role) -> Node<Doc> {
         Node::new(Config::new(ReplicaId::from_u128(n), "a peer", role), n as u64)
     }
 
@@ -144,8 +144,8 @@ mod tests {
         name.parse().unwrap()
     }
 
-    fn write(node: &mut Node<AnyDoc>, name: &str, key: &str) {
-        let put = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put(key, 1));
+    fn write(node: &mut Node<Doc>, name: &str, key: &str) {
+        let put = |doc: &mut Doc| doc.transact(0, |tx| tx.put(key, 1));
         node.edit(0, &doc(name), Kind::DOC, put).unwrap();
     }
 
@@ -154,15 +154,15 @@ mod tests {
         Access { read: below("menu/"), write: below("orders/"), daemon: false }
     }
 
-    fn link(daemon: &mut Node<AnyDoc>, other: &mut Node<AnyDoc>, access: Access) {
+    fn link(daemon: &mut Node<Doc>, other: &mut Node<Doc>, access: Access) {
         daemon.handle(0, Input::LinkUp { link: LINK, dialed: false });
         daemon.limit(LINK, access);
         other.handle(0, Input::LinkUp { link: LINK, dialed: true });
     }
 
     /// Carries messages and wakes both nodes, until neither has anything to send.
-    fn talk(a: &mut Node<AnyDoc>, b: &mut Node<AnyDoc>) {
-        fn carry(now: u64, from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>) -> bool {
+    fn talk(a: &mut Node<Doc>, b: &mut Node<Doc>) {
+        fn carry(now: u64, from: &mut Node<Doc>, to: &mut Node<Doc>) -> bool {
             let message = from.poll_transmit(now, LINK);
             message.map(|bytes| to.handle(now, Input::Frame { link: LINK, bytes })).is_some()
         }
@@ -187,7 +187,7 @@ mod tests {
         }
         link(&mut daemon, &mut app, Access { daemon: true, ..read_menu_write_orders() });
         talk(&mut daemon, &mut app);
-        let shows = |node: &Node<AnyDoc>, name: &str| node.doc(&doc(name)).unwrap().value().to_string();
+        let shows = |node: &Node<Doc>, name: &str| node.doc(&doc(name)).unwrap().value().to_string();
         assert_eq!(shows(&app, "orders/1"), r#"{"app":1,"daemon":1}"#);
         assert_eq!(shows(&daemon, "orders/1"), r#"{"app":1,"daemon":1}"#);
         assert_eq!(shows(&app, "menu/today"), r#"{"app":1,"daemon":1}"#);

@@ -14,15 +14,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::frame::{Frame, QueryFrame};
-use crate::sync::link::{Fault, Link};
-use crate::sync::node::Node;
-use crate::sync::quota::Quota;
-use crate::sync::{DocId, Document, Kind, LinkId, Millis, Output, Role};
-use crate::util::sort::LeanCollect;
+use crdt_core::util::sort::LeanCollect;
+use crdt_core::{ReplicaId, VersionVector};
+
+use crate::docs::slot::DocSlot;
+use crate::frame::{Frame, QueryFrame};
+use crate::link::{Fault, Link};
+use crate::node::Node;
+use crate::quota::Quota;
+use crate::{DocId, Document, Kind, LinkId, Millis, Output, Role};
 
 /// The maximum size of the open queries from one link, in version entries.
 const MAX_QUERY_ENTRIES: usize = 65_536;
@@ -499,9 +499,9 @@ impl<D: Document> Node<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doc::AnyDoc;
-    use crate::sync::frame::Hello;
-    use crate::sync::{Config, Input};
+    use crate::frame::Hello;
+    use crate::{Config, Input};
+    use crdt_doc::Doc;
 
     const LINK: LinkId = LinkId(1);
 
@@ -511,8 +511,8 @@ mod tests {
 
     /// A node linked to peer 2, of this role, which has named a document, and replicas 1 to 4 with indices
     /// from 0.
-    fn met(role: Role) -> Node<AnyDoc> {
-        let mut node: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
+    fn met(role: Role) -> Node<Doc> {
+        let mut node: Node<Doc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
         node.handle(0, Input::LinkUp { link: LINK, dialed: false });
         let hello = Hello::of(id(2), role);
         say(&mut node, &Frame::Hello(hello));
@@ -521,7 +521,7 @@ mod tests {
         node
     }
 
-    fn say(node: &mut Node<AnyDoc>, frame: &Frame) {
+    fn say(node: &mut Node<Doc>, frame: &Frame) {
         node.handle(0, Input::Frame { link: LINK, bytes: frame.to_bytes() });
         assert!(node.links.contains_key(&LINK), "{frame:?}");
     }

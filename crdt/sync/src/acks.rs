@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::clock::version::VersionVector;
-use crate::sync::frame::{Entry, Frame};
-use crate::sync::link::Fault;
-use crate::sync::link::doc_index::DocLinks;
-use crate::sync::node::Node;
-use crate::sync::summaries::Subject;
-use crate::sync::{DocId, Document, LinkId, MAX_VERSION_ENTRIES, Millis, Role};
+use crdt_core::VersionVector;
+
+use crate::frame::{Entry, Frame};
+use crate::link::Fault;
+use crate::link::doc_index::DocLinks;
+use crate::node::Node;
+use crate::summaries::Subject;
+use crate::{DocId, Document, LinkId, MAX_VERSION_ENTRIES, Millis, Role};
 
 /// How many unconfirmed documents a client announces per digest. It may have edited very many, and a daemon
 /// without a disk never acknowledges them.

@@ -17,11 +17,11 @@ mod scoped_index;
 pub mod sketch;
 pub(super) mod sketch_exchange;
 
-use crate::sync::anti_entropy::change_feed::{ChangeFeed, PeerCursors};
-use crate::sync::anti_entropy::reconcile::Item;
-use crate::sync::anti_entropy::scoped_index::ScopedIndexes;
-use crate::sync::anti_entropy::sketch::{Fleet, Sketch};
-use crate::sync::{DocId, Interest, Millis};
+use crate::anti_entropy::change_feed::{ChangeFeed, PeerCursors};
+use crate::anti_entropy::reconcile::Item;
+use crate::anti_entropy::scoped_index::ScopedIndexes;
+use crate::anti_entropy::sketch::{Fleet, Sketch};
+use crate::{DocId, Interest, Millis};
 
 /// The summaries of a node's documents that anti-entropy needs. They are updated with each change, so that a
 /// comparison scans nothing. The index of all documents is part of `Docs`.

@@ -16,12 +16,12 @@ mod users;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::delta::{ApplyError, Delta};
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::presence::PresenceState;
-use crate::sync::{DocId, Document, Interest, LinkId, Millis, Role};
+use crdt_core::{ApplyError, Delta, ReplicaId, Span};
+
+use crate::link::Fault;
+use crate::node::Node;
+use crate::presence::PresenceState;
+use crate::{DocId, Document, Interest, LinkId, Millis, Role};
 
 use doubts::Doubts;
 pub use records::{Attribution, Authors, Basis};
@@ -130,7 +130,7 @@ impl<D: Document> Node<D> {
     /// [`limit`](Self::limit).
     ///
     /// The events of a client are attributed to its subject, and the id in its greeting comes to belong to that
-    /// subject in each document that it writes. A peer without [`Access::daemon`](crate::sync::Access::daemon)
+    /// subject in each document that it writes. A peer without [`Access::daemon`](crate::Access::daemon)
     /// can use an id that belongs to another subject only as far as [`Sender`] allows.
     ///
     /// ```

@@ -9,11 +9,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::clock::id::ReplicaId;
-use crate::sync::frame::Frame;
-use crate::sync::link::{Fault, Link};
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_BROADCAST_BYTES, Millis, Output, Role};
+use crdt_core::ReplicaId;
+
+use crate::frame::Frame;
+use crate::link::{Fault, Link};
+use crate::node::Node;
+use crate::{DocId, Document, Kind, LinkId, MAX_BROADCAST_BYTES, Millis, Output, Role};
 
 /// How many bytes of broadcasts may wait for one link, or for the shell; beyond that, the oldest are dropped.
 const MAX_BACKLOG_BYTES: usize = 8 << 20;

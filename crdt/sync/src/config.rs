@@ -1,9 +1,10 @@
 //! The settings of a node: its identity, its [`Role`], the documents that it wants, and its timers.
 
-use crate::clock::id::ReplicaId;
-use crate::sync::{DocId, Fleet, Interest, Millis};
+use crdt_core::ReplicaId;
+
+use crate::{DocId, Fleet, Interest, Millis};
 #[cfg(doc)]
-use crate::sync::{Node, Output};
+use crate::{Node, Output};
 
 /// The settings of a `Node`.
 ///

@@ -4,7 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::sync::anti_entropy::reconcile;
+use crdt_core::messages;
+
+use crate::anti_entropy::reconcile;
 
 /// The name of a document: 1 to 640 bytes of UTF-8 without control characters, such as `notes/shopping`.
 ///

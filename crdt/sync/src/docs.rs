@@ -21,12 +21,13 @@ use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use crate::clock::version::VersionVector;
-use crate::sync::anti_entropy::reconcile::{Index, Item, Total};
-use crate::sync::docs::catalogue::{Catalogue, Entry, Page};
-use crate::sync::docs::prefix_index::PrefixIndex;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::{DocId, Document, Interest, Kind};
+use crdt_core::VersionVector;
+
+use crate::anti_entropy::reconcile::{Index, Item, Total};
+use crate::docs::catalogue::{Catalogue, Entry, Page};
+use crate::docs::prefix_index::PrefixIndex;
+use crate::docs::slot::DocSlot;
+use crate::{DocId, Document, Interest, Kind};
 
 /// The kind assumed for a document that the disk could not report: no program has documents of this kind.
 const UNREADABLE: Kind = Kind(u8::MAX);

@@ -1,11 +1,11 @@
 //! What a node needs from the documents that it hosts: the [`Document`] trait, and the [`Kind`] that tells
 //! document types apart.
 
-use crate::clock::id::ReplicaId;
-use crate::delta::{ApplyError, Delta, Replicated};
-use crate::sync::Authors;
+use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, messages};
+
+use crate::Authors;
 #[cfg(doc)]
-use crate::sync::{Config, Node};
+use crate::{Config, Node};
 
 /// The kind of a document, which determines how it merges; the number is used by the protocol and on disk.
 ///
@@ -28,7 +28,7 @@ impl Kind {
     pub const YJS: Kind = Kind(2);
     /// The tombstone of a [deleted](Node::delete) document. It replaces a document of any other kind.
     pub const DELETED: Kind = Kind(3);
-    /// A [`TypedDoc`](crate::typed::TypedDoc), which holds any other CRDT.
+    /// A `TypedDoc`, which holds any other CRDT.
     pub const TYPED: Kind = Kind(4);
 
     /// Describes a document of this kind, for error messages.

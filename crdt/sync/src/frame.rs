@@ -3,13 +3,13 @@
 //! A message is one or more frames, each encoded as `[type][length][body]`. Frames of unknown type are
 //! skipped. Documents and replicas appear as indices into the sender's [dictionary](super::link::wire).
 
-use crate::clock::id::{Dot, ReplicaId};
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::delta::Delta;
-use crate::sync::anti_entropy::reconcile::Message;
-use crate::sync::anti_entropy::sketch::{CELLS, Cell, Estimate};
-use crate::sync::summaries::VersionFrame;
-use crate::sync::{
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{Delta, Dot, ReplicaId};
+
+use crate::anti_entropy::reconcile::Message;
+use crate::anti_entropy::sketch::{CELLS, Cell, Estimate};
+use crate::summaries::VersionFrame;
+use crate::{
     DocId, Interest, Kind, MAX_BROADCAST_BYTES, MAX_FRAME_ENTRIES, MAX_INTERESTS, MAX_PRESENCE_BYTES, Role,
 };
 
@@ -605,9 +605,9 @@ fn rest(r: &mut Reader<'_>) -> Result<Vec<u8>, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sync::Fleet;
-    use crate::sync::anti_entropy::reconcile::{Item, VersionHash};
-    use crate::sync::anti_entropy::sketch::Sketch;
+    use crate::Fleet;
+    use crate::anti_entropy::reconcile::{Item, VersionHash};
+    use crate::anti_entropy::sketch::Sketch;
     use proptest::prelude::*;
 
     fn hex(frame: &Frame) -> String {

@@ -3,12 +3,13 @@
 use std::fmt::{Debug, Display};
 use std::sync::Arc;
 
-use crate::delta::Delta;
+use crdt_core::Delta;
+
 #[cfg(doc)]
-use crate::sync::Output;
-use crate::sync::node::Node;
-use crate::sync::withholding::refused_frame;
-use crate::sync::{DocId, Document, Kind, LinkId, Withholding};
+use crate::Output;
+use crate::node::Node;
+use crate::withholding::refused_frame;
+use crate::{DocId, Document, Kind, LinkId, Withholding};
 
 /// This many refusals are staged at once on one link. Later ones wait in a bounded table, because the client may
 /// never read the frames.

@@ -1,8 +1,9 @@
 //! [`Interest`]: a set of documents, given by names and prefixes, that a peer wants, carries or may access.
 
-use crate::sync::DocId;
-use crate::sync::anti_entropy::reconcile;
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+
+use crate::DocId;
+use crate::anti_entropy::reconcile;
 
 /// The documents that a peer wants to receive. A daemon carries exactly these.
 ///

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
+use crdt_core::{Delta, ReplicaId, Span, VersionVector};
+
 #[cfg(doc)]
-use crate::sync::{Config, Node, Offloaded};
-use crate::sync::{DocId, Kind, Millis, Role};
+use crate::{Config, Node, Offloaded};
+use crate::{DocId, Kind, Millis, Role};
 
 /// An event that the shell reports to a [`Node`].
 ///

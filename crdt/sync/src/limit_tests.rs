@@ -1,19 +1,17 @@
 //! Tests that a misbehaving peer cannot make a node use unbounded memory or time.
 
-use crate::clock::id::ReplicaId;
-use crate::codec::{Reader, Writer};
-use crate::delta::{Delta, Replicated};
-use crate::doc::{AnyDoc, Doc};
-use crate::sync::ack_query::MAX_ANSWERS;
-use crate::sync::anti_entropy::reconcile::{Item, MAX_ENTRIES, Message, NAMED_AT_ONCE, Prefix};
-use crate::sync::frame::{Digest, Entry, Frame, Hello, QueryFrame};
-use crate::sync::gossip::plumtree::MAX_TIMEOUT_FACTOR;
-use crate::sync::link::peer_doc::DOC_OVERHEAD;
-use crate::sync::node::progress::{MAX_CHARGED, MIN_CHARGED_PER_LANE};
-use crate::sync::presence::{MAX_PRESENCES, MAX_PRESENCES_OF_ONE};
-use crate::sync::{
-    Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, MAX_TRANSFER, Node, Output, Role,
-};
+use crdt_core::codec::{Reader, Writer};
+use crdt_core::{Delta, ReplicaId, Replicated};
+use crdt_doc::Doc;
+
+use crate::ack_query::MAX_ANSWERS;
+use crate::anti_entropy::reconcile::{Item, MAX_ENTRIES, Message, NAMED_AT_ONCE, Prefix};
+use crate::frame::{Digest, Entry, Frame, Hello, QueryFrame};
+use crate::gossip::plumtree::MAX_TIMEOUT_FACTOR;
+use crate::link::peer_doc::DOC_OVERHEAD;
+use crate::node::progress::{MAX_CHARGED, MIN_CHARGED_PER_LANE};
+use crate::presence::{MAX_PRESENCES, MAX_PRESENCES_OF_ONE};
+use crate::{Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, MAX_TRANSFER, Node, Output, Role};
 
 /// Versions that a peer reports as safe are stored like those that it reports to have, so they count the
 /// same. They used to be limited for each document only, which allowed a hundred gigabytes for one
@@ -22,7 +20,7 @@ use crate::sync::{
 fn acks_are_bounded_as_claims_are_and_those_of_all_peers() {
     const WRITERS: u64 = 1 << 15;
     let id = ReplicaId::from_u128;
-    let mut node: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
+    let mut node: Node<Doc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
     let version: Vec<Entry> = (0..WRITERS).map(|ix| (ix, 1)).collect();
     let mut claim = |link: LinkId, docs: u64| {
         node.handle(0, Input::LinkUp { link, dialed: false });
@@ -51,7 +49,7 @@ fn id(n: u64) -> ReplicaId {
 }
 
 /// A daemon, and what a daemon on one link has told it: the name of `a` and of this many replicas.
-pub(super) fn met(replicas: u64) -> Node<AnyDoc> {
+pub(super) fn met(replicas: u64) -> Node<Doc> {
     let mut node = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
     link_up(&mut node, LinkId(1));
     say(&mut node, 0, &Frame::DefineDoc { kind: Kind::DOC, name: "a".parse().unwrap() });
@@ -59,13 +57,13 @@ pub(super) fn met(replicas: u64) -> Node<AnyDoc> {
     node
 }
 
-pub(super) fn link_up(node: &mut Node<AnyDoc>, link: LinkId) {
+pub(super) fn link_up(node: &mut Node<Doc>, link: LinkId) {
     node.handle(0, Input::LinkUp { link, dialed: false });
     let hello = Frame::Hello(Hello::of(id(link.0 + 1), Role::Daemon));
     node.handle(0, Input::Frame { link, bytes: hello.to_bytes() });
 }
 
-fn say(node: &mut Node<AnyDoc>, now: u64, frame: &Frame) {
+fn say(node: &mut Node<Doc>, now: u64, frame: &Frame) {
     node.handle(now, Input::Frame { link: LinkId(1), bytes: frame.to_bytes() });
     assert!(node.links.contains_key(&LinkId(1)), "{frame:?}");
 }
@@ -90,7 +88,7 @@ fn what_waits_for_a_peer_that_reads_nothing_is_bounded() {
     let mut node = met(MAX_PRESENCES as u64);
     link_up(&mut node, LinkId(2));
     say(&mut node, 0, &Frame::Have { doc: 0, version: vec![], ages: vec![] });
-    let waits = |node: &Node<AnyDoc>| {
+    let waits = |node: &Node<Doc>| {
         let link = node.links.get(&LinkId(2)).unwrap();
         (link.queries.queued_questions(), link.presence.queued())
     };
@@ -144,7 +142,7 @@ fn speak_of(many: usize, say: impl Fn(u64) -> Frame, kind: Kind) -> (usize, usiz
     (said, kept)
 }
 
-fn say_all(node: &mut Node<AnyDoc>, frames: &[Frame]) {
+fn say_all(node: &mut Node<Doc>, frames: &[Frame]) {
     let bytes = frames.iter().flat_map(Frame::to_bytes).collect();
     node.handle(0, Input::Frame { link: LinkId(1), bytes });
 }
@@ -161,8 +159,8 @@ fn of_so_many_documents_that_a_peer_speaks_of_something_is_kept() {
     assert!((MOST / 2..=MOST).contains(&said) && kept == said, "{kept} of {said}");
 }
 
-fn write(node: &mut Node<AnyDoc>, name: &str) {
-    let put = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+fn write(node: &mut Node<Doc>, name: &str) {
+    let put = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", 1));
     node.edit(0, &name.parse().unwrap(), Kind::DOC, put).unwrap();
 }
 
@@ -172,7 +170,7 @@ fn write(node: &mut Node<AnyDoc>, name: &str) {
 fn a_few_bytes_do_not_cost_a_look_at_all_documents() {
     let mut node = met(0);
     (0..1_000).for_each(|n| write(&mut node, &format!("n/{n}")));
-    let named = |node: &Node<AnyDoc>| {
+    let named = |node: &Node<Doc>| {
         let link = node.links.get(&LinkId(1)).unwrap();
         (link.announcements.len(), link.docs.len())
     };
@@ -196,7 +194,7 @@ fn a_few_bytes_do_not_cost_a_look_at_all_documents() {
     }
 }
 
-fn fragment(node: &mut Node<AnyDoc>, now: u64, link: LinkId, offset: usize, len: usize) {
+fn fragment(node: &mut Node<Doc>, now: u64, link: LinkId, offset: usize, len: usize) {
     let frame =
         Frame::Fragment { doc: 0, total: MAX_TRANSFER as u64, offset: offset as u64, bytes: vec![7; len] };
     node.handle(now, Input::Frame { link, bytes: frame.to_bytes() });
@@ -247,7 +245,7 @@ fn what_was_announced_and_does_not_come_is_asked_for_a_few_at_a_time() {
         say(&mut node, 0, &Frame::DefineDoc { kind: Kind::DOC, name });
         say(&mut node, 0, &Frame::Have { doc, version: vec![(0, 1)], ages: vec![] });
     }
-    let asked = |node: &Node<AnyDoc>| node.links.get(&LinkId(1)).unwrap().requests.queued();
+    let asked = |node: &Node<Doc>| node.links.get(&LinkId(1)).unwrap().requests.queued();
     let now = node.config.want_delay * MAX_TIMEOUT_FACTOR;
     node.handle(now, Input::Wake);
     assert!((1..=256).contains(&asked(&node)));
@@ -277,7 +275,7 @@ fn what_waits_for_its_ground_goes_with_its_link() {
 
     // The same while the document is still being loaded from disk.
     let (doc, mut node): (DocId, _) = ("a".parse().unwrap(), met(1));
-    let stored = AnyDoc::create(Kind::DOC, id(1)).unwrap();
+    let stored = Doc::create(Kind::DOC, id(1)).unwrap();
     node.park(doc.clone(), Kind::DOC, [(id(200), 1)].into_iter().collect());
     say(&mut node, 0, &Frame::Delta { doc: 0, spans: vec![(0, 1, 1)], others: vec![], body });
     node.handle(0, Input::LinkDown { link: LinkId(1) });
@@ -339,7 +337,7 @@ fn a_link_that_the_other_side_dialed_leaves_the_first_alone() {
 /// when that link ended; and its upload started again.
 #[test]
 fn who_is_here_again_stays_and_goes_on() {
-    let mut node: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
+    let mut node: Node<Doc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
     let hello = Frame::Hello(Hello::of(id(2), Role::Client)).to_bytes();
     let doc = Frame::DefineDoc { kind: Kind::DOC, name: "a".parse().unwrap() }.to_bytes();
     for link in [LinkId(1), LinkId(2)] {
@@ -353,7 +351,7 @@ fn who_is_here_again_stays_and_goes_on() {
         }
     }
     assert!(node.links.get(&LinkId(2)).unwrap().transfers.has_resume());
-    let shown = |node: &Node<AnyDoc>| node.presence(&"a".parse().unwrap()).len();
+    let shown = |node: &Node<Doc>| node.presence(&"a".parse().unwrap()).len();
     node.handle(0, Input::LinkDown { link: LinkId(1) });
     assert_eq!(shown(&node), 1);
     node.handle(0, Input::LinkDown { link: LinkId(2) });
@@ -365,11 +363,11 @@ fn who_is_here_again_stays_and_goes_on() {
 #[test]
 fn what_is_not_safe_yet_costs_nothing_for_each_document() {
     for ill in [false, true] {
-        let mut node: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
+        let mut node: Node<Doc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
         (0..1_000).for_each(|n| write(&mut node, &format!("n/{n}")));
         let mut docs: Vec<DocId> = node.versions().map(|(doc, ..)| doc.clone()).collect();
         let last = docs.pop().unwrap();
-        let store = |node: &mut Node<AnyDoc>, doc: &DocId| {
+        let store = |node: &mut Node<Doc>, doc: &DocId| {
             let version = node.version(doc).unwrap().clone();
             node.handle(0, Input::Durable { doc: doc.clone(), version });
         };
@@ -379,7 +377,7 @@ fn what_is_not_safe_yet_costs_nothing_for_each_document() {
         let hash = node.digest(LinkId(1));
         let digest = Frame::Digest(Digest { hash, cursor: 0, estimate: None });
         say(&mut node, 0, &digest);
-        let told = |node: &Node<AnyDoc>| {
+        let told = |node: &Node<Doc>| {
             let link = node.links.get(&LinkId(1)).unwrap();
             let (acks, ack_all) = link.acks.queued();
             (link.docs.len(), acks, ack_all)

@@ -17,30 +17,30 @@ pub(super) mod wire;
 
 use std::sync::Arc;
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::sync::ack_query::LinkQueries;
-use crate::sync::acks::LinkAcks;
-use crate::sync::anti_entropy::change_feed::FeedCursor;
-use crate::sync::anti_entropy::differences::Differences;
-use crate::sync::anti_entropy::digest::DigestExchange;
-use crate::sync::anti_entropy::range_exchange::RangeExchange;
-use crate::sync::anti_entropy::sketch_exchange::SketchExchange;
-use crate::sync::authors::LinkAuthors;
-use crate::sync::broadcast::LinkBroadcasts;
-use crate::sync::gossip::announce::Announcements;
-use crate::sync::gossip::link_tree::LinkTree;
-use crate::sync::gossip::requests::Requests;
-use crate::sync::link::handshake::{Capabilities, Handshake};
-use crate::sync::link::peer_docs::PeerDocs;
-use crate::sync::link::scope::Scope;
-use crate::sync::link::send_queue::SendQueue;
-use crate::sync::link::transfer::Transfers;
-use crate::sync::link::wire::Wire;
-use crate::sync::presence::LinkPresence;
-use crate::sync::summaries::Summaries;
-use crate::sync::withholding::LinkWithholding;
-use crate::sync::{DocId, Gate, Interest, Kind, Millis};
+use crdt_core::{ReplicaId, Span, VersionVector};
+
+use crate::ack_query::LinkQueries;
+use crate::acks::LinkAcks;
+use crate::anti_entropy::change_feed::FeedCursor;
+use crate::anti_entropy::differences::Differences;
+use crate::anti_entropy::digest::DigestExchange;
+use crate::anti_entropy::range_exchange::RangeExchange;
+use crate::anti_entropy::sketch_exchange::SketchExchange;
+use crate::authors::LinkAuthors;
+use crate::broadcast::LinkBroadcasts;
+use crate::gossip::announce::Announcements;
+use crate::gossip::link_tree::LinkTree;
+use crate::gossip::requests::Requests;
+use crate::link::handshake::{Capabilities, Handshake};
+use crate::link::peer_docs::PeerDocs;
+use crate::link::scope::Scope;
+use crate::link::send_queue::SendQueue;
+use crate::link::transfer::Transfers;
+use crate::link::wire::Wire;
+use crate::presence::LinkPresence;
+use crate::summaries::Summaries;
+use crate::withholding::LinkWithholding;
+use crate::{DocId, Gate, Interest, Kind, Millis};
 
 /// The reason why a link must be closed.
 pub(crate) type Fault = String;

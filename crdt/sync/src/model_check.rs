@@ -1,11 +1,11 @@
 //! Support for model checking a [`Node`]: normalizing its state so that equivalent nodes compare equal, and
 //! injecting bugs to test the checker.
 
-use crate::clock::id::Span;
-use crate::clock::version::VersionVector;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::link::Fault;
-use crate::sync::{DocId, Document, Kind, LinkId, Millis, Node};
+use crdt_core::{Span, VersionVector};
+
+use crate::docs::slot::DocSlot;
+use crate::link::Fault;
+use crate::{DocId, Document, Kind, LinkId, Millis, Node};
 
 /// For a checker, a deadline further away than this never comes.
 const NEVER: Millis = 1 << 30;

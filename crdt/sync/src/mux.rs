@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::sync::{Config, DocId, Document, Input, Lane, LinkId, Millis, Node, Output, Role};
+use crate::{Config, DocId, Document, Input, Lane, LinkId, Millis, Node, Output, Role};
 
 const LANES: usize = Lane::COUNT as usize;
 

@@ -13,29 +13,29 @@ mod transmit;
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
 
-use crate::clock::id::Span;
-use crate::delta::{Applied, ApplyError, Delta};
-use crate::sync::ack_query::AckQueries;
-use crate::sync::acks::Acks;
-use crate::sync::anti_entropy::AntiEntropy;
-use crate::sync::authors::AuthorChecks;
-use crate::sync::broadcast::Broadcasts;
-use crate::sync::docs::Docs;
-use crate::sync::docs::cache::DocCache;
-use crate::sync::docs::clock_skew::ClockSkew;
-use crate::sync::docs::offload::Offload;
-use crate::sync::docs::pending::PendingBudget;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::docs::tombstone::RecentlyDeleted;
-use crate::sync::gossip::plumtree::Plumtree;
-use crate::sync::link::doc_index::DocLinks;
-use crate::sync::link::resume::Unfinished;
-use crate::sync::link::table::Links;
-use crate::sync::link::wire::DEFAULT_DOC_INDICES;
-use crate::sync::node::jitter::Jitter;
-use crate::sync::presence::Presences;
-use crate::sync::traffic::TrafficByRole;
-use crate::sync::{
+use crdt_core::{Applied, ApplyError, Delta, Span};
+
+use crate::ack_query::AckQueries;
+use crate::acks::Acks;
+use crate::anti_entropy::AntiEntropy;
+use crate::authors::AuthorChecks;
+use crate::broadcast::Broadcasts;
+use crate::docs::Docs;
+use crate::docs::cache::DocCache;
+use crate::docs::clock_skew::ClockSkew;
+use crate::docs::offload::Offload;
+use crate::docs::pending::PendingBudget;
+use crate::docs::slot::DocSlot;
+use crate::docs::tombstone::RecentlyDeleted;
+use crate::gossip::plumtree::Plumtree;
+use crate::link::doc_index::DocLinks;
+use crate::link::resume::Unfinished;
+use crate::link::table::Links;
+use crate::link::wire::DEFAULT_DOC_INDICES;
+use crate::node::jitter::Jitter;
+use crate::presence::Presences;
+use crate::traffic::TrafficByRole;
+use crate::{
     Config, DocId, Document, Input, Interest, Kind, LinkId, MAX_INTERESTS, MAX_LOCAL_WRITERS, Millis,
     OpenError, Output, Role, withholding,
 };
@@ -75,7 +75,7 @@ use crate::sync::{
 pub struct Node<D> {
     pub(super) config: Config,
     /// The id under which local edits are made.
-    pub(super) author: crate::ReplicaId,
+    pub(super) author: crdt_core::ReplicaId,
     pub(super) rng: Jitter,
     pub(super) outputs: VecDeque<Output>,
 
@@ -111,7 +111,7 @@ pub struct Node<D> {
     max_doc_indices: usize,
     closed_traffic: TrafficByRole,
     #[cfg(feature = "testkit")]
-    pub(super) injected_bug: Option<crate::sync::InjectedBug>,
+    pub(super) injected_bug: Option<crate::InjectedBug>,
 }
 
 impl<D: Document> Node<D> {
@@ -468,7 +468,7 @@ impl<D: Document> Node<D> {
 
     #[cfg(any(test, feature = "testkit"))]
     pub(super) fn set_max_doc_indices(&mut self, docs: usize) {
-        self.max_doc_indices = docs.clamp(1, crate::sync::link::wire::MAX_DOC_INDICES);
+        self.max_doc_indices = docs.clamp(1, crate::link::wire::MAX_DOC_INDICES);
     }
 
     /// Forgets the random state and the traffic of closed links, for the model checker.

@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::delta::Delta;
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{Delta, Dot, ReplicaId, Span, VersionVector};
 
 /// The version of a document that other peers have, and how the remaining events divide into edits. With it, an app
 /// can count its unsynced edits while it is offline, and after a restart.

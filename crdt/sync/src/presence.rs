@@ -6,13 +6,14 @@ mod relay;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::clock::id::ReplicaId;
-use crate::sync::frame::{AGE_STEP, Frame};
-use crate::sync::link::Fault;
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::node::Node;
-use crate::sync::quota::Quota;
-use crate::sync::{
+use crdt_core::ReplicaId;
+
+use crate::frame::{AGE_STEP, Frame};
+use crate::link::Fault;
+use crate::link::handshake::Capabilities;
+use crate::node::Node;
+use crate::quota::Quota;
+use crate::{
     DocId, Document, Interest, Kind, LinkId, MAX_PRESENCE_BYTES, Millis, Output, PRESENCE_INTERVAL, Role,
     SMALL_PRESENCE_BYTES,
 };
@@ -344,7 +345,7 @@ impl<D: Document> Node<D> {
 
     /// Sets the presence of somebody who is connected through this daemon, such as a client with another
     /// protocol; `None` ends it. `clock` must grow with each of their messages, through whichever daemon, and
-    /// the latest counts. Renew it regularly: it ends [`presence_ttl`](crate::sync::Config::presence_ttl)
+    /// the latest counts. Renew it regularly: it ends [`presence_ttl`](crate::Config::presence_ttl)
     /// after the last message.
     ///
     /// Returns the latest known clock of that client: a later one if this message was too late, 0 if there is

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::id::ReplicaId;
+use crdt_core::ReplicaId;
 
 /// How much of a table each replica uses.
 #[derive(Clone, Debug, Default)]

@@ -11,13 +11,14 @@ mod table;
 
 use std::collections::BTreeMap;
 
-use crate::clock::version::VersionVector;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::frame::Frame;
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::link::{Fault, Link};
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_FRAME_ENTRIES, Millis};
+use crdt_core::VersionVector;
+
+use crate::docs::slot::DocSlot;
+use crate::frame::Frame;
+use crate::link::handshake::Capabilities;
+use crate::link::{Fault, Link};
+use crate::node::Node;
+use crate::{DocId, Document, Kind, LinkId, MAX_FRAME_ENTRIES, Millis};
 use frame::{Body, MAX_CELLS, Summary};
 pub(crate) use frame::{Subject, VersionFrame};
 use table::PARTS;

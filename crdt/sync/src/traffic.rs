@@ -2,7 +2,7 @@
 
 use std::ops::AddAssign;
 
-use crate::sync::Role;
+use crate::Role;
 
 /// The traffic of one link, or the sum over all links that a node ever had.
 ///

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::sync::frame::{Frame, MAX_LABEL};
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, Millis, Output, Role};
+use crdt_core::{ReplicaId, VersionVector};
+
+use crate::frame::{Frame, MAX_LABEL};
+use crate::link::Fault;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, Millis, Output, Role};
 
 /// How many messages wait for one link, or for the shell.
 const MAX_WAITING: usize = 4096;

@@ -39,17 +39,14 @@
 //! ```
 
 use ::arbitrary::{Arbitrary, Result, Unstructured};
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::dvv::DottedVersionVector;
+use crdt_core::matrix::MatrixClock;
+use crdt_core::replica::{Change, Replica};
+use crdt_core::{Delta, Dot, Hlc, ReplicaId, Span, VersionVector};
+use crdt_doc::{Doc, Scalar, Value};
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::dvv::DottedVersionVector;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::matrix::MatrixClock;
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::doc::{Doc, Scalar, Value};
-use crate::replica::{Change, Replica};
-use crate::testkit::{Deltas, Edited, Pick, Schedule};
+use crate::{Deltas, Edited, Pick, Schedule};
 
 /// How deep values nest.
 const DEPTH: usize = 4;
@@ -184,7 +181,7 @@ fn value(bytes: &mut Unstructured<'_>, depth: usize) -> Result<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::set::AwSet;
+    use crdt_core::set::AwSet;
     use proptest::prelude::*;
 
     proptest! {
@@ -194,7 +191,7 @@ mod tests {
             let mut from = Unstructured::new(&bytes);
             let mut doc = Doc::new(ReplicaId::from_u128(90));
             let delta = Delta::arbitrary(&mut from).unwrap();
-            let novel = crate::Replicated::apply(&mut doc, &delta).unwrap().novel;
+            let novel = crdt_core::Replicated::apply(&mut doc, &delta).unwrap().novel;
             prop_assert_eq!(novel, delta.spans);
             let change = Change::<AwSet<u8>>::arbitrary(&mut from).unwrap();
             let mut set = Replica::<AwSet<u8>>::new(ReplicaId::from_u128(90));
@@ -202,9 +199,9 @@ mod tests {
             let taken = set.delta_since(&VersionVector::new());
             prop_assert_eq!(taken.events(), change.events());
             let seen = CausalContext::arbitrary(&mut from).unwrap();
-            prop_assert_eq!(crate::codec::from_bytes::<CausalContext>(&crate::codec::to_bytes(&seen)).unwrap(), seen);
+            prop_assert_eq!(crdt_core::codec::from_bytes::<CausalContext>(&crdt_core::codec::to_bytes(&seen)).unwrap(), seen);
             let value = DottedVersionVector::<u8>::arbitrary(&mut from).unwrap();
-            prop_assert_eq!(crate::codec::from_bytes::<DottedVersionVector<u8>>(&crate::codec::to_bytes(&value)).unwrap(), value);
+            prop_assert_eq!(crdt_core::codec::from_bytes::<DottedVersionVector<u8>>(&crdt_core::codec::to_bytes(&value)).unwrap(), value);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Gives a fuzz target access to the private frame codec of the sync protocol.
 
-use crate::codec::Reader;
-use crate::sync::frame::Frame;
+use crdt_core::codec::Reader;
+use crdt_sync::frame::Frame;
 
 /// Decodes sync protocol frames from arbitrary bytes until the first error, and asserts that each survives a
 /// round trip. Returns the re-encoded frames. Frames of unknown types are skipped.

@@ -5,6 +5,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use crdt_core::messages;
+
 use super::faces::Faces;
 use super::guide::{BATCH, Batch, Guides, Outcome};
 use super::law::{Broken, Law};

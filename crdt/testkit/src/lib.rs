@@ -1,6 +1,6 @@
 //! The convergence kit: randomized and exhaustive testing for CRDTs, including your own.
 //!
-//! Implement [`Model`] for your type, and [`fuzz_crdt!`](crate::fuzz_crdt) turns it into a test. The kit runs
+//! Implement [`Model`] for your type, and `fuzz_crdt!` turns it into a test. The kit runs
 //! *schedules* of edits, exchanges and faults on several replicas, and checks each [`Law`] along the way.
 //! When a law fails, the kit shrinks the schedule to a small counterexample and draws it.
 //!
@@ -39,7 +39,7 @@
 //!
 //! | To | Use |
 //! |---|---|
-//! | test a type | [`fuzz_crdt!`](crate::fuzz_crdt), [`Kit`] |
+//! | test a type | `fuzz_crdt!`, [`Kit`] |
 //! | test its deltas, operations and encoding | [`Deltas`], [`Ops`], [`Codec`]; `fuzz_crdt!(name: Type, deltas, ops, codec)` |
 //! | check it against a specification or an invariant | [`Spec`], [`Model::invariant`] |
 //! | make sure that the schedules reach the hard cases | [`Model::SITUATIONS`], [`reach`] |

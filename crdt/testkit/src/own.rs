@@ -2,19 +2,20 @@
 
 use std::fmt::Debug;
 
+use crdt_core::codec::{Decode, Encode};
+use crdt_core::counter::{BoundedCounter, GCounter, PnCounter};
+use crdt_core::dots::{Cx, DotStore};
+use crdt_core::flag::{DwFlag, EwFlag};
+use crdt_core::log::Log;
+use crdt_core::map::{GMap, LwwMap, OrMap};
+use crdt_core::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
+use crdt_core::replica::{Change, Replica};
+use crdt_core::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crdt_core::traits::StateCrdt;
+use crdt_core::{ReplicaId, VersionVector};
+
 use super::model::{Codec, Deltas, Model, Ops, Pick};
 use super::situation::reach_if;
-use crate::codec::{Decode, Encode};
-use crate::dots::{Cx, DotStore};
-use crate::replica::{Change, Replica};
-use crate::traits::StateCrdt;
-use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
-use crate::types::flag::{DwFlag, EwFlag};
-use crate::types::log::Log;
-use crate::types::map::{GMap, LwwMap, OrMap};
-use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
-use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
-use crate::{ReplicaId, VersionVector};
 
 pub use doc::edit_doc;
 
@@ -72,39 +73,39 @@ macro_rules! edited {
     };
 }
 
-/// The faces of a document that is [`Replicated`](crate::Replicated). An operation is the delta of one edit; those that come
+/// The faces of a document that is [`Replicated`](crdt_core::Replicated). An operation is the delta of one edit; those that come
 /// early are refused and change nothing, so they are to come in causal order.
 macro_rules! by_deltas {
     ($doc:ty) => {
-        impl crate::testkit::model::Deltas for $doc {
-            type Version = crate::VersionVector;
-            type Delta = crate::Delta;
+        impl crate::model::Deltas for $doc {
+            type Version = crdt_core::VersionVector;
+            type Delta = crdt_core::Delta;
 
-            fn version(&self) -> crate::VersionVector {
-                crate::Replicated::version(self).clone()
+            fn version(&self) -> crdt_core::VersionVector {
+                crdt_core::Replicated::version(self).clone()
             }
 
-            fn delta_since(&self, since: &crate::VersionVector) -> crate::Delta {
-                crate::Replicated::delta_since(self, since)
+            fn delta_since(&self, since: &crdt_core::VersionVector) -> crdt_core::Delta {
+                crdt_core::Replicated::delta_since(self, since)
             }
 
-            fn apply_delta(&mut self, delta: &crate::Delta) {
-                let result = crate::Replicated::apply(self, delta);
+            fn apply_delta(&mut self, delta: &crdt_core::Delta) {
+                let result = crdt_core::Replicated::apply(self, delta);
                 assert!(result.is_ok(), "a valid delta must be accepted: {result:?}");
             }
         }
 
-        impl crate::testkit::model::Ops for $doc {
-            type Op = crate::Delta;
+        impl crate::model::Ops for $doc {
+            type Op = crdt_core::Delta;
 
-            fn prepare(&mut self, now: u64, command: &Self::Command) -> crate::Delta {
-                let before = crate::Replicated::version(self).clone();
+            fn prepare(&mut self, now: u64, command: &Self::Command) -> crdt_core::Delta {
+                let before = crdt_core::Replicated::version(self).clone();
                 Model::edit(self, now, command);
-                crate::Replicated::delta_since(self, &before)
+                crdt_core::Replicated::delta_since(self, &before)
             }
 
-            fn effect(&mut self, op: &crate::Delta) {
-                crate::testkit::model::Deltas::apply_delta(self, op);
+            fn effect(&mut self, op: &crdt_core::Delta) {
+                crate::model::Deltas::apply_delta(self, op);
             }
         }
     };

@@ -161,8 +161,8 @@ fn plainer(step: &Step) -> Vec<Step> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testkit::Kind;
-    use crate::testkit::sim::Rng;
+    use crate::Kind;
+    use crate::sim::Rng;
 
     /// Other links left exchanges of two that were linked no more: their replay was another run.
     #[test]

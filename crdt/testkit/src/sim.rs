@@ -1,4 +1,4 @@
-//! A deterministic simulator for networks of [`Node`](crate::sync::Node)s. It runs in virtual time, injects
+//! A deterministic simulator for networks of [`Node`](crdt_sync::Node)s. It runs in virtual time, injects
 //! faults, checks the protocol's guarantees and measures its cost.
 //!
 //! A run has five stages:
@@ -28,9 +28,10 @@ mod net;
 
 use std::collections::BTreeSet;
 
+use crdt_core::{Replicated, VersionVector, messages};
+use crdt_sync::{DocId, Interest, Traffic};
+
 use super::situation::reach_if;
-use crate::sync::{DocId, Interest, Traffic};
-use crate::{Replicated, VersionVector};
 use graph::distances;
 pub use graph::{BadTopology, Topology};
 use net::{Crash, Hardware, Micros, Net, Spread};
@@ -581,7 +582,7 @@ mod tests {
 
     #[test]
     fn faults_reach_every_situation() {
-        let mut situations = crate::testkit::Situations::new(SITUATIONS);
+        let mut situations = crate::Situations::new(SITUATIONS);
         for seed in 0..20 {
             situations
                 .observe(|| run(&Plan { nodes: 5, edits: 0, seed, ..Plan::default() }, |_| ()))

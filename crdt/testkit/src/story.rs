@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crdt_core::messages;
+
 use super::law::Law;
 use super::picture;
 use super::schedule::Schedule;

@@ -24,21 +24,18 @@
 
 use std::fmt::Debug;
 
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::dots::{Cx, DotStore};
+use crdt_core::dvv::DottedVersionVector;
+use crdt_core::matrix::MatrixClock;
+use crdt_core::replica::{Change, Replica};
+use crdt_core::{Delta, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector};
+use crdt_doc::{Doc, Scalar, Value};
 use proptest::arbitrary::Arbitrary;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::dvv::DottedVersionVector;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::matrix::MatrixClock;
-use crate::clock::version::VersionVector;
-use crate::delta::{Delta, Replicated};
-use crate::doc::{Doc, Scalar, Value};
-use crate::dots::{Cx, DotStore};
-use crate::replica::{Change, Replica};
-use crate::testkit::{Model, Schedule};
+use crate::{Model, Schedule};
 
 /// One of four ids.
 ///
@@ -193,7 +190,7 @@ pub fn values() -> impl Strategy<Value = Value> + Clone {
     })
 }
 
-/// Schedules of up to 40 steps, for [`Kit::check_schedule`](crate::testkit::Kit::check_schedule). A failure is made small by the kit itself.
+/// Schedules of up to 40 steps, for [`Kit::check_schedule`](crate::Kit::check_schedule). A failure is made small by the kit itself.
 ///
 /// ```
 /// use crdt::{replica::Replica, set::AwSet, strategy, testkit::Kit};
@@ -359,7 +356,7 @@ any! {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::set::AwSet;
+    use crdt_core::set::AwSet;
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
 

@@ -1,4 +1,4 @@
-//! The [`fuzz_crdt!`](crate::fuzz_crdt) macro, and the test function that it calls.
+//! The `fuzz_crdt!` macro, and the test function that it calls.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -47,13 +47,13 @@ macro_rules! fuzz_crdt {
     ($name:ident: $type:ty $(, $option:ident $(($($arg:expr),*))?)* $(,)?) => {
         #[test]
         fn $name() {
-            let kit = $crate::testkit::Kit::<$type>::new()$(.$option($($($arg),*)?))*;
-            $crate::testkit::test(&kit, concat!(module_path!(), "::", stringify!($name)), env!("CARGO_MANIFEST_DIR"));
+            let kit = $crate::Kit::<$type>::new()$(.$option($($($arg),*)?))*;
+            $crate::test(&kit, concat!(module_path!(), "::", stringify!($name)), env!("CARGO_MANIFEST_DIR"));
         }
     };
 }
 
-/// Runs the test that [`fuzz_crdt!`](crate::fuzz_crdt) defines. `name` is the name of the test. The files of
+/// Runs the test that `fuzz_crdt!` defines. `name` is the name of the test. The files of
 /// a failure go to `dir/target/crdt-fuzz`, or to `crdt-fuzz` in `CARGO_TARGET_DIR` if that is set.
 ///
 /// # Panics

@@ -659,7 +659,7 @@ fn hex(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testkit::Kit;
+    use crate::Kit;
 
     /// Edits, as bits; and how often it was told nothing new, which it should not show.
     #[derive(Clone)]

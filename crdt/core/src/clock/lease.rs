@@ -22,7 +22,7 @@ use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// A membership table that computes which version is safe to [garbage-collect](crate::Doc::collect_garbage).
+/// A membership table that computes which version is safe to garbage-collect.
 ///
 /// The table records which replicas write a document and what each has seen. Each member holds a lease, which
 /// it renews by reporting. A member that stays silent for a whole lease term is *evicted* (the API also says
@@ -47,7 +47,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 /// |---|---|
 /// | A replica joins. | A member [invites](Self::invite) it, and gives it a copy of the document and the table. |
 /// | A replica returns within its term. | It syncs as usual, because nothing that it needs was collected. |
-/// | A replica returns after its term. | It [learns of its eviction](Self::is_evicted) from any table. Once the eviction [is settled](Self::is_settled), it copies the document from a member, rebases its unsent edits ([`Doc::rebase`](crate::Doc::rebase)), and joins under a new id. |
+/// | A replica returns after its term. | It [learns of its eviction](Self::is_evicted) from any table. Once the eviction [is settled](Self::is_settled), it copies the document from a member, rebases its unsent edits (`Doc::rebase`), and joins under a new id. |
 /// | No majority of the members can reach each other. | Nobody is evicted, and garbage collection stalls. If a member is known to be gone, for example because it rejoined under a new id, [retire](Self::retire) it. |
 /// | Two replicas that synced with each other return after their terms. | Each offers the edits of both for review. The second must skip those that the first has rebased. |
 /// | Two partitions evict each other. | When they meet, the members of the smaller one are evicted. |
@@ -410,7 +410,7 @@ impl Leases {
     /// reported.
     ///
     /// If so, no member will ever accept an event of an evicted replica that is not in `version`. Such events
-    /// can be [rebased](crate::Doc::rebase) onto a copy at `version` without being applied twice.
+    /// can be rebased onto a copy at `version` without being applied twice.
     ///
     /// ```
     /// # use crdt::lease::Leases;
@@ -435,7 +435,7 @@ impl Leases {
 
     /// Returns the causally stable version for a replica that has applied `delivered`.
     ///
-    /// Pass it to [`Doc::collect_garbage`](crate::Doc::collect_garbage),
+    /// Pass it to `Doc::collect_garbage`,
     /// [`Replica::collect_garbage`](crate::replica::Replica::collect_garbage) or
     /// [`PoLog::compact`](crate::oplog::PoLog::compact). It is empty unless the table is
     /// [settled](Self::is_settled). Takes `O(members · replicas)` time.

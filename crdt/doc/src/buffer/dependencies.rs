@@ -1,15 +1,14 @@
 //! Finds the events that a document must have before it can apply a delta.
 
-use crate::clock::id::Dot;
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::doc::encoding::delta::decode;
-use crate::doc::encoding::snapshot::is_snapshot;
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Delta, Dot, VersionVector};
+
+use crate::encoding::delta::decode;
+use crate::encoding::snapshot::is_snapshot;
 
 /// The events outside a delta that it refers to. These are the ones whose absence makes a document return
-/// [`Missing`](crate::ApplyError::Missing).
-pub(in crate::doc) fn of(delta: &Delta) -> VersionVector {
+/// [`Missing`](crdt_core::ApplyError::Missing).
+pub(crate) fn of(delta: &Delta) -> VersionVector {
     let mut version = delta.base();
     if is_snapshot(delta) {
         return version;

@@ -2,7 +2,7 @@
 //! are in an exception list. Only older snapshots contain it; the encoder uses [`huffman`](super::huffman)
 //! instead.
 
-use crate::codec::{DecodeError, Reader};
+use crdt_core::codec::{DecodeError, Reader};
 
 /// The low three bits of the first byte. Deflate reserves this block type, so the two cannot be confused.
 pub(super) const MARK: u8 = 0b110;

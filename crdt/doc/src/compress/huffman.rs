@@ -7,8 +7,8 @@
 //! Package-merge finds the optimal code lengths: Larmore and Hirschberg, *A fast algorithm for optimal
 //! length-limited Huffman codes*, 1990.
 
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::util::sort::LeanSort;
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::util::sort::LeanSort;
 
 /// The low three bits of the first byte. Deflate reserves this block type, so the two cannot be confused.
 pub(super) const MARK: u8 = 0b111;

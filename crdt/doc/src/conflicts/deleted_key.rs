@@ -1,4 +1,4 @@
-//! Finds the edits and values that lost against the concurrent [deletion](crate::doc::MapMut::delete) or
+//! Finds the edits and values that lost against the concurrent [deletion](crate::MapMut::delete) or
 //! replacement of a key.
 //!
 //! Both remove all that they have seen, so whatever is left in another generation of the key was written
@@ -7,18 +7,19 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::clock::id::Dot;
-use crate::doc::events::recorder::Recorder;
-use crate::doc::events::{Candidate, Conflict, Rule};
-use crate::doc::path::{ContainerType, Key, Name, Path};
-use crate::doc::state::container::Container;
-use crate::doc::state::generation::is_deleted;
-use crate::doc::{Doc, Value};
-use crate::util::sort::{LeanCollect, LeanSort};
+use crdt_core::Dot;
+use crdt_core::util::sort::{LeanCollect, LeanSort};
+
+use crate::events::recorder::Recorder;
+use crate::events::{Candidate, Conflict, Rule};
+use crate::path::{ContainerType, Key, Name, Path};
+use crate::state::container::Container;
+use crate::state::generation::is_deleted;
+use crate::{Doc, Value};
 
 impl Doc {
     /// The conflicts of all deleted keys.
-    pub(in crate::doc) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
+    pub(crate) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
         let mut deleted: BTreeSet<_> =
             self.texts.paths().filter_map(|text| self.deleted_on(text)).lean_collect();
         self.root.walk(&Path::default(), &mut |path, siblings, key, _| {
@@ -32,7 +33,7 @@ impl Doc {
     }
 
     /// The conflicts of this kind that a merge created.
-    pub(in crate::doc) fn new_deleted_key_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
+    pub(crate) fn new_deleted_key_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
         if recorder.new_events.is_empty() {
             return Vec::new();
         }

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::clock::id::{Dot, ReplicaId};
-use crate::doc::{Candidate, Conflict, MarkedRange, Rule};
+use crdt_core::{Dot, ReplicaId};
+
 use crate::graph::EventGraph;
 use crate::text::Text;
+use crate::{Candidate, Conflict, MarkedRange, Rule};
 
-use crate::doc::state::marks::index::{Index, Placed, Rank};
-use crate::doc::state::marks::sweep::Sweep;
+use crate::state::marks::index::{Index, Placed, Rank};
+use crate::state::marks::sweep::Sweep;
 
 /// The number of authors whose marks of one key are compared at one place; marks with lower priority are left out.
 const MAX_AUTHORS: usize = 16;
@@ -22,7 +23,7 @@ struct Overlap<'a> {
 }
 
 /// The conflicts in a range of the text at `pointer`.
-pub(in crate::doc) fn conflicts(
+pub(crate) fn conflicts(
     pointer: &str,
     (text, index): (&Text, &Index),
     graph: &EventGraph,

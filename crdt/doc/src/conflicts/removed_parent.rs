@@ -6,24 +6,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::dots::DotStore;
-use crate::types::tree::{NodeId, Parent};
-use crate::util::sorted_map::collect_small;
+use crdt_core::context::DotRanges;
+use crdt_core::dots::DotStore;
+use crdt_core::tree::{NodeId, Parent};
+use crdt_core::util::sorted_map::collect_small;
+use crdt_core::{Dot, ReplicaId, Span};
+
+use crdt_core::util::sort::{LeanCollect, LeanSort};
 
 use super::Moved;
-use crate::doc::events::recorder::Recorder;
-use crate::doc::events::{Candidate, Conflict, Rule};
-use crate::doc::path::{Key, Name, Path};
-use crate::doc::state::container::Container;
-use crate::doc::state::tree::{TreeState, id_of};
-use crate::doc::{Doc, Scalar};
-use crate::util::sort::{LeanCollect, LeanSort};
+use crate::events::recorder::Recorder;
+use crate::events::{Candidate, Conflict, Rule};
+use crate::path::{Key, Name, Path};
+use crate::state::container::Container;
+use crate::state::tree::{TreeState, id_of};
+use crate::{Doc, Scalar};
 
 impl Doc {
     /// The edits inside the removed nodes of a tree that were concurrent with the removals.
-    pub(in crate::doc) fn removed_node_conflicts(&self, path: &Path, container: &Container) -> Vec<Conflict> {
+    pub(crate) fn removed_node_conflicts(&self, path: &Path, container: &Container) -> Vec<Conflict> {
         let Container::Tree(tree) = container else { return Vec::new() };
         tree.trash().filter_map(|node| Some(self.lost_with(path, tree, node)?.0)).collect()
     }
@@ -36,7 +37,7 @@ impl Doc {
     }
 
     /// The conflicts of this kind that a merge created, in all trees and lists.
-    pub(in crate::doc) fn new_removed_parent_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
+    pub(crate) fn new_removed_parent_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
         let is_new = |dot: &Dot| recorder.new_events.contains(*dot);
         let in_lists = self.lost_elements(self.changed_elements(recorder)).into_iter();
         let mut found: Vec<Conflict> =
@@ -119,7 +120,7 @@ impl Doc {
     }
 
     /// The edits in removed elements of lists that the removals had not seen.
-    pub(in crate::doc) fn removed_element_conflicts(&self) -> impl Iterator<Item = Conflict> {
+    pub(crate) fn removed_element_conflicts(&self) -> impl Iterator<Item = Conflict> {
         let mut elements = BTreeSet::new();
         self.root.walk(&Path::default(), &mut |path, _, key, _| {
             if path.is_list() {
@@ -213,7 +214,7 @@ impl Doc {
 }
 
 /// The list elements that contain a path, with their lists.
-pub(in crate::doc) fn elements_above(path: &Path) -> impl Iterator<Item = (Path, Dot)> + '_ {
+pub(crate) fn elements_above(path: &Path) -> impl Iterator<Item = (Path, Dot)> + '_ {
     let ways = (1..path.keys().len()).map(|len| path.keys().split_at(len));
     ways.filter_map(|(list, below)| {
         let list = Path::from(list);
@@ -240,7 +241,7 @@ fn node_below(tree: &Path, path: &Path) -> Option<NodeId> {
 }
 
 /// The trees that contain a path.
-pub(in crate::doc) fn trees_above(path: &Path) -> impl Iterator<Item = Path> + '_ {
+pub(crate) fn trees_above(path: &Path) -> impl Iterator<Item = Path> + '_ {
     let prefixes = (1..path.keys().len()).map(|len| Path::from(&path.keys()[..len]));
     prefixes.filter(Path::is_tree)
 }

@@ -2,17 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crdt_core::context::DotRanges;
+use crdt_core::dots::RemovalLog;
+use crdt_core::{Dot, Span, VersionVector};
 use smallvec::SmallVec;
-
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::dots::RemovalLog;
 
 /// An index from removed dots to the entries of the removal log that name them. It is only a cache: it is
 /// built when an edit first meets a concurrent removal, and catches up whenever that happens again.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct Removers {
+pub(crate) struct Removers {
     /// The events whose entries are indexed.
     version: VersionVector,
     /// Disjoint runs of dots, by their last dot.
@@ -29,12 +27,12 @@ struct Run {
 
 impl Removers {
     /// Whether the index has all entries of a document at this version.
-    pub(in crate::doc) fn is_current(&self, version: &VersionVector) -> bool {
+    pub(crate) fn is_current(&self, version: &VersionVector) -> bool {
         self.version == *version
     }
 
     /// Adds the entries that the log has gained since the last call. `version` is that of its document.
-    pub(in crate::doc) fn update(&mut self, log: &RemovalLog, version: &VersionVector) {
+    pub(crate) fn update(&mut self, log: &RemovalLog, version: &VersionVector) {
         let new_events: DotRanges = version.since(&self.version).collect();
         for (by, removed) in log.part(&new_events).iter() {
             for span in removed.iter_ranges() {
@@ -45,7 +43,7 @@ impl Removers {
     }
 
     /// The events that removed any of these dots.
-    pub(in crate::doc) fn of(&self, dots: &DotRanges) -> BTreeSet<Dot> {
+    pub(crate) fn of(&self, dots: &DotRanges) -> BTreeSet<Dot> {
         let runs = dots.iter_ranges().flat_map(|span| self.overlapping(span));
         let mut events = BTreeSet::new();
         events.extend(runs.flat_map(|(_, run)| run.by.iter().copied()));
@@ -102,7 +100,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::clock::id::ReplicaId;
+    use crdt_core::ReplicaId;
 
     fn run(after: u64, len: u64) -> DotRanges {
         [Span { replica: ReplicaId::from_u128(1), after, to: after + len }].into_iter().collect()

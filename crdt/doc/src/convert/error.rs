@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::doc::path::point;
+use crate::path::point;
 
 /// A value could not be written, read or converted. The document is unchanged.
 ///
@@ -44,7 +44,7 @@ pub enum ValueErrorKind {
         /// The number of levels that are allowed.
         limit: usize,
     },
-    /// A list element lacks this field, which the [`Shape`](crate::doc::Shape) names as its key.
+    /// A list element lacks this field, which the [`Shape`](crate::Shape) names as its key.
     MissingKey(String),
     /// Serde or the JSON parser refused the data, for this reason.
     Invalid(String),
@@ -62,7 +62,7 @@ impl ValueError {
     }
 
     /// Prepends the key or index under which the error occurred.
-    pub(in crate::doc) fn under(mut self, key: impl fmt::Display) -> Self {
+    pub(crate) fn under(mut self, key: impl fmt::Display) -> Self {
         let mut path = String::new();
         point(&mut path, &key.to_string());
         self.path.insert_str(0, &path);
@@ -70,7 +70,7 @@ impl ValueError {
     }
 
     /// Prepends the keys of a path.
-    pub(in crate::doc) fn under_all(self, keys: &[String]) -> Self {
+    pub(crate) fn under_all(self, keys: &[String]) -> Self {
         keys.iter().rev().fold(self, ValueError::under)
     }
 }

@@ -9,8 +9,8 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
-use crate::doc::path::{point, segments};
-use crate::doc::{Doc, MapMut, Scalar, Value};
+use crate::path::{point, segments};
+use crate::{Doc, MapMut, Scalar, Value};
 
 impl Doc {
     /// Reads the value at a JSON pointer or root key into a `Deserialize` type. The empty path reads the whole
@@ -85,7 +85,7 @@ impl Value {
 }
 
 /// The keys of a path as [`Doc::get`] takes it: a JSON pointer, or one key without a leading slash.
-pub(in crate::doc) fn keys_of(path: &str) -> Vec<String> {
+pub(crate) fn keys_of(path: &str) -> Vec<String> {
     segments(path).map_or_else(|| vec![path.to_owned()], Iterator::collect)
 }
 

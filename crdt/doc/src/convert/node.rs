@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{ValueError, ValueErrorKind};
-use crate::doc::{Doc, Scalar, Value};
+use crate::{Doc, Scalar, Value};
 
 #[derive(Debug)]
-pub(in crate::doc) enum Node {
+pub(crate) enum Node {
     Scalar(Scalar, ScalarKind),
     List(Vec<Node>, ListKind),
     Map(BTreeMap<String, Node>, Absent, MapKind),
@@ -14,7 +14,7 @@ pub(in crate::doc) enum Node {
 
 /// The container that is created for a plain value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::doc) enum ScalarKind {
+pub(crate) enum ScalarKind {
     Register,
     /// A register that holds the tag of an enum with `#[serde(tag = "..", content = "..")]`.
     Tag,
@@ -29,7 +29,7 @@ pub(in crate::doc) enum ScalarKind {
 
 /// How the elements of a list are matched with those in the document.
 #[derive(Debug)]
-pub(in crate::doc) enum ListKind {
+pub(crate) enum ListKind {
     /// By their field `id` if all have one, and otherwise by a diff.
     Sequence,
     /// By this field.
@@ -44,7 +44,7 @@ pub(in crate::doc) enum ListKind {
 
 /// When a map continues the one in the document. If it does not, it replaces that one as a whole.
 #[derive(Debug)]
-pub(in crate::doc) enum MapKind {
+pub(crate) enum MapKind {
     /// Always, because it is a struct or a map.
     Record,
     /// If it has the same key, which is the name of an enum's variant.
@@ -57,7 +57,7 @@ pub(in crate::doc) enum MapKind {
 
 /// What happens to the keys that a map has in the document, but not in the new value.
 #[derive(Debug)]
-pub(in crate::doc) enum Absent {
+pub(crate) enum Absent {
     Delete,
     /// The value is a struct, which leaves unknown keys alone. The fields that it skipped are deleted.
     Keep {
@@ -66,7 +66,7 @@ pub(in crate::doc) enum Absent {
 }
 
 impl Absent {
-    pub(in crate::doc) fn deletes(&self, key: &str) -> bool {
+    pub(crate) fn deletes(&self, key: &str) -> bool {
         match self {
             Absent::Delete => true,
             Absent::Keep { skipped } => skipped.contains(&key),
@@ -75,11 +75,11 @@ impl Absent {
 }
 
 impl Node {
-    pub(in crate::doc) fn plain(scalar: impl Into<Scalar>) -> Node {
+    pub(crate) fn plain(scalar: impl Into<Scalar>) -> Node {
         Node::Scalar(scalar.into(), ScalarKind::Register)
     }
 
-    pub(in crate::doc) fn of_value(value: &Value) -> Node {
+    pub(crate) fn of_value(value: &Value) -> Node {
         match value {
             Value::Scalar(scalar) => Node::plain(scalar.clone()),
             Value::List(items) => Node::List(items.iter().map(Node::of_value).collect(), ListKind::Sequence),
@@ -90,29 +90,29 @@ impl Node {
         }
     }
 
-    pub(in crate::doc) fn as_scalar(&self) -> Option<&Scalar> {
+    pub(crate) fn as_scalar(&self) -> Option<&Scalar> {
         if let Node::Scalar(scalar, _) = self { Some(scalar) } else { None }
     }
 
-    pub(in crate::doc) fn field(&self, name: &str) -> Option<&Node> {
+    pub(crate) fn field(&self, name: &str) -> Option<&Node> {
         if let Node::Map(entries, ..) = self { entries.get(name) } else { None }
     }
 
     /// The members, if this is a list of plain values.
-    pub(in crate::doc) fn as_scalars(&self) -> Option<Vec<&Scalar>> {
+    pub(crate) fn as_scalars(&self) -> Option<Vec<&Scalar>> {
         let Node::List(items, _) = self else { return None };
         items.iter().map(Node::as_scalar).collect()
     }
 
     /// The bytes, if this came from a `Vec<u8>` or the like. Serde does not tell the type of an empty list.
-    pub(in crate::doc) fn as_byte_vec(&self) -> Option<Vec<u8>> {
+    pub(crate) fn as_byte_vec(&self) -> Option<Vec<u8>> {
         let Node::List(items, _) = self else { return None };
         let is_byte = |item: &Node| matches!(item, Node::Scalar(_, ScalarKind::Byte));
         if !items.is_empty() && items.iter().all(is_byte) { self.as_bytes() } else { None }
     }
 
     /// The bytes, if this is a list of integers from 0 to 255.
-    pub(in crate::doc) fn as_bytes(&self) -> Option<Vec<u8>> {
+    pub(crate) fn as_bytes(&self) -> Option<Vec<u8>> {
         let Node::List(items, _) = self else { return None };
         let byte = |item: &Node| match item {
             Node::Scalar(Scalar::Int(n), _) => u8::try_from(*n).ok(),
@@ -122,7 +122,7 @@ impl Node {
     }
 
     /// Whether a document that shows `value` needs no edit to hold this node.
-    pub(in crate::doc) fn matches(&self, value: &Value) -> bool {
+    pub(crate) fn matches(&self, value: &Value) -> bool {
         match (self, value) {
             (Node::Scalar(new, _), Value::Scalar(old)) => new == old,
             (Node::List(..), Value::Scalar(Scalar::Bytes(old))) => self.as_byte_vec().as_ref() == Some(old),
@@ -138,7 +138,7 @@ impl Node {
     }
 
     /// Whether two such values would be unreadable if they were created in one container and merged.
-    pub(in crate::doc) fn is_indivisible(&self) -> bool {
+    pub(crate) fn is_indivisible(&self) -> bool {
         match self {
             Node::Scalar(..) => false,
             Node::List(_, kind) => matches!(kind, ListKind::Tuple | ListKind::Atomic),
@@ -147,7 +147,7 @@ impl Node {
     }
 
     /// Whether this is another variant than `old`, a tuple of another length, or atomic. It must not match `old`.
-    pub(in crate::doc) fn replaces(&self, old: &Value) -> bool {
+    pub(crate) fn replaces(&self, old: &Value) -> bool {
         match (self, old) {
             (Node::List(new, ListKind::Tuple), Value::List(old)) => new.len() != old.len(),
             (Node::Map(new, _, MapKind::Variant), Value::Map(old)) => !new.keys().eq(old.keys()),
@@ -161,7 +161,7 @@ impl Node {
 
     /// Refuses a `u64` beyond `i64`. Serde reads some values without telling their types, so that the digits of
     /// such a number would come back as a string.
-    pub(in crate::doc) fn refuse_digits(&self) -> Result<(), ValueError> {
+    pub(crate) fn refuse_digits(&self) -> Result<(), ValueError> {
         self.check(0, &|node, _| match node {
             Node::Scalar(Scalar::Str(n), ScalarKind::Digits) => {
                 Err(ValueErrorKind::IntegerOutOfRange(n.to_string()))
@@ -171,7 +171,7 @@ impl Node {
     }
 
     /// Checks that the node fits into a document when it is written at the level `depth`.
-    pub(in crate::doc) fn check_depth(&self, depth: usize) -> Result<(), ValueError> {
+    pub(crate) fn check_depth(&self, depth: usize) -> Result<(), ValueError> {
         let too_deep = ValueErrorKind::TooDeep { limit: Doc::MAX_DEPTH };
         self.check(depth, &|_, depth| if depth > Doc::MAX_DEPTH { Err(too_deep.clone()) } else { Ok(()) })
     }

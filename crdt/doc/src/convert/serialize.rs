@@ -7,7 +7,7 @@ use serde::ser::{self, Error as _, Serialize};
 
 use super::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
-use crate::doc::Scalar;
+use crate::Scalar;
 
 /// The most options and newtypes that may enclose a value. They add no level to it, but they use the stack.
 const MAX_WRAPPERS: usize = 4 * MAX_DEPTH;
@@ -16,7 +16,7 @@ const MAX_WRAPPERS: usize = 4 * MAX_DEPTH;
 /// feature `arbitrary_precision` or `raw_value`.
 const JSON_PRIVATE: &str = "$serde_json::private::";
 
-pub(in crate::doc) fn to_node<T: Serialize + ?Sized>(value: &T) -> Result<Node, ValueError> {
+pub(crate) fn to_node<T: Serialize + ?Sized>(value: &T) -> Result<Node, ValueError> {
     Serializer::default().node(value)
 }
 

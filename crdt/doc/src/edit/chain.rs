@@ -3,8 +3,9 @@
 //! The result of such a method borrows the transaction, so the end of a chain can be kept in a variable or
 //! returned from a function. Each calls the borrowing method, and moves its own place to the resulting path.
 
-use crate::doc::path::Path;
-use crate::types::tree::NodeId;
+use crdt_core::tree::NodeId;
+
+use crate::path::Path;
 
 use super::{CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, Place, SetMut, TextMut, TreeMut};
 

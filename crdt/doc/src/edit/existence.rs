@@ -5,19 +5,20 @@
 //! shown exactly while the container has no content. For a text, this is a register with the empty string.
 //! `state/generation.rs` explains the deletion and replacement of keys.
 
+use crdt_core::Hlc;
+use crdt_core::dots::DotStore;
+use crdt_core::register::LwwRegister;
+
 use super::{ListMut, Place, Spot, Tx};
-use crate::clock::hlc::Hlc;
-use crate::doc::path::{ContainerType, Key, Name, Path};
-use crate::doc::state::container::Container;
-use crate::doc::state::generation::Generation;
-use crate::doc::undo::{IdMap, Inverse, run};
-use crate::doc::{Doc, Scalar};
-use crate::dots::DotStore;
-use crate::types::register::LwwRegister;
+use crate::path::{ContainerType, Key, Name, Path};
+use crate::state::container::Container;
+use crate::state::generation::Generation;
+use crate::undo::{IdMap, Inverse, run};
+use crate::{Doc, Scalar};
 
 /// The part of an [`Inverse`] that reverts one of these edits. Each variant says what its path leads to.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(in crate::doc) enum Existence {
+pub(crate) enum Existence {
     /// Keeps a container while it is empty. The path leads to a text, or to the placeholder of a list or map.
     Keep,
     /// Deletes a key, and prepares it for the restored value of this generation. The path leads to the key's
@@ -33,20 +34,20 @@ pub(in crate::doc) enum Existence {
 }
 
 impl Existence {
-    pub(in crate::doc) fn at(self, path: Path) -> Inverse {
+    pub(crate) fn at(self, path: Path) -> Inverse {
         Inverse::Existence { path, edit: self }
     }
 
     /// The inverse that puts the value of `name` in the map at `map` back under its key, in place of whatever
     /// is there by then.
-    pub(in crate::doc) fn restore_key(doc: &Doc, map: &Path, name: &Name) -> Option<Inverse> {
+    pub(crate) fn restore_key(doc: &Doc, map: &Path, name: &Name) -> Option<Inverse> {
         let renew = Existence::Renew(name.generation()).at(map.child(Key::generation_of(name.as_str()?)));
         let content = Key::all_named(name).filter_map(|key| Inverse::restore(doc, &map.child(key)));
         Some(Inverse::All([renew].into_iter().chain(content).collect()))
     }
 
     /// Makes the edit.
-    pub(in crate::doc) fn run(self, mut place: Place<'_>) {
+    pub(crate) fn run(self, mut place: Place<'_>) {
         let Some((above, key)) = place.path.parent().map(|(above, key)| (Path::from(above), key.clone()))
         else {
             return;
@@ -85,7 +86,7 @@ impl Place<'_> {
     }
 
     /// Removes the container of one type under a key of this map, even if it is kept while empty.
-    pub(in crate::doc) fn remove_container(&mut self, key: &str, ty: ContainerType) {
+    pub(crate) fn remove_container(&mut self, key: &str, ty: ContainerType) {
         self.drop_losers(key);
         let mut place = self.child(Key::new(key, ty));
         let placeholder = place.doc.placeholder_of(&place.path);
@@ -96,7 +97,7 @@ impl Place<'_> {
     }
 
     /// Deletes a key of this map. A plain value has no inside that others could edit, so it is only removed.
-    pub(in crate::doc) fn delete_key(&mut self, key: &str) {
+    pub(crate) fn delete_key(&mut self, key: &str) {
         let name = self.doc.current_name(&self.path, key);
         if Key::all_named(&name).any(|key| !key.ty.is_plain() && self.doc.exists(&self.path.child(key))) {
             self.renew(key, Generation::greatest(self.doc.children(&self.path), key).deleted());
@@ -107,14 +108,14 @@ impl Place<'_> {
 
     /// Empties a key of this map for a new value, which will not merge with any concurrent one.
     #[cfg(feature = "serde")]
-    pub(in crate::doc) fn replace_key(&mut self, key: &str) {
+    pub(crate) fn replace_key(&mut self, key: &str) {
         self.renew(key, self.replacing(key));
     }
 
     /// Makes an undo delete the record that is about to be created under a key of this map. Removing only its
     /// fields would leave those that others have edited.
     #[cfg(feature = "serde")]
-    pub(in crate::doc) fn delete_key_on_undo(&mut self, key: &str) {
+    pub(crate) fn delete_key_on_undo(&mut self, key: &str) {
         self.undoable(|map| {
             Existence::restore_key(map.doc, &map.path, &map.doc.current_name(&map.path, key))
         });
@@ -122,7 +123,7 @@ impl Place<'_> {
 
     /// Makes an undo delete the element that was just inserted into this list, instead of removing it.
     #[cfg(feature = "serde")]
-    pub(in crate::doc) fn delete_element_on_undo(&mut self, index: usize) {
+    pub(crate) fn delete_element_on_undo(&mut self, index: usize) {
         self.undoable(|list| {
             let tombstone = Key::item(list.doc.element(&list.path, index)?, ContainerType::Deleted);
             Some(Existence::DeleteElement.at(list.path.child(tombstone)))

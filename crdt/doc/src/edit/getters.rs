@@ -1,11 +1,12 @@
 //! Reading inside a transaction. Everything here shows the edits that the transaction has made so far.
 
-use crate::doc::path::Name;
-use crate::doc::schema::Schema;
-use crate::doc::state::container::Container;
-use crate::doc::{Doc, Ref, Scalar, TreeView, Value};
-use crate::types::tree::NodeId;
-use crate::util::sort::LeanSort;
+use crdt_core::tree::NodeId;
+use crdt_core::util::sort::LeanSort;
+
+use crate::path::Name;
+use crate::schema::Schema;
+use crate::state::container::Container;
+use crate::{Doc, Ref, Scalar, TreeView, Value};
 
 use super::{CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, SetMut, TreeMut, Tx};
 

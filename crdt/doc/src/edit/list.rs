@@ -2,18 +2,19 @@
 
 use std::iter::once;
 
+use crdt_core::{Dot, Span};
+
 use super::{Existence, MapMut, Place, TextMut};
-use crate::clock::id::{Dot, Span};
-use crate::doc::path::{ContainerType, Key, Name};
-use crate::doc::state::container::Container;
-use crate::doc::state::list::List;
-use crate::doc::undo::{ElementContent, Inverse};
-use crate::doc::{Scalar, read};
+use crate::path::{ContainerType, Key, Name};
+use crate::state::container::Container;
+use crate::state::list::List;
 use crate::text::Text;
+use crate::undo::{ElementContent, Inverse};
+use crate::{Scalar, read};
 
 /// Where an element of a list goes in its order.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::doc) enum Spot {
+pub(crate) enum Spot {
     /// Before the placeholder at this position.
     At(usize),
     /// Where a placeholder was, with its left neighbour at that time.
@@ -26,7 +27,7 @@ pub(in crate::doc) enum Spot {
 /// |---|---|---|
 /// | insert at a place | insert at that place | both are there; what one replica inserted stays together |
 /// | move an element | move it elsewhere | it appears once, where the later stamp put it |
-/// | remove an element | edit it, or below it | it is removed, and [what B wrote is reported](crate::doc::Conflict) |
+/// | remove an element | edit it, or below it | it is removed, and [what B wrote is reported](crate::Conflict) |
 /// | remove an element | move it | it is removed, unless B also put something into its map or list |
 /// | [delete](Self::delete) an element | edit it, move it, or both | it is removed, and what B wrote is reported |
 /// | move an element | edit it, or below it | both take effect |
@@ -53,7 +54,7 @@ pub(in crate::doc) enum Spot {
 /// ```
 #[derive(Debug)]
 #[doc(alias = "List", alias = "MovableList")]
-pub struct ListMut<'a>(pub(in crate::doc) Place<'a>);
+pub struct ListMut<'a>(pub(crate) Place<'a>);
 
 impl ListMut<'_> {
     /// The number of elements.
@@ -255,7 +256,7 @@ impl ListMut<'_> {
         self.view(|list, order| list.position(order, index))
     }
 
-    pub(in crate::doc) fn element(&self, index: usize) -> Option<Dot> {
+    pub(crate) fn element(&self, index: usize) -> Option<Dot> {
         self.view(|list, order| list.element(order.dot_at(list.position(order, index))?))
     }
 
@@ -269,7 +270,7 @@ impl ListMut<'_> {
 
     /// Inserts an element. The first event writes its content and the second its placeholder, so that a delta
     /// never shows an element without content, wherever it is split.
-    pub(in crate::doc) fn insert_at(&mut self, spot: Spot, holds: ElementContent) -> Dot {
+    pub(crate) fn insert_at(&mut self, spot: Spot, holds: ElementContent) -> Dot {
         let element = self.0.doc.next_event(2);
         match holds {
             ElementContent::Plain(value) => self.item(element, ContainerType::Register).put_unrecorded(value),
@@ -288,12 +289,12 @@ impl ListMut<'_> {
         element
     }
 
-    pub(in crate::doc) fn insert_container(&mut self, index: usize, kind: ContainerType) -> Dot {
+    pub(crate) fn insert_container(&mut self, index: usize, kind: ContainerType) -> Dot {
         self.insert_at(Spot::At(self.position(index)), ElementContent::Container(kind))
     }
 
     /// Whether an element is in the list.
-    pub(in crate::doc) fn has(&self, element: Dot) -> bool {
+    pub(crate) fn has(&self, element: Dot) -> bool {
         self.view(|list, order| list.place(order, element).is_some_and(|(_, here)| here))
     }
 
@@ -309,7 +310,7 @@ impl ListMut<'_> {
         self.clear_element(element);
     }
 
-    pub(in crate::doc) fn remove_element(&mut self, element: Dot) {
+    pub(crate) fn remove_element(&mut self, element: Dot) {
         self.0.undoable(|place| Inverse::restore_element(place.doc, &place.path, element));
         self.delete_placeholders(element);
         self.clear_element(element);
@@ -340,7 +341,7 @@ impl ListMut<'_> {
         });
     }
 
-    pub(in crate::doc) fn move_element(&mut self, element: Dot, spot: Spot) {
+    pub(crate) fn move_element(&mut self, element: Dot, spot: Spot) {
         let (old, slots) = self.view(|list, _| (list.slot(element), list.all_slots(element)));
         let new = self.0.doc.next_event(1);
         self.0.touch_list(slots.iter().copied().chain([new]));

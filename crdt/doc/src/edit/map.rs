@@ -1,10 +1,10 @@
 //! [`MapMut`]: edits a map in a transaction. The handles of counters, sets, flags, max and min registers and logs are here too.
 
 use super::{ListMut, Place, TextMut, TreeMut};
-use crate::doc::Scalar;
-use crate::doc::path::{ContainerType, Key};
+use crate::Scalar;
+use crate::path::{ContainerType, Key};
 
-/// Edits a map whose values can have any type. Its keys merge as in [`OrMap`](crate::map::OrMap), and each
+/// Edits a map whose values can have any type. Its keys merge as in [`OrMap`](crdt_core::map::OrMap), and each
 /// value merges by the rules of its own type.
 ///
 /// | replica A | replica B, concurrently | result |
@@ -35,7 +35,7 @@ use crate::doc::path::{ContainerType, Key};
 /// assert_eq!(doc.get("/form").unwrap().to_string(), json);
 /// ```
 #[derive(Debug)]
-pub struct MapMut<'a>(pub(in crate::doc) Place<'a>);
+pub struct MapMut<'a>(pub(crate) Place<'a>);
 
 impl MapMut<'_> {
     fn key(&mut self, key: &str, ty: ContainerType) -> Place<'_> {
@@ -246,7 +246,7 @@ impl MapMut<'_> {
     }
 }
 
-/// A counter under edit; it merges as a [`PnCounter`](crate::counter::PnCounter).
+/// A counter under edit; it merges as a [`PnCounter`](crdt_core::counter::PnCounter).
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -268,7 +268,7 @@ impl CounterMut<'_> {
     }
 }
 
-/// Edits a set. It merges as an [`AwSet`](crate::set::AwSet), or as an [`RwSet`](crate::set::RwSet) if it
+/// Edits a set. It merges as an [`AwSet`](crdt_core::set::AwSet), or as an [`RwSet`](crdt_core::set::RwSet) if it
 /// came from [`rw_set`](MapMut::rw_set).
 ///
 /// In an `rw_set`, a removed member leaves a tombstone of a few bytes until it is added again. Removing the
@@ -313,7 +313,7 @@ impl SetMut<'_> {
     }
 }
 
-/// Edits a flag. It merges as an [`EwFlag`](crate::flag::EwFlag), or as a [`DwFlag`](crate::flag::DwFlag) if
+/// Edits a flag. It merges as an [`EwFlag`](crdt_core::flag::EwFlag), or as a [`DwFlag`](crdt_core::flag::DwFlag) if
 /// it came from [`dw_flag`](MapMut::dw_flag).
 ///
 /// A disabled `dw_flag` leaves a tombstone of a few bytes until it is enabled again. Removing its key drops
@@ -348,8 +348,8 @@ impl FlagMut<'_> {
     }
 }
 
-/// Edits a max or min register. It merges as a [`MaxRegister`](crate::register::MaxRegister) or a
-/// [`MinRegister`](crate::register::MinRegister).
+/// Edits a max or min register. It merges as a [`MaxRegister`](crdt_core::register::MaxRegister) or a
+/// [`MinRegister`](crdt_core::register::MinRegister).
 ///
 /// The register holds an integer, and setting it cannot be undone. To reset it, remove its key; numbers that
 /// are set concurrently survive. Undoing the removal restores the number.
@@ -372,7 +372,7 @@ impl ExtremeMut<'_> {
     }
 }
 
-/// A log under edit; it merges as a [`Log`](crate::log::Log): all entries are ordered by time, each after those that
+/// A log under edit; it merges as a [`Log`](crdt_core::log::Log): all entries are ordered by time, each after those that
 /// its author had seen. [`Doc::log`](crate::Doc::log) tells who wrote each entry and when.
 ///
 /// An entry cannot be changed, moved or undone. To empty the log, remove its key; entries that others append

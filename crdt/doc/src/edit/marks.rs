@@ -4,20 +4,19 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crdt_core::dots::DotStore;
+use crdt_core::util::sorted_map::collect_small;
+use crdt_core::{Dot, Hlc, messages};
 use smol_str::SmolStr;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::doc::history::gc::is_expired;
-use crate::doc::path::ContainerType;
-use crate::doc::read::spans::{Attributes, attributes_at};
-use crate::doc::state::container::Container;
-use crate::doc::state::marks::{Expand, Index, Mark, MarkChanges, MarkEntry, Marks, Placed, Rank, Style};
-use crate::doc::undo::{Inverse, Reformat};
-use crate::doc::{Scalar, Value};
-use crate::dots::DotStore;
+use crate::history::gc::is_expired;
+use crate::path::ContainerType;
+use crate::read::spans::{Attributes, attributes_at};
+use crate::state::container::Container;
+use crate::state::marks::{Expand, Index, Mark, MarkChanges, MarkEntry, Marks, Placed, Rank, Style};
 use crate::text::{Cursor, Side};
-use crate::util::sorted_map::collect_small;
+use crate::undo::{Inverse, Reformat};
+use crate::{Scalar, Value};
 
 use super::TextMut;
 
@@ -47,7 +46,7 @@ messages! { RichTextError {
 
 /// Which concurrent marks a new mark wins over.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::doc) enum Priority {
+pub(crate) enum Priority {
     /// The earlier ones. This is for formatting that the user asked for.
     Now,
     /// As few as possible: it is stamped just after the marks that it overlaps. This is for marks that only
@@ -141,7 +140,7 @@ impl TextMut<'_> {
     }
 
     /// The marks of this text, if it has any.
-    pub(in crate::doc) fn marks(&self) -> Option<&Index> {
+    pub(crate) fn marks(&self) -> Option<&Index> {
         if self.marks.is_empty() {
             return None;
         }
@@ -151,7 +150,7 @@ impl TextMut<'_> {
 
     /// Writes a mark between two anchors, and ends those of its key that lie within it. Removing an attribute that no
     /// character between them has takes no event.
-    pub(in crate::doc) fn put_mark(
+    pub(crate) fn put_mark(
         &mut self,
         key: SmolStr,
         value: Scalar,

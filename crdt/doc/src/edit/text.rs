@@ -2,16 +2,16 @@
 
 use std::ops::{Deref, Range};
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, Span};
-use crate::doc::Doc;
-use crate::doc::history::gc::can_reference;
-use crate::doc::path::Path;
-use crate::doc::state::list::PLACEHOLDER;
-use crate::doc::state::marks::{Indexes, Insertion, Style};
-use crate::doc::undo::Inverse;
+use crdt_core::{Dot, Hlc, Span};
+
+use crate::Doc;
 use crate::graph::EventGraph;
+use crate::history::gc::can_reference;
+use crate::path::Path;
+use crate::state::list::PLACEHOLDER;
+use crate::state::marks::{Indexes, Insertion, Style};
 use crate::text::{Text, TextPatch};
+use crate::undo::Inverse;
 
 use super::{Edit, Spot};
 
@@ -89,7 +89,7 @@ impl<'a> TextMut<'a> {
 
     /// Inserts before the character at `pos`; past the end, appends. The inserted text has the attributes of the
     /// marks around it, and of those that grow at this place. It does not inherit the formatting of deleted
-    /// text, except from a mark with [`Expand::Both`](crate::doc::Expand::Both) of which exactly the range was
+    /// text, except from a mark with [`Expand::Both`](crate::Expand::Both) of which exactly the range was
     /// deleted.
     #[inline]
     pub fn insert(&mut self, pos: usize, s: &str) {
@@ -133,11 +133,11 @@ impl<'a> TextMut<'a> {
     }
 
     /// Whether an edit may refer to a character: it is in this text, and is not an expired tombstone.
-    pub(in crate::doc) fn can_reference(&self, dot: Dot) -> bool {
+    pub(crate) fn can_reference(&self, dot: Dot) -> bool {
         can_reference(self.edit.removals, self.text, dot)
     }
 
-    pub(in crate::doc) fn graph(&self) -> &EventGraph {
+    pub(crate) fn graph(&self) -> &EventGraph {
         self.edit.graph
     }
 
@@ -152,7 +152,7 @@ impl<'a> TextMut<'a> {
     }
 
     /// Inserts where a deleted character was, and gives ranges of `s` their styles.
-    pub(in crate::doc) fn insert_again(
+    pub(crate) fn insert_again(
         &mut self,
         (deleted, left): (Dot, Option<Dot>),
         s: &str,
@@ -228,7 +228,7 @@ impl<'a> TextMut<'a> {
     /// character that it replaces. An attribute that does not grow at its end, such as a link, is kept only if
     /// the last replaced character has it too.
     ///
-    /// A range of [cursors](crate::doc::Cursor) around the replaced characters surrounds the new text afterwards.
+    /// A range of [cursors](crate::Cursor) around the replaced characters surrounds the new text afterwards.
     /// If a single character is replaced by a text that starts with it, the character stays and the rest is
     /// inserted after it.
     ///

@@ -1,12 +1,13 @@
 //! [`TreeMut`]: creates, moves and removes the nodes of a tree in a transaction.
 
-use crate::doc::events::recorder::Recorder;
-use crate::doc::path::{ContainerType, Key};
-use crate::doc::state::container::Container;
-use crate::doc::state::tree::Spot;
-use crate::doc::undo::Inverse;
-use crate::dots::Cx;
-use crate::types::tree::{NodeId, Position, Tree};
+use crdt_core::dots::Cx;
+use crdt_core::tree::{NodeId, Position, Tree};
+
+use crate::events::recorder::Recorder;
+use crate::path::{ContainerType, Key};
+use crate::state::container::Container;
+use crate::state::tree::Spot;
+use crate::undo::Inverse;
 
 use super::{MapMut, Place};
 
@@ -50,7 +51,7 @@ use super::{MapMut, Place};
 /// # Ok::<(), crdt::ApplyError>(())
 /// ```
 #[derive(Debug)]
-pub struct TreeMut<'a>(pub(in crate::doc) Place<'a>);
+pub struct TreeMut<'a>(pub(crate) Place<'a>);
 
 impl TreeMut<'_> {
     /// Creates a node below another, or at the top for `None`. It is not shown if the parent does not exist.
@@ -171,7 +172,7 @@ impl TreeMut<'_> {
     }
 
     /// Puts a node somewhere, or in the trash; at the top, if the parent is gone.
-    pub(in crate::doc) fn stand(&mut self, node: NodeId, at: Option<Spot>) {
+    pub(crate) fn stand(&mut self, node: NodeId, at: Option<Spot>) {
         match at {
             Some(at) => {
                 if !self.move_to(node, at.parent, at.position()) {
@@ -182,7 +183,7 @@ impl TreeMut<'_> {
         }
     }
 
-    pub(in crate::doc) fn create_at(&mut self, at: Spot) -> NodeId {
+    pub(crate) fn create_at(&mut self, at: Spot) -> NodeId {
         self.create(at.parent, at.position())
     }
 }
@@ -190,10 +191,9 @@ impl TreeMut<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::id::ReplicaId;
-    use crate::delta::Replicated;
-    use crate::doc::{Doc, UndoManager, UndoOptions};
-    use crate::types::tree::STEPS;
+    use crate::{Doc, UndoManager, UndoOptions};
+    use crdt_core::tree::STEPS;
+    use crdt_core::{ReplicaId, Replicated};
 
     /// The steps that some edits and their undo take, locally and on another replica, both with subscribers.
     fn steps(len: usize, is_deep: bool) -> u64 {

@@ -12,34 +12,33 @@
 //! `needed` lists events outside the delta that removed a value written inside it. Without them the receiver
 //! would show a state that never existed, so it waits for them.
 
+use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
+use crdt_core::context::DotRanges;
+use crdt_core::dots::{DotSorter, DotStore, Entries, RemovalLog};
+use crdt_core::{Delta, Dot, ReplicaId, Span, VersionVector};
 use smallvec::SmallVec;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
-use crate::delta::Delta;
-use crate::dots::{DotSorter, DotStore, Entries, RemovalLog};
 use crate::graph::Parents;
 use crate::text::{Op, Ops, Text};
 
-use crate::doc::path::{ContainerType, Path};
-use crate::doc::state::container::{Children, Container, decode_children};
-use crate::doc::state::marks::Marks;
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+
+use crate::path::{ContainerType, Path};
+use crate::state::container::{Children, Container, decode_children};
+use crate::state::marks::Marks;
 
 const STATE: u8 = 1;
 const TEXTS: u8 = 2;
 /// The body is a snapshot. The next four flags describe it.
-pub(in crate::doc) const SNAPSHOT: u8 = 4;
+pub(crate) const SNAPSHOT: u8 = 4;
 /// Part of the snapshot's history has been garbage-collected.
-pub(in crate::doc) const SHALLOW: u8 = 8;
+pub(crate) const SHALLOW: u8 = 8;
 /// The state uses the compact encoding. A delta sets this flag too, and then also has short timestamps.
-pub(in crate::doc) const BRIEF: u8 = 16;
+pub(crate) const BRIEF: u8 = 16;
 /// Text histories use the compact encoding for ids, and store the character order as runs.
-pub(in crate::doc) const SHORT: u8 = 32;
+pub(crate) const SHORT: u8 = 32;
 /// The snapshot's texts hold expired tombstones.
-pub(in crate::doc) const EXPIRED: u8 = 64;
+pub(crate) const EXPIRED: u8 = 64;
 /// In a delta with compact state: which encoding the removals use.
 const ENTRIES: u8 = 32 | 64;
 /// In a delta with compact state: the `needed` list is present.
@@ -47,11 +46,11 @@ const NEEDED: u8 = 128;
 
 /// A decoded delta body. It is well formed, but has not been validated against a document.
 #[derive(Debug, Default)]
-pub(in crate::doc) struct Body<'a> {
-    pub(in crate::doc) parents: Parents,
-    pub(in crate::doc) state: StateDelta,
+pub(crate) struct Body<'a> {
+    pub(crate) parents: Parents,
+    pub(crate) state: StateDelta,
     /// For each text, by path, its operations.
-    pub(in crate::doc) texts: Texts<'a>,
+    pub(crate) texts: Texts<'a>,
     /// The events whose effects the delta carries; `None` if all events are operations on one text.
     done: Option<DotRanges>,
 }
@@ -61,17 +60,17 @@ type Texts<'a> = SmallVec<[(Path, Ops<'a>); 1]>;
 
 /// The effects of a delta's events on the containers.
 #[derive(Debug, Default)]
-pub(in crate::doc) struct StateDelta {
+pub(crate) struct StateDelta {
     /// Events outside the delta that the receiver must have; see the module comment.
-    pub(in crate::doc) needed: Vec<Dot>,
-    pub(in crate::doc) removals: RemovalLog,
+    pub(crate) needed: Vec<Dot>,
+    pub(crate) removals: RemovalLog,
     /// The values that the events wrote and that still exist, at their paths.
-    pub(in crate::doc) fragment: Children,
+    pub(crate) fragment: Children,
 }
 
 impl StateDelta {
     /// The ids of the list elements, list slots and tree nodes that the fragment refers to.
-    pub(in crate::doc) fn placeholders(&self) -> Vec<Dot> {
+    pub(crate) fn placeholders(&self) -> Vec<Dot> {
         let (mut found, mut open) = (Vec::new(), vec![&self.fragment]);
         while let Some(children) = open.pop() {
             for (_, container) in children.iter() {
@@ -88,7 +87,7 @@ impl StateDelta {
     }
 
     /// The marks in the fragment, with the paths of their texts.
-    pub(in crate::doc) fn marks(&self) -> Vec<(Path, &Marks)> {
+    pub(crate) fn marks(&self) -> Vec<(Path, &Marks)> {
         let (mut found, mut open) = (Vec::new(), vec![(Path::default(), &self.fragment)]);
         while let Some((path, children)) = open.pop() {
             for (key, container) in children.loose() {
@@ -101,12 +100,12 @@ impl StateDelta {
         found
     }
 
-    pub(in crate::doc) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.needed.is_empty() && self.removals.is_empty() && self.fragment.is_bottom()
     }
 
     /// The events that wrote or removed something here. Fails if one is outside `spans` or wrote two values.
-    pub(in crate::doc) fn effects(&self, spans: &[Span]) -> Result<DotRanges, &'static str> {
+    pub(crate) fn effects(&self, spans: &[Span]) -> Result<DotRanges, &'static str> {
         let claimed: DotRanges = spans.iter().copied().collect();
         let (mut dots, mut outside) = (DotSorter::new(), false);
         self.fragment.for_each_dot(&mut |dot| {
@@ -168,24 +167,19 @@ fn last(spans: &[Span]) -> Option<Dot> {
 }
 
 /// Writes a sorted list of events.
-pub(in crate::doc) fn encode_dots(dots: &[Dot], w: &mut Writer) {
+pub(crate) fn encode_dots(dots: &[Dot], w: &mut Writer) {
     w.u64(dots.len() as u64);
     dots.iter().for_each(|dot| w.dot(*dot));
 }
 
-pub(in crate::doc) fn encode_state(
-    needed: &[Dot],
-    removals: &RemovalLog,
-    fragment: &Children,
-    w: &mut Writer,
-) {
+pub(crate) fn encode_state(needed: &[Dot], removals: &RemovalLog, fragment: &Children, w: &mut Writer) {
     encode_dots(needed, w);
     removals.encode(w);
     fragment.encode(w);
 }
 
 /// Encodes a delta.
-pub(in crate::doc) fn encode(
+pub(crate) fn encode(
     spans: Vec<Span>,
     parents: &Parents,
     state: &StateDelta,
@@ -211,7 +205,7 @@ pub(in crate::doc) fn encode(
 
 /// Decodes the body of a delta, and checks that its content belongs to its events. `table` lists the delta's
 /// replicas.
-pub(in crate::doc) fn decode<'a>(delta: &'a Delta, table: &'a [ReplicaId]) -> Result<Body<'a>, DecodeError> {
+pub(crate) fn decode<'a>(delta: &'a Delta, table: &'a [ReplicaId]) -> Result<Body<'a>, DecodeError> {
     let mut r = Reader::new(&delta.body, table);
     let flags = r.u8()?;
     let known = if flags & STATE != 0 && flags & BRIEF != 0 { BRIEF | ENTRIES | NEEDED } else { 0 };
@@ -239,7 +233,7 @@ pub(in crate::doc) fn decode<'a>(delta: &'a Delta, table: &'a [ReplicaId]) -> Re
     Ok(body)
 }
 
-pub(in crate::doc) fn decode_dots(r: &mut Reader<'_>) -> Result<Vec<Dot>, DecodeError> {
+pub(crate) fn decode_dots(r: &mut Reader<'_>) -> Result<Vec<Dot>, DecodeError> {
     let dots = (0..r.count(2)?).map(|_| r.dot()).collect::<Result<Vec<_>, _>>()?;
     if dots.windows(2).any(|w| matches!(w, [a, b] if a >= b)) {
         Err(r.invalid("events must be sorted"))
@@ -248,7 +242,7 @@ pub(in crate::doc) fn decode_dots(r: &mut Reader<'_>) -> Result<Vec<Dot>, Decode
     }
 }
 
-pub(in crate::doc) fn decode_state(r: &mut Reader<'_>) -> Result<StateDelta, DecodeError> {
+pub(crate) fn decode_state(r: &mut Reader<'_>) -> Result<StateDelta, DecodeError> {
     let needed = decode_dots(r)?;
     let state = StateDelta { needed, removals: RemovalLog::decode(r)?, fragment: decode_children(None, r)? };
     if state.is_empty() { Err(r.invalid("a section of the delta is present but empty")) } else { Ok(state) }
@@ -273,12 +267,12 @@ fn decode_texts<'a>(spans: &[Span], r: &mut Reader<'a>) -> Result<Texts<'a>, Dec
 impl Body<'_> {
     /// Whether every event is an operation on the same text. Most deltas are like this, and need fewer
     /// checks.
-    pub(in crate::doc) fn is_text_only(&self) -> bool {
+    pub(crate) fn is_text_only(&self) -> bool {
         self.done.is_none()
     }
 
     /// Whether the delta is a single text operation, such as a keystroke.
-    pub(in crate::doc) fn is_one_op(&self) -> bool {
+    pub(crate) fn is_one_op(&self) -> bool {
         self.is_text_only() && self.texts.iter().map(|(_, ops)| ops.len()).sum::<usize>() == 1
     }
 
@@ -296,7 +290,7 @@ impl Body<'_> {
     /// This stops a replica from claiming another's events by mistake. A malicious one can still claim that
     /// they were written and then overwritten, because that is what an honest replica reports after writing
     /// one key many times. A node prevents that by binding replica ids to the subjects of its clients.
-    pub(in crate::doc) fn accounts_for(&self, spans: &[Span], ended: &DotRanges) -> bool {
+    pub(crate) fn accounts_for(&self, spans: &[Span], ended: &DotRanges) -> bool {
         let Some(all) = &self.done else { return true };
         spans.iter().all(|span| {
             all.contains_span(*span) || {
@@ -325,7 +319,7 @@ impl Body<'_> {
     }
 
     /// The characters that one of `ops` may refer to because another one inserts them.
-    pub(in crate::doc) fn characters(ops: &[(Dot, Op<'_>)]) -> DotRanges {
+    pub(crate) fn characters(ops: &[(Dot, Op<'_>)]) -> DotRanges {
         if ops.len() == 1 {
             return DotRanges::new();
         }
@@ -334,7 +328,7 @@ impl Body<'_> {
 
     /// The characters that the delta inserts into each text, sorted by path. Its marks may be anchored to
     /// them.
-    pub(in crate::doc) fn inserted(&self) -> Vec<(&Path, DotRanges)> {
+    pub(crate) fn inserted(&self) -> Vec<(&Path, DotRanges)> {
         self.texts.iter().map(|(path, ops)| (path, inserts(ops))).collect()
     }
 }
@@ -345,7 +339,7 @@ fn inserts(ops: &[(Dot, Op<'_>)]) -> DotRanges {
 }
 
 /// The characters known at `version` that operations after `version` delete.
-pub(in crate::doc) fn deletes(ops: &[(Dot, Op<'_>)], version: &VersionVector) -> DotRanges {
+pub(crate) fn deletes(ops: &[(Dot, Op<'_>)], version: &VersionVector) -> DotRanges {
     let there = |span: Span| Span { to: span.to.min(version.get(span.replica)), ..span };
     let new_targets = |(at, op): &(Dot, Op<'_>)| {
         op.targets()?;
@@ -357,10 +351,7 @@ pub(in crate::doc) fn deletes(ops: &[(Dot, Op<'_>)], version: &VersionVector) ->
 
 /// Yields the operations on a text in the causal order given by `ordered`. Operations are cut at the ends of
 /// spans, because the rest of a merged operation may have more dependencies.
-pub(in crate::doc) fn in_order<'a>(
-    ordered: &[Span],
-    ops: &[(Dot, Op<'a>)],
-) -> impl Iterator<Item = (Dot, Op<'a>)> {
+pub(crate) fn in_order<'a>(ordered: &[Span], ops: &[(Dot, Op<'a>)]) -> impl Iterator<Item = (Dot, Op<'a>)> {
     let mut next = 0;
     ordered.iter().flat_map(move |span| {
         let before =

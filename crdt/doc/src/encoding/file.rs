@@ -18,22 +18,21 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::compress::Compressed;
-use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, seal, unseal};
-use crate::delta::{ApplyError, Replicated};
-use crate::dots::DotStore;
+use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, seal, unseal};
+use crdt_core::dots::DotStore;
+use crdt_core::util::sorted_map::collect_small;
+use crdt_core::{ApplyError, Dot, ReplicaId, Replicated, Span, VersionVector};
+
+use crate::compress::Compressed;
 use crate::graph::{EventGraph, Horizon, LinearOrder, StoredGraph};
 use crate::text::{Text, TextSource};
-use crate::util::sorted_map::collect_small;
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
 use super::history::is_file_with_history;
-use crate::doc::Doc;
-use crate::doc::history::gc::anchors;
-use crate::doc::path::Path;
-use crate::doc::state::texts::Texts;
+use crate::Doc;
+use crate::history::gc::anchors;
+use crate::path::Path;
+use crate::state::texts::Texts;
 
 const MAGIC: &[u8; 4] = b"CRDT";
 /// Older formats, still read, whose state does not use the compact encoding.
@@ -55,13 +54,13 @@ const LONG: usize = 32 * 1024;
 
 /// The encoding options that a format number or a snapshot's flags select.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::doc) struct Form {
+pub(crate) struct Form {
     /// Part of the history has been garbage-collected.
-    pub(in crate::doc) shallow: bool,
+    pub(crate) shallow: bool,
     /// The state uses the compact encoding.
-    pub(in crate::doc) brief: bool,
+    pub(crate) brief: bool,
     /// Text histories use the compact encoding for ids, and store the character order as runs.
-    pub(in crate::doc) short: bool,
+    pub(crate) short: bool,
 }
 
 impl Doc {
@@ -82,7 +81,7 @@ impl Doc {
     }
 
     /// Serializes everything except a [kept history](Self::keep_history).
-    pub(in crate::doc) fn save_content(&self) -> Vec<u8> {
+    pub(crate) fn save_content(&self) -> Vec<u8> {
         let events = self.graph.remembered();
         let shallow = !self.forgotten().is_empty();
         let mut w = Writer::new();
@@ -132,11 +131,7 @@ impl Doc {
     }
 
     /// Encodes the sections that follow the version. `pack` compresses the state.
-    pub(in crate::doc) fn parts(
-        &self,
-        events: &[Span],
-        pack: impl Fn(Vec<u8>) -> Compressed,
-    ) -> Vec<Compressed> {
+    pub(crate) fn parts(&self, events: &[Span], pack: impl Fn(Vec<u8>) -> Compressed) -> Vec<Compressed> {
         let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
         let mut parts = vec![pack(self.state(&replicas))];
         let shallow = !self.forgotten().is_empty();
@@ -208,7 +203,7 @@ impl Doc {
     }
 
     /// Reads [`parts`](Self::parts) into an empty document.
-    pub(in crate::doc) fn read(
+    pub(crate) fn read(
         &mut self,
         events: Vec<Span>,
         r: &mut Reader<'_>,
@@ -281,9 +276,9 @@ fn read_version(r: &mut Reader<'_>, shallow: bool) -> Result<Vec<Span>, DecodeEr
     let n = r.count(17)?;
     let mut all: Vec<Span> = Vec::with_capacity(n);
     for _ in 0..n {
-        let replica = crate::delta::read_id(r)?;
+        let replica = crdt_core::delta::read_id(r)?;
         let to = r.u64()?;
-        let mut span = crate::delta::span(r, all.last(), replica, 0, to)?;
+        let mut span = crdt_core::delta::span(r, all.last(), replica, 0, to)?;
         if replica == ReplicaId::MIN {
             return Err(r.invalid("the nil replica id cannot be the author of events"));
         }
@@ -297,7 +292,7 @@ fn read_version(r: &mut Reader<'_>, shallow: bool) -> Result<Vec<Span>, DecodeEr
 }
 
 /// Reads a replica's last garbage-collected event.
-pub(in crate::doc) fn read_forgotten(r: &mut Reader<'_>, span: &Span) -> Result<u64, DecodeError> {
+pub(crate) fn read_forgotten(r: &mut Reader<'_>, span: &Span) -> Result<u64, DecodeError> {
     let after = r.u64()?;
     if after > span.to {
         Err(r.invalid("the garbage collection horizon is ahead of the document's version"))
@@ -307,11 +302,7 @@ pub(in crate::doc) fn read_forgotten(r: &mut Reader<'_>, span: &Span) -> Result<
 }
 
 /// Checks that a document is marked as shallow exactly if some event is garbage-collected.
-pub(in crate::doc) fn check_forgotten(
-    events: &[Span],
-    r: &Reader<'_>,
-    shallow: bool,
-) -> Result<(), DecodeError> {
+pub(crate) fn check_forgotten(events: &[Span], r: &Reader<'_>, shallow: bool) -> Result<(), DecodeError> {
     let forgets = events.iter().any(|span| span.after > 0);
     if forgets == shallow {
         Ok(())
@@ -335,7 +326,7 @@ fn read_horizon(events: &[Span], graph: &[u8], replicas: &[ReplicaId]) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::with_checksum;
+    use crdt_core::codec::with_checksum;
     use proptest::prelude::*;
 
     fn id(n: u128) -> ReplicaId {
@@ -402,7 +393,7 @@ mod tests {
             let mut bytes = snapshot.to_bytes();
             let at = at.index(bytes.len());
             bytes[at] = byte;
-            let Ok(delta) = crate::Delta::from_bytes(&bytes) else { return Ok(()) };
+            let Ok(delta) = crdt_core::Delta::from_bytes(&bytes) else { return Ok(()) };
             let mut here = Doc::new(id(6));
             here.transact(0, |tx| tx.text("note").insert(0, "here"));
             for mut doc in [Doc::new(id(3)), here] {

@@ -15,16 +15,16 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::codec::compress::{Compressed, MAX_RATIO_OF_LONG};
-use crate::codec::{DecodeError, Reader, Writer, seal, unseal};
-use crate::delta::{ApplyError, Delta, read_id, span};
+use crdt_core::codec::{DecodeError, Reader, Writer, seal, unseal};
+use crdt_core::delta::{read_id, span};
+use crdt_core::{ApplyError, Delta, ReplicaId, VersionVector};
+
+use crate::compress::{Compressed, MAX_RATIO_OF_LONG};
 
 use super::snapshot::unpacked;
-use crate::doc::Doc;
-use crate::doc::history::Step;
-use crate::doc::merge::validate::Source;
+use crate::Doc;
+use crate::history::Step;
+use crate::merge::validate::Source;
 
 /// The first byte of a body with history. No ordinary body has these flags.
 const HISTORY: u8 = 128;
@@ -40,12 +40,12 @@ const FORMAT: u8 = 9;
 /// allows. They are compressed twice, so the limit on each compression does not bound them enough.
 const MAX_NESTED: usize = 256 << 20;
 
-pub(in crate::doc) fn has_history(delta: &Delta) -> bool {
+pub(crate) fn has_history(delta: &Delta) -> bool {
     delta.body.first() == Some(&HISTORY)
 }
 
 /// Returns `delta` with a history section that holds `steps`.
-pub(in crate::doc) fn attach(delta: &Delta, steps: impl Iterator<Item = Step>) -> Delta {
+pub(crate) fn attach(delta: &Delta, steps: impl Iterator<Item = Step>) -> Delta {
     let mut steps = steps.peekable();
     let mut w = Writer::with_capacity(delta.body.len() + 2);
     w.u8(HISTORY);
@@ -96,13 +96,13 @@ fn encode_steps(outer: &Delta, steps: impl Iterator<Item = Step>) -> Vec<u8> {
 
 /// The history section of a delta, still compressed. A delta without one counts as a single step.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::doc) struct Section<'a> {
+pub(crate) struct Section<'a> {
     form: u8,
     packed: &'a [u8],
 }
 
 /// Separates a delta into an ordinary one and its history.
-pub(in crate::doc) fn split(delta: &Delta) -> Result<(Cow<'_, Delta>, Section<'_>), DecodeError> {
+pub(crate) fn split(delta: &Delta) -> Result<(Cow<'_, Delta>, Section<'_>), DecodeError> {
     if !has_history(delta) {
         return Ok((Cow::Borrowed(delta), Section { form: ONE_STEP, packed: &[] }));
     }
@@ -121,24 +121,24 @@ pub(in crate::doc) fn split(delta: &Delta) -> Result<(Cow<'_, Delta>, Section<'_
 }
 
 /// The delta without its history section. One whose section is malformed is returned as it is.
-pub(in crate::doc) fn without_history(delta: &Delta) -> Cow<'_, Delta> {
+pub(crate) fn without_history(delta: &Delta) -> Cow<'_, Delta> {
     split(delta).map_or(Cow::Borrowed(delta), |(events, _)| events)
 }
 
 impl<'a> Section<'a> {
     /// Whether the whole delta is from before the history began.
-    pub(in crate::doc) fn is_start(self) -> bool {
+    pub(crate) fn is_start(self) -> bool {
         self.form == ONE_START
     }
 
     /// The decompressed size of the steps.
     #[cfg(feature = "sync")]
-    pub(in crate::doc) fn unpacked(self) -> usize {
+    pub(crate) fn unpacked(self) -> usize {
         Reader::new(self.packed, &[]).u64().map_or(0, |len| usize::try_from(len).unwrap_or(usize::MAX))
     }
 
     /// Decompresses the steps, and checks everything except their bodies. `outer` is the delta of this section.
-    pub(in crate::doc) fn steps(self, outer: &Delta, source: Source) -> Result<Steps<'a>, DecodeError> {
+    pub(crate) fn steps(self, outer: &Delta, source: Source) -> Result<Steps<'a>, DecodeError> {
         if self.form != STEPS {
             return Ok(Steps::default());
         }
@@ -164,7 +164,7 @@ impl<'a> Section<'a> {
 
 /// Steps that are known to be well formed. They are decoded one at a time, which takes far less memory.
 #[derive(Debug, Default)]
-pub(in crate::doc) struct Steps<'a> {
+pub(crate) struct Steps<'a> {
     bytes: Cow<'a, [u8]>,
     /// The offset of the first step in `bytes`.
     start: usize,
@@ -172,7 +172,7 @@ pub(in crate::doc) struct Steps<'a> {
 }
 
 impl Steps<'_> {
-    pub(in crate::doc) fn for_each(&self, visit: impl FnMut(&Step)) {
+    pub(crate) fn for_each(&self, visit: impl FnMut(&Step)) {
         let decoded = self.decode(visit);
         debug_assert!(decoded.is_ok(), "the steps were checked before");
     }

@@ -6,12 +6,10 @@
 //! piece = "CRDP" format  length u64  delta  checksum of the piece so far (4 bytes, little endian)
 //! ```
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::codec::{DecodeError, Reader, Writer, seal, unseal};
-use crate::delta::{ApplyError, Delta, Replicated};
+use crdt_core::codec::{DecodeError, Reader, Writer, seal, unseal};
+use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 
-use crate::doc::Doc;
+use crate::Doc;
 
 const MAGIC: &[u8; 4] = b"CRDP";
 const FORMAT: u8 = 1;

@@ -6,22 +6,21 @@
 
 use std::collections::BTreeSet;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::Reader;
-use crate::codec::compress::Compressed;
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
+use crdt_core::codec::Reader;
+use crdt_core::context::DotRanges;
+use crdt_core::util::sorted_map::collect_small;
+use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, VersionVector};
+
+use crate::compress::Compressed;
 use crate::text::{Extent, Text, TextPatch};
-use crate::util::sorted_map::collect_small;
 
 use super::delta::{BRIEF, EXPIRED, SHALLOW, SHORT, SNAPSHOT};
 use super::file::{Form, check_forgotten, read_forgotten};
-use crate::doc::events::recorder::Recorder;
-use crate::doc::merge::for_each_touched;
-use crate::doc::merge::validate::Source;
-use crate::doc::path::Path;
-use crate::doc::{Doc, Origin};
+use crate::events::recorder::Recorder;
+use crate::merge::for_each_touched;
+use crate::merge::validate::Source;
+use crate::path::Path;
+use crate::{Doc, Origin};
 
 /// A document with fewer events is sent as an ordinary delta, which is as small and cheaper to build.
 const MIN_EVENTS: u64 = 256;
@@ -32,12 +31,12 @@ const PASTED_EVENTS: u64 = 1 << 16;
 const FEW_OPERATIONS: usize = 16;
 
 /// Whether a delta is a snapshot.
-pub(in crate::doc) fn is_snapshot(delta: &Delta) -> bool {
+pub(crate) fn is_snapshot(delta: &Delta) -> bool {
     delta.body.first().is_some_and(|flags| flags & !(SHALLOW | BRIEF | SHORT | EXPIRED) == SNAPSHOT)
 }
 
 /// The decompressed size of a snapshot, read from its section headers; 0 for any other delta.
-pub(in crate::doc) fn unpacked(delta: &Delta) -> usize {
+pub(crate) fn unpacked(delta: &Delta) -> usize {
     let mut r = Reader::new(&delta.body, &[]);
     if !is_snapshot(delta) {
         return 0;
@@ -54,7 +53,7 @@ pub(in crate::doc) fn unpacked(delta: &Delta) -> usize {
 impl Doc {
     /// Whether to send a snapshot to a replica at `since`. It needs one if it is behind the horizon, and
     /// benefits from one if it has nothing yet and the document contains text.
-    pub(in crate::doc) fn needs_snapshot(&self, since: &VersionVector, until: &VersionVector) -> bool {
+    pub(crate) fn needs_snapshot(&self, since: &VersionVector, until: &VersionVector) -> bool {
         let version = self.version();
         let much = || version.total() >= MIN_EVENTS && !self.texts.is_empty() && !self.is_pasted();
         let knows_any = || since.iter().any(|(replica, _)| version.get(replica) > 0);
@@ -86,7 +85,7 @@ impl Doc {
     }
 
     /// Decodes a snapshot into a document that has no author yet.
-    pub(in crate::doc) fn decode_snapshot(delta: &Delta) -> Result<Doc, ApplyError> {
+    pub(crate) fn decode_snapshot(delta: &Delta) -> Result<Doc, ApplyError> {
         let mut doc = Doc::new(ReplicaId::MIN);
         let mut r = Reader::new(&delta.body, &[]);
         let flags = r.u8()?;
@@ -108,7 +107,7 @@ impl Doc {
 
     /// Applies a snapshot. If this document is empty or behind the snapshot's horizon, the snapshot replaces
     /// it. Otherwise the missing events are extracted and merged, which decodes the snapshot's history.
-    pub(in crate::doc) fn apply_snapshot(
+    pub(crate) fn apply_snapshot(
         &mut self,
         delta: &Delta,
         latest_ms: u64,

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Items that a document collects for an app: patches and undo steps.
 #[derive(Debug)]
-pub(in crate::doc) struct Backlog<T> {
+pub(crate) struct Backlog<T> {
     /// The items from before the last checkpoint, which shares them.
     earlier: Option<Arc<Mutex<Vec<T>>>>,
     recent: Vec<T>,
@@ -16,12 +16,12 @@ fn lock<T>(items: &Mutex<Vec<T>>) -> MutexGuard<'_, Vec<T>> {
 
 impl<T> Backlog<T> {
     /// The items since the last checkpoint.
-    pub(in crate::doc) fn recent(&mut self) -> &mut Vec<T> {
+    pub(crate) fn recent(&mut self) -> &mut Vec<T> {
         &mut self.recent
     }
 
     /// Removes and returns all items.
-    pub(in crate::doc) fn take(&mut self) -> Vec<T> {
+    pub(crate) fn take(&mut self) -> Vec<T> {
         let Some(earlier) = self.earlier.take() else { return std::mem::take(&mut self.recent) };
         let mut all = std::mem::take(&mut *lock(&earlier));
         all.append(&mut self.recent);
@@ -31,7 +31,7 @@ impl<T> Backlog<T> {
     /// A backlog with the items that are here now, unless they are taken first. `add` appends one recent item to the
     /// earlier ones.
     #[cfg(feature = "sync")]
-    pub(in crate::doc) fn checkpoint(&mut self, mut add: impl FnMut(&mut Vec<T>, T)) -> Self {
+    pub(crate) fn checkpoint(&mut self, mut add: impl FnMut(&mut Vec<T>, T)) -> Self {
         let mut earlier = lock(self.earlier.get_or_insert_default());
         self.recent.drain(..).for_each(|item| add(&mut earlier, item));
         drop(earlier);

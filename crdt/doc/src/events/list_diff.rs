@@ -6,36 +6,37 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::text::Text;
-use crate::types::log::Log;
+use crdt_core::log::Log;
+use crdt_core::{Dot, Hlc};
 
-use crate::doc::Scalar;
-use crate::doc::state::list::List;
-use crate::util::sort::LeanSort;
+use crate::text::Text;
+
+use crdt_core::util::sort::LeanSort;
+
+use crate::Scalar;
+use crate::state::list::List;
 
 /// The state of the touched part of a list before a change.
 #[derive(Clone, Debug)]
-pub(in crate::doc) struct ListDiff {
+pub(crate) struct ListDiff {
     /// Whether there was any element.
-    pub(in crate::doc) was_shown: bool,
+    pub(crate) was_shown: bool,
     /// For each placeholder that was touched: the element there.
     at: BTreeMap<Dot, Option<Dot>>,
 }
 
 /// A splice: adjacent elements that were removed (`gone`), and those inserted in their place (`come`).
 #[derive(Debug)]
-pub(in crate::doc) struct Splice {
+pub(crate) struct Splice {
     /// How many elements precede it now.
-    pub(in crate::doc) index: usize,
-    pub(in crate::doc) gone: Vec<Dot>,
-    pub(in crate::doc) come: Vec<Dot>,
+    pub(crate) index: usize,
+    pub(crate) gone: Vec<Dot>,
+    pub(crate) come: Vec<Dot>,
 }
 
 impl Splice {
     /// Adds what was removed and inserted at an index to the changes before it.
-    pub(in crate::doc) fn add(all: &mut Vec<Splice>, index: usize, gone: Option<Dot>, come: Option<Dot>) {
+    pub(crate) fn add(all: &mut Vec<Splice>, index: usize, gone: Option<Dot>, come: Option<Dot>) {
         // Unless the two touch, there are unchanged elements between them.
         match all.last_mut().filter(|last| last.index + last.come.len() == index) {
             Some(last) => {
@@ -57,13 +58,13 @@ fn element(list: Option<&List>, placeholder: Dot) -> Option<Dot> {
 
 impl ListDiff {
     /// The state before a change of the list with this order, if there is one.
-    pub(in crate::doc) fn new(list: Option<&List>, order: Option<&Text>) -> Self {
+    pub(crate) fn new(list: Option<&List>, order: Option<&Text>) -> Self {
         let len = order.map_or(0, |order| list.map_or(order.len(), |list| list.len(order)));
         ListDiff { was_shown: len > 0, at: BTreeMap::new() }
     }
 
     /// Records which elements are at placeholders before that may change; the first record of each counts.
-    pub(in crate::doc) fn note(
+    pub(crate) fn note(
         &mut self,
         list: Option<&List>,
         order: Option<&Text>,
@@ -77,12 +78,12 @@ impl ListDiff {
     }
 
     /// The elements that were at touched placeholders.
-    pub(in crate::doc) fn elements(&self) -> impl Iterator<Item = Dot> + '_ {
+    pub(crate) fn elements(&self) -> impl Iterator<Item = Dot> + '_ {
         self.at.values().copied().flatten()
     }
 
     /// What has changed since, from the start of the list to its end. `O(log n)` for each touched placeholder.
-    pub(in crate::doc) fn splices(&self, list: Option<&List>, order: &Text) -> Vec<Splice> {
+    pub(crate) fn splices(&self, list: Option<&List>, order: &Text) -> Vec<Splice> {
         let mut all: Vec<Splice> = Vec::new();
         for (placeholder, pos, is_visible) in order.in_order(self.at.keys().copied()) {
             let stood = self.at.get(&placeholder).copied().flatten();
@@ -98,27 +99,27 @@ impl ListDiff {
 
 /// What was in a log before it changed.
 #[derive(Clone, Debug)]
-pub(in crate::doc) struct LogDiff {
+pub(crate) struct LogDiff {
     /// Whether there was any entry.
-    pub(in crate::doc) was_shown: bool,
+    pub(crate) was_shown: bool,
     /// For each entry that was touched: its stamp, if it was there.
     at: BTreeMap<Dot, Option<Hlc>>,
 }
 
 impl LogDiff {
-    pub(in crate::doc) fn new(log: Option<&Log<Scalar>>) -> Self {
+    pub(crate) fn new(log: Option<&Log<Scalar>>) -> Self {
         LogDiff { was_shown: log.is_some_and(|log| !log.is_empty()), at: BTreeMap::new() }
     }
 
     /// Records entries before they are added or removed; the first record of each counts.
-    pub(in crate::doc) fn note(&mut self, log: Option<&Log<Scalar>>, entries: impl Iterator<Item = Dot>) {
+    pub(crate) fn note(&mut self, log: Option<&Log<Scalar>>, entries: impl Iterator<Item = Dot>) {
         for entry in entries {
             self.at.entry(entry).or_insert_with(|| log?.stamp(entry));
         }
     }
 
     /// What has changed since, from the start of the log to its end. `O(log n)` for each touched entry.
-    pub(in crate::doc) fn splices(&self, log: &Log<Scalar>) -> Vec<Splice> {
+    pub(crate) fn splices(&self, log: &Log<Scalar>) -> Vec<Splice> {
         let changed = self.at.iter().filter_map(|(entry, before)| {
             let now = log.stamp(*entry);
             (before.is_some() != now.is_some()).then_some((before.or(now)?, *entry, now.is_some()))

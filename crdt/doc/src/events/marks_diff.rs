@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::clock::id::{Dot, Span};
-use crate::doc::{Patch, Scalar};
-use crate::text::Text;
-use crate::util::sorted_map::collect_small;
+use crdt_core::util::sorted_map::collect_small;
+use crdt_core::{Dot, Span};
 
-use crate::doc::state::marks::index::{Index, Placed, Rank};
-use crate::doc::state::marks::sweep::{Sweep, runs};
-use crate::doc::state::marks::{MarkChanges, MarkEntry};
-use crate::util::sort::{LeanCollect, LeanSort};
+use crate::text::Text;
+use crate::{Patch, Scalar};
+
+use crdt_core::util::sort::{LeanCollect, LeanSort};
+
+use crate::state::marks::index::{Index, Placed, Rank};
+use crate::state::marks::sweep::{Sweep, runs};
+use crate::state::marks::{MarkChanges, MarkEntry};
 
 /// For each key, the ranges where its value changed, with the new value.
 type Found<'a> = BTreeMap<&'a str, Vec<(Range<usize>, Option<&'a Scalar>)>>;
@@ -21,7 +23,7 @@ type Found<'a> = BTreeMap<&'a str, Vec<(Range<usize>, Option<&'a Scalar>)>>;
 /// attributes at first.
 ///
 /// Costs the marks over what was inserted, and for each changed key its marks over the changed ones.
-pub(in crate::doc) fn patches(
+pub(crate) fn patches(
     pointer: &str,
     text: &Text,
     index: &Index,

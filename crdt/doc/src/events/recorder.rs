@@ -8,34 +8,36 @@ mod visibility;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
+use crdt_core::context::DotRanges;
+use crdt_core::log::Log;
+use crdt_core::util::sorted_map::collect_small;
+use crdt_core::{Dot, Span};
+
 use crate::text::{Text, TextPatch};
-use crate::types::log::Log;
-use crate::util::sorted_map::collect_small;
+
+use crdt_core::util::sort::LeanCollect;
 
 use super::Patch;
 use super::list_diff::{ListDiff, LogDiff, Splice};
 use super::set_diff::{Set, SetDiff};
 use super::set_values::SetValues;
 use super::tree_diff::TreeDiff;
-use crate::doc::conflicts::Moved;
-use crate::doc::conflicts::removed_parent::trees_above;
-use crate::doc::path::{ContainerType, Key, Path};
-use crate::doc::state::container::{Children, Container};
-use crate::doc::state::generation::Generation;
-use crate::doc::state::list::List;
-use crate::doc::state::marks::{self, Index, MarkChanges};
-use crate::doc::state::texts::Texts;
-use crate::doc::state::tree::TreeState;
-use crate::doc::undo::{Inverse, Inverses};
-use crate::doc::{Doc, Scalar, Value, read};
-use crate::util::sort::LeanCollect;
+use crate::conflicts::Moved;
+use crate::conflicts::removed_parent::trees_above;
+use crate::path::{ContainerType, Key, Path};
+use crate::state::container::{Children, Container};
+use crate::state::generation::Generation;
+use crate::state::list::List;
+use crate::state::marks::{self, Index, MarkChanges};
+use crate::state::texts::Texts;
+use crate::state::tree::TreeState;
+use crate::undo::{Inverse, Inverses};
+use crate::{Doc, Scalar, Value, read};
 use visibility::Visibility;
 
 /// The changes made so far by the running transaction or merge.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct Recorder {
+pub(crate) struct Recorder {
     /// Whether there is a listener, so that patches are needed.
     watched: bool,
     /// The containers that changed, with their old values.
@@ -58,28 +60,28 @@ pub(in crate::doc) struct Recorder {
     /// How to undo it, if that is wanted.
     inverses: Option<Inverses>,
     /// What a merge moved, at each list and tree.
-    pub(in crate::doc) moved: BTreeMap<Path, Moved>,
+    pub(crate) moved: BTreeMap<Path, Moved>,
     /// The dots that a merge removed and that another event had removed too.
-    pub(in crate::doc) contested: DotRanges,
+    pub(crate) contested: DotRanges,
     /// The events that a merge added.
-    pub(in crate::doc) new_events: DotRanges,
+    pub(crate) new_events: DotRanges,
 }
 
 impl Recorder {
-    pub(in crate::doc) fn new(watched: bool, inverses: Option<Inverses>) -> Self {
+    pub(crate) fn new(watched: bool, inverses: Option<Inverses>) -> Self {
         Recorder { watched, inverses, ..Recorder::default() }
     }
 
-    pub(in crate::doc) fn wants_patches(&self) -> bool {
+    pub(crate) fn wants_patches(&self) -> bool {
         self.watched
     }
 
-    pub(in crate::doc) fn wants_inverses(&self) -> bool {
+    pub(crate) fn wants_inverses(&self) -> bool {
         self.inverses.is_some()
     }
 
     /// Records that a container changed. `before` is its old value, from [`before`](Self::before).
-    pub(in crate::doc) fn touch(&mut self, path: &Path, before: Option<Value>) {
+    pub(crate) fn touch(&mut self, path: &Path, before: Option<Value>) {
         if !self.touched.contains_key(path) {
             self.touched.insert(path.clone(), before);
         }
@@ -87,7 +89,7 @@ impl Recorder {
 
     /// Reads the old value of a container that is about to change, unless patches are not needed or it has
     /// changed already. A map or a large set is returned empty, because its entries are recorded separately.
-    pub(in crate::doc) fn before(&self, path: &Path, root: &Children) -> Option<Value> {
+    pub(crate) fn before(&self, path: &Path, root: &Children) -> Option<Value> {
         let wanted = self.watched && !self.touched.contains_key(path);
         match read::container(root, path.keys()).filter(|_| wanted)? {
             container @ Container::Map(_) => {
@@ -100,7 +102,7 @@ impl Recorder {
     }
 
     /// Records what is at placeholders of a list before they change.
-    pub(in crate::doc) fn list(
+    pub(crate) fn list(
         &mut self,
         path: &Path,
         root: &Children,
@@ -118,13 +120,13 @@ impl Recorder {
     }
 
     /// Records what is at all placeholders of a list.
-    pub(in crate::doc) fn whole_list(&mut self, path: &Path, root: &Children, texts: &Texts) {
+    pub(crate) fn whole_list(&mut self, path: &Path, root: &Children, texts: &Texts) {
         let order = texts.get(path).into_iter();
         self.list(path, root, texts, order.flat_map(Text::dots));
     }
 
     /// Records entries of a log before they are added or removed.
-    pub(in crate::doc) fn log(&mut self, path: &Path, root: &Children, entries: impl Iterator<Item = Dot>) {
+    pub(crate) fn log(&mut self, path: &Path, root: &Children, entries: impl Iterator<Item = Dot>) {
         if self.watched {
             let log = read::container(root, path.keys()).and_then(Container::log);
             let logged = match self.logs.get_mut(path) {
@@ -136,7 +138,7 @@ impl Recorder {
     }
 
     /// Records members of a set before they are added or removed.
-    pub(in crate::doc) fn set(&mut self, path: &Path, root: &Children, members: &[&Scalar]) {
+    pub(crate) fn set(&mut self, path: &Path, root: &Children, members: &[&Scalar]) {
         if self.watched {
             let set = read::container(root, path.keys()).and_then(Set::of);
             self.sets.entry(path.clone()).or_insert_with(|| SetDiff::new(set)).note(set, members);
@@ -144,7 +146,7 @@ impl Recorder {
     }
 
     /// The members of the set at a path that may have changed.
-    pub(in crate::doc) fn members(&self, path: &Path) -> impl Iterator<Item = &Scalar> {
+    pub(crate) fn members(&self, path: &Path) -> impl Iterator<Item = &Scalar> {
         self.sets.get(path).into_iter().flat_map(SetDiff::members)
     }
 
@@ -161,7 +163,7 @@ impl Recorder {
     }
 
     /// Records where nodes of a tree are before they are created, moved or removed.
-    pub(in crate::doc) fn tree(&mut self, path: &Path, root: &Children, nodes: impl Iterator<Item = Dot>) {
+    pub(crate) fn tree(&mut self, path: &Path, root: &Children, nodes: impl Iterator<Item = Dot>) {
         if self.watched {
             let tree = read::container(root, path.keys()).and_then(Container::tree).map(TreeState::nodes);
             let before = match self.trees.get_mut(path) {
@@ -173,7 +175,7 @@ impl Recorder {
     }
 
     /// Records a change of a text; one that continues the last change is merged with it.
-    pub(in crate::doc) fn text(&mut self, path: &Path, patch: TextPatch) {
+    pub(crate) fn text(&mut self, path: &Path, patch: TextPatch) {
         match self.texts.last_mut().filter(|(last, _)| last == path) {
             Some((_, last)) if last.goes_on(&patch) => last.extend(patch),
             _ => self.texts.push((path.clone(), patch)),
@@ -181,7 +183,7 @@ impl Recorder {
     }
 
     /// Records what was inserted in a text that has marks.
-    pub(in crate::doc) fn inserted(&mut self, path: &Path, spans: impl IntoIterator<Item = Span>) {
+    pub(crate) fn inserted(&mut self, path: &Path, spans: impl IntoIterator<Item = Span>) {
         match self.inserted.get_mut(path) {
             Some(all) => all.extend(spans),
             None => drop(self.inserted.insert(path.clone(), spans.into_iter().collect())),
@@ -189,12 +191,12 @@ impl Recorder {
     }
 
     /// Records which marks of a text were added and removed.
-    pub(in crate::doc) fn marks(&mut self, path: &Path, changes: MarkChanges) {
+    pub(crate) fn marks(&mut self, path: &Path, changes: MarkChanges) {
         self.marks.entry(path.clone()).or_default().extend(changes);
     }
 
     /// The marks that were added and removed, by the paths of their texts.
-    pub(in crate::doc) fn new_marks(&self) -> impl Iterator<Item = (&Path, &MarkChanges)> {
+    pub(crate) fn new_marks(&self) -> impl Iterator<Item = (&Path, &MarkChanges)> {
         self.marks.iter()
     }
 
@@ -212,23 +214,23 @@ impl Recorder {
         }
     }
 
-    pub(in crate::doc) fn inverse(&mut self, inverse: Inverse) {
+    pub(crate) fn inverse(&mut self, inverse: Inverse) {
         if let Some(inverses) = &mut self.inverses {
             inverses.note(inverse);
         }
     }
 
-    pub(in crate::doc) fn inverses(&mut self) -> Option<&mut Inverses> {
+    pub(crate) fn inverses(&mut self) -> Option<&mut Inverses> {
         self.inverses.as_mut()
     }
 
-    pub(in crate::doc) fn take_inverses(&mut self) -> Option<Inverses> {
+    pub(crate) fn take_inverses(&mut self) -> Option<Inverses> {
         self.inverses.take()
     }
 
     /// Records the state of the container at `path` before a join touches it. `containers` are the local and the
     /// incoming one, and `ended` are the dots that the incoming side has seen.
-    pub(in crate::doc) fn before_join(
+    pub(crate) fn before_join(
         &mut self,
         path: &Path,
         key: &Key,
@@ -267,7 +269,7 @@ impl Recorder {
     }
 
     /// Records what a merge of `there` into `here` will move in the list or tree at a path.
-    pub(in crate::doc) fn moves(&mut self, path: &Path, here: Option<&Container>, there: Option<&Container>) {
+    pub(crate) fn moves(&mut self, path: &Path, here: Option<&Container>, there: Option<&Container>) {
         let placed = match there {
             Some(Container::List(list)) => list.moved().collect(),
             Some(Container::Tree(tree)) => tree.placed().collect(),
@@ -281,30 +283,30 @@ impl Recorder {
     }
 
     /// The trees in which a merge may have changed something.
-    pub(in crate::doc) fn changed_trees(&self) -> BTreeSet<Path> {
+    pub(crate) fn changed_trees(&self) -> BTreeSet<Path> {
         let changed = self.texts().chain(self.touched()).flat_map(trees_above);
         collect_small(changed.chain(self.moved.keys().filter(|path| path.is_tree()).cloned()))
     }
 
     /// The list elements that were at a touched placeholder, each with the path of its list.
-    pub(in crate::doc) fn elements(&self) -> impl Iterator<Item = (Path, Dot)> + '_ {
+    pub(crate) fn elements(&self) -> impl Iterator<Item = (Path, Dot)> + '_ {
         self.lists.iter().flat_map(|(path, before)| before.elements().map(|element| (path.clone(), element)))
     }
 
     /// The texts that changed.
-    pub(in crate::doc) fn texts(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &Path> {
         self.texts.iter().map(|(path, _)| path)
     }
 
     /// The paths of the containers that changed.
-    pub(in crate::doc) fn touched(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn touched(&self) -> impl Iterator<Item = &Path> {
         self.touched.keys()
     }
 
     /// Builds the patches, in this order: lists, logs and trees from the outside in, texts, their attributes,
     /// and other values. Paths refer to the current document. The patch that inserts a list element includes
     /// all of its content.
-    pub(in crate::doc) fn patches(&self, doc: &Doc, sets: &mut SetValues) -> Vec<Patch> {
+    pub(crate) fn patches(&self, doc: &Doc, sets: &mut SetValues) -> Vec<Patch> {
         let mut patches = Vec::new();
         let mut came = BTreeSet::new();
         let visibility = Visibility::of(self, doc);
@@ -427,7 +429,7 @@ fn list_patches(
 
 /// A longest common subsequence of both orders: the longest increasing run of new places, in the old order. `O(n log
 /// n)`.
-pub(in crate::doc) fn common(old: &[Dot], new: &[Dot]) -> Vec<Dot> {
+pub(crate) fn common(old: &[Dot], new: &[Dot]) -> Vec<Dot> {
     let prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let (old, rest) = (&old[prefix..], &new[prefix..]);
     let place: BTreeMap<Dot, usize> = rest.iter().enumerate().map(|(i, dot)| (*dot, i)).lean_collect();

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::context::DotRanges;
-use crate::doc::state::container::Container;
-use crate::doc::{Patch, Scalar};
-use crate::types::set::{AwSet, RwSet};
+use crdt_core::context::DotRanges;
+use crdt_core::set::{AwSet, RwSet};
+
+use crate::state::container::Container;
+use crate::{Patch, Scalar};
 
 /// The largest set whose changes are reported by its whole new value.
 const MAX_WHOLE_SET: usize = 64;

@@ -3,11 +3,11 @@
 //! Subscribers only borrow a change, so its values are taken back afterwards. If the next change is to the same
 //! set, the value is updated instead of built again.
 
-use crate::doc::path::Path;
-use crate::doc::{Doc, Patch, Value};
+use crate::path::Path;
+use crate::{Doc, Patch, Value};
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct SetValues {
+pub(crate) struct SetValues {
     wants_splices: bool,
     /// The members of the sets that the last change reported.
     latest: Vec<(Path, Vec<Value>)>,
@@ -18,7 +18,7 @@ pub(in crate::doc) struct SetValues {
 }
 
 impl SetValues {
-    pub(in crate::doc) fn report_splices(&mut self) {
+    pub(crate) fn report_splices(&mut self) {
         self.wants_splices = true;
     }
 
@@ -29,7 +29,7 @@ impl SetValues {
 
     /// Must be called before each change of the document, reported or not.
     #[inline]
-    pub(in crate::doc) fn begin_change(&mut self) {
+    pub(crate) fn begin_change(&mut self) {
         if !self.latest.is_empty() || !self.before.is_empty() {
             self.before = std::mem::take(&mut self.latest);
         }
@@ -62,7 +62,7 @@ impl SetValues {
     }
 
     /// Takes the values back from the patches of the reported change, if nobody has kept those.
-    pub(in crate::doc) fn take_back(&mut self, mut patches: Vec<Patch>) {
+    pub(crate) fn take_back(&mut self, mut patches: Vec<Patch>) {
         for (at, set) in self.lent.drain(..) {
             if let Some(Patch::Value { value: Some(Value::List(members)), .. }) = patches.get_mut(at) {
                 self.latest.push((set, std::mem::take(members)));

@@ -6,20 +6,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::id::Dot;
-use crate::types::tree::{NodeId, OrderKey, Parent, Sibling, Tree};
-use crate::util::sorted_map::collect_small;
+use crdt_core::Dot;
+use crdt_core::tree::{NodeId, OrderKey, Parent, Sibling, Tree};
+use crdt_core::util::sorted_map::collect_small;
+
+use crdt_core::util::sort::LeanSort;
 
 use super::list_diff::Splice;
 use super::recorder::common;
-use crate::doc::{TreePatch, Value};
-use crate::util::sort::LeanSort;
+use crate::{TreePatch, Value};
 
 /// The positions of the touched nodes of a tree before a change.
 #[derive(Clone, Debug)]
-pub(in crate::doc) struct TreeDiff {
+pub(crate) struct TreeDiff {
     /// Whether any node was shown.
-    pub(in crate::doc) was_shown: bool,
+    pub(crate) was_shown: bool,
     /// The old place of each touched node, if it existed. Nodes whose last move was ignored are here from the start,
     /// because any change may affect them; all others were where they had been put.
     at: BTreeMap<NodeId, Option<(Parent, OrderKey)>>,
@@ -27,7 +28,7 @@ pub(in crate::doc) struct TreeDiff {
 
 impl TreeDiff {
     /// The state before a change of a tree, if there is one.
-    pub(in crate::doc) fn new(tree: Option<&Tree<()>>) -> Self {
+    pub(crate) fn new(tree: Option<&Tree<()>>) -> Self {
         let gave_way =
             |tree: &Tree<()>| collect_small(tree.gave_way().map(|node| (node, tree.standing(node))));
         TreeDiff {
@@ -37,7 +38,7 @@ impl TreeDiff {
     }
 
     /// Records where nodes are before they are moved; the first record of each counts.
-    pub(in crate::doc) fn note(&mut self, tree: Option<&Tree<()>>, nodes: impl Iterator<Item = NodeId>) {
+    pub(crate) fn note(&mut self, tree: Option<&Tree<()>>, nodes: impl Iterator<Item = NodeId>) {
         for node in nodes {
             self.at.entry(node).or_insert_with(|| tree?.put_last(node));
         }
@@ -50,7 +51,7 @@ impl TreeDiff {
 
     /// The patches from this state to the current tree; `came` collects the new nodes. Takes `O(log n)` time
     /// for each touched or new node.
-    pub(in crate::doc) fn patches(
+    pub(crate) fn patches(
         &self,
         now: &Tree<()>,
         came: &mut BTreeSet<Dot>,

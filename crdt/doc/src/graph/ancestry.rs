@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::clock::id::{Dot, ReplicaId, Span};
+use crdt_core::{Dot, ReplicaId, Span};
 
 use super::{EventGraph, Parents};
 
@@ -251,7 +251,8 @@ impl EventGraph {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Doc, Replicated};
+    use crate::Doc;
+    use crdt_core::Replicated;
     use proptest::prelude::*;
 
     proptest! {

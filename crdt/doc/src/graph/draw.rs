@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use crdt_core::{Dot, ReplicaId, Span};
+
 use super::EventGraph;
-use crate::clock::id::{Dot, ReplicaId, Span};
 
 impl EventGraph {
     /// The graph in the language of Graphviz. Each node is a run of events without other parents or children inside,

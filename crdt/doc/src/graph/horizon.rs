@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::util::sort::LeanCollect;
+use crdt_core::util::sort::LeanCollect;
+use crdt_core::{Dot, Span, VersionVector};
 
 use super::Parents;
 

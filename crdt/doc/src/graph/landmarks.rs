@@ -4,8 +4,7 @@
 //! ancestors can stop there. Recent landmarks are close together and older ones ever further apart. A search
 //! therefore takes time for what happened since the event, and not for the history before it.
 
-use crate::clock::id::Dot;
-use crate::clock::version::VersionVector;
+use crdt_core::{Dot, VersionVector};
 
 const IS_TEST: bool = cfg!(all(debug_assertions, feature = "small-blocks"));
 /// One of this many offers is taken, and none while the graph has fewer entries.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, ReplicaId, Span};
 
 /// A run of one replica's events, preceded by the number of events before it in the order.
 pub(crate) type Turn = (u64, Span);

@@ -3,9 +3,9 @@
 
 use std::collections::VecDeque;
 
+use crdt_core::{Dot, Span, VersionVector};
+
 use super::EventGraph;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
 
 /// The ancestors of an event that a search has found so far.
 struct Past<'a> {

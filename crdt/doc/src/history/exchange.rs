@@ -6,14 +6,13 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::doc::Doc;
-use crate::doc::buffer::dependencies;
-use crate::doc::encoding::history::{Steps, attach, has_history, split};
-use crate::doc::encoding::snapshot::is_snapshot;
-use crate::doc::merge::validate::Source;
+use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, VersionVector};
+
+use crate::Doc;
+use crate::buffer::dependencies;
+use crate::encoding::history::{Steps, attach, has_history, split};
+use crate::encoding::snapshot::is_snapshot;
+use crate::merge::validate::Source;
 
 use super::{History, Step};
 
@@ -22,7 +21,7 @@ const MAX_RESENT: usize = 1 << 20;
 
 impl Doc {
     /// Adds the history of its events to a delta for a replica at `since`, if the document keeps one.
-    pub(in crate::doc) fn with_history(&self, delta: Delta, since: &VersionVector) -> Delta {
+    pub(crate) fn with_history(&self, delta: Delta, since: &VersionVector) -> Delta {
         let Some(history) = &self.history else { return delta };
         // A snapshot suits every replica, so a node may cache it and send it to one that has nothing.
         let nothing = VersionVector::new();
@@ -33,14 +32,14 @@ impl Doc {
 
     /// Applies a delta, and records its steps. A delta with history makes this document keep one too.
     #[inline]
-    pub(in crate::doc) fn apply_with_history(
+    pub(crate) fn apply_with_history(
         &mut self,
         delta: &Delta,
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
         #[cfg(feature = "sync")]
-        let delta = &*crate::sync::authors::section::strip(delta);
+        let delta = &*crdt_core::authors::section::strip(delta);
         if self.history.is_none() && !has_history(delta) {
             return self.apply_from(delta, latest_ms, source);
         }
@@ -88,7 +87,7 @@ impl Doc {
     }
 
     /// Implements [`part_until`](Replicated::part_until). The part carries the steps that lie within it.
-    pub(in crate::doc) fn part_with_history(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
+    pub(crate) fn part_with_history(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
         let (events, section) = split(delta).ok()?;
         let part = self.without_future_events(&events, latest_ms)?;
         if !has_history(delta) {

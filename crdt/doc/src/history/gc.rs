@@ -9,17 +9,15 @@
 
 mod erase;
 
-use crate::clock::context::DotRanges;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::clock::version::VersionVector;
-use crate::delta::Replicated;
-use crate::dots::{Cx, DotStore, RemovalLog};
+use crdt_core::context::DotRanges;
+use crdt_core::dots::{Cx, DotStore, RemovalLog};
+use crdt_core::{Dot, Hlc, Replicated, VersionVector};
+
 use crate::text::Text;
 
-use crate::doc::path::Path;
-use crate::doc::state::container::Children;
-use crate::doc::{Doc, read};
+use crate::path::Path;
+use crate::state::container::Children;
+use crate::{Doc, read};
 
 impl Doc {
     /// Garbage-collects the history up to the version `stable`. Also available as
@@ -32,12 +30,12 @@ impl Doc {
     ///
     /// `stable` must be **causally stable**: every replica that may still write has seen it, and this
     /// document has everything that they wrote before they saw it.
-    /// [`MatrixClock::stable`](crate::matrix::MatrixClock::stable) computes such a version for a fixed group
-    /// of replicas. [`Leases::stable`](crate::lease::Leases::stable) does so for a changing group, and stops
+    /// [`MatrixClock::stable`](crdt_core::matrix::MatrixClock::stable) computes such a version for a fixed group
+    /// of replicas. [`Leases::stable`](crdt_core::lease::Leases::stable) does so for a changing group, and stops
     /// waiting for replicas that stay away too long. Events in `stable` that this document lacks are ignored.
     ///
     /// A replica that is behind the horizon is sent a snapshot instead of a delta, and its own edits are
-    /// rejected with [`ApplyError::Late`](crate::ApplyError::Late). It can replay them on the snapshot with
+    /// rejected with [`ApplyError::Late`](crdt_core::ApplyError::Late). It can replay them on the snapshot with
     /// [`rebase`](Self::rebase).
     ///
     /// Tombstones are dropped by a later collection, after they have [expired](Self::expire). The history
@@ -100,8 +98,8 @@ impl Doc {
     ///   it garbage-collects that event. It keeps the first of each run of adjacent tombstones, and those at
     ///   which a mark starts or ends. The size of a text or list then depends on its content, not on how much
     ///   was deleted.
-    /// - **Removals from a [`dw_flag`](crate::doc::MapMut::dw_flag) or an
-    ///   [`rw_set`](crate::doc::MapMut::rw_set)** also leave tombstones. These are dropped at once.
+    /// - **Removals from a [`dw_flag`](crate::MapMut::dw_flag) or an
+    ///   [`rw_set`](crate::MapMut::rw_set)** also leave tombstones. These are dropped at once.
     ///
     /// A [cursor](Self::cursor) that is anchored to a dropped character has no position. Undo restores
     /// expired text after its former left neighbour or, if that was dropped too, after the character that the
@@ -134,7 +132,7 @@ impl Doc {
     }
 
     /// Writes the event of [`expire`](Self::expire).
-    pub(in crate::doc) fn write_expiry(&mut self) {
+    pub(crate) fn write_expiry(&mut self) {
         let stable = std::mem::take(&mut self.expiring);
         let mut cx = Cx::new(self.author, self.version().get(self.author), Hlc::ZERO);
         self.root.expire(&VersionVector::new(), &stable, &mut cx);
@@ -163,30 +161,30 @@ impl Doc {
     }
 
     /// Whether any text still holds tombstones whose expiry event has been garbage-collected.
-    pub(in crate::doc) fn has_expired(&self) -> bool {
+    pub(crate) fn has_expired(&self) -> bool {
         !self.forgotten().is_empty() && self.texts.iter().any(|(_, text)| text.has_expired())
     }
 }
 
 /// The characters to which the marks of a text are anchored. Their tombstones must be kept.
-pub(in crate::doc) fn anchors(root: &Children, text: &Path) -> DotRanges {
+pub(crate) fn anchors(root: &Children, text: &Path) -> DotRanges {
     read::marks_at(root, text).into_iter().flat_map(|marks| marks.anchors()).collect()
 }
 
 /// Whether this replica knows that a tombstone has expired. New edits must not refer to it.
-pub(in crate::doc) fn is_expired(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
+pub(crate) fn is_expired(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
     removals.removed().contains(dot) || text.is_expired(dot)
 }
 
 /// Whether a new edit may refer to a character: it exists here and has not expired.
-pub(in crate::doc) fn can_reference(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
+pub(crate) fn can_reference(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
     text.place_of(dot).is_some() && !is_expired(removals, text, dot)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::id::ReplicaId;
+    use crdt_core::ReplicaId;
 
     /// A member can say that it ended an event which it had not seen, and which is not stable yet.
     #[test]

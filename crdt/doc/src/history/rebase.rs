@@ -10,25 +10,25 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::Replicated;
-use crate::dots::DotStore;
+use crdt_core::context::DotRanges;
+use crdt_core::dots::DotStore;
+use crdt_core::{Dot, Replicated, Span, VersionVector};
+
 use crate::text::{Cursor, Side, Text};
 
+use crdt_core::util::sort::{LeanCollect, LeanSort};
+
 use super::gc::can_reference;
-use crate::doc::edit::Existence;
-use crate::doc::path::{ContainerType, Key, Path};
-use crate::doc::state::container::{Children, Container};
-use crate::doc::state::marks::{Index, Mark, MarkEntry, Placed};
-use crate::doc::state::tree::{Spot, TreeState};
-use crate::doc::undo::{IdMap, Inverse, run};
-use crate::doc::{Doc, Origin, Scalar, Value};
-use crate::util::sort::{LeanCollect, LeanSort};
+use crate::edit::Existence;
+use crate::path::{ContainerType, Key, Path};
+use crate::state::container::{Children, Container};
+use crate::state::marks::{Index, Mark, MarkEntry, Placed};
+use crate::state::tree::{Spot, TreeState};
+use crate::undo::{IdMap, Inverse, run};
+use crate::{Doc, Origin, Scalar, Value};
 
 /// Describes what a [rebased](Doc::rebase) edit does, so that a user can review it. Also exported as
-/// [`RebasedChange`](crate::doc::RebasedChange).
+/// [`RebasedChange`](crate::RebasedChange).
 #[derive(Clone, PartialEq, Debug)]
 #[non_exhaustive]
 pub enum Rescued {
@@ -72,7 +72,7 @@ pub enum Rescued {
     Dropped(Value),
 }
 
-/// One unsent edit that [`Doc::rebase`] found. Also exported as [`RebasedEdit`](crate::doc::RebasedEdit).
+/// One unsent edit that [`Doc::rebase`] found. Also exported as [`RebasedEdit`](crate::RebasedEdit).
 #[derive(Clone, PartialEq, Debug)]
 pub struct RescuedEdit {
     pointer: String,
@@ -125,7 +125,7 @@ impl fmt::Display for RescuedEdit {
 }
 
 /// A prepared rebase: the target document, and the edits to replay on it. [`Doc::rebase`] returns it. Also
-/// exported as [`Rebase`](crate::doc::Rebase).
+/// exported as [`Rebase`](crate::Rebase).
 #[derive(Clone, Debug)]
 pub struct Rescue {
     onto: Doc,
@@ -200,8 +200,8 @@ impl Doc {
     /// replayed on `onto`. Also available as [`rebase`](Self::rebase).
     ///
     /// Use this when a replica was offline for so long that its peers have [garbage-collected](Self::forget)
-    /// history that it lacks. Merging then fails with [`ApplyError::Behind`](crate::ApplyError::Behind) or
-    /// [`ApplyError::Late`](crate::ApplyError::Late). Every edit can be reviewed before it is replayed. Only
+    /// history that it lacks. Merging then fails with [`ApplyError::Behind`](crdt_core::ApplyError::Behind) or
+    /// [`ApplyError::Late`](crdt_core::ApplyError::Late). Every edit can be reviewed before it is replayed. Only
     /// new content is written, so nothing that others deleted comes back.
     ///
     /// To get `onto`, create a document with a new author id and apply a peer's snapshot to it. This document

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::{Delta, Replicated};
-use crate::doc::Doc;
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Delta, ReplicaId, Replicated, Span, VersionVector};
+
+use crate::Doc;
 
 use super::timeline::TimelineSlot;
 
@@ -14,16 +13,16 @@ use super::timeline::TimelineSlot;
 ///
 /// Its delta was extracted right after its events, so it still has the values that were overwritten later.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct Step {
-    pub(in crate::doc) delta: Delta,
+pub(crate) struct Step {
+    pub(crate) delta: Delta,
     /// Whether these are events from before the history began, or from before the point where it was trimmed.
-    pub(in crate::doc) is_start: bool,
+    pub(crate) is_start: bool,
 }
 
 /// The steps of a document in the order of their arrival, which is a causal order. Together they contain all of
 /// its events. Two steps may overlap.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct History {
+pub(crate) struct History {
     /// The encoded steps, each a byte for [`Step::is_start`] and a stand-alone delta.
     bytes: Vec<u8>,
     /// The offset of each step in `bytes`.
@@ -116,7 +115,7 @@ impl History {
         version
     }
 
-    pub(in crate::doc) fn is_announced(&self) -> bool {
+    pub(crate) fn is_announced(&self) -> bool {
         self.is_announced
     }
 

@@ -7,10 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::Replicated;
-use crate::doc::{Doc, Patch};
+use crdt_core::{Dot, ReplicaId, Replicated, Span, VersionVector};
+
+use crate::{Doc, Patch};
 
 use super::{History, HistoryError};
 

@@ -1,8 +1,9 @@
 //! [`Savepoint`]: the local state of a [`Doc`] that a rollback cannot rebuild from stored deltas.
 
-use crate::clock::version::VersionVector;
-use crate::doc::Doc;
-use crate::doc::events::observers::checkpoint::Checkpoint;
+use crdt_core::VersionVector;
+
+use crate::Doc;
+use crate::events::observers::checkpoint::Checkpoint;
 
 /// The observers and the garbage collection horizon of a document before an edit.
 #[derive(Debug)]

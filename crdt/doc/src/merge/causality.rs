@@ -3,24 +3,25 @@
 //! A file stores operations in a causal order. An edit that refers to a character without depending on it
 //! could be stored before that character, and the history of the text could then not be loaded.
 
-use crate::clock::id::{Dot, Span};
-use crate::delta::{ApplyError, Delta, Replicated};
+use crdt_core::{ApplyError, Delta, Dot, Replicated, Span};
+
 use crate::graph::{Ancestry, EventGraph, Parents};
 use crate::text::{Op, Ops};
 
+use crdt_core::util::sort::LeanSort;
+
 use super::run_index::RunIndex;
-use crate::doc::Doc;
-use crate::doc::encoding::delta::in_order;
-use crate::doc::encoding::snapshot::is_snapshot;
-use crate::doc::path::Path;
-use crate::util::sort::LeanSort;
+use crate::Doc;
+use crate::encoding::delta::in_order;
+use crate::encoding::snapshot::is_snapshot;
+use crate::path::Path;
 
 const HIDDEN_DEPENDENCY: ApplyError =
     ApplyError::Refused("a text edit refers to a character that its author claims not to have seen");
 const UNREADABLE_HISTORY: ApplyError = ApplyError::Refused("the history in the snapshot cannot be decoded");
 
 /// Checks the operations of the `ordered` runs of new events, whose parents are `parents`.
-pub(in crate::doc) fn check(
+pub(crate) fn check(
     graph: &EventGraph,
     ancestry: &mut Ancestry,
     ordered: &[Span],
@@ -80,7 +81,7 @@ fn foreign_references(at: Dot, op: &Op<'_>) -> [Option<Dot>; 2] {
 
 impl Doc {
     /// [`verify`](Replicated::verify): decodes and checks the history in a snapshot, which applying it leaves packed.
-    pub(in crate::doc) fn verify_snapshot(&self, delta: &Delta) -> Result<(), ApplyError> {
+    pub(crate) fn verify_snapshot(&self, delta: &Delta) -> Result<(), ApplyError> {
         if !is_snapshot(delta) || delta.is_known_to(self.version()) {
             return Ok(());
         }

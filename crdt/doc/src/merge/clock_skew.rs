@@ -1,16 +1,14 @@
-//! Handles clock skew: [`apply_until`](crate::Replicated::apply_until) rejects events whose timestamps are
-//! too far in the future, and [`part_until`](crate::Replicated::part_until) extracts the rest of their delta.
+//! Handles clock skew: [`apply_until`](crdt_core::Replicated::apply_until) rejects events whose timestamps are
+//! too far in the future, and [`part_until`](crdt_core::Replicated::part_until) extracts the rest of their delta.
 
 use std::collections::BTreeMap;
 
-use crate::clock::context::DotRanges;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::delta::{ApplyError, Delta, Replicated};
+use crdt_core::context::DotRanges;
+use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, Replicated, Span};
 
-use crate::doc::Doc;
-use crate::doc::events::observers::Observers;
-use crate::doc::state::container::{Children, Container};
+use crate::Doc;
+use crate::events::observers::Observers;
+use crate::state::container::{Children, Container};
 
 /// An edit that has to sort after one from the future is stamped up to [`Hlc::MAX_STEP`] after it, so a delta
 /// may run ahead of the document by that much for each of its events. This caps the number of such steps,
@@ -22,7 +20,7 @@ const MAX_ROUNDS: usize = 64;
 
 impl Doc {
     /// Checks that no new event in `children`, the fragment of `delta`, is stamped later than allowed.
-    pub(in crate::doc) fn validate_timestamps(
+    pub(crate) fn validate_timestamps(
         &self,
         delta: &Delta,
         children: &Children,
@@ -59,7 +57,7 @@ impl Doc {
 
     /// Returns the delta without its future events and the events that depend on them. Events are left out in
     /// whole runs, so that no transaction is applied in part.
-    pub(in crate::doc) fn without_future_events(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
+    pub(crate) fn without_future_events(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
         if delta.events() < 2 {
             return None;
         }

@@ -3,18 +3,17 @@
 //! An event has the same effect on every replica. So a value or character that both documents have seen is equal in
 //! both, unless one of them has removed it with an event that the other lacks.
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::Replicated;
-use crate::doc::Doc;
-use crate::doc::path::Path;
-use crate::dots::DotStore;
+use crdt_core::context::DotRanges;
+use crdt_core::dots::DotStore;
+use crdt_core::{Dot, Replicated, Span, VersionVector};
+
+use crate::Doc;
+use crate::path::Path;
 use crate::text::Text;
 
 impl Doc {
     /// Whether the two documents have different edits under the same event ids, so that merging them would lose
-    /// content. That happens if one [`ReplicaId`](crate::ReplicaId) has written to both separately.
+    /// content. That happens if one [`ReplicaId`](crdt_core::ReplicaId) has written to both separately.
     ///
     /// This is never true for replicas of one document, whatever they have trimmed or garbage-collected. It compares
     /// the current content, so it misses a difference in values that later edits have overwritten or deleted. The

@@ -7,17 +7,16 @@
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::{Delta, Replicated};
-use crate::doc::Doc;
-use crate::doc::encoding::delta::{StateDelta, encode};
-use crate::dots::DotStore;
+use crdt_core::context::DotRanges;
+use crdt_core::dots::DotStore;
+use crdt_core::{Delta, Dot, Replicated, Span, VersionVector};
+
+use crate::Doc;
+use crate::encoding::delta::{StateDelta, encode};
 
 impl Doc {
     /// Implements [`Replicated::delta_between`].
-    pub(in crate::doc) fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+    pub(crate) fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
         let until = if std::ptr::eq(until, self.version()) || self.version().covers(until) {
             Cow::Borrowed(until)
         } else {
@@ -28,7 +27,7 @@ impl Doc {
 
     /// Encodes the events between two versions and their effects, never as a snapshot. `until` must not be ahead
     /// of the document.
-    pub(in crate::doc) fn encode_delta(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+    pub(crate) fn encode_delta(&self, since: &VersionVector, until: &VersionVector) -> Delta {
         let spans: Vec<Span> = until.since(since).collect();
         let state = self.state_delta(&spans, until, since);
         let texts = self.texts.touched_by(&spans);

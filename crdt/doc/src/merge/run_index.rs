@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
-use crate::clock::id::{Dot, Span};
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Span};
+
 use crate::text::{Op, small};
-use crate::util::sort::LeanSort;
 
 /// With at most this many runs or texts, each text simply passes all runs.
 const FEW: usize = small(8, 1);

@@ -3,25 +3,21 @@
 //! Whose new events a delta may have is decided by its spans. But a delta can also repeat known events with
 //! other effects, a snapshot can replace the whole document, and a kept history can tell another past.
 
-use crate::clock::id::Span;
-use crate::codec::Reader;
-use crate::delta::{ApplyError, Delta, Replicated};
-use crate::doc::Doc;
-use crate::doc::encoding::delta::SHALLOW;
-use crate::doc::encoding::file::read_forgotten;
-use crate::doc::encoding::history::{attach, split};
-use crate::doc::encoding::snapshot::is_snapshot;
+use crdt_core::codec::Reader;
+use crdt_core::{ApplyError, Delta, Replicated, Span};
+
+use crate::Doc;
+use crate::encoding::delta::SHALLOW;
+use crate::encoding::file::read_forgotten;
+use crate::encoding::history::{attach, split};
+use crate::encoding::snapshot::is_snapshot;
 
 use super::validate::Source;
 
 impl Doc {
-    /// Implements [`Document::screen`](crate::sync::Document::screen). What is malformed passes, and is
+    /// Implements `Document::screen`. What is malformed passes, and is
     /// refused when it is applied.
-    pub(in crate::doc) fn screen(
-        &self,
-        delta: &Delta,
-        subject: Option<&str>,
-    ) -> Result<Option<Delta>, ApplyError> {
+    pub(crate) fn screen(&self, delta: &Delta, subject: Option<&str>) -> Result<Option<Delta>, ApplyError> {
         let version = self.version();
         let repeats = |spans: &[Span]| spans.iter().any(|span| span.after < version.get(span.replica));
         let Some((events, history)) = split(delta).ok().filter(|_| !version.is_empty()) else {

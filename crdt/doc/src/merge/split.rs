@@ -3,22 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::Replicated;
+use crdt_core::{Dot, Replicated, Span, VersionVector};
 
-use crate::doc::Doc;
+use crate::Doc;
 
 impl Doc {
     /// Implements [`step`](Replicated::step): the version after the next `events` events, or slightly more.
     /// With `whole_runs` it implements [`whole_step`](Replicated::whole_step). Transaction boundaries are not
     /// recorded, but no transaction continues past the end of a run of events.
-    pub(in crate::doc) fn split_point(
-        &self,
-        since: &VersionVector,
-        events: u64,
-        whole_runs: bool,
-    ) -> VersionVector {
+    pub(crate) fn split_point(&self, since: &VersionVector, events: u64, whole_runs: bool) -> VersionVector {
         // A replica behind the horizon needs a snapshot, which cannot be split.
         if self.is_behind(since) {
             return self.version().clone();

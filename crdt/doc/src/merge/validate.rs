@@ -2,23 +2,23 @@
 
 use std::cell::{Cell, OnceCell};
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::delta::{ApplyError, Delta, Replicated};
+use crdt_core::context::DotRanges;
+use crdt_core::{ApplyError, Delta, Dot, ReplicaId, Replicated, Span};
+
 use crate::text::{Op, Text};
 
 use super::run_index::RunIndex;
-use crate::doc::Doc;
-use crate::doc::encoding::delta::{Body, deletes, in_order};
-use crate::doc::path::Path;
-use crate::doc::state::marks::Marks;
+use crate::Doc;
+use crate::encoding::delta::{Body, deletes, in_order};
+use crate::path::Path;
+use crate::state::marks::Marks;
 
-pub(in crate::doc) const UNKNOWN_ANCHOR: ApplyError =
+pub(crate) const UNKNOWN_ANCHOR: ApplyError =
     ApplyError::Refused("a text edit refers to an unknown character");
 
 /// Where a delta comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::doc) enum Source {
+pub(crate) enum Source {
     Peer,
     /// It was accepted before, perhaps by a release that did not check [causality](super::causality).
     Storage,
@@ -26,7 +26,7 @@ pub(in crate::doc) enum Source {
 
 impl Doc {
     /// Checks that these events can have come from another replica. Unknown events under the local id cannot.
-    pub(in crate::doc) fn validate_spans(&self, spans: &[Span]) -> Result<(), ApplyError> {
+    pub(crate) fn validate_spans(&self, spans: &[Span]) -> Result<(), ApplyError> {
         Doc::validate_authors(spans)?;
         if spans.iter().any(|span| span.replica == self.author && span.to > self.version().get(self.author)) {
             return Err(ApplyError::Refused(
@@ -37,7 +37,7 @@ impl Doc {
     }
 
     /// Checks that the spans are not empty, are in range, and have valid authors.
-    pub(in crate::doc) fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
+    pub(crate) fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
         if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
             return Err(ApplyError::Refused(
                 "a span of events is empty or exceeds the maximum sequence number",
@@ -50,7 +50,7 @@ impl Doc {
     }
 
     /// Checks that a decoded delta fits this document, so that applying it cannot fail.
-    pub(in crate::doc) fn validate(
+    pub(crate) fn validate(
         &self,
         delta: &Delta,
         ordered: &[Span],

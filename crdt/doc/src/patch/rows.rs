@@ -2,11 +2,12 @@
 
 use std::ops::Range;
 
+use crdt_core::tree::NodeId;
+use crdt_core::util::sorted_map::collect_small;
+
 use super::{PatchError, check_length};
-use crate::doc::state::tree::id_of;
-use crate::doc::{TreePatch, Value};
-use crate::types::tree::NodeId;
-use crate::util::sorted_map::collect_small;
+use crate::state::tree::id_of;
+use crate::{TreePatch, Value};
 
 /// Applies a patch to the rows of the tree at `path`. On an error, they are unchanged.
 pub(super) fn apply(rows: &mut Vec<Value>, patch: &TreePatch, path: &str) -> Result<(), PatchError> {

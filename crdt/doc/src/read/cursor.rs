@@ -2,12 +2,13 @@
 
 use std::fmt;
 
-use crate::clock::id::Dot;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer, from_bytes, to_bytes};
+use crdt_core::Dot;
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer, from_bytes, to_bytes};
+
 use crate::text::{self, Side};
 
-use crate::doc::Doc;
-use crate::doc::path::Path;
+use crate::Doc;
+use crate::path::Path;
 
 /// A place between two characters of a text or two elements of a list. It is anchored to its neighbour, so it means
 /// the same on every replica and after every edit. If the neighbour is deleted, the cursor stays where it was; for an
@@ -15,11 +16,11 @@ use crate::doc::path::Path;
 /// them.
 ///
 /// A range from a [`Side::Before`] to a [`Side::After`] cursor whose content is
-/// [replaced](crate::doc::TextMut::replace) surrounds the new text.
+/// [replaced](crate::TextMut::replace) surrounds the new text.
 ///
 /// If an undo restores the neighbour, the cursor returns with it, on every replica. The content of a restored
-/// list element or [deleted](crate::doc::MapMut::delete) key is a new copy, though, so a cursor into it has a
-/// position only in the document whose [`UndoManager`](crate::doc::UndoManager) restored it.
+/// list element or [deleted](crate::MapMut::delete) key is a new copy, though, so a cursor into it has a
+/// position only in the document whose [`UndoManager`](crate::UndoManager) restored it.
 ///
 /// ```
 /// use crdt::doc::Cursor;
@@ -44,7 +45,7 @@ pub struct Cursor {
 
 impl Cursor {
     /// Whether the cursor is in a list rather than a text.
-    pub(in crate::doc) fn is_in_list(&self) -> bool {
+    pub(crate) fn is_in_list(&self) -> bool {
         self.path.is_list()
     }
 

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Formatter};
 
-use crate::clock::id::{Dot, ReplicaId};
-use crate::dots::{DotSet, DotStore};
-use crate::types::register::LwwRegister;
+use crdt_core::dots::{DotSet, DotStore};
+use crdt_core::register::LwwRegister;
+use crdt_core::{Dot, ReplicaId};
 
-use crate::doc::path::{ContainerType, Key, Name, Path};
-use crate::doc::state::container::Container;
-use crate::doc::{Doc, Scalar, Value};
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+
+use crate::path::{ContainerType, Key, Name, Path};
+use crate::state::container::Container;
+use crate::{Doc, Scalar, Value};
 
 /// Writes JSON. The alternate form (`{:#}`) writes one line for each value, with its authors.
 ///
@@ -212,7 +213,7 @@ impl fmt::Display for By<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::tree::Position;
+    use crdt_core::tree::Position;
 
     #[test]
     fn every_type_is_shown_with_its_writers() {

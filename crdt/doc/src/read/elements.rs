@@ -1,7 +1,8 @@
 //! The ids of list elements, which stay the same when an element moves or others are inserted before it.
 
-use crate::clock::id::Dot;
-use crate::doc::Doc;
+use crdt_core::Dot;
+
+use crate::Doc;
 
 impl Doc {
     /// The id of the element at an index of the list at `pointer`. `O(log n)`.

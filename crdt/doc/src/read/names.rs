@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::doc::Doc;
-use crate::doc::path::{ContainerType, Key, Name, Path};
-use crate::doc::state::container::Container;
-use crate::doc::state::generation::{Generation, in_all_generations, is_deleted};
+use crate::Doc;
+use crate::path::{ContainerType, Key, Name, Path};
+use crate::state::container::Container;
+use crate::state::generation::{Generation, in_all_generations, is_deleted};
 
 impl Doc {
     /// The name that a key of the map at `map` has now.
-    pub(in crate::doc) fn current_name(&self, map: &Path, key: &str) -> Name {
+    pub(crate) fn current_name(&self, map: &Path, key: &str) -> Name {
         Name::in_generation(key, Generation::current(self.children(map), key))
     }
 
     /// The names of the generations of a key that may have content. Empty if the key has only its first one.
-    pub(in crate::doc) fn generation_names(&self, map: &Path, key: &str) -> BTreeSet<Name> {
+    pub(crate) fn generation_names(&self, map: &Path, key: &str) -> BTreeSet<Name> {
         let children =
             self.children(map).filter(|map| Generation::greatest(Some(map), key) != Generation::FIRST);
         let mut names = BTreeSet::new();
@@ -31,18 +31,18 @@ impl Doc {
     }
 
     /// Whether a path ends in a key that [is overridden](Generation::is_overridden).
-    pub(in crate::doc) fn is_overridden(&self, path: &Path) -> bool {
+    pub(crate) fn is_overridden(&self, path: &Path) -> bool {
         let Some((map, key)) = path.parent() else { return false };
         key.name.as_str().is_some_and(|key| Generation::is_overridden(self.children(&Path::from(map)), key))
     }
 
     /// The path of a child. A string stands for the current generation of that key.
-    pub(in crate::doc) fn child_path(&self, parent: &Path, key: Key) -> Path {
+    pub(crate) fn child_path(&self, parent: &Path, key: Key) -> Path {
         parent.child(self.current_key(parent, key))
     }
 
     /// A key of a child of `parent`, with a string replaced by the name of its current generation.
-    pub(in crate::doc) fn current_key(&self, parent: &Path, mut key: Key) -> Key {
+    pub(crate) fn current_key(&self, parent: &Path, mut key: Key) -> Key {
         if let Name::Str(name) = &key.name {
             let generation = Generation::current(self.children(parent), name);
             if generation != Generation::FIRST {
@@ -53,7 +53,7 @@ impl Doc {
     }
 
     /// The path that an earlier one has now. It differs if a key on the way was deleted and restored.
-    pub(in crate::doc) fn current_path(&self, path: &Path) -> Path {
+    pub(crate) fn current_path(&self, path: &Path) -> Path {
         let (mut now, mut children) = (Path::default(), Some(&self.root));
         for mut key in path.keys().iter().cloned() {
             if let Some(name) = key.name.as_str().filter(|_| key.ty != ContainerType::Generation) {
@@ -74,7 +74,7 @@ impl Doc {
     }
 
     /// The first name on a path that belongs to a deleted generation of its key, with the path of its map.
-    pub(in crate::doc) fn deleted_on(&self, path: &Path) -> Option<(Path, Name)> {
+    pub(crate) fn deleted_on(&self, path: &Path) -> Option<(Path, Name)> {
         let mut children = Some(&self.root);
         for (depth, key) in path.keys().iter().enumerate() {
             if is_deleted(children, key) {

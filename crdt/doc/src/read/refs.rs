@@ -1,11 +1,12 @@
 //! [`Ref`]: reads a document step by step, with typed steps and typed values.
 
+use crdt_core::log::Log;
+
 use crate::text::Text;
-use crate::types::log::Log;
 
 use super::Found;
-use crate::doc::path::{ContainerType, point};
-use crate::doc::{Doc, Scalar, TreeView, Value};
+use crate::path::{ContainerType, point};
+use crate::{Doc, Scalar, TreeView, Value};
 
 /// A step of a path: a name in a map, or an index in a list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::doc::path::point;
-use crate::doc::{AnyDoc, Doc, Scalar, Value};
+use crdt_interop::AnyDoc;
+
+use crate::path::point;
+use crate::{Doc, Scalar, Value};
 
 /// Each run repeats the marks that apply to it, so a small document could produce quadratic output. Once about
 /// this many bytes of marks have been shown, the remaining runs are shown without theirs.

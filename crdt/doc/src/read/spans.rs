@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use crate::text::Text;
-use crate::util::sorted_map::collect_small;
+use crdt_core::util::sorted_map::collect_small;
 
-use crate::doc::state::marks::{Index, Rank, Sweep, winners};
-use crate::doc::{Doc, Scalar, Value};
+use crate::text::Text;
+
+use crate::state::marks::{Index, Rank, Sweep, winners};
+use crate::{Doc, Scalar, Value};
 
 /// The attributes of characters, by key.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -129,7 +130,7 @@ impl<'a> Iterator for Spans<'a> {
 }
 
 /// The attributes of the character at a position, or of one typed there.
-pub(in crate::doc) fn attributes_at<'a>(
+pub(crate) fn attributes_at<'a>(
     index: Option<&'a Index>,
     text: &'a Text,
     pos: usize,
@@ -210,7 +211,7 @@ impl Doc {
     }
 
     /// The text at a JSON pointer, or at a root, as a Quill delta: a list of `{"insert": …, "attributes": …}`.
-    /// [`TextMut::apply_delta`](crate::doc::TextMut::apply_delta) applies it. `None` if nothing was ever written there.
+    /// [`TextMut::apply_delta`](crate::TextMut::apply_delta) applies it. `None` if nothing was ever written there.
     /// It contains no lengths, so it suits editors of any unit.
     ///
     /// ```

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::doc::path::{ContainerType, Key, Path};
-use crate::doc::state::container::Container;
-use crate::doc::state::tree::{TreeState, id_of};
-use crate::doc::{Doc, Value};
-use crate::types::tree::{NodeId, Tree};
-use crate::util::sorted_map::collect_small;
+use crdt_core::tree::{NodeId, Tree};
+use crdt_core::util::sorted_map::collect_small;
+
+use crate::path::{ContainerType, Key, Path};
+use crate::state::container::Container;
+use crate::state::tree::{TreeState, id_of};
+use crate::{Doc, Value};
 
 /// A tree for reading.
 ///
@@ -106,13 +107,13 @@ impl Doc {
         self.tree_view(path)
     }
 
-    pub(in crate::doc) fn tree_view(&self, path: Path) -> Option<TreeView<'_>> {
+    pub(crate) fn tree_view(&self, path: Path) -> Option<TreeView<'_>> {
         let tree = self.container(path.keys())?.tree()?.nodes();
         Some(TreeView { doc: self, path, tree })
     }
 
     /// The content of a node of a tree.
-    pub(in crate::doc) fn node_data(&self, tree: &Path, node: NodeId) -> Value {
+    pub(crate) fn node_data(&self, tree: &Path, node: NodeId) -> Value {
         let data = self.value_of(&tree.child(Key::item(node, ContainerType::Map)));
         data.unwrap_or_else(|| Value::Map(BTreeMap::new()))
     }
@@ -122,7 +123,7 @@ impl Doc {
     }
 
     /// A tree as plain data; `None` if no node is shown.
-    pub(in crate::doc) fn rows(&self, path: &Path, container: &Container) -> Option<Value> {
+    pub(crate) fn rows(&self, path: &Path, container: &Container) -> Option<Value> {
         let Container::Tree(tree) = container else { return None };
         let rows: Vec<Value> = tree.walk().map(|(depth, node)| self.row_of_node(path, depth, node)).collect();
         (!rows.is_empty()).then_some(Value::List(rows))
@@ -138,18 +139,18 @@ impl Doc {
     }
 
     /// The node in a row. `O(log n)`.
-    pub(in crate::doc) fn row(&self, path: &Path, segment: &str) -> Option<NodeId> {
+    pub(crate) fn row(&self, path: &Path, segment: &str) -> Option<NodeId> {
         let n = segment.parse().ok()?;
         self.tree_state(path)?.nodes().at_row(n)
     }
 
-    pub(in crate::doc) fn row_value(&self, path: &Path, node: NodeId) -> Option<Value> {
+    pub(crate) fn row_value(&self, path: &Path, node: NodeId) -> Option<Value> {
         let tree = self.tree_state(path)?;
         Some(self.row_of_node(path, tree.nodes().depth(node)?, node))
     }
 
     /// The row of a node. `O(log n)`.
-    pub(in crate::doc) fn row_of(&self, path: &Path, node: NodeId) -> Option<usize> {
+    pub(crate) fn row_of(&self, path: &Path, node: NodeId) -> Option<usize> {
         self.tree_state(path)?.nodes().row_of(node)
     }
 }

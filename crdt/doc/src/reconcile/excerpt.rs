@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::id::Dot;
-use crate::doc::convert::hydrate::keys_of;
-use crate::doc::path::{ContainerType, Key, Name, Path};
-use crate::doc::state::marks::{Index, Rank, Style};
-use crate::doc::{Doc, Expand, Scalar, Value};
-use crate::text::Text;
-use crate::types::tree::NodeId;
+use crdt_core::Dot;
+use crdt_core::tree::NodeId;
 
-/// A copy of a document or of a part of it, for [`restore`](crate::doc::MapMut::restore). Unlike a [`Value`], it
+use crate::convert::hydrate::keys_of;
+use crate::path::{ContainerType, Key, Name, Path};
+use crate::state::marks::{Index, Rank, Style};
+use crate::text::Text;
+use crate::{Doc, Expand, Scalar, Value};
+
+/// A copy of a document or of a part of it, for [`restore`](crate::MapMut::restore). Unlike a [`Value`], it
 /// has the types of the containers, the marks of the texts, and the ids of list elements and tree nodes.
 ///
 /// ```

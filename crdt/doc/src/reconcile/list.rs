@@ -1,10 +1,11 @@
 //! Writes and reconciles the elements of a list.
 
+use crdt_core::Dot;
+
 use super::{map, matching};
-use crate::clock::id::Dot;
-use crate::doc::convert::node::{ListKind, Node, ScalarKind};
-use crate::doc::path::{ContainerType, Name, Path};
-use crate::doc::{Doc, ListMut, Scalar, Value};
+use crate::convert::node::{ListKind, Node, ScalarKind};
+use crate::path::{ContainerType, Name, Path};
+use crate::{Doc, ListMut, Scalar, Value};
 
 /// Inserts a new element into an existing list.
 pub(super) fn insert(list: &mut ListMut<'_>, index: usize, new: &Node) {

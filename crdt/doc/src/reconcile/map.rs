@@ -11,13 +11,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crdt_core::util::sort::LeanCollect;
+
 use super::{list, tree};
-use crate::doc::convert::node::{Absent, ListKind, Node, ScalarKind};
-use crate::doc::edit::Existence;
-use crate::doc::path::{ContainerType, Key, Name};
-use crate::doc::{MapMut, Scalar, SetMut, Value};
+use crate::convert::node::{Absent, ListKind, Node, ScalarKind};
+use crate::edit::Existence;
+use crate::path::{ContainerType, Key, Name};
 use crate::text::Text;
-use crate::util::sort::LeanCollect;
+use crate::{MapMut, Scalar, SetMut, Value};
 
 pub(super) type Entries = BTreeMap<String, Node>;
 

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::mem::discriminant;
 
+use crdt_core::util::sort::LeanCollect;
+
 use super::diff::{Hunk, hunks};
-use crate::doc::convert::node::{ListKind, Node};
-use crate::doc::{Scalar, Value};
-use crate::util::sort::LeanCollect;
+use crate::convert::node::{ListKind, Node};
+use crate::{Scalar, Value};
 
 /// The field that identifies an element if the shape names none.
 const DEFAULT_KEY: &str = "id";
@@ -37,7 +38,7 @@ pub enum ElementMatch {
     Moved(usize),
 }
 
-/// Matches each element of `new` with one of `old`, as [`reconcile`](crate::doc::MapMut::reconcile) does: by
+/// Matches each element of `new` with one of `old`, as [`reconcile`](crate::MapMut::reconcile) does: by
 /// their field `id` if all have one, and otherwise by a diff. Matched elements need not be equal, but both are
 /// maps, lists or plain values.
 ///

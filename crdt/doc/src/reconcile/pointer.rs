@@ -1,9 +1,9 @@
 //! The edits of a map or list that is named by a JSON pointer: deleting an entry or element, and moving one.
 
 use super::{list, map};
-use crate::doc::convert::hydrate::keys_of;
-use crate::doc::path::ContainerType;
-use crate::doc::{ListMut, MapMut, ValueError, ValueErrorKind};
+use crate::convert::hydrate::keys_of;
+use crate::path::ContainerType;
+use crate::{ListMut, MapMut, ValueError, ValueErrorKind};
 
 impl MapMut<'_> {
     /// [Deletes](Self::delete) the entry or element at a path. The map or list that held it stays, even if it is

@@ -4,16 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crdt_core::Dot;
+use crdt_core::util::sort::LeanCollect;
+
 use super::excerpt::{self, Entries, Excerpt, Part, RichText, Row};
 use super::pointer::{Parent, Slot, with_slot};
 use super::{list, map, matching, tree};
-use crate::clock::id::Dot;
-use crate::doc::convert::hydrate::keys_of;
-use crate::doc::convert::node::{Node, ScalarKind};
-use crate::doc::path::{ContainerType, Key, Name};
-use crate::doc::state::container::Container;
-use crate::doc::{Doc, ListMut, MapMut, Scalar, TextMut, TreeMut, Value, ValueError, ValueErrorKind};
-use crate::util::sort::LeanCollect;
+use crate::convert::hydrate::keys_of;
+use crate::convert::node::{Node, ScalarKind};
+use crate::path::{ContainerType, Key, Name};
+use crate::state::container::Container;
+use crate::{Doc, ListMut, MapMut, Scalar, TextMut, TreeMut, Value, ValueError, ValueErrorKind};
 
 impl MapMut<'_> {
     /// Makes the edits that turn the content at a path into an excerpt, including its container types and marks.

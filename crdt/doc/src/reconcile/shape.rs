@@ -1,12 +1,12 @@
 //! [`Shape`]: says which parts of a value are texts, counters, flags or sets, and how list elements are matched.
 
-use crate::doc::convert::hydrate::keys_of;
-use crate::doc::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
-use crate::doc::{Scalar, ValueError, ValueErrorKind};
+use crate::convert::hydrate::keys_of;
+use crate::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
+use crate::{Scalar, ValueError, ValueErrorKind};
 
 /// Says how the parts of a value are stored and merged, for
-/// [`reconcile_with`](crate::doc::MapMut::reconcile_with) and
-/// [`put_value_with`](crate::doc::MapMut::put_value_with).
+/// [`reconcile_with`](crate::MapMut::reconcile_with) and
+/// [`put_value_with`](crate::MapMut::put_value_with).
 ///
 /// Each rule has a pattern: a JSON pointer that starts at the written value, in which `*` stands for any one
 /// key or index, and `**` for any number of them. A rule has no effect on a part of another type, such as a

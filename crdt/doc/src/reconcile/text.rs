@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::diff::{Hunk, hunks};
-use crate::doc::TextMut;
+use crate::TextMut;
 
 /// The longest run of letters that counts as one word. A longer run is compared character by character.
 const MAX_WORD: usize = 32;

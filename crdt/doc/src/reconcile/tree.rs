@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crdt_core::tree::{NodeId, Position};
+use crdt_core::util::sort::LeanCollect;
+
 use super::{map, matching};
-use crate::doc::convert::node::{Absent, Node};
-use crate::doc::state::tree::id_of;
-use crate::doc::{MapMut, Scalar, TreeMut, Value};
-use crate::types::tree::{NodeId, Position};
-use crate::util::sort::LeanCollect;
+use crate::convert::node::{Absent, Node};
+use crate::state::tree::id_of;
+use crate::{MapMut, Scalar, TreeMut, Value};
 
 struct Row<'a> {
     id: Option<&'a str>,

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::{Shape, list, map};
-use crate::doc::convert::hydrate::keys_of;
-use crate::doc::convert::node::{Absent, ListKind, MapKind, Node};
-use crate::doc::convert::serialize::to_node;
-use crate::doc::path::ContainerType;
-use crate::doc::{Doc, ListMut, MapMut, TreeMut, Value, ValueError, ValueErrorKind};
+use crate::convert::hydrate::keys_of;
+use crate::convert::node::{Absent, ListKind, MapKind, Node};
+use crate::convert::serialize::to_node;
+use crate::path::ContainerType;
+use crate::{Doc, ListMut, MapMut, TreeMut, Value, ValueError, ValueErrorKind};
 
 /// The last key of a JSON pointer that appends to a list.
 const APPEND: &str = "-";

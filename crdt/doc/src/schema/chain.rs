@@ -1,9 +1,10 @@
 //! The `into_` methods of [`FieldMut`], which consume a handle instead of borrowing it. The borrowing methods
 //! call them.
 
+use crdt_core::tree::NodeId;
+
 use super::{Container, Element, Field, FieldMut, List, Map, Schema, Tree};
-use crate::doc::path::Key;
-use crate::types::tree::NodeId;
+use crate::path::Key;
 
 impl<'a, F: Schema> FieldMut<'a, F> {
     /// Like `field`, but consumes this handle, so that the result can outlive it.

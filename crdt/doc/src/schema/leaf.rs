@@ -3,13 +3,12 @@
 use std::fmt;
 use std::marker::PhantomData;
 
+use crdt_core::{Dot, Hlc};
+
 use super::{Element, Field, FieldMut, FieldRef, Kind, Plain};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::doc::TextMut;
-use crate::doc::path::ContainerType;
-use crate::doc::state::container::Container;
-use crate::text;
+use crate::path::ContainerType;
+use crate::state::container::Container;
+use crate::{TextMut, text};
 
 /// A plain value; of concurrent writes the one with the later stamp wins, and
 /// [`Doc::conflicts`](crate::Doc::conflicts) reports the others.
@@ -137,7 +136,7 @@ pub struct DwFlag(());
 #[derive(Debug)]
 pub struct RwSet<T>(PhantomData<fn() -> T>);
 
-/// The greatest number ever set; see [`ExtremeMut`](crate::doc::ExtremeMut).
+/// The greatest number ever set; see [`ExtremeMut`](crate::ExtremeMut).
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};
@@ -176,7 +175,7 @@ pub struct Max(());
 #[derive(Debug)]
 pub struct Min(());
 
-/// Entries that everybody can append, ordered by time; see [`LogMut`](crate::doc::LogMut).
+/// Entries that everybody can append, ordered by time; see [`LogMut`](crate::LogMut).
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};

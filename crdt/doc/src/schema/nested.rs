@@ -2,10 +2,11 @@
 
 use std::marker::PhantomData;
 
+use crdt_core::tree::{NodeId, Position};
+
 use super::{Container, Element, Field, FieldMut, FieldRef, Kind, Plain, Register, Schema};
-use crate::doc::path::{ContainerType, Key};
-use crate::doc::{Doc, ListMut, TreeMut, TreeView};
-use crate::types::tree::{NodeId, Position};
+use crate::path::{ContainerType, Key};
+use crate::{Doc, ListMut, TreeMut, TreeView};
 
 /// A list whose elements can move. Each is a struct, a text, a map, a list, or a plain value in a [`Register`].
 ///
@@ -315,7 +316,7 @@ impl<T: Field> FieldMut<'_, Map<T>> {
     }
 
     /// Deletes a key, with all concurrent edits inside its value and with any field of another type under it. See
-    /// [`MapMut::delete`](crate::doc::MapMut::delete).
+    /// [`MapMut::delete`](crate::MapMut::delete).
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};

@@ -1,6 +1,6 @@
 //! [`Plain`]: the contents of registers and sets, as Rust types.
 
-use crate::doc::Scalar;
+use crate::Scalar;
 
 /// A Rust type that is stored as one plain value: `bool`, integers of up to 64 bits, `f32`, `f64`, `String`,
 /// `Vec<u8>`, [`Scalar`], or an `Option` of one of these, whose `None` is null. Your own enums without fields

@@ -19,16 +19,16 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{DecodeError, DuplicateCheck, Encode, Reader, Writer};
-use crate::dots::{Changes, Cx, DotSorter, DotStore};
-use crate::util::sorted_map::{SortedMap, collect_small};
+use crdt_core::codec::{DecodeError, DuplicateCheck, Encode, Reader, Writer};
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::dots::{Changes, Cx, DotSorter, DotStore};
+use crdt_core::util::sorted_map::{SortedMap, collect_small};
+use crdt_core::{Dot, Span, VersionVector};
+
+use crdt_core::util::sort::LeanSort;
 
 use super::container::Container;
-use crate::doc::path::{ContainerType, Key, Name, Path};
-use crate::util::sort::LeanSort;
+use crate::path::{ContainerType, Key, Name, Path};
 use dot_index::DotIndex;
 use packed::{Packed, Packer};
 
@@ -41,7 +41,7 @@ const MIN_PACKED: usize = if IS_TEST { 6 } else { 64 };
 
 /// The entries of a map, list or tree, sorted by key.
 #[derive(Clone, Default)]
-pub(in crate::doc) struct Children {
+pub(crate) struct Children {
     /// The entries that are not packed. None has the key of a live row.
     loose: SortedMap<Key, Container>,
     form: Form,
@@ -147,45 +147,41 @@ impl Children {
         })
     }
 
-    pub(in crate::doc) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.loose.len() + self.packed().map_or(0, Packed::len)
     }
 
-    pub(in crate::doc) fn contains(&self, key: &Key) -> bool {
+    pub(crate) fn contains(&self, key: &Key) -> bool {
         self.entry(key).is_some()
     }
 
-    pub(in crate::doc) fn get(&self, key: &Key) -> Option<&Container> {
+    pub(crate) fn get(&self, key: &Key) -> Option<&Container> {
         Some(self.entry(key)?.cached().1)
     }
 
     /// Like [`get`](Self::get), but does not cache a decoded row.
-    pub(in crate::doc) fn peek(&self, key: &Key) -> Option<Cow<'_, Container>> {
+    pub(crate) fn peek(&self, key: &Key) -> Option<Cow<'_, Container>> {
         self.entry(key).map(Entry::container)
     }
 
     /// The container under a key, for changes that add and remove no dots.
-    pub(in crate::doc) fn get_mut(&mut self, key: &Key) -> Option<&mut Container> {
+    pub(crate) fn get_mut(&mut self, key: &Key) -> Option<&mut Container> {
         self.unpack(key);
         self.loose.get_mut(key)
     }
 
-    pub(in crate::doc) fn iter(&self) -> impl Iterator<Item = (&Key, &Container)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, &Container)> {
         self.entries().map(Entry::cached)
     }
 
     /// Like [`iter`](Self::iter), but does not cache the decoded rows.
-    pub(in crate::doc) fn scan(&self) -> impl Iterator<Item = (Key, Cow<'_, Container>)> {
+    pub(crate) fn scan(&self) -> impl Iterator<Item = (Key, Cow<'_, Container>)> {
         self.entries().map(|entry| (entry.key(), entry.container()))
     }
 
     /// Calls `f` with the path of the parent, the siblings, the key and the content of each container below
     /// `path`, which leads to these children. `f` returns whether to visit the children of that container.
-    pub(in crate::doc) fn walk(
-        &self,
-        path: &Path,
-        f: &mut dyn FnMut(&Path, &Children, &Key, &Container) -> bool,
-    ) {
+    pub(crate) fn walk(&self, path: &Path, f: &mut dyn FnMut(&Path, &Children, &Key, &Container) -> bool) {
         for (key, container) in self.scan() {
             if f(path, self, &key, &container)
                 && let Some(children) = container.children()
@@ -195,26 +191,23 @@ impl Children {
         }
     }
 
-    pub(in crate::doc) fn keys(&self) -> impl Iterator<Item = Key> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = Key> {
         self.entries().map(Entry::key)
     }
 
     /// The entries that are not packed. They include every one that is or contains a tree or marks, and every
     /// one whose name has a generation.
-    pub(in crate::doc) fn loose(&self) -> impl DoubleEndedIterator<Item = (&Key, &Container)> {
+    pub(crate) fn loose(&self) -> impl DoubleEndedIterator<Item = (&Key, &Container)> {
         self.loose.iter()
     }
 
-    pub(in crate::doc) fn range(
-        &self,
-        keys: RangeInclusive<Key>,
-    ) -> impl Iterator<Item = (&Key, &Container)> {
+    pub(crate) fn range(&self, keys: RangeInclusive<Key>) -> impl Iterator<Item = (&Key, &Container)> {
         let rows = self.packed().map_or(0..0, |packed| packed.rows_within(&keys));
         self.merged(self.loose.range(keys), rows).map(Entry::cached)
     }
 
     /// The types of the containers with this name, in no particular order.
-    pub(in crate::doc) fn types_of<'a>(&'a self, name: &'a Name) -> impl Iterator<Item = ContainerType> {
+    pub(crate) fn types_of<'a>(&'a self, name: &'a Name) -> impl Iterator<Item = ContainerType> {
         let first = Key::new(name.clone(), ContainerType::FIRST);
         let loose = self.loose.onward(&first).map(|(key, _)| key).take_while(move |key| key.name <= *name);
         let loose = loose.filter(move |key| key.name == *name).map(|key| key.ty);
@@ -222,7 +215,7 @@ impl Children {
     }
 
     /// The keys under which one of these events has a live dot.
-    pub(in crate::doc) fn keys_within(&self, events: &DotRanges) -> BTreeSet<Key> {
+    pub(crate) fn keys_within(&self, events: &DotRanges) -> BTreeSet<Key> {
         let keys = self.candidates(events.iter_ranges(), &|dot| events.contains(dot));
         collect_small(keys.into_iter().filter(|key| self.candidate_holds_any(key, events)))
     }
@@ -272,7 +265,7 @@ impl Children {
     }
 
     /// Edits the container under a key, which starts as `Empty` if there is none.
-    pub(in crate::doc) fn update<R>(
+    pub(crate) fn update<R>(
         &mut self,
         key: Key,
         cx: &mut Cx,

@@ -5,25 +5,24 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
-use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::dots::{Changes, Cx, DotStore};
-use crate::types::counter::PnCounter;
-use crate::types::flag::{DwFlag, EwFlag};
-use crate::types::log::Log;
-use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
-use crate::types::set::{AwSet, RwSet};
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::counter::PnCounter;
+use crdt_core::dots::{Changes, Cx, DotStore};
+use crdt_core::flag::{DwFlag, EwFlag};
+use crdt_core::log::Log;
+use crdt_core::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
+use crdt_core::set::{AwSet, RwSet};
+use crdt_core::{Dot, VersionVector};
 
 use super::generation::{Generation, is_deleted};
 use super::list::List;
 use super::marks::Marks;
 use super::tree::TreeState;
-use crate::doc::path::ContainerType;
-use crate::doc::{Scalar, Value};
+use crate::path::ContainerType;
+use crate::{Scalar, Value};
 
-pub(in crate::doc) use super::children::Children;
+pub(crate) use super::children::Children;
 
 /// Declares [`Container`] and forwards its traits to each variant. A variant may give a function that
 /// replaces its [`Decode`] implementation.
@@ -32,7 +31,7 @@ macro_rules! containers {
         /// The CRDT at one path. The key decides the variant; `Empty` stands for a container that does not
         /// exist.
         #[derive(Clone, PartialEq, Debug, Default)]
-        pub(in crate::doc) enum Container {
+        pub(crate) enum Container {
             #[default]
             Empty,
             $($(#[$doc])* $variant($store),)*
@@ -161,7 +160,7 @@ const _: () = assert!(size_of::<Container>() <= 80);
 
 impl Container {
     /// Returns the container, after initializing it as a `ty` if it is `Empty`.
-    pub(in crate::doc) fn or_init(&mut self, ty: ContainerType) -> &mut Self {
+    pub(crate) fn or_init(&mut self, ty: ContainerType) -> &mut Self {
         if matches!(self, Container::Empty) {
             *self = ty.empty();
         }
@@ -169,14 +168,14 @@ impl Container {
     }
 
     /// Writes a container that only says something by existing: an empty list or map, or a tombstone.
-    pub(in crate::doc) fn mark(&mut self, cx: &mut Cx) {
+    pub(crate) fn mark(&mut self, cx: &mut Cx) {
         if let Container::EmptyList(mark) | Container::EmptyMap(mark) | Container::Deleted(mark) = self {
             mark.enable(cx);
         }
     }
 
     /// The nested containers, if this is a map, list or tree.
-    pub(in crate::doc) fn children(&self) -> Option<&Children> {
+    pub(crate) fn children(&self) -> Option<&Children> {
         match self {
             Container::Map(children) => Some(children),
             Container::List(list) => Some(list.items()),
@@ -186,7 +185,7 @@ impl Container {
     }
 
     /// The nested containers, for changes that add and remove no dots.
-    pub(in crate::doc) fn children_mut(&mut self) -> Option<&mut Children> {
+    pub(crate) fn children_mut(&mut self) -> Option<&mut Children> {
         match self {
             Container::Map(children) => Some(children),
             Container::List(list) => Some(list.items_mut()),
@@ -197,7 +196,7 @@ impl Container {
 
     /// Whether the container has visible content, not counting texts. One that holds only tombstones has
     /// none.
-    pub(in crate::doc) fn shows(&self) -> bool {
+    pub(crate) fn shows(&self) -> bool {
         match self {
             Container::Map(children) => {
                 children.scan().any(|(key, container)| container.shows() && !is_deleted(Some(children), &key))
@@ -219,7 +218,7 @@ impl Container {
     }
 
     /// The container as a list, if it is one.
-    pub(in crate::doc) fn list(&self) -> Option<&List> {
+    pub(crate) fn list(&self) -> Option<&List> {
         match self {
             Container::List(list) => Some(list),
             _ => None,
@@ -227,7 +226,7 @@ impl Container {
     }
 
     /// The container as a tree, if it is one.
-    pub(in crate::doc) fn tree(&self) -> Option<&TreeState> {
+    pub(crate) fn tree(&self) -> Option<&TreeState> {
         match self {
             Container::Tree(tree) => Some(tree),
             _ => None,
@@ -235,7 +234,7 @@ impl Container {
     }
 
     /// The container as a log, if it is one.
-    pub(in crate::doc) fn log(&self) -> Option<&Log<Scalar>> {
+    pub(crate) fn log(&self) -> Option<&Log<Scalar>> {
         match self {
             Container::Log(log) => Some(log),
             _ => None,
@@ -243,7 +242,7 @@ impl Container {
     }
 
     /// The container as the marks of a text, if it is that.
-    pub(in crate::doc) fn marks(&self) -> Option<&Marks> {
+    pub(crate) fn marks(&self) -> Option<&Marks> {
         match self {
             Container::Marks(marks) => Some(marks),
             _ => None,
@@ -251,7 +250,7 @@ impl Container {
     }
 
     /// The content as plain data; `None` if nothing is visible or the container has children.
-    pub(in crate::doc) fn leaf(&self) -> Option<Value> {
+    pub(crate) fn leaf(&self) -> Option<Value> {
         let plain = |scalar: &Scalar| Value::Scalar(scalar.clone());
         match self {
             Container::Empty
@@ -280,7 +279,7 @@ impl Container {
 }
 
 /// Decodes the children of a container of type `above`, or of the root for `None`.
-pub(in crate::doc) fn decode_children(
+pub(crate) fn decode_children(
     above: Option<ContainerType>,
     r: &mut Reader<'_>,
 ) -> Result<Children, DecodeError> {

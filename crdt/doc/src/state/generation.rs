@@ -12,17 +12,17 @@
 //! but it has to win over an earlier, concurrent replacement. Its generation then *overrides* the greatest one,
 //! until the next edit of the key copies the value to a new generation.
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::ReplicaId;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::doc::path::{ContainerType, Key, Name};
-use crate::dots::{Cx, DotStore};
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::dots::{Cx, DotStore};
+use crdt_core::{Hlc, ReplicaId};
+
+use crate::path::{ContainerType, Key, Name};
 
 use super::container::{Children, Container};
 
 /// One lifetime of a key of a map, from one deletion or replacement to the next.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::doc) struct Generation {
+pub(crate) struct Generation {
     id: Id,
     /// The generation that this one continues. It differs from `id` after an undo, so that earlier undo steps
     /// find the restored value.
@@ -41,7 +41,7 @@ struct Id {
 
 impl Generation {
     /// The generation of a key that was never deleted or replaced.
-    pub(in crate::doc) const FIRST: Generation = Generation::new(Id { replacement: None, deletions: 0 });
+    pub(crate) const FIRST: Generation = Generation::new(Id { replacement: None, deletions: 0 });
 
     const LAST: Generation = Generation::new(Id {
         replacement: Some((Hlc::from_bits(u64::MAX), ReplicaId::from_u128(u128::MAX))),
@@ -53,12 +53,12 @@ impl Generation {
     }
 
     /// The generation that a deletion starts.
-    pub(in crate::doc) fn deleted(self) -> Generation {
+    pub(crate) fn deleted(self) -> Generation {
         Generation::new(Id { deletions: self.id.deletions.saturating_add(1), ..self.id })
     }
 
     /// The generation that a replacement starts. It follows this one even if the author's clock is behind.
-    pub(in crate::doc) fn replaced(self, now: Hlc, author: ReplicaId) -> Generation {
+    pub(crate) fn replaced(self, now: Hlc, author: ReplicaId) -> Generation {
         let stamp = self.id.replacement.map_or(now, |(seen, _)| now.after(seen));
         // The greatest timestamp has no successor.
         Generation::new(Id { replacement: Some((stamp, author)), deletions: 0 }).max(self.deleted())
@@ -67,7 +67,7 @@ impl Generation {
     /// The time at which an edit at `now` competes with the other writes and replacements of the key. If the last
     /// replacement is stamped far ahead, all further ones have to follow it. Plain values then do so too, or they
     /// would lose to every concurrent replacement.
-    pub(in crate::doc) fn time_of_edit(self, now: Hlc) -> Hlc {
+    pub(crate) fn time_of_edit(self, now: Hlc) -> Hlc {
         self.id
             .replacement
             .filter(|(seen, _)| now.is_far_behind(*seen))
@@ -75,27 +75,27 @@ impl Generation {
     }
 
     /// This generation, as the one that takes the restored value of `restored`.
-    pub(in crate::doc) fn restoring(self, restored: Generation) -> Generation {
+    pub(crate) fn restoring(self, restored: Generation) -> Generation {
         Generation { origin: restored.origin, ..self }
     }
 
     /// Whether both hold the same value, perhaps restored by an undo.
-    pub(in crate::doc) fn continues(self, other: Generation) -> bool {
+    pub(crate) fn continues(self, other: Generation) -> bool {
         self.origin == other.origin
     }
 
     /// The timestamp and author of the last replacement up to this generation.
-    pub(in crate::doc) fn replacement(self) -> Option<(Hlc, ReplicaId)> {
+    pub(crate) fn replacement(self) -> Option<(Hlc, ReplicaId)> {
         self.id.replacement
     }
 
     /// Whether a replacement started this generation, and not a deletion.
-    pub(in crate::doc) fn is_replacement(self) -> bool {
+    pub(crate) fn is_replacement(self) -> bool {
         self.id.replacement.is_some() && self.id.deletions == 0
     }
 
     /// The greatest generation of a key of the map with these children.
-    pub(in crate::doc) fn greatest(children: Option<&Children>, key: &str) -> Generation {
+    pub(crate) fn greatest(children: Option<&Children>, key: &str) -> Generation {
         let children = children.filter(|children| has_deleted_keys(children));
         match children.and_then(|children| children.get(&Key::generation_of(key))) {
             Some(Container::Generation(register)) => register.get().copied().unwrap_or(Generation::FIRST),
@@ -104,7 +104,7 @@ impl Generation {
     }
 
     /// The generation that a key of the map with these children shows.
-    pub(in crate::doc) fn current(children: Option<&Children>, key: &str) -> Generation {
+    pub(crate) fn current(children: Option<&Children>, key: &str) -> Generation {
         let greatest = Generation::greatest(children, key);
         let (Some(children), Some(replacement)) = (children, greatest.replacement()) else { return greatest };
         // A map or list would hide the plain value next to it, and may have lost a part of its content.
@@ -128,7 +128,7 @@ impl Generation {
     }
 
     /// Whether a key shows a plain value that has won over a concurrent replacement.
-    pub(in crate::doc) fn is_overridden(children: Option<&Children>, key: &str) -> bool {
+    pub(crate) fn is_overridden(children: Option<&Children>, key: &str) -> bool {
         let greatest = Generation::greatest(children, key);
         greatest.replacement().is_some() && Generation::current(children, key) != greatest
     }
@@ -170,7 +170,7 @@ impl Decode for Generation {
 }
 
 /// The containers of all generations of a key, and its generation register.
-pub(in crate::doc) fn in_all_generations<'a>(
+pub(crate) fn in_all_generations<'a>(
     children: &'a Children,
     key: &str,
 ) -> impl Iterator<Item = (&'a Key, &'a Container)> + use<'a> {
@@ -181,19 +181,19 @@ pub(in crate::doc) fn in_all_generations<'a>(
 
 /// Whether any key of a map has a generation. This needs no search, because the names of such keys sort last.
 #[inline]
-pub(in crate::doc) fn has_deleted_keys(children: &Children) -> bool {
+pub(crate) fn has_deleted_keys(children: &Children) -> bool {
     children.loose().next_back().is_some_and(|(key, _)| matches!(key.name, Name::Renewed(_)))
 }
 
 /// Whether `key` belongs to a generation that is not current in the map with these children.
-pub(in crate::doc) fn is_deleted(children: Option<&Children>, key: &Key) -> bool {
+pub(crate) fn is_deleted(children: Option<&Children>, key: &Key) -> bool {
     key.ty != ContainerType::Generation
         && key.name.as_str().is_some_and(|name| Generation::current(children, name) != key.name.generation())
 }
 
 /// Like [`is_deleted`], for a pass over the children. It finds the current generation once for adjacent generations of a
 /// key, of which many concurrent replacements leave as many.
-pub(in crate::doc) fn deleted_among(children: Option<&Children>) -> impl FnMut(&Key) -> bool {
+pub(crate) fn deleted_among(children: Option<&Children>) -> impl FnMut(&Key) -> bool {
     let mut known: Option<(Name, Generation)> = None;
     move |key| {
         let (Name::Renewed(_), Some(name)) = (&key.name, key.name.as_str()) else {
@@ -209,7 +209,7 @@ pub(in crate::doc) fn deleted_among(children: Option<&Children>) -> impl FnMut(&
 impl Container {
     /// Removes the content with one event, but keeps the generations of the keys of a map. Without them,
     /// concurrent edits under those keys would be hidden, and deleted values would return.
-    pub(in crate::doc) fn clear_content(&mut self, cx: &mut Cx) {
+    pub(crate) fn clear_content(&mut self, cx: &mut Cx) {
         if self.end_content(cx) {
             cx.event();
         }

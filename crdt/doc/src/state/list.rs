@@ -10,32 +10,30 @@
 //! A removed element that is moved concurrently has a placeholder again, and returns if it has any content. A
 //! deleted element has a tombstone among its contents, which prevents that.
 
-pub(in crate::doc) mod move_index;
+pub(crate) mod move_index;
 
 use std::collections::BTreeSet;
 
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::dots::{Changes, Cx, DotStore, is_within};
+use crdt_core::map::OrMap;
+use crdt_core::register::LwwRegister;
+use crdt_core::{Dot, Hlc, Span, VersionVector};
 use smallvec::SmallVec;
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::dots::{Changes, Cx, DotStore, is_within};
 use crate::text::Text;
-use crate::types::map::OrMap;
-use crate::types::register::LwwRegister;
 
 use super::container::{Children, Container, decode_children};
-use crate::doc::path::{ContainerType, Key, Name};
+use crate::path::{ContainerType, Key, Name};
 use move_index::MoveIndex;
 
 /// The character that stands for an element in the text that orders a list.
-pub(in crate::doc) const PLACEHOLDER: &str = "-";
+pub(crate) const PLACEHOLDER: &str = "-";
 
 /// The contents of a list's elements, and the slots of those that were moved.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct List {
+pub(crate) struct List {
     items: Children,
     /// For each element that was ever moved: its slot.
     slots: OrMap<Dot, LwwRegister<Dot>>,
@@ -55,45 +53,45 @@ type Slots = SmallVec<[(Dot, bool); 1]>;
 
 impl List {
     /// What the elements hold.
-    pub(in crate::doc) fn items(&self) -> &Children {
+    pub(crate) fn items(&self) -> &Children {
         &self.items
     }
 
     /// The contents of the elements, for changes that add and remove no dots.
-    pub(in crate::doc) fn items_mut(&mut self) -> &mut Children {
+    pub(crate) fn items_mut(&mut self) -> &mut Children {
         &mut self.items
     }
 
     /// The element at a placeholder, if there is one.
-    pub(in crate::doc) fn element(&self, placeholder: Dot) -> Option<Dot> {
+    pub(crate) fn element(&self, placeholder: Dot) -> Option<Dot> {
         self.index.at(placeholder)
     }
 
     /// The placeholder where an element is.
-    pub(in crate::doc) fn slot(&self, element: Dot) -> Dot {
+    pub(crate) fn slot(&self, element: Dot) -> Dot {
         self.slots.get(&element).and_then(LwwRegister::get).copied().unwrap_or(element)
     }
 
     /// All placeholders of an element that may still be visible: its slot, and those of concurrent moves that lost.
-    pub(in crate::doc) fn all_slots(&self, element: Dot) -> Vec<Dot> {
+    pub(crate) fn all_slots(&self, element: Dot) -> Vec<Dot> {
         let lost = self.slots.get(&element).into_iter().flat_map(LwwRegister::losers);
         lost.map(|(_, slot)| *slot).chain([self.slot(element)]).collect()
     }
 
     /// The number of elements.
-    pub(in crate::doc) fn len(&self, order: &Text) -> usize {
+    pub(crate) fn len(&self, order: &Text) -> usize {
         self.index.len(order)
     }
 
     /// The position in `order` of the element at `index`; past the end, the end. `O(log n · log g)` with `g`
     /// placeholders without an element.
-    pub(in crate::doc) fn position(&self, order: &Text, index: usize) -> usize {
+    pub(crate) fn position(&self, order: &Text, index: usize) -> usize {
         self.index.position(order, index)
     }
 
     /// How many elements precede an element, and whether it is there itself; `None` if it never was. Costs the same
     /// as [`position`](Self::position).
-    pub(in crate::doc) fn place(&self, order: &Text, element: Dot) -> Option<(usize, bool)> {
+    pub(crate) fn place(&self, order: &Text, element: Dot) -> Option<(usize, bool)> {
         let slot = self.slot(element);
         let (pos, visible) = order.place_of(slot)?;
         let here = visible && self.element(slot) == Some(element);
@@ -101,22 +99,22 @@ impl List {
     }
 
     /// How many elements precede a position in `order`.
-    pub(in crate::doc) fn before(&self, order: &Text, pos: usize) -> usize {
+    pub(crate) fn before(&self, order: &Text, pos: usize) -> usize {
         self.index.before(order, pos)
     }
 
     /// The elements in order.
-    pub(in crate::doc) fn elements<'a>(&'a self, order: &'a Text) -> impl Iterator<Item = Dot> + 'a {
+    pub(crate) fn elements<'a>(&'a self, order: &'a Text) -> impl Iterator<Item = Dot> + 'a {
         order.dots().filter_map(|placeholder| self.element(placeholder))
     }
 
     /// Records that placeholders were deleted in the order.
-    pub(in crate::doc) fn deleted(&mut self, span: Span) {
+    pub(crate) fn deleted(&mut self, span: Span) {
         self.index.deleted(span);
     }
 
     /// The ids of all elements and slots that the list refers to. The document must have these events.
-    pub(in crate::doc) fn placeholders(&self) -> impl Iterator<Item = Dot> + '_ {
+    pub(crate) fn placeholders(&self) -> impl Iterator<Item = Dot> + '_ {
         let elements = self.items.keys().filter_map(|key| key.item_name());
         let moved = self.slots.iter().flat_map(|(element, register)| {
             register.candidates().map(|(_, _, slot)| *slot).chain([*element])
@@ -125,7 +123,7 @@ impl List {
     }
 
     /// Edits what an element holds.
-    pub(in crate::doc) fn update<R>(
+    pub(crate) fn update<R>(
         &mut self,
         key: Key,
         cx: &mut Cx,
@@ -138,14 +136,14 @@ impl List {
     }
 
     /// Writes where an element is.
-    pub(in crate::doc) fn set_slot(&mut self, element: Dot, slot: Dot, cx: &mut Cx) {
+    pub(crate) fn set_slot(&mut self, element: Dot, slot: Dot, cx: &mut Cx) {
         self.settled_after(element, |list| {
             list.slots.update(element, cx, |register, cx| register.set(slot, cx));
         });
     }
 
     /// Removes what an element holds, and its slot, by one event.
-    pub(in crate::doc) fn clear_element(&mut self, element: Dot, cx: &mut Cx) {
+    pub(crate) fn clear_element(&mut self, element: Dot, cx: &mut Cx) {
         self.settled_after(element, |list| {
             let mut any = false;
             let name = Name::Item(element);
@@ -161,7 +159,7 @@ impl List {
     }
 
     /// Whether an element has a tombstone.
-    pub(in crate::doc) fn is_deleted(&self, element: Dot) -> bool {
+    pub(crate) fn is_deleted(&self, element: Dot) -> bool {
         self.items.contains(&Key::item(element, ContainerType::Deleted))
     }
 
@@ -190,22 +188,22 @@ impl List {
     }
 
     /// The elements that were moved.
-    pub(in crate::doc) fn moved(&self) -> impl Iterator<Item = Dot> + '_ {
+    pub(crate) fn moved(&self) -> impl Iterator<Item = Dot> + '_ {
         self.slots.iter().map(|(element, _)| *element)
     }
 
     /// Where an element was moved to, if it was moved.
-    pub(in crate::doc) fn moves(&self, element: Dot) -> Option<&LwwRegister<Dot>> {
+    pub(crate) fn moves(&self, element: Dot) -> Option<&LwwRegister<Dot>> {
         self.slots.get(&element)
     }
 
     /// Calls `f` with the event and the stamp of each move.
-    pub(in crate::doc) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
+    pub(crate) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
         self.slots.iter().for_each(|(_, register)| register.each_stamp(f));
     }
 
     /// How many elements precede a placeholder.
-    pub(in crate::doc) fn index_of(&self, order: &Text, slot: Dot) -> Option<usize> {
+    pub(crate) fn index_of(&self, order: &Text, slot: Dot) -> Option<usize> {
         Some(self.before(order, order.place_of(slot)?.0))
     }
 
@@ -223,11 +221,7 @@ impl List {
     }
 
     /// The placeholders whose elements may change in that join.
-    pub(in crate::doc) fn slots_changed_by(
-        &self,
-        other: &List,
-        ended: &DotRanges,
-    ) -> impl Iterator<Item = Dot> {
+    pub(crate) fn slots_changed_by(&self, other: &List, ended: &DotRanges) -> impl Iterator<Item = Dot> {
         let unsettled = self.unsettled_by(other, ended).into_iter();
         unsettled.flat_map(move |element| [self, other].map(|list| list.all_slots(element))).flatten()
     }

@@ -18,33 +18,32 @@
 //! Source: Litt, Lim, Kleppmann, van Hardenberg, "Peritext: A CRDT for collaborative rich text editing",
 //! 2022.
 
-pub(in crate::doc) mod index;
+pub(crate) mod index;
 mod pieces;
 mod style;
-pub(in crate::doc) mod sweep;
+pub(crate) mod sweep;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::dots::{Changes, Cx, DotStore, within};
+use crdt_core::util::sorted_map::collect_small;
+use crdt_core::{Dot, Hlc};
 use smol_str::SmolStr;
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::dots::{Changes, Cx, DotStore, within};
 use crate::text::{Cursor, Side};
-use crate::util::sorted_map::collect_small;
 
-use crate::doc::Scalar;
-use crate::doc::path::Path;
+use crate::Scalar;
+use crate::path::Path;
 
-pub(in crate::doc) use crate::doc::conflicts::marks::conflicts;
-pub(in crate::doc) use crate::doc::events::marks_diff::patches;
-pub(in crate::doc) use index::{Index, Placed, Rank};
-pub(in crate::doc) use pieces::{Edge, Piece, pieces};
-pub(in crate::doc) use style::{Insertion, Style, winners};
-pub(in crate::doc) use sweep::Sweep;
+pub(crate) use crate::conflicts::marks::conflicts;
+pub(crate) use crate::events::marks_diff::patches;
+pub(crate) use index::{Index, Placed, Rank};
+pub(crate) use pieces::{Edge, Piece, pieces};
+pub(crate) use style::{Insertion, Style, winners};
+pub(crate) use sweep::Sweep;
 
 /// At which of its ends a mark grows when text is typed right there. This belongs to the key: use the same for every
 /// mark of one key.
@@ -77,7 +76,7 @@ pub enum Expand {
 }
 
 impl Expand {
-    pub(in crate::doc) fn new(at_start: bool, at_end: bool) -> Expand {
+    pub(crate) fn new(at_start: bool, at_end: bool) -> Expand {
         match (at_start, at_end) {
             (false, false) => Expand::None,
             (true, false) => Expand::Before,
@@ -86,16 +85,16 @@ impl Expand {
         }
     }
 
-    pub(in crate::doc) fn at_start(self) -> bool {
+    pub(crate) fn at_start(self) -> bool {
         matches!(self, Expand::Before | Expand::Both)
     }
 
-    pub(in crate::doc) fn at_end(self) -> bool {
+    pub(crate) fn at_end(self) -> bool {
         matches!(self, Expand::After | Expand::Both)
     }
 
     /// How marks that remove a key grow: into exactly those gaps into which the remaining marks of the key do not.
-    pub(in crate::doc) fn of_removal(self) -> Expand {
+    pub(crate) fn of_removal(self) -> Expand {
         match self {
             Expand::None => Expand::Both,
             Expand::Both => Expand::None,
@@ -106,28 +105,28 @@ impl Expand {
 
 /// One mark.
 #[derive(Clone, PartialEq, Debug)]
-pub(in crate::doc) struct Mark {
-    pub(in crate::doc) key: SmolStr,
+pub(crate) struct Mark {
+    pub(crate) key: SmolStr,
     /// Null if the key is removed.
-    pub(in crate::doc) value: Scalar,
-    pub(in crate::doc) start: Cursor,
-    pub(in crate::doc) end: Cursor,
-    pub(in crate::doc) stamp: Hlc,
+    pub(crate) value: Scalar,
+    pub(crate) start: Cursor,
+    pub(crate) end: Cursor,
+    pub(crate) stamp: Hlc,
 }
 
 impl Mark {
     /// The value that it gives its key.
-    pub(in crate::doc) fn shown(&self) -> Option<&Scalar> {
+    pub(crate) fn shown(&self) -> Option<&Scalar> {
         Some(&self.value).filter(|value| **value != Scalar::Null)
     }
 
     /// Where it grows, which follows from the sides of its anchors.
-    pub(in crate::doc) fn expand(&self) -> Expand {
+    pub(crate) fn expand(&self) -> Expand {
         Expand::new(self.start.side() == Side::After, self.end.side() == Side::Before)
     }
 
     /// The characters that its anchors name.
-    pub(in crate::doc) fn anchors(&self) -> impl Iterator<Item = Dot> + use<> {
+    pub(crate) fn anchors(&self) -> impl Iterator<Item = Dot> + use<> {
         [self.start.anchor(), self.end.anchor()].into_iter().flatten()
     }
 }
@@ -154,29 +153,29 @@ impl Decode for Mark {
 }
 
 /// A mark with the event that made it.
-pub(in crate::doc) type MarkEntry = (Dot, Arc<Mark>);
+pub(crate) type MarkEntry = (Dot, Arc<Mark>);
 
 /// The marks of one text, except those that a newer one has ended.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(in crate::doc) struct Marks(BTreeMap<Dot, Arc<Mark>>);
+pub(crate) struct Marks(BTreeMap<Dot, Arc<Mark>>);
 
 impl Marks {
-    pub(in crate::doc) fn iter(&self) -> impl Iterator<Item = (Dot, &Arc<Mark>)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Dot, &Arc<Mark>)> {
         self.0.iter().map(|(dot, mark)| (*dot, mark))
     }
 
     /// The characters that their anchors name.
-    pub(in crate::doc) fn anchors(&self) -> impl Iterator<Item = Dot> + '_ {
+    pub(crate) fn anchors(&self) -> impl Iterator<Item = Dot> + '_ {
         self.0.values().flat_map(|mark| mark.anchors())
     }
 
     /// The marks, as shared values.
-    pub(in crate::doc) fn all(&self) -> impl Iterator<Item = MarkEntry> + '_ {
+    pub(crate) fn all(&self) -> impl Iterator<Item = MarkEntry> + '_ {
         self.iter().map(|(dot, mark)| (dot, Arc::clone(mark)))
     }
 
     /// Adds a mark and ends those that it makes useless; returns its event.
-    pub(in crate::doc) fn add(&mut self, mark: Arc<Mark>, ended: &[MarkEntry], cx: &mut Cx) -> Dot {
+    pub(crate) fn add(&mut self, mark: Arc<Mark>, ended: &[MarkEntry], cx: &mut Cx) -> Dot {
         for (dot, _) in ended {
             self.0.remove(dot);
             cx.remove(*dot);
@@ -188,7 +187,7 @@ impl Marks {
 
     /// The marks that joining `other` into `here` will add and remove. `ours` and `ended` are the dots that
     /// the two sides have seen.
-    pub(in crate::doc) fn changes(
+    pub(crate) fn changes(
         here: Option<&Marks>,
         ours: &CausalContext,
         other: Option<&Marks>,
@@ -203,22 +202,22 @@ impl Marks {
 }
 
 /// The indexes of all texts that have marks, by path; each is built when first needed.
-pub(in crate::doc) type Indexes = BTreeMap<Path, OnceLock<Index>>;
+pub(crate) type Indexes = BTreeMap<Path, OnceLock<Index>>;
 
 /// The marks that a transaction or merge added to and removed from one text.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct MarkChanges {
-    pub(in crate::doc) added: Vec<MarkEntry>,
-    pub(in crate::doc) removed: Vec<MarkEntry>,
+pub(crate) struct MarkChanges {
+    pub(crate) added: Vec<MarkEntry>,
+    pub(crate) removed: Vec<MarkEntry>,
 }
 
 impl MarkChanges {
-    pub(in crate::doc) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.added.is_empty() && self.removed.is_empty()
     }
 
     /// Adds later changes; marks that were added and removed again are dropped.
-    pub(in crate::doc) fn extend(&mut self, later: MarkChanges) {
+    pub(crate) fn extend(&mut self, later: MarkChanges) {
         for gone in later.removed {
             match self.added.iter().rposition(|(dot, _)| *dot == gone.0) {
                 Some(at) => drop(self.added.swap_remove(at)),

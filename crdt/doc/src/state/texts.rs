@@ -9,15 +9,15 @@ mod path_order;
 use std::collections::VecDeque;
 use std::sync::OnceLock;
 
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 use smallvec::SmallVec;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
 use crate::text::{Ops, Text, small};
 
-use crate::doc::path::Path;
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+
+use crate::path::Path;
 use event_index::EventIndex;
 use path_order::PathOrder;
 
@@ -33,7 +33,7 @@ type Entry = (Path, Text);
 
 /// Texts by path. The text edited last is found without a search, because the next edit is usually there too.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct Texts {
+pub(crate) struct Texts {
     /// By number.
     all: Vec<Entry>,
     by_path: PathOrder,
@@ -55,18 +55,18 @@ struct Loaded {
 
 impl Texts {
     /// The texts of a file at `version`, which must be sorted by path.
-    pub(in crate::doc) fn loaded(mut all: Vec<Entry>, version: &VersionVector) -> Texts {
+    pub(crate) fn loaded(mut all: Vec<Entry>, version: &VersionVector) -> Texts {
         all.shrink_to_fit();
         let loaded = || Box::new(Loaded { version: version.clone(), by_event: OnceLock::new() });
         let (by_path, loaded) = (PathOrder::of_sorted(all.len()), (all.len() > UNINDEXED).then(loaded));
         Texts { last: all.len(), all, by_path, loaded, ..Texts::default() }
     }
 
-    pub(in crate::doc) fn get(&self, path: &Path) -> Option<&Text> {
+    pub(crate) fn get(&self, path: &Path) -> Option<&Text> {
         self.number(path).map(|number| &self.all[number].1)
     }
 
-    pub(in crate::doc) fn contains(&self, path: &Path) -> bool {
+    pub(crate) fn contains(&self, path: &Path) -> bool {
         self.number(path).is_some()
     }
 
@@ -84,33 +84,33 @@ impl Texts {
         (path, text)
     }
 
-    pub(in crate::doc) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
     /// All in the order of their paths.
-    pub(in crate::doc) fn iter(&self) -> impl Iterator<Item = (&Path, &Text)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Path, &Text)> {
         self.by_path.iter().map(|number| self.entry(number))
     }
 
     /// All paths in order.
-    pub(in crate::doc) fn paths(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
         self.iter().map(|(path, _)| path)
     }
 
     /// The paths from a given one on, in order.
-    pub(in crate::doc) fn paths_from<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
+    pub(crate) fn paths_from<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
         self.by_path.onward(&self.all, path).map(|number| &self.all[number].0)
     }
 
     /// The last path up to a given one.
-    pub(in crate::doc) fn last_up_to(&self, path: &Path) -> Option<&Path> {
+    pub(crate) fn last_up_to(&self, path: &Path) -> Option<&Path> {
         self.by_path.last_up_to(&self.all, path).map(|number| &self.all[number].0)
     }
 
     /// The texts that have operations among these events, in the order of their paths. Takes `O(log n)` for each
     /// span and each text found.
-    pub(in crate::doc) fn touched_by(&self, spans: &[Span]) -> SmallVec<[(&Path, &Text); 2]> {
+    pub(crate) fn touched_by(&self, spans: &[Span]) -> SmallVec<[(&Path, &Text); 2]> {
         let mut found = SmallVec::new();
         for (path, text) in self.all.iter().take(UNINDEXED) {
             if text.touches(spans) {
@@ -144,7 +144,7 @@ impl Texts {
     }
 
     /// The characters that these events inserted.
-    pub(in crate::doc) fn inserted_by(&self, events: &DotRanges) -> DotRanges {
+    pub(crate) fn inserted_by(&self, events: &DotRanges) -> DotRanges {
         let ops = events
             .iter_ranges()
             .flat_map(|span| self.touched_by(&[span]).into_iter().flat_map(move |(_, text)| text.ops(span)));
@@ -152,7 +152,7 @@ impl Texts {
     }
 
     /// Changes each text, as a garbage collection does, and then rebuilds the event index.
-    pub(in crate::doc) fn each(&mut self, mut change: impl FnMut(&Path, &mut Text)) {
+    pub(crate) fn each(&mut self, mut change: impl FnMut(&Path, &mut Text)) {
         for (number, (path, text)) in self.all.iter_mut().enumerate() {
             change(path, text);
             if !self.unpacked.contains(&number) {
@@ -164,7 +164,7 @@ impl Texts {
 
     /// The text at a path, for applying operations that are also passed to [`note_merge`](Self::note_merge); a
     /// new one if there was none.
-    pub(in crate::doc) fn edit(&mut self, path: &Path) -> (&Path, &mut Text) {
+    pub(crate) fn edit(&mut self, path: &Path) -> (&Path, &mut Text) {
         self.select(path);
         let (path, text) = &mut self.all[self.last];
         (path, text)
@@ -173,7 +173,7 @@ impl Texts {
     /// Makes the text at a path the one that [`edit_selected`](Self::edit_selected) returns. Creates it if there
     /// was none.
     #[inline]
-    pub(in crate::doc) fn select(&mut self, path: &Path) {
+    pub(crate) fn select(&mut self, path: &Path) {
         if !self.is_last(|last| last == path) {
             self.switch_to(path);
         }
@@ -181,7 +181,7 @@ impl Texts {
 
     /// Like [`select`](Self::select), for a text at a root.
     #[inline]
-    pub(in crate::doc) fn select_root(&mut self, root: &str) {
+    pub(crate) fn select_root(&mut self, root: &str) {
         if !self.is_last(|last| last.is_root_text(root)) {
             self.switch_to(&Path::root_text(root));
         }
@@ -207,11 +207,7 @@ impl Texts {
 
     /// The selected text, for edits that take the next events of `author` after `version`.
     #[inline]
-    pub(in crate::doc) fn edit_selected(
-        &mut self,
-        author: ReplicaId,
-        version: &VersionVector,
-    ) -> (&Path, &mut Text) {
+    pub(crate) fn edit_selected(&mut self, author: ReplicaId, version: &VersionVector) -> (&Path, &mut Text) {
         if self.last >= UNINDEXED && !self.by_event.continues(author, self.last) {
             self.by_event.note(Dot::new(author, version.get(author) + 1), self.last);
         }
@@ -221,7 +217,7 @@ impl Texts {
 
     /// Records which texts a merge has edited. `known` is the version before the merge.
     #[inline]
-    pub(in crate::doc) fn note_merge(&mut self, known: &VersionVector, texts: &[(Path, Ops<'_>)]) {
+    pub(crate) fn note_merge(&mut self, known: &VersionVector, texts: &[(Path, Ops<'_>)]) {
         if self.all.len() > UNINDEXED {
             self.index_merge(known, texts);
         }

@@ -1,47 +1,45 @@
 //! [`TreeState`]: the replicated state of a movable tree. `edit/tree.rs` edits it, and `read/tree.rs` reads it.
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::dots::{Changes, Cx, DotStore};
-use crate::types::tree::{NodeId, Parent, Position, Tree};
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::dots::{Changes, Cx, DotStore};
+use crdt_core::tree::{NodeId, Parent, Position, Tree};
+use crdt_core::{Dot, Hlc, VersionVector};
 
 use super::container::{Children, Container, decode_children};
-use crate::doc::path::{ContainerType, Key};
+use crate::path::{ContainerType, Key};
 
 /// The parent and position of each node, and the map of data that it holds.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(in crate::doc) struct TreeState {
+pub(crate) struct TreeState {
     nodes: Tree<()>,
     items: Children,
 }
 
 /// The position of a node: its parent, and its previous sibling if it has one.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(in crate::doc) struct Spot {
-    pub(in crate::doc) parent: Option<NodeId>,
-    pub(in crate::doc) left: Option<NodeId>,
+pub(crate) struct Spot {
+    pub(crate) parent: Option<NodeId>,
+    pub(crate) left: Option<NodeId>,
 }
 
 impl Spot {
-    pub(in crate::doc) fn position(self) -> Position {
+    pub(crate) fn position(self) -> Position {
         self.left.map_or(Position::First, Position::After)
     }
 }
 
 impl TreeState {
-    pub(in crate::doc) fn nodes(&self) -> &Tree<()> {
+    pub(crate) fn nodes(&self) -> &Tree<()> {
         &self.nodes
     }
 
-    pub(in crate::doc) fn nodes_mut(&mut self) -> &mut Tree<()> {
+    pub(crate) fn nodes_mut(&mut self) -> &mut Tree<()> {
         &mut self.nodes
     }
 
     /// Empties the trash with a single event. `trashed` must be all nodes in it.
-    pub(in crate::doc) fn purge(&mut self, trashed: &[NodeId], cx: &mut Cx) {
+    pub(crate) fn purge(&mut self, trashed: &[NodeId], cx: &mut Cx) {
         let mut any = false;
         for key in trashed.iter().map(|node| Key::item(*node, ContainerType::Map)) {
             any |= self.items.get(&key).is_some() && self.items.update(key, cx, Container::end);
@@ -52,38 +50,38 @@ impl TreeState {
         }
     }
 
-    pub(in crate::doc) fn items(&self) -> &Children {
+    pub(crate) fn items(&self) -> &Children {
         &self.items
     }
 
-    pub(in crate::doc) fn items_mut(&mut self) -> &mut Children {
+    pub(crate) fn items_mut(&mut self) -> &mut Children {
         &mut self.items
     }
 
-    pub(in crate::doc) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.nodes.child_count(None) == 0
     }
 
-    pub(in crate::doc) fn walk(&self) -> impl Iterator<Item = (usize, NodeId)> {
+    pub(crate) fn walk(&self) -> impl Iterator<Item = (usize, NodeId)> {
         self.nodes.walk()
     }
 
     /// The ids of all nodes that this state refers to. The document must have these events.
-    pub(in crate::doc) fn named(&self) -> Vec<Dot> {
+    pub(crate) fn named(&self) -> Vec<Dot> {
         self.items.iter().filter_map(|(key, _)| key.item_name()).chain(self.nodes.named()).collect()
     }
 
     /// All nodes, each before those below it; the trash comes last.
-    pub(in crate::doc) fn all(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = NodeId> {
         self.walk().map(|(_, node)| node).chain(self.nodes.all_trash())
     }
 
     /// The nodes that were removed, without those below them.
-    pub(in crate::doc) fn trash(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn trash(&self) -> impl Iterator<Item = NodeId> {
         self.nodes.trash()
     }
 
-    pub(in crate::doc) fn spot(&self, node: NodeId) -> Spot {
+    pub(crate) fn spot(&self, node: NodeId) -> Spot {
         let parent = self.nodes.parent(node);
         // A node in the trash comes last, until it is put there again.
         let is_placed = self.nodes.stands(node);
@@ -93,55 +91,51 @@ impl TreeState {
     }
 
     /// The nodes that this state, which may be a fragment, creates or moves.
-    pub(in crate::doc) fn placed(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn placed(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.nodes.placed()
     }
 
     /// The concurrent moves of a node, the winner first; `None` if there are none.
-    pub(in crate::doc) fn moves(&self, node: NodeId) -> Option<Vec<(Dot, Hlc, Parent)>> {
+    pub(crate) fn moves(&self, node: NodeId) -> Option<Vec<(Dot, Hlc, Parent)>> {
         Some(self.nodes.moves(node)?.collect())
     }
 
     /// Calls `f` with the event and the stamp of each move.
-    pub(in crate::doc) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
+    pub(crate) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
         self.nodes.each_stamp(f);
     }
 
     /// The nodes whose last move is ignored, because it would have formed a cycle.
-    pub(in crate::doc) fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.nodes.gave_way()
     }
 
     /// The parent of a node, also in the trash.
-    pub(in crate::doc) fn parent_of(&self, node: NodeId) -> Option<Parent> {
+    pub(crate) fn parent_of(&self, node: NodeId) -> Option<Parent> {
         self.nodes.stands_below(node)
     }
 
     /// A node and its ancestors, innermost first.
-    pub(in crate::doc) fn path_to_top(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn path_to_top(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         core::iter::once(node).chain(self.nodes.ancestors(node))
     }
 
     /// Whether there is such a node, shown or removed.
-    pub(in crate::doc) fn has(&self, node: NodeId) -> bool {
+    pub(crate) fn has(&self, node: NodeId) -> bool {
         self.nodes.get(node).is_some()
     }
 
     /// Whether a node is shown.
-    pub(in crate::doc) fn shows(&self, node: NodeId) -> bool {
+    pub(crate) fn shows(&self, node: NodeId) -> bool {
         self.nodes.contains(node)
     }
 
-    pub(in crate::doc) fn children(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn children(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         self.nodes.children(Some(node))
     }
 
     /// The nearest preceding sibling of a node for which `known` holds.
-    pub(in crate::doc) fn known_before(
-        &self,
-        node: NodeId,
-        known: impl Fn(NodeId) -> bool,
-    ) -> Option<NodeId> {
+    pub(crate) fn known_before(&self, node: NodeId, known: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         self.nodes.before(node).find(|sibling| known(*sibling))
     }
 }
@@ -188,6 +182,6 @@ impl Decode for TreeState {
 }
 
 /// The id of a node, as in rows and conflicts.
-pub(in crate::doc) fn id_of(node: NodeId) -> String {
+pub(crate) fn id_of(node: NodeId) -> String {
     format!("{}-{}", node.replica, node.seq)
 }

@@ -13,9 +13,9 @@ pub(super) mod packed;
 
 use std::ops::Range;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::codec::Writer;
+use crdt_core::codec::Writer;
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, ReplicaId, Span};
 
 use super::oplog::op::{self, Op};
 use super::rope::metrics::{Extent, Unit, byte_within};

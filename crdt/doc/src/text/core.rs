@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::codec::Writer;
+use crdt_core::codec::Writer;
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, Span};
 
 use super::TextPatch;
 use super::fugue::ancestors::Ancestors;

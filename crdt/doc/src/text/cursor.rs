@@ -4,8 +4,8 @@ mod restored;
 
 use std::cmp::Ordering;
 
-use crate::clock::id::Dot;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::Dot;
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
 use super::Text;
 
@@ -33,7 +33,7 @@ pub enum Side {
 /// A place between characters that survives local and remote edits: it names the character beside it, or the place of
 /// that character once it is deleted, until that is [dropped](crate::Doc::expire). If an undo restores the
 /// character, the cursor returns with it. A range from a `Before` to an `After` cursor whose content is
-/// [replaced](crate::doc::TextMut::replace) surrounds the new text.
+/// [replaced](crate::TextMut::replace) surrounds the new text.
 ///
 /// ```
 /// use crdt::text::Side;

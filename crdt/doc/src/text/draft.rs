@@ -8,7 +8,7 @@ pub(super) mod edits;
 
 use std::sync::OnceLock;
 
-use crate::clock::id::{Dot, ReplicaId};
+use crdt_core::{Dot, ReplicaId};
 
 use super::core::Core;
 use super::oplog::OpKind;

@@ -12,9 +12,8 @@ pub(super) mod op;
 pub(super) mod replica_table;
 pub(super) mod segmented_vec;
 
+use crdt_core::Dot;
 use smallvec::SmallVec;
-
-use crate::clock::id::Dot;
 
 use super::rope::metrics::byte_of_char;
 use super::sequence::chunk::Id;

@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use crate::clock::id::{Dot, ReplicaId};
+use crdt_core::{Dot, ReplicaId};
 
 use super::compact::appended::Appended;
 use super::compact::packed::{MAX_OPS, Packed};

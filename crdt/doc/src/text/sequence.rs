@@ -26,9 +26,8 @@ use super::rope::btree::{BTree, push};
 use super::rope::metrics::{Extent, Unit, boundary, byte_of_char};
 use super::rope::view::Pieces;
 use chunk::{Chunk, Id, MAX_BYTES, MAX_RUN, Run, Spot, by_number};
+use crdt_core::util::sort::LeanSort;
 use id_index::IdIndex;
-
-use crate::util::sort::LeanSort;
 
 /// A position in the sequence. It also identifies the character that follows it.
 #[derive(Clone, Copy, Debug)]

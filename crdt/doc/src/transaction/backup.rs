@@ -5,17 +5,16 @@
 //! edits only append to the event graph and to the operations of a text. Edits do overwrite the values in
 //! containers and the entries of the removal log, so the backup collects those before each transaction.
 
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::Replicated;
-use crate::doc::Doc;
-use crate::doc::encoding::delta::{StateDelta, encode};
-use crate::dots::{Changes, DotStore};
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::dots::{Changes, DotStore};
+use crdt_core::{ReplicaId, Replicated, Span, VersionVector};
+
+use crate::Doc;
+use crate::encoding::delta::{StateDelta, encode};
 
 /// The backup of a document, if it has one. A clone of the document starts without.
 #[derive(Debug, Default)]
-pub(in crate::doc) struct BackupSlot(Option<Box<Backup>>);
+pub(crate) struct BackupSlot(Option<Box<Backup>>);
 
 impl BackupSlot {
     pub(super) fn take(&mut self) -> Option<Box<Backup>> {
@@ -27,7 +26,7 @@ impl BackupSlot {
     }
 
     /// Drops the backup. A garbage collection must do this, because it changes the document without events.
-    pub(in crate::doc) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0 = None;
     }
 }

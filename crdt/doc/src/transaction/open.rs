@@ -1,13 +1,10 @@
 //! [`OpenTransaction`]: a transaction that lasts across calls, for bindings to other languages.
 
+use crdt_core::{Dot, Hlc, Replicated, VersionVector};
 use smol_str::SmolStr;
 
 use super::Attempt;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::clock::version::VersionVector;
-use crate::delta::Replicated;
-use crate::doc::{Doc, Tx};
+use crate::{Doc, Tx};
 
 /// A transaction that has begun and has not ended. Rust programs use [`Doc::transact`], which cannot be left open.
 ///

@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::doc::Doc;
-use crate::doc::path::{Name, Path};
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, Span};
+
+use crate::Doc;
+use crate::path::{Name, Path};
 use crate::text::Text;
 
 use super::{IdMap, Inverse};
@@ -66,7 +67,7 @@ impl Copies {
 
 impl IdMap {
     /// Whether this manager, and not another replica, has restored the content of `old` at `new`.
-    pub(in crate::doc) fn has_restored(&self, old: &Path, new: &Path) -> bool {
+    pub(crate) fn has_restored(&self, old: &Path, new: &Path) -> bool {
         let mut keys = new.keys().iter().enumerate();
         self.path(old) != *old
             || keys.any(|(depth, key)| {
@@ -75,7 +76,7 @@ impl IdMap {
     }
 
     /// The latest copy of a character or element that no undo or redo has deleted, with its text or list.
-    pub(in crate::doc) fn lasting_copy(&self, dot: Dot, is_element: bool) -> Option<(&Path, Dot)> {
+    pub(crate) fn lasting_copy(&self, dot: Dot, is_element: bool) -> Option<(&Path, Dot)> {
         let ids = if is_element { &self.elements } else { &self.characters };
         let copy = ids.later(dot).filter(|copy| !self.copies.deleted_by_undo.contains(*copy)).last()?;
         Some((self.copies.container_of(copy)?, copy))
@@ -83,7 +84,7 @@ impl IdMap {
 
     /// The position of a character of `old` in `new`, the text that an undo has restored it as, and whether the
     /// character is visible there. If it is not, this costs the deleted characters that precede it.
-    pub(in crate::doc) fn place_in_copy(&self, dot: Dot, old: &Text, new: &Text) -> Option<(usize, bool)> {
+    pub(crate) fn place_in_copy(&self, dot: Dot, old: &Text, new: &Text) -> Option<(usize, bool)> {
         let position = |dot: Dot| new.position_of(self.character(dot));
         if let Some(pos) = position(dot) {
             return Some((pos, true));

@@ -2,25 +2,24 @@
 
 use std::ops::Range;
 
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Hlc, Span};
 use smol_str::SmolStr;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, Span};
-use crate::doc::edit::Existence;
-use crate::doc::path::{ContainerType, Key, Name, Path};
-use crate::doc::state::container::Container;
-use crate::doc::state::marks::{Index, Rank, Style};
-use crate::doc::state::tree::Spot as NodeSpot;
-use crate::doc::{Doc, Scalar};
+use crate::edit::Existence;
+use crate::path::{ContainerType, Key, Name, Path};
+use crate::state::container::Container;
+use crate::state::marks::{Index, Rank, Style};
+use crate::state::tree::Spot as NodeSpot;
 use crate::text::{Cursor, Text};
-use crate::util::sort::LeanSort;
+use crate::{Doc, Scalar};
 
 use super::Reformat;
 
 /// An edit that reverts another one. It refers to ids instead of positions, so it stays valid whatever other
 /// replicas do in the meantime.
 #[derive(Clone, PartialEq, Debug)]
-pub(in crate::doc) enum Inverse {
+pub(crate) enum Inverse {
     /// Deletes those characters that are still there.
     Delete { path: Path, first: Dot, len: u64 },
     /// Inserts deleted text again at its old place; it counts as the same characters from then on. An undo gives
@@ -93,14 +92,14 @@ fn cut(runs: impl IntoIterator<Item = Span>, at: Vec<usize>) -> Vec<Span> {
 
 /// What an element of a list holds from its first event on.
 #[derive(Clone, PartialEq, Debug)]
-pub(in crate::doc) enum ElementContent {
+pub(crate) enum ElementContent {
     Plain(Scalar),
     Container(ContainerType),
 }
 
 impl Inverse {
     /// The inverse of adding `n` to a counter, which may not exist yet.
-    pub(in crate::doc) fn subtract(counter: Option<&Container>, path: &Path, n: i64) -> Option<Inverse> {
+    pub(crate) fn subtract(counter: Option<&Container>, path: &Path, n: i64) -> Option<Inverse> {
         let subtract = Inverse::Add { path: path.clone(), n: n.checked_neg()? };
         Some(match counter {
             Some(_) => subtract,
@@ -110,7 +109,7 @@ impl Inverse {
 
     /// The inverses that restore a range of text that is about to be deleted, to be run in this order. The range
     /// is split at mark boundaries, so that each part has one style.
-    pub(in crate::doc) fn reinsert(
+    pub(crate) fn reinsert(
         text: &Text,
         index: Option<&Index>,
         path: &Path,
@@ -133,21 +132,21 @@ impl Inverse {
     }
 
     /// The inverse that restores all visible content at a path and below it; `None` if there is none.
-    pub(in crate::doc) fn restore(doc: &Doc, path: &Path) -> Option<Inverse> {
+    pub(crate) fn restore(doc: &Doc, path: &Path) -> Option<Inverse> {
         let mut all = Vec::new();
         restore_into(doc, path, &mut all);
         (!all.is_empty()).then_some(Inverse::All(all))
     }
 
     /// The inverse that writes the current value of a leaf container again.
-    pub(in crate::doc) fn rewrite(leaf: &Container, path: &Path) -> Option<Inverse> {
+    pub(crate) fn rewrite(leaf: &Container, path: &Path) -> Option<Inverse> {
         let mut all = Vec::new();
         restore_leaf(leaf, path, &mut all);
         (!all.is_empty()).then_some(Inverse::All(all))
     }
 
     /// Sets the placeholder or character behind which the first restored element or text goes.
-    pub(in crate::doc) fn stand_after(&mut self, placeholder: Option<Dot>) {
+    pub(crate) fn stand_after(&mut self, placeholder: Option<Dot>) {
         match self {
             Inverse::All(all) => all.iter_mut().take(1).for_each(|first| first.stand_after(placeholder)),
             Inverse::RestoreElement { left, .. } | Inverse::Insert { left, .. } => *left = placeholder,
@@ -156,7 +155,7 @@ impl Inverse {
     }
 
     /// What restores an element of a list with all its content.
-    pub(in crate::doc) fn restore_element(doc: &Doc, list: &Path, element: Dot) -> Option<Inverse> {
+    pub(crate) fn restore_element(doc: &Doc, list: &Path, element: Dot) -> Option<Inverse> {
         let mut all = Vec::new();
         restore_element_into(doc, list, element, &mut all);
         Some(Inverse::All(all))
@@ -276,7 +275,7 @@ fn held(doc: &Doc, list: &Path, element: Dot) -> ElementContent {
 /// The inverses of one undo step, oldest first. Edits that continue each other share one inverse, so
 /// continuous typing takes no extra memory.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct Inverses {
+pub(crate) struct Inverses {
     pub(super) all: Vec<Inverse>,
     /// Whether the transaction has added anything.
     pub(super) grown: bool,
@@ -285,18 +284,18 @@ pub(in crate::doc) struct Inverses {
 /// The end of some [`Inverses`] before a transaction that may fail. Of the inverses that are already there,
 /// a transaction changes only the last one.
 #[derive(Debug)]
-pub(in crate::doc) struct InversesEnd {
+pub(crate) struct InversesEnd {
     len: usize,
     last: Option<Inverse>,
 }
 
 impl Inverses {
-    pub(in crate::doc) fn end(&self) -> InversesEnd {
+    pub(crate) fn end(&self) -> InversesEnd {
         InversesEnd { len: self.all.len(), last: self.all.last().cloned() }
     }
 
     /// Drops all that was noted since `end` was taken.
-    pub(in crate::doc) fn truncate(&mut self, end: InversesEnd) {
+    pub(crate) fn truncate(&mut self, end: InversesEnd) {
         self.all.truncate(end.len.saturating_sub(1));
         self.all.extend(end.last);
         self.grown = false;
@@ -308,7 +307,7 @@ impl Inverses {
 const MAX_GROWN: usize = 4096;
 
 impl Inverses {
-    pub(in crate::doc) fn note(&mut self, inverse: Inverse) {
+    pub(crate) fn note(&mut self, inverse: Inverse) {
         self.grown = true;
         if let (
             Some(Inverse::Delete { path, first, len }),
@@ -324,7 +323,7 @@ impl Inverses {
     }
 
     /// Records what restores the characters of a range that is about to be deleted.
-    pub(in crate::doc) fn note_deletion(
+    pub(crate) fn note_deletion(
         &mut self,
         text: &Text,
         index: Option<&Index>,

@@ -7,21 +7,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crdt_core::util::sort::LeanCollect;
+use crdt_core::{Dot, Hlc};
 use smol_str::SmolStr;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::doc::Scalar;
-use crate::doc::edit::{Priority, TextMut};
-use crate::doc::state::marks::{Edge, Index, Piece, Placed, Rank, Style, pieces};
+use crate::Scalar;
+use crate::edit::{Priority, TextMut};
+use crate::state::marks::{Edge, Index, Piece, Placed, Rank, Style, pieces};
 use crate::text::{Cursor, Side, Text};
-use crate::util::sort::LeanCollect;
 
 use super::IdMap;
 
 /// The values that a key had between two anchors before an edit gave it a single value there.
 #[derive(Clone, PartialEq, Debug)]
-pub(in crate::doc) struct Reformat {
+pub(crate) struct Reformat {
     key: SmolStr,
     /// The value that the edit wrote.
     written: Scalar,
@@ -83,7 +82,7 @@ impl Boundary {
 impl Reformat {
     /// Records the values of a key before `event` writes a value between two anchors. `marks` are those of
     /// the key that cover something there, sorted by start.
-    pub(in crate::doc) fn new(
+    pub(crate) fn new(
         (key, written): (SmolStr, Scalar),
         event: Dot,
         marks: &[Placed<'_>],

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crdt_core::util::sorted_map::collect_small;
+
 use super::char_within;
-use crate::doc::path::point;
-use crate::doc::{Expand, Patch, RichTextError, Scalar, TextMut, Value};
+use crate::path::point;
 use crate::text::{Text, TextPatch};
-use crate::util::sorted_map::collect_small;
+use crate::{Expand, Patch, RichTextError, Scalar, TextMut, Value};
 
 impl TextMut<'_> {
     /// Like [`apply_delta`](Self::apply_delta), with lengths in UTF-16 code units, as Quill itself counts
@@ -60,7 +61,7 @@ fn with_lengths_in_chars(delta: &Value, text: &Text) -> Result<Value, RichTextEr
 /// result to Quill's `updateContents`. It is an empty list if the patches do not change that text.
 ///
 /// `pointer` is the JSON pointer of the text, or its key in the root map. The patches must be consecutive ones
-/// of a document, such as those of a [`Change`](crate::doc::Change). For `k` patches this takes `O(k log k)`
+/// of a document, such as those of a [`Change`](crate::Change). For `k` patches this takes `O(k log k)`
 /// steps, whatever the length of the text.
 ///
 /// Returns `None` if the pointer may now lead to another value, because a patch replaced the text or something

@@ -30,10 +30,11 @@ use std::fmt;
 use super::AutomergeDoc;
 use super::sync::Exchange;
 pub use super::sync::{Behind, News};
-use crate::clock::id::ReplicaId;
-use crate::codec::DecodeError;
-use crate::delta::{ApplyError, Delta, Replicated};
-use crate::sync::{Authors, DocId, MAX_TRANSFER};
+use crdt_core::authors::Authors;
+use crdt_core::codec::DecodeError;
+use crdt_core::{ApplyError, Delta, ReplicaId, Replicated};
+use crdt_sync::{DocId, MAX_TRANSFER};
+
 use frame::Frame;
 use uuid::Uuid;
 
@@ -357,7 +358,7 @@ impl Session {
     }
 
     /// Returns a delta of the changes that the client has sent and that `doc` lacks, if there are any.
-    /// [Apply](crate::Replicated::apply) it before you reply.
+    /// [Apply](crdt_core::Replicated::apply) it before you reply.
     ///
     /// # Errors
     /// Returns an [`ApplyError`] if the client's changes cannot be accepted, now or later. See
@@ -606,7 +607,7 @@ mod tests {
     use automerge::{ActorId, AutoCommit, ChangeHash, ROOT, TextEncoding};
 
     use super::*;
-    use crate::ReplicaId;
+    use crdt_core::ReplicaId;
 
     /// A document that nobody had.
     const UNKNOWN: &str = "2j9knpCseyhnK8izDmLpGP5WMdZQ";

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use automerge::{ObjId, ObjType, Prop, ROOT, ReadDoc};
+use crdt_core::codec::Reader;
+use crdt_doc::hosting::Formatter;
+use crdt_doc::{Scalar, Value};
 
 use super::AutomergeDoc;
-use crate::codec::Reader;
-use crate::doc::{Formatter, Scalar, Value};
 
 /// The character that stands for a block marker in a text.
 const BLOCK: char = '\u{fffc}';

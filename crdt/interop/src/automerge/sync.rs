@@ -14,13 +14,11 @@ use std::sync::Arc;
 
 use automerge::sync::{BloomFilter, ChunkList, Have, Message, MessageFlags, MessageVersion, State, SyncDoc};
 use automerge::{AutoCommit, Change, ChangeHash, LoadOptions, TextEncoding};
+use crdt_core::codec::Writer;
+use crdt_core::{ApplyError, Delta, ReplicaId, Span, VersionVector};
+use crdt_sync::MAX_CLIENTS;
 
 use super::{AutomergeDoc, FORMAT, dot, guarded, validate};
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::Writer;
-use crate::delta::{ApplyError, Delta};
-use crate::sync::MAX_CLIENTS;
 
 /// The most unacknowledged messages that are remembered. Acknowledgements of older ones are resolved against
 /// the document.
@@ -412,7 +410,7 @@ mod tests {
     use automerge::{ActorId, ROOT};
 
     use super::*;
-    use crate::{ReplicaId, Replicated};
+    use crdt_core::{ReplicaId, Replicated};
 
     /// Lets both talk until neither has anything to say; whether something had to wait for what it builds on.
     fn talk(

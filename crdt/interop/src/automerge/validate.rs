@@ -6,9 +6,8 @@
 
 use std::borrow::Cow;
 
+use crdt_core::codec::{DecodeError, Reader};
 use miniz_oxide::inflate::{TINFLStatus, decompress_to_vec_with_limit};
-
-use crate::codec::{DecodeError, Reader};
 
 const MAGIC: [u8; 4] = [0x85, 0x6f, 0x4a, 0x83];
 const DOCUMENT: u8 = 0;
@@ -298,14 +297,14 @@ mod tests {
     #[test]
     fn changes_in_a_message_grow_to_little_together() {
         let body = miniz_oxide::deflate::compress_to_vec(&vec![0; 10 << 20], 6);
-        let mut w = crate::codec::Writer::new();
+        let mut w = crdt_core::codec::Writer::new();
         w.raw(&MAGIC);
         w.raw(&[0; 4]);
         w.u8(COMPRESSED);
         w.bytes(&body);
         let change = w.into_body();
         let message = |changes: u64| {
-            let mut w = crate::codec::Writer::new();
+            let mut w = crdt_core::codec::Writer::new();
             w.raw(&[MESSAGES[0], 0, 0, 0]); // no heads, nothing needed, no filters
             w.u64(changes);
             (0..changes).for_each(|_| w.bytes(&change));

@@ -3,17 +3,17 @@
 use std::any::Any;
 use std::fmt;
 
+use crdt_core::causal::Tagged;
+use crdt_core::codec::{Decode, Encode, from_bytes, to_bytes};
+use crdt_core::dots::{Cx, DotStore};
+use crdt_core::oplog::{PoLog, PureOp};
+use crdt_core::replica::Change;
+use crdt_core::{ReplicaId, Replicated};
+use crdt_sync::MAX_TRANSFER;
+
 use super::log::Form;
 use super::state::{Batch, State};
 use super::{DocType, TypeError, TypedDoc, View, is_valid_type_name};
-use crate::clock::id::ReplicaId;
-use crate::codec::{Decode, Encode, from_bytes, to_bytes};
-use crate::delta::Replicated;
-use crate::dots::{Cx, DotStore};
-use crate::ops::causal::Tagged;
-use crate::ops::oplog::{PoLog, PureOp};
-use crate::replica::Change;
-use crate::sync::MAX_TRANSFER;
 
 /// No snapshot is written for fewer bytes of edits than this.
 const MIN_EDIT_BYTES: usize = 16 << 10;
@@ -92,7 +92,7 @@ impl<R> fmt::Debug for Prepared<'_, R> {
 }
 
 impl<R> Prepared<'_, R> {
-    /// Whether the edit takes or transfers rights of a [`BoundedCounter`](crate::counter::BoundedCounter). If
+    /// Whether the edit takes or transfers rights of a [`BoundedCounter`](crdt_core::counter::BoundedCounter). If
     /// the document has a [site](TypedDoc::set_site), such an edit must be on disk before it is sent.
     /// Otherwise the site could spend the same rights again after a crash.
     pub fn spends_rights(&self) -> bool {

@@ -5,10 +5,7 @@ mod wire;
 
 use std::collections::BTreeMap;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
+use crdt_core::{Applied, ApplyError, Delta, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector};
 
 /// The approximate size of an entry apart from its payload.
 const ENTRY_OVERHEAD: usize = 64;

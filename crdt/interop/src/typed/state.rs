@@ -2,13 +2,13 @@
 
 use std::any::Any;
 
-use crate::clock::id::ReplicaId;
-use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer, from_bytes};
-use crate::dots::DotStore;
-use crate::ops::causal::Tagged;
-use crate::ops::oplog::{PoLog, PureOp};
-use crate::replica::{Change, Replica};
-use crate::traits::OpCrdt;
+use crdt_core::ReplicaId;
+use crdt_core::causal::Tagged;
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer, from_bytes};
+use crdt_core::dots::DotStore;
+use crdt_core::oplog::{PoLog, PureOp};
+use crdt_core::replica::{Change, Replica};
+use crdt_core::traits::OpCrdt;
 
 /// A type that a [`TypedDoc`](super::TypedDoc) can hold: any built-in or derived CRDT, or a [`PoLog`] of
 /// operations. The values inside it must implement `Encode` and `Decode`.

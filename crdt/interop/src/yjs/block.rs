@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::doc::{Scalar, Value};
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{Dot, ReplicaId, Span};
+use crdt_doc::{Scalar, Value};
 
 /// The upper half of the replica ids that stand for clients of Yjs; the lower one is the client's number.
 const CLIENTS: u128 = 0x3ad1_5f26_9c0e_4b77 << 64;

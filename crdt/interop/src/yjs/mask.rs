@@ -3,17 +3,16 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crdt_core::codec::{Reader, Writer};
+use crdt_core::context::DotRanges;
+use crdt_core::{ApplyError, Dot, ReplicaId, Span, VersionVector};
+use crdt_doc::{Scalar, Value};
+
 use super::YjsDoc;
 use super::block::{self, Block, Content, Kind, Parent, Place, Values, any};
 use super::redact::{join, redact};
 use super::update::{Blocks, Update};
 use super::view::View;
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{Reader, Writer};
-use crate::delta::ApplyError;
-use crate::doc::{Scalar, Value};
 
 /// The class of a type, as an item encodes it.
 const ARRAY: u8 = 0;

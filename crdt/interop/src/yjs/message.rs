@@ -3,10 +3,9 @@
 
 use std::borrow::Cow;
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::sync::MAX_CLIENTS;
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{ReplicaId, VersionVector};
+use crdt_sync::MAX_CLIENTS;
 
 use super::block;
 

@@ -4,12 +4,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
+
 use super::YjsDoc;
 use super::block::{Block, Content, Kind, Parent};
 use super::update::Blocks;
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
 
 /// How many bytes of deleted content make erasing worth its time.
 const MIN_GARBAGE: u64 = 256 << 10;

@@ -3,15 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use crdt_core::codec::{Reader, Writer};
+use crdt_core::context::DotRanges;
+use crdt_core::{ApplyError, ReplicaId, Span, VersionVector};
+use crdt_sync::MAX_CLIENTS;
 use smallvec::SmallVec;
 
 use super::block::{Block, IdFormat, client, further, read_client, read_clock};
-use crate::clock::context::DotRanges;
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{Reader, Writer};
-use crate::delta::ApplyError;
-use crate::sync::MAX_CLIENTS;
 
 /// The blocks of an update to be written: for each client, a range of its events without gaps.
 pub(super) type Blocks<'a> = BTreeMap<ReplicaId, Vec<Cow<'a, Block>>>;

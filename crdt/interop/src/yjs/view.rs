@@ -13,9 +13,9 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId};
-use crate::doc::Value;
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, ReplicaId};
+use crdt_doc::Value;
 
 use super::YjsDoc;
 use super::block::{Block, Content, Parent, skip, units};
@@ -75,8 +75,7 @@ impl<'a> View<'a> {
         let before = |dot: Dot| Dot::new(dot.replica, dot.seq - 1);
         let blocks = doc.written.values().flatten();
         let named = blocks.flat_map(|block| block.origin.into_iter().chain(block.right.map(before)));
-        let ends =
-            |span: crate::clock::id::Span| [span.after, span.to].map(|seq| Dot::new(span.replica, seq));
+        let ends = |span: crdt_core::Span| [span.after, span.to].map(|seq| Dot::new(span.replica, seq));
         let cuts: BTreeSet<Dot> = named.chain(doc.deleted.iter_ranges().flat_map(ends)).collect();
         let (mut pieces, mut clients) = (Vec::new(), Vec::new());
         for (client, blocks) in &doc.written {

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::id::ReplicaId;
-use crate::sync::frame::Frame;
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, Millis};
+use crdt_core::ReplicaId;
+
+use crate::frame::Frame;
+use crate::link::Fault;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, Millis};
 
 /// The maximum number of documents in the feed.
 const MAX_FEED: usize = 65_536;

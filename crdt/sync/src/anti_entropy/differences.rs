@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::sync::anti_entropy::range_exchange::MAX_RANGES;
-use crate::sync::anti_entropy::reconcile::{Item, NAMED_AT_ONCE, Prefix};
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, Millis};
+use crate::anti_entropy::range_exchange::MAX_RANGES;
+use crate::anti_entropy::reconcile::{Item, NAMED_AT_ONCE, Prefix};
+use crate::link::Fault;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, Millis};
 
 /// No more documents are announced while this many are unanswered or awaited from the peer.
 const MAX_OUTSTANDING: usize = 512;

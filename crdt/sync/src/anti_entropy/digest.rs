@@ -1,15 +1,16 @@
 //! Digests: one hash over the versions of all documents that both sides of a link want. Each side sends one
 //! when the link comes up and periodically afterwards. A digest that differs starts a search.
 
-use crate::codec::{Encode, Writer};
-use crate::sync::anti_entropy::reconcile::{Index, Item, LISTED};
-use crate::sync::anti_entropy::sketch::{CELLS, Sketch, cells_for};
-use crate::sync::frame::{Digest, Frame};
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::link::{Fault, Link};
-use crate::sync::node::Node;
-use crate::sync::summaries::MAX_LISTED;
-use crate::sync::{DocId, Document, LinkId, Millis, Output, Role};
+use crdt_core::codec::{Encode, Writer};
+
+use crate::anti_entropy::reconcile::{Index, Item, LISTED};
+use crate::anti_entropy::sketch::{CELLS, Sketch, cells_for};
+use crate::frame::{Digest, Frame};
+use crate::link::handshake::Capabilities;
+use crate::link::{Fault, Link};
+use crate::node::Node;
+use crate::summaries::MAX_LISTED;
+use crate::{DocId, Document, LinkId, Millis, Output, Role};
 
 /// How many frames of a peer may wait for a scoped index. Dropping more is harmless, because the next round
 /// finds the same differences.

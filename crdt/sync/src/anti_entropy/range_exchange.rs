@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sync::anti_entropy::reconcile::{Message, Prefix};
-use crate::sync::frame::Frame;
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::{Document, LinkId, Millis};
-use crate::util::sort::LeanCollect;
+use crdt_core::util::sort::LeanCollect;
+
+use crate::anti_entropy::reconcile::{Message, Prefix};
+use crate::frame::Frame;
+use crate::link::Fault;
+use crate::node::Node;
+use crate::{Document, LinkId, Millis};
 
 /// The maximum number of ranges in each queue of a link. The next round finds the others.
 pub(super) const MAX_RANGES: usize = 65_536;

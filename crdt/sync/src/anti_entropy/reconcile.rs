@@ -19,12 +19,12 @@ mod trie;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crate::VersionVector;
-use crate::clock::id::{ReplicaId, Span};
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::sync::docs::catalogue::Catalogue;
-use crate::sync::{DocId, Kind};
-use crate::util::sort::LeanSort;
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{ReplicaId, Span, VersionVector};
+
+use crate::docs::catalogue::Catalogue;
+use crate::{DocId, Kind};
 
 pub use cost::{Cost, simulate, simulate_sketch};
 pub use cost::{simulate as rehearse, simulate_sketch as rehearse_sketch};
@@ -676,7 +676,7 @@ pub fn answer(index: &Index, message: &Message, named: &mut Vec<Item>) -> Vec<Me
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sync::docs::catalogue;
+    use crate::docs::catalogue;
     use proptest::prelude::*;
 
     fn item(doc: usize, version: u64) -> Item {

@@ -4,16 +4,16 @@
 //! daemons do, and neither mentions documents that the other does not want. Many clients want the same, so an
 //! index belongs to an interest, not to a link.
 //!
-//! For documents on disk, an index uses the [totals](crate::sync::Catalogue::totals) of the catalogue. If a
-//! prefix has none, its documents are scanned one page per [`Input::Wake`](crate::sync::Input::Wake), so that
+//! For documents on disk, an index uses the [totals](crate::Catalogue::totals) of the catalogue. If a
+//! prefix has none, its documents are scanned one page per [`Input::Wake`](crate::Input::Wake), so that
 //! other work can go in between. Anti-entropy on the link waits until the index is complete.
 
 use std::collections::VecDeque;
 
-use crate::sync::anti_entropy::reconcile::{Index, Item};
-use crate::sync::docs::ScopedIndex;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Interest, LinkId, Millis, Role};
+use crate::anti_entropy::reconcile::{Index, Item};
+use crate::docs::ScopedIndex;
+use crate::node::Node;
+use crate::{DocId, Document, Interest, LinkId, Millis, Role};
 
 /// The maximum number of complete indexes. Each edit checks all of them.
 const MAX_INDEXES: usize = 32;
@@ -155,12 +155,12 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::ReplicaId;
-    use crate::doc::AnyDoc;
-    use crate::sync::anti_entropy::reconcile::{Total, VersionHash};
-    use crate::sync::frame::{Digest, Frame};
-    use crate::sync::limit_tests::met;
-    use crate::sync::{Catalogue, Entry, Input, Kind, Page};
+    use crate::anti_entropy::reconcile::{Total, VersionHash};
+    use crate::frame::{Digest, Frame};
+    use crate::limit_tests::met;
+    use crate::{Catalogue, Entry, Input, Kind, Page};
+    use crdt_core::ReplicaId;
+    use crdt_doc::Doc;
 
     /// A disk with many documents that returns one at a time.
     #[derive(Debug)]
@@ -184,7 +184,7 @@ mod tests {
     /// completed after it was gone.
     #[test]
     fn what_nobody_wants_any_more_is_not_looked_up() {
-        let mut node: Node<AnyDoc> = met(0);
+        let mut node: Node<Doc> = met(0);
         node.set_catalogue(Arc::new(Slow));
         let (name, mut total): (DocId, _) = ("n".parse().unwrap(), Total::default());
         (0..100_000).for_each(|_| total.add(&Item::new(&name, Kind::DOC, VersionHash::default())));

@@ -15,7 +15,7 @@
 //! ones. For twelve differences, it takes more than 47 cells only once in ten thousand times; with the
 //! original rate that would be 112.
 //!
-//! A key consists of the first 40 bits of a document's place in the [`Index`](crate::sync::reconcile::Index),
+//! A key consists of the first 40 bits of a document's place in the [`Index`](crate::reconcile::Index),
 //! and 20 bits derived from these and the secret of the fleet. If several documents are left in a cell, it
 //! looks like a valid key with a probability of 2^-22, and then the cells do not become empty; two versions
 //! cancel with a probability of 2^-31. If two documents have the same key, which has a probability of 2^-20
@@ -31,8 +31,9 @@
 //! keyed (SipHash-2-4) with the secret of the [`Fleet`], so that nobody who writes documents can choose names
 //! that spoil the cells.
 
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::sync::anti_entropy::reconcile::{Item, Prefix};
+use crdt_core::codec::{DecodeError, Reader, Writer};
+
+use crate::anti_entropy::reconcile::{Item, Prefix};
 
 /// The number of cells.
 pub(crate) const CELLS: usize = 8192;
@@ -443,9 +444,9 @@ pub fn decode(fleet: Fleet, ours: &[Cell], theirs: &[Cell]) -> Option<Vec<Prefix
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sync::Kind;
-    use crate::sync::anti_entropy::reconcile::VersionHash;
-    use crate::{ReplicaId, Span};
+    use crate::Kind;
+    use crate::anti_entropy::reconcile::VersionHash;
+    use crdt_core::{ReplicaId, Span};
     use proptest::prelude::*;
 
     fn item(doc: usize, version: u64) -> Item {

@@ -1,12 +1,12 @@
 //! Exchanges a [sketch](super::sketch) over a link. The initiator sends as many cells as the estimated number
 //! of differences needs, and the other side requests more until it can decode them.
 
-use crate::sync::anti_entropy::reconcile::Prefix;
-use crate::sync::anti_entropy::sketch::{CELLS, Cell, FEWEST, Sketch, decode, more_cells};
-use crate::sync::frame::Frame;
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::{Document, LinkId, Millis};
+use crate::anti_entropy::reconcile::Prefix;
+use crate::anti_entropy::sketch::{CELLS, Cell, FEWEST, Sketch, decode, more_cells};
+use crate::frame::Frame;
+use crate::link::Fault;
+use crate::node::Node;
+use crate::{Document, LinkId, Millis};
 
 /// The state of the exchange on one link.
 #[derive(Clone, Debug, Default)]

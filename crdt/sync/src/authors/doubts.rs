@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdt_core::{Delta, ReplicaId, Span};
+
 use super::{IdUser, IdUsers, Sender};
-use crate::clock::id::{ReplicaId, Span};
-use crate::delta::Delta;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Interest, LinkId, Millis, Withholding};
+use crate::node::Node;
+use crate::{DocId, Document, Interest, LinkId, Millis, Withholding};
 
 /// How long events wait before their sender is told. After a failover, most are accepted in less.
 const GRACE: Millis = 3_000;

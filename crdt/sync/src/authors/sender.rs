@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crdt_core::{ReplicaId, Span};
+
 use super::{Attribution, Authors, Basis, IdUser, IdUsers};
-use crate::clock::id::{ReplicaId, Span};
-use crate::sync::presence::Holders;
+use crate::presence::Holders;
 
 /// A client that sends events for one document, and what its node knew about other writers at that moment.
 ///
 /// A client may deliver events under the id of another subject if that subject claims them. Unless the document is
-/// [strict](crate::sync::Node::set_strict_authors), it may also do so if the id is not in use. A client without
+/// [strict](crate::Node::set_strict_authors), it may also do so if the id is not in use. A client without
 /// a subject follows the same rules, but its own ids stay unprotected.
 ///
 /// ```

@@ -28,7 +28,7 @@ impl IdUser {
     }
 }
 
-/// Who uses a replica id in a document. See [`Node::set_id_users`](crate::sync::Node::set_id_users).
+/// Who uses a replica id in a document. See [`Node::set_id_users`](crate::Node::set_id_users).
 ///
 /// ```
 /// let nobody = crdt::sync::IdUsers::new(Vec::new(), true);

@@ -6,14 +6,13 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use crate::clock::id::Span;
-use crate::codec::DecodeError;
-use crate::codec::compress::FREE_WEIGHT;
-use crate::delta::{Applied, ApplyError, Delta};
-use crate::sync::docs::slot::{ApplyResult, DocSlot};
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, Millis, OpenError, Output, Role};
+use crdt_core::codec::{DecodeError, FREE_WEIGHT};
+use crdt_core::{Applied, ApplyError, Delta, Span};
+
+use crate::docs::slot::{ApplyResult, DocSlot};
+use crate::link::Fault;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, Millis, OpenError, Output, Role};
 
 impl<D: Document> Node<D> {
     /// Handles a Delta frame, or a delta reassembled from fragments.
@@ -113,7 +112,7 @@ impl<D: Document> Node<D> {
         Ok(self.after_apply(now, id, delta, result, from))
     }
 
-    /// Whether a delta from this source is [verified](crate::Replicated::verify). A client trusts its
+    /// Whether a delta from this source is [verified](crdt_core::Replicated::verify). A client trusts its
     /// daemons, so that it can show a large document at once.
     pub(super) fn verifies(&self, from: Option<LinkId>) -> bool {
         from.is_none() || self.config.role == Role::Daemon

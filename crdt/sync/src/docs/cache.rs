@@ -7,12 +7,13 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::clock::version::VersionVector;
-use crate::sync::anti_entropy::reconcile::Total;
-use crate::sync::anti_entropy::sketch::Sketch;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::node::Node;
-use crate::sync::{Catalogue, DocId, Document, Kind, Millis, Output};
+use crdt_core::VersionVector;
+
+use crate::anti_entropy::reconcile::Total;
+use crate::anti_entropy::sketch::Sketch;
+use crate::docs::slot::DocSlot;
+use crate::node::Node;
+use crate::{Catalogue, DocId, Document, Kind, Millis, Output};
 
 /// How many documents are considered for eviction after one input.
 const MAX_CANDIDATES: usize = 16;
@@ -261,7 +262,7 @@ impl<D: Document> Node<D> {
     /// Does the same as [`park`](Self::park) for all documents of the [`Catalogue`] at once, from the total
     /// of each [bucket](DocId::bucket), so that starting takes the same time however many there are. The
     /// totals must cover the documents that the node carries. A member of a
-    /// [fleet](crate::sync::Config::fleet) also needs the `sketch` of these documents; without a matching
+    /// [fleet](crate::Config::fleet) also needs the `sketch` of these documents; without a matching
     /// one, it reconciles by ranges.
     ///
     /// ```
@@ -468,13 +469,13 @@ impl<D: Document> Node<D> {
 #[cfg(test)]
 mod tests {
     use super::PINNED_FOR;
-    use crate::ReplicaId;
-    use crate::doc::AnyDoc;
-    use crate::sync::{Config, DocId, Input, Kind, Millis, Node, Role};
+    use crate::{Config, DocId, Input, Kind, Millis, Node, Role};
+    use crdt_core::ReplicaId;
+    use crdt_doc::Doc;
 
     /// Writes, and lets the disk report all of it as durable.
-    fn edit(node: &mut Node<AnyDoc>, now: Millis, doc: &DocId, text: &str) {
-        let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", text));
+    fn edit(node: &mut Node<Doc>, now: Millis, doc: &DocId, text: &str) {
+        let write = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", text));
         node.edit(now, doc, Kind::DOC, write).unwrap();
         let version = node.version(doc).unwrap().clone();
         node.handle(now, Input::Durable { doc: doc.clone(), version });

@@ -3,9 +3,10 @@
 use std::io;
 use std::ops::RangeInclusive;
 
-use crate::clock::version::VersionVector;
-use crate::sync::anti_entropy::reconcile::{Item, Total, VersionHash};
-use crate::sync::{DocId, Kind};
+use crdt_core::VersionVector;
+
+use crate::anti_entropy::reconcile::{Item, Total, VersionHash};
+use crate::{DocId, Kind};
 
 /// A document on disk: its name, its kind, and its version there.
 ///
@@ -27,12 +28,12 @@ pub type Entry = (DocId, Kind, VersionVector);
 /// ```
 pub type Page = (Vec<Entry>, Option<String>);
 
-/// The documents on disk, by name and version. A [`Node`](crate::sync::Node) that [has
-/// one](crate::sync::Node::set_catalogue) keeps only the documents in use in memory, plus a limited number of
-/// names (one for each 2,560 bytes of [`cache_bytes`](crate::sync::Config::cache_bytes)), and a checksum for
+/// The documents on disk, by name and version. A [`Node`](crate::Node) that [has
+/// one](crate::Node::set_catalogue) keeps only the documents in use in memory, plus a limited number of
+/// names (one for each 2,560 bytes of [`cache_bytes`](crate::Config::cache_bytes)), and a checksum for
 /// each of 4096 parts of the others.
 ///
-/// It contains every version reported by [`Input::Durable`](crate::sync::Input::Durable) from that time on,
+/// It contains every version reported by [`Input::Durable`](crate::Input::Durable) from that time on,
 /// and nothing that the node does not know. The node waits for its answers, so they should take microseconds:
 /// use an index, not the documents. After an error, the node treats the document as one of another kind: it
 /// neither writes to it nor accepts anything for it.

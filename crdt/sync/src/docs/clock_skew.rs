@@ -6,12 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{ReplicaId, Span};
-use crate::delta::Delta;
-use crate::sync::gossip::requests::MAX_REQUESTS_AT_ONCE;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, Millis, Output, Withholding};
+use crdt_core::{Delta, Hlc, ReplicaId, Span};
+
+use crate::gossip::requests::MAX_REQUESTS_AT_ONCE;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, Millis, Output, Withholding};
 
 /// The maximum number of pairs of a document and an author for which held-back events are tracked.
 const MAX_HELD_BACK: usize = 65_536;
@@ -94,7 +93,7 @@ impl ClockSkew {
 impl<D: Document> Node<D> {
     /// Tells the node the wall clock at `now`, in milliseconds since 1970. Repeat it from time to time,
     /// because clocks are adjusted. From the first call on, events from links that are stamped more than
-    /// [`Config::max_drift`](crate::sync::Config::max_drift) ahead are held back ([`Output::Early`]), and
+    /// [`Config::max_drift`](crate::Config::max_drift) ahead are held back ([`Output::Early`]), and
     /// accepted once their time has come. Without this call, a node accepts all events.
     ///
     /// ```
@@ -192,8 +191,8 @@ impl<D: Document> Node<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sync::Input;
-    use crate::sync::limit_tests::met;
+    use crate::Input;
+    use crate::limit_tests::met;
 
     /// Regression test: all were requested at once, each with a scan of all others, which took half a minute.
     #[test]

@@ -4,10 +4,8 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
-use crate::clock::id::Span;
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::sync::authors::section;
+use crdt_core::authors::section;
+use crdt_core::{Delta, Span, VersionVector};
 
 /// How many small deltas are cached.
 const SMALL: usize = 4;
@@ -86,19 +84,19 @@ pub(crate) fn events(spans: &[Span]) -> u64 {
     spans.iter().fold(0, |sum: u64, span| sum.saturating_add(span.len()))
 }
 
-fn start(span: &Span) -> (crate::ReplicaId, u64) {
+fn start(span: &Span) -> (crdt_core::ReplicaId, u64) {
     (span.replica, span.after)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ReplicaId;
-    use crate::doc::AnyDoc;
-    use crate::sync::docs::slot::DocSlot;
-    use crate::sync::frame::Frame;
-    use crate::sync::limit_tests::{link_up, met};
-    use crate::sync::{Config, DocId, Input, Kind, LinkId, Node, Role};
+    use crate::docs::slot::DocSlot;
+    use crate::frame::Frame;
+    use crate::limit_tests::{link_up, met};
+    use crate::{Config, DocId, Input, Kind, LinkId, Node, Role};
+    use crdt_core::ReplicaId;
+    use crdt_doc::Doc;
 
     const A: ReplicaId = ReplicaId::from_u128(1);
     const B: ReplicaId = ReplicaId::from_u128(2);
@@ -156,15 +154,14 @@ mod tests {
     /// kept its own copy.
     #[test]
     fn what_cannot_be_divided_is_made_once() {
-        let (mut node, doc): (Node<AnyDoc>, DocId) = (met(0), "a".parse().unwrap());
+        let (mut node, doc): (Node<Doc>, DocId) = (met(0), "a".parse().unwrap());
         let mut state = 1_u64;
         let noise = std::iter::repeat_with(|| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (state >> 33).to_be_bytes()
         });
         let noise: Vec<u8> = noise.flatten().take(40 << 20).collect();
-        node.edit(0, &doc, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", noise)))
-            .unwrap();
+        node.edit(0, &doc, Kind::DOC, |doc| doc.transact(0, |tx| tx.put("x", noise))).unwrap();
         let sent: Vec<Arc<Delta>> = [LinkId(1), LinkId(2)]
             .into_iter()
             .map(|link| {
@@ -186,12 +183,12 @@ mod tests {
     #[test]
     fn a_large_document_is_written_once() {
         let node = |id: u128| {
-            Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "a node", Role::Daemon), id as u64)
+            Node::<Doc>::new(Config::new(ReplicaId::from_u128(id), "a node", Role::Daemon), id as u64)
         };
         let (mut a, doc): (_, DocId) = (node(1), "large".parse().unwrap());
-        let write = |a: &mut Node<AnyDoc>, text: &str| {
+        let write = |a: &mut Node<Doc>, text: &str| {
             a.edit(0, &doc, Kind::DOC, |doc| {
-                doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("t").insert(0, text));
+                doc.transact(0, |tx| tx.text("t").insert(0, text));
             })
             .unwrap();
         };

@@ -1,10 +1,11 @@
 //! Creating, replacing and removing documents. These functions keep the document table, the cache and the
 //! anti-entropy summaries consistent with each other.
 
-use crate::clock::id::ReplicaId;
-use crate::sync::docs::slot::{DocSlot, Waiting};
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, MAX_DOCS, Millis, OpenError, Output};
+use crdt_core::ReplicaId;
+
+use crate::docs::slot::{DocSlot, Waiting};
+use crate::node::Node;
+use crate::{DocId, Document, Kind, MAX_DOCS, Millis, OpenError, Output};
 
 impl<D: Document> Node<D> {
     /// The slot of a document, which is created empty if there is none.

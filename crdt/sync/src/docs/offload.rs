@@ -9,12 +9,11 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::{ApplyError, Delta};
-use crate::sync::docs::slot::{ApplyResult, LocalDelta, Resident};
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_TRANSFER, Millis, Output};
+use crdt_core::{ApplyError, Delta, ReplicaId, Span, VersionVector};
+
+use crate::docs::slot::{ApplyResult, LocalDelta, Resident};
+use crate::node::Node;
+use crate::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_TRANSFER, Millis, Output};
 
 pub(crate) use journal::Journal;
 
@@ -106,7 +105,7 @@ struct Task {
     from: LinkId,
     delta: Delta,
     latest: u64,
-    /// Whether the delta is to be [verified](crate::Replicated::verify) first.
+    /// Whether the delta is to be [verified](crdt_core::Replicated::verify) first.
     verify: bool,
     done: Option<Result<ApplyResult, ApplyError>>,
 }
@@ -201,7 +200,7 @@ impl<D: Document> Offloaded<D> {
     }
 
     /// Applies a delta that another node has put into a [shared store](Node::learn_stored). The node sends the new
-    /// events to its peers, but does not store them again. Report them with [`Input::Durable`](crate::sync::Input::Durable),
+    /// events to its peers, but does not store them again. Report them with [`Input::Durable`](crate::Input::Durable),
     /// and make no edit before the document is given back.
     ///
     /// # Errors
@@ -456,13 +455,13 @@ impl<D: Document> Node<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doc::AnyDoc;
-    use crate::sync::{Config, Input, Kind, Role};
-    use crate::{ReplicaId, Replicated, VersionVector};
+    use crate::{Config, Input, Kind, Role};
+    use crdt_core::{ReplicaId, Replicated, VersionVector};
+    use crdt_doc::Doc;
 
     const LINK: LinkId = LinkId(1);
 
-    fn node(n: u128, aside_bytes: usize) -> Node<AnyDoc> {
+    fn node(n: u128, aside_bytes: usize) -> Node<Doc> {
         let config = Config { aside_bytes, ..Config::new(ReplicaId::from_u128(n), "a node", Role::Daemon) };
         Node::new(config, n as u64)
     }
@@ -473,14 +472,14 @@ mod tests {
     fn what_was_replaced_does_not_come_back() {
         let [mut a, mut b] = [node(1, usize::MAX), node(2, 0)];
         let doc: DocId = "a".parse().unwrap();
-        let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+        let write = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", 1));
         a.edit(0, &doc, Kind::DOC, write).unwrap();
         let delta = a.doc(&doc).unwrap().delta_since(&VersionVector::new());
         b.open(&doc, Kind::DOC).unwrap();
         assert!(b.try_offload(0, LINK, &doc, delta).is_none());
         let mut offloaded = b.next_aside().unwrap();
         offloaded.work();
-        b.replace(0, &doc, AnyDoc::create(Kind::DOC, ReplicaId::from_u128(3)).unwrap());
+        b.replace(0, &doc, Doc::create(Kind::DOC, ReplicaId::from_u128(3)).unwrap());
         b.give_back(0, offloaded);
         assert_eq!((b.offload.in_flight, b.version(&doc).map(VersionVector::total)), (0, Some(0)));
     }
@@ -490,7 +489,7 @@ mod tests {
     #[test]
     fn what_was_deleted_meanwhile_does_not_come_back_from_an_earlier_loan() {
         let (mut a, doc) = (node(1, usize::MAX), "a".parse().unwrap());
-        let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+        let write = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", 1));
         a.edit(0, &doc, Kind::DOC, write).unwrap();
         let first = a.lend(&doc).unwrap();
         assert!(a.delete(0, &doc));
@@ -507,7 +506,7 @@ mod tests {
         let [mut a, mut b] = [node(1, usize::MAX), node(2, 0)];
         let docs: Vec<DocId> = ["a", "b", "c"].iter().map(|name| name.parse().unwrap()).collect();
         for doc in &docs {
-            let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+            let write = |doc: &mut Doc| doc.transact(0, |tx| tx.put("x", 1));
             a.edit(0, doc, Kind::DOC, write).unwrap();
             let delta = a.doc(doc).unwrap().delta_since(&VersionVector::new());
             b.open(doc, Kind::DOC).unwrap();
@@ -518,7 +517,7 @@ mod tests {
             let docs: Vec<DocId> = all
                 .filter_map(|output| if let Output::Aside { doc } = output { Some(doc) } else { None })
                 .collect();
-            let mut out: Vec<Offloaded<AnyDoc>> = docs.iter().filter_map(|_| b.next_aside()).collect();
+            let mut out: Vec<Offloaded<Doc>> = docs.iter().filter_map(|_| b.next_aside()).collect();
             assert!(out.iter().map(Offloaded::id).eq(&docs));
             out.iter_mut().for_each(Offloaded::work);
             let many = out.len();
@@ -556,8 +555,7 @@ mod tests {
                         a.handle(now, Input::Frame { link: LINK, bytes });
                     }),
                     4 if !out.is_empty() => {
-                        let mut offloaded: Offloaded<AnyDoc> =
-                            out.swap_remove(up_to(out.len() as u64) as usize);
+                        let mut offloaded: Offloaded<Doc> = out.swap_remove(up_to(out.len() as u64) as usize);
                         offloaded.work();
                         if up_to(3) == 0 && steps > 0 {
                             offloaded.edit(|doc| {
@@ -569,9 +567,7 @@ mod tests {
                     5 => out.extend(b.lend(&docs[up_to(3) as usize])),
                     which => {
                         let node = if which == 6 { a } else { b };
-                        let write = |doc: &mut AnyDoc| {
-                            doc.as_doc_mut().unwrap().transact(now, |tx| tx.text("t").insert(0, "text"))
-                        };
+                        let write = |doc: &mut Doc| doc.transact(now, |tx| tx.text("t").insert(0, "text"));
                         let _ = node.edit(now, &docs[up_to(3) as usize], Kind::DOC, write);
                     }
                 }
@@ -604,7 +600,7 @@ mod tests {
             let [a, b] = &nodes;
             assert_eq!((b.offload.in_flight, b.pending.bytes()), (0, 0));
             for doc in &docs {
-                let shows = |node: &Node<AnyDoc>| node.doc(doc).map(|doc| doc.value().to_string());
+                let shows = |node: &Node<Doc>| node.doc(doc).map(|doc| doc.value().to_string());
                 assert_eq!(shows(a), shows(b), "seed {seed}");
                 assert_eq!(b.durable(doc), b.version(doc), "seed {seed}");
             }

@@ -1,12 +1,12 @@
 //! Deltas that cannot be applied yet, because their dependencies are missing or their document is not in
 //! memory. They wait in a buffer per document, under one memory budget for the node.
 
-use crate::clock::id::Span;
-use crate::delta::Delta;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_TRANSFER, Millis};
+use crdt_core::{Delta, Span};
+
+use crate::docs::slot::DocSlot;
+use crate::link::handshake::Capabilities;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, MAX_TRANSFER, Millis};
 
 /// The maximum number of waiting deltas per document.
 const MAX_DELTAS: usize = 256;

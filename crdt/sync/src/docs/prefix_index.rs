@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use crate::sync::DocId;
+use crate::DocId;
 
 /// The names of the documents in memory. It is built only once a peer wants a prefix; elsewhere, documents
 /// are ordered by hash.

@@ -4,14 +4,13 @@
 //! A peer must never be told that a stored document is missing. So the shell holds back each message until the
 //! node knows all stored documents that the message [mentions](Node::mentions).
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::Reader;
-use crate::delta::Delta;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::frame::Frame;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Interest, Kind, Millis};
+use crdt_core::codec::Reader;
+use crdt_core::{Delta, ReplicaId, Span, VersionVector};
+
+use crate::docs::slot::DocSlot;
+use crate::frame::Frame;
+use crate::node::Node;
+use crate::{DocId, Document, Interest, Kind, Millis};
 
 impl<D: Document> Node<D> {
     /// The documents that a message names or asks for. The part of a message after a fault is left out.
@@ -46,10 +45,10 @@ impl<D: Document> Node<D> {
     }
 
     /// Records that the store has these events of a document, and offers them to the peers that want it. The node
-    /// asks for the content with [`Output::Load`](crate::sync::Output::Load) when it needs it. Returns the new events.
+    /// asks for the content with [`Output::Load`](crate::Output::Load) when it needs it. Returns the new events.
     ///
     /// The stored kind wins over another one here, unless the document was deleted here. A document of the same
-    /// kind that is in memory does not change: use [`apply_stored`](crate::sync::Offloaded::apply_stored) for it.
+    /// kind that is in memory does not change: use [`apply_stored`](crate::Offloaded::apply_stored) for it.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;

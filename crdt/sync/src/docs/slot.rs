@@ -5,15 +5,14 @@ use std::collections::{BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::{Applied, ApplyError, Delta};
-use crate::sync::anti_entropy::reconcile::{Item, VersionHash};
-use crate::sync::docs::delta_cache::{DeltaCache, LARGE_EVENTS, events};
-use crate::sync::docs::offload::Journal;
-use crate::sync::docs::pending::Pending;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_VERSION_ENTRIES, Millis};
-use crate::util::sort::LeanCollect;
+use crdt_core::util::sort::LeanCollect;
+use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Span, VersionVector};
+
+use crate::anti_entropy::reconcile::{Item, VersionHash};
+use crate::docs::delta_cache::{DeltaCache, LARGE_EVENTS, events};
+use crate::docs::offload::Journal;
+use crate::docs::pending::Pending;
+use crate::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_VERSION_ENTRIES, Millis};
 
 /// Roughly how many bytes of memory a byte of encoded events takes.
 const PER_BYTE: usize = 8;

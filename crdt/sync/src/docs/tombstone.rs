@@ -12,12 +12,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, Millis, Output, Role};
+use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
+
+use crate::docs::slot::DocSlot;
+use crate::node::Node;
+use crate::{DocId, Document, Kind, LinkId, Millis, Output, Role};
 
 /// The tombstone of a deleted document. It keeps the version, but none of the content.
 ///

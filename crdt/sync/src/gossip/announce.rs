@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::clock::version::VersionVector;
-use crate::sync::frame::{AGE_STEP, Entry, Frame};
-use crate::sync::link::Fault;
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::node::Node;
-use crate::sync::summaries::Subject;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_VERSION_ENTRIES, Millis};
+use crdt_core::VersionVector;
+
+use crate::frame::{AGE_STEP, Entry, Frame};
+use crate::link::Fault;
+use crate::link::handshake::Capabilities;
+use crate::node::Node;
+use crate::summaries::Subject;
+use crate::{DocId, Document, Kind, LinkId, MAX_VERSION_ENTRIES, Millis};
 
 /// A peer that lacks at most this many events of a document is served like one that is up to date.
 const NEARLY_CAUGHT_UP: u64 = 32;

@@ -9,14 +9,13 @@
 //! - A large delta is one transfer, not a series of steps.
 //! - After a delta was dropped, later ones from that link are applied only if they make up for it.
 
-use crate::clock::id::Span;
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::link::Link;
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_TRANSFER};
+use crdt_core::{Delta, Span, VersionVector};
+
+use crate::docs::slot::DocSlot;
+use crate::link::Link;
+use crate::link::handshake::Capabilities;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, MAX_TRANSFER};
 
 /// The largest transfer between peers that support atomic delivery, in bytes.
 const MAX_ATOMIC_TRANSFER: usize = 1 << 30;

@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 
-use crate::clock::id::ReplicaId;
-use crate::sync::gossip::plumtree::MAX_TREES;
+use crdt_core::ReplicaId;
+
+use crate::gossip::plumtree::MAX_TREES;
 
 /// The rank of a link whose peer gets the author's events from us, and so is unlikely to be a source.
 pub(super) const LAST_RESORT: u64 = u64::MAX;

@@ -6,15 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::delta::Applied;
-use crate::sync::docs::delta_cache::events;
-use crate::sync::frame::{AGE_STEP, Frame};
-use crate::sync::gossip::link_tree::LAST_RESORT;
-use crate::sync::link::{Fault, Link};
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, Millis, Role};
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Applied, ReplicaId, Span};
+
+use crate::docs::delta_cache::events;
+use crate::frame::{AGE_STEP, Frame};
+use crate::gossip::link_tree::LAST_RESORT;
+use crate::link::{Fault, Link};
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, Millis, Role};
 
 /// The maximum number of authors with trees. Beyond it, those that have been silent longest are forgotten.
 pub(super) const MAX_TREES: usize = 65_536;
@@ -152,7 +152,7 @@ impl Plumtree {
 
     /// Shifts all times so that `now` is 0, and renumbers the ranks from 0.
     #[cfg(feature = "testkit")]
-    pub(crate) fn normalize(&mut self, now: Millis, links: &mut crate::sync::link::table::Links) {
+    pub(crate) fn normalize(&mut self, now: Millis, links: &mut crate::link::table::Links) {
         for parent in self.parents.values_mut() {
             parent.at = parent.at.saturating_sub(now);
         }
@@ -231,7 +231,7 @@ impl<D: Document> Node<D> {
             return;
         }
         #[cfg(feature = "testkit")]
-        if self.injected_bug == Some(crate::sync::InjectedBug::PrunedSource) {
+        if self.injected_bug == Some(crate::InjectedBug::PrunedSource) {
             return self.prune(id, author);
         }
         if author == self.config.id || self.plumtree.is_local(author) {
@@ -385,14 +385,14 @@ impl Link {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doc::AnyDoc;
-    use crate::sync::limit_tests::{link_up, met};
+    use crate::limit_tests::{link_up, met};
+    use crdt_doc::Doc;
 
     /// Regression test: events of authors beyond that number were flooded for ever, because no author was
     /// forgotten.
     #[test]
     fn new_authors_have_trees_however_many_there_were() {
-        let mut node: Node<AnyDoc> = met(0);
+        let mut node: Node<Doc> = met(0);
         link_up(&mut node, LinkId(2));
         let author = |n: usize| ReplicaId::from_u128(1_000 + n as u128);
         for n in 0..3 * MAX_TREES {

@@ -3,15 +3,16 @@
 
 use std::sync::Arc;
 
-use crate::clock::id::Span;
-use crate::sync::docs::delta_cache::events;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::link::transfer::{FRAGMENT_BYTES, Transfer};
-use crate::sync::link::{Fault, Link};
-use crate::sync::node::Node;
-use crate::sync::summaries::MAX_WRITERS_OF_OLDER_PEERS;
-use crate::sync::{DocId, Document, LinkId, Millis, Output, Role};
+use crdt_core::Span;
+
+use crate::docs::delta_cache::events;
+use crate::docs::slot::DocSlot;
+use crate::link::handshake::Capabilities;
+use crate::link::transfer::{FRAGMENT_BYTES, Transfer};
+use crate::link::{Fault, Link};
+use crate::node::Node;
+use crate::summaries::MAX_WRITERS_OF_OLDER_PEERS;
+use crate::{DocId, Document, LinkId, Millis, Output, Role};
 
 /// A delta that mentions more replicas than this is sent as a transfer, which does not use the dictionary.
 const MAX_INDEXED_REPLICAS: usize = 1024;

@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::frame::{Entry, Frame};
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_FRAME_ENTRIES, Millis};
+use crdt_core::{ReplicaId, Span, VersionVector};
+
+use crate::docs::slot::DocSlot;
+use crate::frame::{Entry, Frame};
+use crate::link::Fault;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, MAX_FRAME_ENTRIES, Millis};
 
 /// How many documents are requested on one link per wake-up. A peer may announce very many and send none.
 pub(crate) const MAX_REQUESTS_AT_ONCE: usize = 256;
@@ -233,7 +233,7 @@ impl<D: Document> Node<D> {
         let wanted = entries.iter().map(|(author, seq)| Ok((link.wire.replica_at(*author)?, *seq)));
         let mut wanted: Vec<(ReplicaId, u64)> = wanted.collect::<Result<_, Fault>>()?;
         #[cfg(feature = "testkit")]
-        if self.injected_bug == Some(crate::sync::InjectedBug::ClosedWant) {
+        if self.injected_bug == Some(crate::InjectedBug::ClosedWant) {
             return self.answer_closed(id, &doc, kind, &wanted.into_iter().collect());
         }
         let Some(slot) = self.docs.get(&doc).filter(|slot| slot.kind() == kind) else { return Ok(()) };
@@ -254,7 +254,7 @@ impl<D: Document> Node<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ReplicaId;
+    use crdt_core::ReplicaId;
 
     #[test]
     fn backoff_ends_when_the_requested_events_arrive() {

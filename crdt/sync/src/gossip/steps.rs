@@ -6,13 +6,12 @@
 
 use std::sync::Arc;
 
-use crate::clock::id::Span;
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::sync::Document;
-use crate::sync::docs::delta_cache::events;
-use crate::sync::docs::slot::Resident;
-use crate::sync::link::peer_doc::PeerDocState;
+use crdt_core::{Delta, Span, VersionVector};
+
+use crate::Document;
+use crate::docs::delta_cache::events;
+use crate::docs::slot::Resident;
+use crate::link::peer_doc::PeerDocState;
 
 /// A larger delta is sent in steps, if the document can be divided.
 const STEP_BYTES: usize = 1 << 20;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::sync::{DocId, LinkId};
+use crate::{DocId, LinkId};
 
 /// A set of pairs of a document and a link.
 #[derive(Clone, Debug, Default)]

@@ -1,12 +1,13 @@
 //! The handshake: each side starts with a Hello frame that says who it is, what it wants and what it
 //! supports.
 
-use crate::clock::id::ReplicaId;
-use crate::sync::frame::{Frame, Hello};
-use crate::sync::link::Fault;
-use crate::sync::link::scope::split_long_names;
-use crate::sync::node::Node;
-use crate::sync::{Document, Interest, LinkId, Millis, Output, PROTOCOL, PeerInfo, Role};
+use crdt_core::ReplicaId;
+
+use crate::frame::{Frame, Hello};
+use crate::link::Fault;
+use crate::link::scope::split_long_names;
+use crate::node::Node;
+use crate::{Document, Interest, LinkId, Millis, Output, PROTOCOL, PeerInfo, Role};
 
 /// The optional features that a peer supports, as the bits of its Hello.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,13 +28,13 @@ impl Capabilities {
     const LONG_NAMES: Self = Self(32);
     /// The Broadcast frame.
     const BROADCASTS: Self = Self(64);
-    /// [Atomic delivery](crate::sync::gossip::atomic), and the larger transfers that it needs.
+    /// [Atomic delivery](crate::gossip::atomic), and the larger transfers that it needs.
     pub(crate) const ATOMIC: Self = Self(128);
-    /// [Summaries](crate::sync::summaries) of versions, and documents with more than 65,536 writers.
+    /// [Summaries](crate::summaries) of versions, and documents with more than 65,536 writers.
     pub(crate) const SUMMARIES: Self = Self(256);
     /// Deltas that carry the history of a document.
     pub(crate) const HISTORY: Self = Self(512);
-    /// Deltas that [attribute](crate::sync::authors) their events, and the Holder frame. Only daemons want these.
+    /// Deltas that [attribute](crate::authors) their events, and the Holder frame. Only daemons want these.
     pub(crate) const AUTHORS: Self = Self(1024);
 
     /// The capabilities of this program.

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::gossip::atomic::Dropped;
-use crate::sync::gossip::steps::StepSize;
-use crate::sync::{Document, Kind};
+use crdt_core::{Delta, ReplicaId, Span, VersionVector};
+
+use crate::docs::slot::DocSlot;
+use crate::gossip::atomic::Dropped;
+use crate::gossip::steps::StepSize;
+use crate::{Document, Kind};
 
 /// What each document that a peer mentions is charged, in version entries, on top of its versions.
 pub(crate) const DOC_OVERHEAD: usize = 6;
@@ -73,7 +72,7 @@ pub(crate) struct PeerDocState {
     refused: bool,
     /// Whether the peer's document has another kind or type, so that it refuses our deltas too.
     incompatible: bool,
-    /// Whether the last delta was computed for [atomic delivery](crate::sync::gossip::atomic).
+    /// Whether the last delta was computed for [atomic delivery](crate::gossip::atomic).
     atomic: bool,
     dropped: Dropped,
     step: StepSize,

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::id::Span;
-use crate::clock::version::VersionVector;
-use crate::sync::link::peer_doc::{PeerDocState, Reservation};
-use crate::sync::link::scope::Scope;
-use crate::sync::{DocId, Interest, Kind, MAX_VERSION_ENTRIES};
+use crdt_core::{Span, VersionVector};
+
+use crate::link::peer_doc::{PeerDocState, Reservation};
+use crate::link::scope::Scope;
+use crate::{DocId, Interest, Kind, MAX_VERSION_ENTRIES};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocs {
@@ -256,9 +256,9 @@ impl PeerDocs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doc::AnyDoc;
-    use crate::sync::{Config, Input, Lane, LinkId, Node, Output, Role};
-    use crate::{Delta, ReplicaId};
+    use crate::{Config, Input, Lane, LinkId, Node, Output, Role};
+    use crdt_core::{Delta, ReplicaId};
+    use crdt_doc::Doc;
 
     /// Regression test: an app that wanted a million documents cost its daemon half a kilobyte for each until
     /// it had all of them.
@@ -266,24 +266,24 @@ mod tests {
     fn idle_documents_are_compacted() {
         const DOCS: usize = 2_000;
         let (link, id) = (LinkId(1), ReplicaId::from_u128);
-        let node = |n, role| Node::<AnyDoc>::new(Config::new(id(n), "", role), n as u64);
+        let node = |n, role| Node::<Doc>::new(Config::new(id(n), "", role), n as u64);
         let (mut daemon, mut app) = (node(1, Role::Daemon), node(2, Role::Client));
         daemon.set_max_doc_indices(100);
         let name = |n: usize| -> DocId { format!("shelf/{n}").parse().unwrap() };
-        let write = |daemon: &mut Node<AnyDoc>, n| {
-            let put = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("n", 1));
+        let write = |daemon: &mut Node<Doc>, n| {
+            let put = |doc: &mut Doc| doc.transact(0, |tx| tx.put("n", 1));
             daemon.edit(0, &name(n), Kind::DOC, put).unwrap();
         };
         (0..DOCS).for_each(|n| write(&mut daemon, n));
         daemon.handle(0, Input::LinkUp { link, dialed: false });
         app.handle(0, Input::LinkUp { link, dialed: true });
-        let carry = |from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>| {
+        let carry = |from: &mut Node<Doc>, to: &mut Node<Doc>| {
             let message = from.poll_transmit(0, link);
             message.map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
         };
         while carry(&mut daemon, &mut app) | carry(&mut app, &mut daemon) {}
         assert_eq!(app.written(), DOCS);
-        let kept = |daemon: &Node<AnyDoc>| daemon.links.get(&link).map(|link| link.docs.len());
+        let kept = |daemon: &Node<Doc>| daemon.links.get(&link).map(|link| link.docs.len());
         assert!(kept(&daemon) <= Some(101), "{:?}", kept(&daemon));
 
         // A compacted document changes: the app has the change after one message.
@@ -299,7 +299,7 @@ mod tests {
     fn documents_of_many_writers_all_come() {
         let (lane, link, id) = (Lane { number: 0, of: 8 }, LinkId(1), ReplicaId::from_u128);
         let config = |n| Config { lane: Some(lane), ..Config::new(id(n), "", Role::Daemon) };
-        let mut nodes = [1, 2].map(|n| Node::<AnyDoc>::new(config(n), n as u64));
+        let mut nodes = [1, 2].map(|n| Node::<Doc>::new(config(n), n as u64));
         let spans: Vec<Span> = (100..300).map(|n| Span { replica: id(n), after: 0, to: 1 }).collect();
         let deleted = Delta { spans, ..Delta::default() }; // cheap to make with many writers
         let names = (0..).map(|n: u32| n.to_string().parse().unwrap());

@@ -8,14 +8,13 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::sync::frame::{Frame, Offer};
-use crate::sync::link::Fault;
-use crate::sync::link::transfer::{Reassembly, Transfer, Transfers};
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_TRANSFER, Millis};
+use crdt_core::{Delta, ReplicaId, VersionVector};
+
+use crate::frame::{Frame, Offer};
+use crate::link::Fault;
+use crate::link::transfer::{Reassembly, Transfer, Transfers};
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, MAX_TRANSFER, Millis};
 
 /// How long an unfinished transfer is kept, in ms.
 const KEPT_FOR: Millis = 300_000;
@@ -160,8 +159,8 @@ impl<D: Document> Node<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::id::Span;
-    use crate::sync::Kind;
+    use crate::Kind;
+    use crdt_core::Span;
 
     /// Four of them can be kept, including the headers before their bodies.
     const BIG: usize = MAX_TRANSFER / 4 - 100;

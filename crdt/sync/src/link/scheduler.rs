@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use crate::sync::DocId;
-use crate::sync::link::send_queue::SMALL_BYTES_PER_TURN;
-use crate::sync::link::transfer::FRAGMENT_BYTES;
+use crate::DocId;
+use crate::link::send_queue::SMALL_BYTES_PER_TURN;
+use crate::link::transfer::FRAGMENT_BYTES;
 
 /// Documents that take turns.
 #[derive(Clone, Debug, Default)]

@@ -8,12 +8,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::sync::anti_entropy::reconcile::NAMED_AT_ONCE;
-use crate::sync::frame::Frame;
-use crate::sync::link::Fault;
-use crate::sync::link::wire::Wire;
-use crate::sync::node::Node;
-use crate::sync::{
+use crate::anti_entropy::reconcile::NAMED_AT_ONCE;
+use crate::frame::Frame;
+use crate::link::Fault;
+use crate::link::wire::Wire;
+use crate::node::Node;
+use crate::{
     Access, DocId, Document, Interest, LinkId, MAX_INTERESTS, Millis, Output, Role, SMALL_PRESENCE_BYTES,
 };
 

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::sync::DocId;
-use crate::sync::link::scheduler::Scheduler;
-use crate::sync::link::transfer::FRAGMENT_BYTES;
+use crate::DocId;
+use crate::link::scheduler::Scheduler;
+use crate::link::transfer::FRAGMENT_BYTES;
 
 /// How many bytes of small deltas may go before a waiting fragment. This leaves a third of a busy link to
 /// large deltas.

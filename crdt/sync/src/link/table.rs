@@ -5,12 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::id::ReplicaId;
-use crate::sync::link::Link;
-use crate::sync::link::doc_index::DocLinks;
-use crate::sync::link::handshake::{Capabilities, Handshake};
-use crate::sync::{DocId, Interest, LinkId, Millis, PeerInfo, Role};
-use crate::util::sort::LeanSort;
+use crdt_core::ReplicaId;
+use crdt_core::util::sort::LeanSort;
+
+use crate::link::Link;
+use crate::link::doc_index::DocLinks;
+use crate::link::handshake::{Capabilities, Handshake};
+use crate::{DocId, Interest, LinkId, Millis, PeerInfo, Role};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {

@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::codec::Reader;
-use crate::delta::{Delta, read_spans};
-use crate::sync::frame::{Frame, Offer};
-use crate::sync::link::Fault;
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::link::wire::Wire;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_TRANSFER, Millis};
-use crate::util::sort::LeanSort;
+use crdt_core::codec::Reader;
+use crdt_core::delta::read_spans;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Delta, ReplicaId, VersionVector};
+
+use crate::frame::{Frame, Offer};
+use crate::link::Fault;
+use crate::link::handshake::Capabilities;
+use crate::link::wire::Wire;
+use crate::node::Node;
+use crate::{DocId, Document, Kind, LinkId, MAX_TRANSFER, Millis};
 
 /// The size of a fragment. Deltas up to this size are sent in one frame.
 pub(crate) const FRAGMENT_BYTES: usize = 64 * 1024;

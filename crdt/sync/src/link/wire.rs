@@ -6,14 +6,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::codec::Reader;
-use crate::delta::Delta;
-use crate::sync::frame::{Entry, Frame};
-use crate::sync::link::Fault;
-use crate::sync::{DocId, Kind, Lane, MAX_FRAME_ENTRIES, MAX_MESSAGE, Traffic};
-use crate::util::sort::LeanSort;
+use crdt_core::codec::Reader;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Delta, ReplicaId, VersionVector};
+
+use crate::frame::{Entry, Frame};
+use crate::link::Fault;
+use crate::{DocId, Kind, Lane, MAX_FRAME_ENTRIES, MAX_MESSAGE, Traffic};
 
 /// The maximum number of documents in a dictionary.
 pub(crate) const MAX_DOC_INDICES: usize = 65_536;
@@ -201,7 +200,7 @@ impl Wire {
         let r = Reader::new(&[], &[]);
         for (index, after, len) in spans {
             let replica = self.replica_at(*index)?;
-            let span = crate::delta::span(&r, delta.spans.last(), replica, *after, *len);
+            let span = crdt_core::delta::span(&r, delta.spans.last(), replica, *after, *len);
             delta.spans.push(span.map_err(|e| e.to_string())?);
         }
         for index in others {

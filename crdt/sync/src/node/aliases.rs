@@ -1,12 +1,10 @@
 //! The usual names for methods of [`Node`] that are also known by another. Programs may use either.
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::ReplicaId;
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::sync::reconcile::Total;
-use crate::sync::sketch::Sketch;
-use crate::sync::{DocId, Document, Interest, Kind, LinkId, Node, Offloaded};
+use crdt_core::{Delta, Hlc, ReplicaId, VersionVector};
+
+use crate::reconcile::Total;
+use crate::sketch::Sketch;
+use crate::{DocId, Document, Interest, Kind, LinkId, Node, Offloaded};
 
 impl<D: Document> Node<D> {
     /// The number of non-empty documents. Same as [`written`](Self::written).

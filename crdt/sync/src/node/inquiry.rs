@@ -1,13 +1,13 @@
 //! Finding out whether linked daemons have more of one document than this node, for shells that must tell
 //! their own clients when a document is in sync.
 
-use crate::sync::link::Link;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind};
+use crate::link::Link;
+use crate::node::Node;
+use crate::{DocId, Document, Kind};
 
 impl<D: Document> Node<D> {
     /// Asks linked daemons for their version of a document, ahead of all others that anti-entropy has yet to
-    /// find. Each answer leads to [`Output::Synced`](crate::sync::Output::Synced) once its events are here.
+    /// find. Each answer leads to [`Output::Synced`](crate::Output::Synced) once its events are here.
     /// Does not create the document.
     ///
     /// ```

@@ -1,11 +1,11 @@
 //! The getters of [`Node`]: what it knows about its documents and peers.
 
-use crate::clock::version::VersionVector;
-use crate::delta::Delta;
-use crate::sync::anti_entropy::reconcile::Index;
-use crate::sync::docs::slot::DocSlot;
-use crate::sync::node::Node;
-use crate::sync::{Config, DocId, Document, Interest, Kind, LinkId, Millis, PeerInfo, Role, Traffic};
+use crdt_core::{Delta, VersionVector};
+
+use crate::anti_entropy::reconcile::Index;
+use crate::docs::slot::DocSlot;
+use crate::node::Node;
+use crate::{Config, DocId, Document, Interest, Kind, LinkId, Millis, PeerInfo, Role, Traffic};
 
 impl<D: Document> Node<D> {
     /// The settings; the interest grows with [`subscribe`](Self::subscribe).
@@ -40,7 +40,7 @@ impl<D: Document> Node<D> {
     }
 
     /// The name, kind and version of all documents, including evicted ones. They are ordered by [`DocId`],
-    /// except that those only in a [`Catalogue`](crate::sync::Catalogue) come last.
+    /// except that those only in a [`Catalogue`](crate::Catalogue) come last.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -155,9 +155,9 @@ impl<D: Document> Node<D> {
         self.docs.get(id).map(DocSlot::version)
     }
 
-    /// A peer's snapshot that was [refused](crate::sync::Output::Refused): the peer has
-    /// [garbage-collected](crate::Doc::forget) events that this replica lacks, and this replica has edits
-    /// that the peer lacks. [Rebase](crate::Doc::rescue) those edits on the snapshot, then
+    /// A peer's snapshot that was [refused](crate::Output::Refused): the peer has
+    /// garbage-collected events that this replica lacks, and this replica has edits
+    /// that the peer lacks. Rebase those edits on the snapshot, then
     /// [`replace`](Self::replace) the document. Returns `None` also if there was no room to keep the
     /// snapshot.
     ///
@@ -639,7 +639,7 @@ impl<D: Document> Node<D> {
         self.docs.get(doc).map(DocSlot::durable)
     }
 
-    /// When to call [`handle`](Self::handle) with [`Input::Wake`](crate::sync::Input::Wake); `None` if
+    /// When to call [`handle`](Self::handle) with [`Input::Wake`](crate::Input::Wake); `None` if
     /// nothing is waiting for a time.
     ///
     /// ```

@@ -1,6 +1,6 @@
 //! [`Jitter`]: seeded randomness for timers, so that peers do not all act at the same moment.
 
-use crate::sync::Millis;
+use crate::Millis;
 
 /// A SplitMix64 generator.
 #[derive(Clone, Debug)]

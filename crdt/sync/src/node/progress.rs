@@ -1,8 +1,8 @@
 //! Tracks how far each document has synced on each link, and bounds the memory that this takes.
 
-use crate::sync::link::Fault;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_FRAME_ENTRIES, Millis, Output, Role};
+use crate::link::Fault;
+use crate::node::Node;
+use crate::{DocId, Document, LinkId, MAX_FRAME_ENTRIES, Millis, Output, Role};
 
 /// The maximum number of version entries charged to one peer, in all documents and lanes together. An entry
 /// takes up to 72 bytes.

@@ -1,12 +1,13 @@
 //! Splits a received message into frames, and dispatches each to the feature that handles it.
 
-use crate::codec::Reader;
-use crate::delta::ApplyError;
-use crate::sync::frame::{BATCH_BYTES, Frame};
-use crate::sync::link::Fault;
-use crate::sync::link::scope::Forbidden;
-use crate::sync::node::Node;
-use crate::sync::{Document, LinkId, MAX_MESSAGE, Millis, Role};
+use crdt_core::ApplyError;
+use crdt_core::codec::Reader;
+
+use crate::frame::{BATCH_BYTES, Frame};
+use crate::link::Fault;
+use crate::link::scope::Forbidden;
+use crate::node::Node;
+use crate::{Document, LinkId, MAX_MESSAGE, Millis, Role};
 
 /// How many Interest and Digest frames a message may contain. Each may cost a scan of very many documents.
 const MAX_SCANS: usize = 2;

@@ -1,11 +1,11 @@
 //! Fills outgoing messages. One list of senders, in order of priority, decides both whether a link has work
 //! and what it sends next.
 
-use crate::sync::frame::BATCH_BYTES;
-use crate::sync::link::handshake::Capabilities;
-use crate::sync::link::{Fault, Link};
-use crate::sync::node::Node;
-use crate::sync::{Document, LinkId, Millis};
+use crate::frame::BATCH_BYTES;
+use crate::link::handshake::Capabilities;
+use crate::link::{Fault, Link};
+use crate::node::Node;
+use crate::{Document, LinkId, Millis};
 
 /// Defines `Link::has_ready_sender` and `Node::run_first_sender` from one list, each as a plain chain of
 /// tests.
@@ -96,7 +96,7 @@ impl Link {
 
 impl<D: Document> Node<D> {
     /// The next message for this link, if there is anything to send. It has at most
-    /// [`MAX_MESSAGE`](crate::sync::MAX_MESSAGE) bytes.
+    /// [`MAX_MESSAGE`](crate::MAX_MESSAGE) bytes.
     ///
     /// Deltas are computed here, from the version that the peer has by now. A link that is not polled for a
     /// while gets one merged delta per document, however many edits there were.

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use crdt_core::ReplicaId;
+
 use super::{Key, MAX_PRESENCES, PresenceState, Presences};
-use crate::clock::id::ReplicaId;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Interest, MAX_PRESENCE_BYTES, Millis};
+use crate::node::Node;
+use crate::{DocId, Document, Interest, MAX_PRESENCE_BYTES, Millis};
 
 /// One replica's presence, on its way from one node to others.
 ///

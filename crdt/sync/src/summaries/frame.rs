@@ -1,10 +1,10 @@
 //! The three frames by which peers exchange a large version.
 
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::delta::read_id;
+use crdt_core::{Dot, ReplicaId, VersionVector};
+
 use super::table::{Cell, PARTS};
-use crate::clock::id::{Dot, ReplicaId};
-use crate::clock::version::VersionVector;
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::delta::read_id;
 
 /// The maximum number of cells in a Summary.
 pub(super) const MAX_CELLS: usize = PARTS * 8_192;
@@ -115,8 +115,7 @@ fn check_cells(r: &Reader<'_>, cells: u64) -> Result<usize, DecodeError> {
 }
 
 fn read_summary(r: &mut Reader<'_>) -> Result<Summary, DecodeError> {
-    let writers =
-        usize::try_from(r.u64()?).ok().filter(|writers| *writers <= crate::sync::MAX_VERSION_ENTRIES);
+    let writers = usize::try_from(r.u64()?).ok().filter(|writers| *writers <= crate::MAX_VERSION_ENTRIES);
     let writers = writers.ok_or_else(|| r.limit("entries in a version"))?;
     let (fingerprint, mut cells) = (u128::from_be_bytes(*read_id(r)?.as_bytes()), Vec::new());
     while r.remaining() > 0 {
@@ -141,8 +140,8 @@ fn read_page(r: &mut Reader<'_>) -> Result<Body, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sync::frame::Frame;
-    use crate::sync::summaries::table;
+    use crate::frame::Frame;
+    use crate::summaries::table;
 
     #[test]
     fn the_bytes_are_frozen() {

@@ -4,9 +4,8 @@
 //! cancels the common entries. A cell with just one of the remaining entries reveals it, and removing that
 //! entry from its other cells reveals more. A table thus needs cells only for the differences.
 
-use crate::clock::id::{Dot, ReplicaId};
-use crate::clock::version::{VersionVector, entry_hash};
-use crate::codec::{DecodeError, Reader, Writer};
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{Dot, ReplicaId, VersionVector, entry_hash};
 
 /// The table has this many parts of equal length, and each entry is in one cell of each.
 pub(super) const PARTS: usize = 3;
@@ -27,7 +26,7 @@ impl Cell {
     }
 
     pub(super) fn read(r: &mut Reader<'_>) -> Result<Cell, DecodeError> {
-        let id = u128::from_be_bytes(*crate::delta::read_id(r)?.as_bytes());
+        let id = u128::from_be_bytes(*crdt_core::delta::read_id(r)?.as_bytes());
         let (seq, mut check) = (r.u64()?, [0; 4]);
         check.copy_from_slice(r.raw(4)?);
         Ok(Cell { id, seq, check: u32::from_le_bytes(check) })

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::testkit::exhaustive::Scope;
+use crate::exhaustive::Scope;
 
 pub(super) const HELP: &str = "\
 Tests that replicated types converge. Runs schedules of edits, exchanges and faults, and if a law

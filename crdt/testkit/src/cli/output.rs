@@ -6,7 +6,7 @@ use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use super::options::Options;
-use crate::testkit::{Kind, Report, Story, Subject};
+use crate::{Kind, Report, Story, Subject};
 
 thread_local! {
     static IS_CLOSED: Cell<bool> = const { Cell::new(false) };
@@ -15,7 +15,7 @@ thread_local! {
 /// Prints a line. `println!` would panic when a reader such as `head` closes the pipe.
 macro_rules! say {
     ($($what:tt)*) => {
-        $crate::testkit::cli::output::print_line(format_args!($($what)*))
+        $crate::cli::output::print_line(format_args!($($what)*))
     };
 }
 pub(super) use say;

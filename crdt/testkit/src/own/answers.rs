@@ -2,16 +2,17 @@
 
 use std::borrow::Cow;
 
+use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::counter::{BoundedCounter, GCounter, PnCounter};
+use crdt_core::dots::{DotMap, DotSet, DotStore, RemovalLog};
+use crdt_core::log::Log;
+use crdt_core::map::{GMap, LwwMap, OrMap};
+use crdt_core::register::{LwwRegister, MvRegister};
+use crdt_core::replica::Replica;
+use crdt_core::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
+
 use super::Edited;
-use crate::clock::context::{CausalContext, DotRanges};
-use crate::dots::{DotMap, DotSet, DotStore, RemovalLog};
-use crate::replica::Replica;
-use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
-use crate::types::log::Log;
-use crate::types::map::{GMap, LwwMap, OrMap};
-use crate::types::register::{LwwRegister, MvRegister};
-use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
-use crate::{Dot, ReplicaId, Span, VersionVector};
 
 /// What holds of every dot store, beside what its replica has seen and what was ended.
 pub(super) fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static str> {

@@ -4,11 +4,11 @@ use std::cell::OnceCell;
 
 use automerge::transaction::Transactable;
 use automerge::{AutomergeError, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, Value};
+use crdt_core::{Delta, Replicated, VersionVector};
+use crdt_interop::automerge::AutomergeDoc;
 
 use super::id;
-use crate::interop::automerge::AutomergeDoc;
-use crate::testkit::model::{Codec, Deltas, Model, Pick};
-use crate::{Delta, Replicated, VersionVector};
+use crate::model::{Codec, Deltas, Model, Pick};
 
 impl Model for AutomergeDoc {
     type Command = [u8; 3];

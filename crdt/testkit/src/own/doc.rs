@@ -2,12 +2,13 @@
 
 use std::cell::OnceCell;
 
+use crdt_core::tree::Position;
+use crdt_core::{Delta, Replicated, VersionVector};
+use crdt_doc::{Conflict, Doc, Expand, ListMut, MapMut, Rule, Scalar, TextMut, TreeMut, Tx, Value};
+
 use super::id;
-use crate::doc::{Conflict, Expand, ListMut, MapMut, Rule, Scalar, TextMut, TreeMut, Tx, Value};
-use crate::testkit::model::{Codec, Deltas, Model, Pick};
-use crate::testkit::situation::{reach, reach_if};
-use crate::types::tree::Position;
-use crate::{Delta, Doc, Replicated, VersionVector};
+use crate::model::{Codec, Deltas, Model, Pick};
+use crate::situation::{reach, reach_if};
 
 impl Model for Doc {
     type Command = [u8; 4];
@@ -275,9 +276,9 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
-    use crate::ReplicaId;
-    use crate::doc::{Patch, TreePatch};
-    use crate::text::TextPatch;
+    use crdt_core::ReplicaId;
+    use crdt_doc::text::TextPatch;
+    use crdt_doc::{Patch, TreePatch};
 
     /// So is each type of which a patch does not say which it is: alone at its name it comes into view, and goes.
     #[test]

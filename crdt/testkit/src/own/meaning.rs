@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crdt_core::counter::{BoundedCounter, GCounter, PnCounter};
+use crdt_core::flag::{DwFlag, EwFlag};
+use crdt_core::log::Log;
+use crdt_core::map::{GMap, LwwMap, OrMap};
+use crdt_core::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
+use crdt_core::replica::Replica;
+use crdt_core::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+
 use super::{Edited, amount, is_clear, key, member, takes};
-use crate::replica::Replica;
-use crate::testkit::model::{Event, History, Spec};
-use crate::testkit::situation::reach_if;
-use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
-use crate::types::flag::{DwFlag, EwFlag};
-use crate::types::log::Log;
-use crate::types::map::{GMap, LwwMap, OrMap};
-use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
-use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crate::model::{Event, History, Spec};
+use crate::situation::reach_if;
 
 /// An edit of a value, which may be within another: the choices that are left for it, or nothing where all of it was taken
 /// away from above.

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crdt_core::dots::Cx;
+use crdt_core::tree::{NodeId, Position, Tree};
+
 use super::{Edited, cleared, is_clear};
-use crate::dots::Cx;
-use crate::testkit::model::Pick;
-use crate::testkit::situation::reach_if;
-use crate::types::tree::{NodeId, Position, Tree};
+use crate::model::Pick;
+use crate::situation::reach_if;
 
 impl<V: Edited> Edited for Tree<V> {
     /// The nodes in order with their depths, which each replica works out for itself, and all that they hold.

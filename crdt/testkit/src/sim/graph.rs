@@ -4,6 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::str::FromStr;
 
+use crdt_core::messages;
+
 use super::Rng;
 
 /// How the nodes of a simulated network are linked.

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use crdt_core::codec::Reader;
+use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
+use crdt_sync::{Document, Kind};
+
 use super::mix;
-use crate::codec::Reader;
-use crate::sync::{Document, Kind};
-use crate::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
 
 /// Its kind; not one of a real document.
 pub(super) const LEDGER: Kind = Kind(200);

@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
+use crdt_core::{Dot, ReplicaId, Replicated, VersionVector};
+use crdt_sync::{Config, DocId, Input, Interest, LinkId, Node, Output, Role, Traffic};
+
 use super::ledger::{LEDGER, Ledger};
 use super::{Rng, Violation};
-use crate::sync::{Config, DocId, Input, Interest, LinkId, Node, Output, Role, Traffic};
-use crate::testkit::situation::reach_if;
-use crate::{Dot, ReplicaId, Replicated, VersionVector};
+use crate::situation::reach_if;
 
 /// Microseconds of virtual time.
 pub(super) type Micros = u64;

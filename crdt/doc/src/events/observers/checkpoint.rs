@@ -2,15 +2,15 @@
 
 use std::sync::mpsc::{Receiver, channel};
 
-use crate::doc::events::backlog::Backlog;
-use crate::doc::events::{Change, Patch, Subscribers, Subscription};
-use crate::doc::undo::UndoLog;
+use crate::events::backlog::Backlog;
+use crate::events::{Change, Patch, Subscribers, Subscription};
+use crate::undo::UndoLog;
 
 use super::Observers;
 
 /// The observers as they were before an edit. Taking a checkpoint copies no patches or undo steps.
 #[derive(Debug)]
-pub(in crate::doc) struct Checkpoint {
+pub(crate) struct Checkpoint {
     deferred: Option<Deferred>,
     patches: Option<Backlog<Patch>>,
     undo_log: Option<Box<UndoLog>>,
@@ -28,7 +28,7 @@ struct Deferred {
 
 impl Observers {
     /// Takes a checkpoint. The subscribers hear nothing until it is committed or restored.
-    pub(in crate::doc) fn checkpoint(&mut self) -> Checkpoint {
+    pub(crate) fn checkpoint(&mut self) -> Checkpoint {
         let deferred = (!self.subscribers.is_empty()).then(|| {
             let (subscribers, (collect, changes)) = (std::mem::take(&mut self.subscribers), channel());
             let collector = self.subscribe(Box::new(move |change| drop(collect.send(change.clone()))));
@@ -43,7 +43,7 @@ impl Observers {
     }
 
     /// Accepts the edit: reinstates the subscribers, and tells them what changed.
-    pub(in crate::doc) fn commit(&mut self, checkpoint: Checkpoint) {
+    pub(crate) fn commit(&mut self, checkpoint: Checkpoint) {
         let Some(Deferred { subscribers, collector, changes }) = checkpoint.deferred else { return };
         // The collector is missing if the edit replaced the document by a clone, which has no subscribers.
         if self.subscribers.contains(&collector) {
@@ -55,7 +55,7 @@ impl Observers {
     }
 
     /// Rejects the edit: reinstates the observers as they were at the checkpoint.
-    pub(in crate::doc) fn restore(&mut self, checkpoint: Checkpoint) {
+    pub(crate) fn restore(&mut self, checkpoint: Checkpoint) {
         self.subscribers = checkpoint.deferred.map(|deferred| deferred.subscribers).unwrap_or_default();
         (self.patches, self.undo_log) = (checkpoint.patches, checkpoint.undo_log);
         self.sets = None;

@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crdt_core::util::sort::LeanCollect;
+
 use super::Recorder;
-use crate::doc::events::set_values::SetValues;
-use crate::doc::path::{ContainerType, Key, Name, Path, point};
-use crate::doc::state::container::{Children, Container};
-use crate::doc::state::generation::Generation;
-use crate::doc::{Doc, Patch, Value, read};
-use crate::util::sort::LeanCollect;
+use crate::events::set_values::SetValues;
+use crate::path::{ContainerType, Key, Name, Path, point};
+use crate::state::container::{Children, Container};
+use crate::state::generation::Generation;
+use crate::{Doc, Patch, Value, read};
 
 impl Recorder {
     /// Records the current generation of a key before its container at `path` changes, if that can change it.
-    pub(in crate::doc) fn generation(&mut self, path: &Path, root: &Children) {
+    pub(crate) fn generation(&mut self, path: &Path, root: &Children) {
         use ContainerType::{List, Map, Register};
         let Some((map, key)) = path.parent().filter(|_| self.watched) else { return };
         let is_register = key.ty == ContainerType::Generation;
@@ -30,7 +31,7 @@ impl Recorder {
     }
 
     /// The names that were current before this change and are no longer, each with the path of its map.
-    pub(in crate::doc) fn ended_generations(&self, doc: &Doc) -> impl Iterator<Item = (Path, Name)> {
+    pub(crate) fn ended_generations(&self, doc: &Doc) -> impl Iterator<Item = (Path, Name)> {
         self.generations.iter().filter_map(|(path, before)| {
             let (map, key) = path.parent()?;
             let (map, key) = (Path::from(map), key.name.as_str()?);

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Recorder, empty_value};
-use crate::doc::Doc;
-use crate::doc::path::{ContainerType, Key, Path};
-use crate::doc::state::container::Container;
+use crate::Doc;
+use crate::path::{ContainerType, Key, Path};
+use crate::state::container::Container;
 use crate::text::TextPatch;
 
 /// How the patches of a change must be adjusted for containers that appeared or disappeared.

@@ -1,11 +1,11 @@
 //! Erases deleted content without garbage-collecting events, so that every replica can still merge.
 
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Span, VersionVector};
 #[cfg(feature = "sync")]
-use crate::doc::AnyDoc;
-use crate::doc::Doc;
-use crate::util::sort::LeanSort;
+use crdt_interop::AnyDoc;
+
+use crate::Doc;
 
 impl Doc {
     /// Erases the text that events in `before` deleted, and returns the number of newly erased characters.
@@ -51,7 +51,7 @@ impl Doc {
 
     /// Adds the events to `needed` without which a delta of `spans` would show erased characters: the
     /// deletions of those characters that are in neither version.
-    pub(in crate::doc) fn add_later_erasures(
+    pub(crate) fn add_later_erasures(
         &self,
         spans: &[Span],
         [since, until]: [&VersionVector; 2],

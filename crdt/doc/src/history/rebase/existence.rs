@@ -1,11 +1,12 @@
 //! Finds the unsent deletions of keys, and the unsent creations of empty containers.
 
+use crdt_core::Dot;
+
 use super::{Finder, Rescued};
-use crate::clock::id::Dot;
-use crate::doc::conflicts::removed_parent::elements_above;
-use crate::doc::edit::Existence;
-use crate::doc::path::{ContainerType, Path};
-use crate::doc::state::container::{Children, Container};
+use crate::conflicts::removed_parent::elements_above;
+use crate::edit::Existence;
+use crate::path::{ContainerType, Path};
+use crate::state::container::{Children, Container};
 
 impl Finder<'_> {
     /// Finds the keys of a map that were deleted. One edit covers a deletion and the value that replaced it.

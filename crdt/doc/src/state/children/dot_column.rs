@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
+use crdt_core::{Dot, ReplicaId, Span};
 
 /// Dots in ascending order, which may repeat. Each takes eight bytes.
 #[derive(Clone, Default)]

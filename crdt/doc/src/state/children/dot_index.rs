@@ -1,11 +1,12 @@
 //! [`DotIndex`]: finds the keys under which a dot may be stored.
 
-use crate::clock::id::{Dot, Span};
-use crate::doc::path::Key;
-use crate::doc::state::container::Container;
-use crate::dots::DotStore;
-use crate::util::sort::LeanSort;
-use crate::util::sorted_map::SortedMap;
+use crdt_core::dots::DotStore;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::{Dot, Span};
+
+use crate::path::Key;
+use crate::state::container::Container;
 
 /// Maps disjoint ranges of events to keys. If a dot in a range is live, it is stored under that key.
 ///

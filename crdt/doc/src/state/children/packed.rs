@@ -6,15 +6,15 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
-use crate::doc::Scalar;
-use crate::doc::path::{ContainerType, Key, Name};
-use crate::doc::state::container::Container;
-use crate::dots::DotStore;
-use crate::types::register::LwwRegister;
-use crate::util::sort::LeanSort;
+use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
+use crdt_core::dots::DotStore;
+use crdt_core::register::LwwRegister;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Hlc, ReplicaId, Span};
+
+use crate::Scalar;
+use crate::path::{ContainerType, Key, Name};
+use crate::state::container::Container;
 
 use super::dot_column::DotColumn;
 use super::row_cache::RowCache;

@@ -1,12 +1,11 @@
 //! Checks [`Children`] against the generic [`OrMap`] as a model, with random edits, merges and saves.
 
+use crdt_core::map::OrMap;
+use crdt_core::{Hlc, ReplicaId};
 use proptest::prelude::*;
 
 use super::*;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::ReplicaId;
-use crate::doc::Scalar;
-use crate::types::map::OrMap;
+use crate::Scalar;
 
 #[derive(Clone, Default)]
 struct Replica {

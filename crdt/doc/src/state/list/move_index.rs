@@ -7,12 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
+use crdt_core::{Dot, ReplicaId, Span};
+
 use crate::text::Text;
 
 /// The placeholders that moves have touched, and the ghosts among them.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct MoveIndex {
+pub(crate) struct MoveIndex {
     /// By placeholder and element: whether the element is there.
     all: BTreeMap<(Dot, Dot), bool>,
     /// The ghosts that are visible in the order, sorted by it; updated when needed.
@@ -25,7 +26,7 @@ pub(in crate::doc) struct MoveIndex {
 
 impl MoveIndex {
     /// The element at a placeholder, if there is one: its own, if nothing was moved.
-    pub(in crate::doc) fn at(&self, placeholder: Dot) -> Option<Dot> {
+    pub(crate) fn at(&self, placeholder: Dot) -> Option<Dot> {
         let from = (placeholder, Dot::new(ReplicaId::MIN, 0));
         let mut here = self.all.range(from..).take_while(|((slot, _), _)| *slot == placeholder).peekable();
         if here.peek().is_none() {
@@ -35,7 +36,7 @@ impl MoveIndex {
     }
 
     /// Records whether an element is at a placeholder; `None` if they are unrelated.
-    pub(in crate::doc) fn set(&mut self, placeholder: Dot, element: Dot, stands: Option<bool>) {
+    pub(crate) fn set(&mut self, placeholder: Dot, element: Dot, stands: Option<bool>) {
         let was_ghost = self.at(placeholder).is_none();
         match stands {
             Some(stands) => drop(self.all.insert((placeholder, element), stands)),
@@ -47,7 +48,7 @@ impl MoveIndex {
     }
 
     /// Records that placeholders were deleted in the order.
-    pub(in crate::doc) fn deleted(&mut self, span: Span) {
+    pub(crate) fn deleted(&mut self, span: Span) {
         let [first, last] = [span.after + 1, span.to].map(|seq| Dot::new(span.replica, seq));
         let from = self.all.range((first, Dot::new(ReplicaId::MIN, 0))..).map(|((slot, _), _)| *slot);
         let ghosts = from.take_while(|slot| *slot <= last).filter(|slot| self.at(*slot).is_none());
@@ -79,19 +80,19 @@ impl MoveIndex {
     }
 
     /// How many placeholders of an order have an element. `O(1)`.
-    pub(in crate::doc) fn len(&self, order: &Text) -> usize {
+    pub(crate) fn len(&self, order: &Text) -> usize {
         order.len().saturating_sub(self.ghosts(order).len())
     }
 
     /// How many elements precede a position in the order. `O(log n · log g)` with `g` ghosts.
-    pub(in crate::doc) fn before(&self, order: &Text, pos: usize) -> usize {
+    pub(crate) fn before(&self, order: &Text, pos: usize) -> usize {
         let ghosts = self.ghosts(order).partition_point(|ghost| order.position_of(*ghost) < Some(pos));
         pos.saturating_sub(ghosts)
     }
 
     /// The position in the order of the element at `index`; past the end, the end. Costs the same as
     /// [`before`](Self::before).
-    pub(in crate::doc) fn position(&self, order: &Text, index: usize) -> usize {
+    pub(crate) fn position(&self, order: &Text, index: usize) -> usize {
         let ghosts = self.ghosts(order);
         let (index, mut low, mut high) = (index.min(order.len()), 0, ghosts.len());
         // The `i`-th ghost has `i` ghosts before it; everything else before it is an element.

@@ -1,7 +1,8 @@
 //! Checks that edits of long lists take few lookups and do not scan the elements.
 
-use crate::doc::{Tx, UndoManager, UndoOptions};
-use crate::{Doc, ReplicaId, Replicated};
+use crdt_core::{ReplicaId, Replicated};
+
+use crate::{Doc, Tx, UndoManager, UndoOptions};
 
 fn id(n: u128) -> ReplicaId {
     ReplicaId::from_u128(n)

@@ -6,18 +6,18 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Hlc};
+
 use crate::text::{Cursor, Side, Text};
-use crate::util::sort::LeanSort;
 
 use super::{Mark, MarkEntry, Marks};
 
 /// The current place of an anchor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::doc) struct Rank {
+pub(crate) struct Rank {
     /// How many visible characters precede it.
-    pub(in crate::doc) pos: usize,
+    pub(crate) pos: usize,
     spot: Spot,
 }
 
@@ -34,7 +34,7 @@ enum Spot {
 
 impl Rank {
     /// The place of an anchor; `None` if its character is not in this text. `O(log n)`.
-    pub(in crate::doc) fn of(anchor: &Cursor, text: &Text) -> Option<Rank> {
+    pub(crate) fn of(anchor: &Cursor, text: &Text) -> Option<Rank> {
         #[cfg(test)]
         LOOKED_UP.set(LOOKED_UP.get() + 1);
         let (pos, spot) = match (anchor.anchor(), anchor.side()) {
@@ -50,16 +50,16 @@ impl Rank {
     }
 
     /// Right before a visible character.
-    pub(in crate::doc) fn before(pos: usize) -> Rank {
+    pub(crate) fn before(pos: usize) -> Rank {
         Rank { pos, spot: Spot::Last }
     }
 
     /// Right behind the visible character before `pos`.
-    pub(in crate::doc) fn behind(pos: usize) -> Rank {
+    pub(crate) fn behind(pos: usize) -> Rank {
         Rank { pos, spot: Spot::First }
     }
 
-    pub(in crate::doc) fn cmp(&self, other: &Rank, text: &Text) -> Ordering {
+    pub(crate) fn cmp(&self, other: &Rank, text: &Text) -> Ordering {
         let class = |spot: &Spot| match spot {
             Spot::First => 0,
             Spot::Amid(..) => 1,
@@ -76,7 +76,7 @@ impl Rank {
     }
 
     /// The character and the side of the anchor, if that character is deleted.
-    pub(in crate::doc) fn deleted(&self) -> Option<(Dot, Side)> {
+    pub(crate) fn deleted(&self) -> Option<(Dot, Side)> {
         match self.spot {
             Spot::Amid(dot, side) => Some((dot, side)),
             _ => None,
@@ -86,31 +86,31 @@ impl Rank {
 
 /// A mark and its current place.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::doc) struct Placed<'a> {
-    pub(in crate::doc) dot: Dot,
-    pub(in crate::doc) mark: &'a Arc<Mark>,
-    pub(in crate::doc) start: Rank,
-    pub(in crate::doc) end: Rank,
+pub(crate) struct Placed<'a> {
+    pub(crate) dot: Dot,
+    pub(crate) mark: &'a Arc<Mark>,
+    pub(crate) start: Rank,
+    pub(crate) end: Rank,
 }
 
 impl<'a> Placed<'a> {
-    pub(in crate::doc) fn new((dot, mark): &'a MarkEntry, text: &Text) -> Option<Placed<'a>> {
+    pub(crate) fn new((dot, mark): &'a MarkEntry, text: &Text) -> Option<Placed<'a>> {
         let (start, end) = (Rank::of(&mark.start, text)?, Rank::of(&mark.end, text)?);
         Some(Placed { dot: *dot, mark, start, end })
     }
 
     /// Which of two overlapping marks wins: the greater.
-    pub(in crate::doc) fn priority(&self) -> (Hlc, Dot) {
+    pub(crate) fn priority(&self) -> (Hlc, Dot) {
         (self.mark.stamp, self.dot)
     }
 
     /// Whether it covers, now or ever, something between two anchors.
-    pub(in crate::doc) fn meets(&self, from: &Rank, to: &Rank, text: &Text) -> bool {
+    pub(crate) fn meets(&self, from: &Rank, to: &Rank, text: &Text) -> bool {
         self.start.cmp(to, text).is_lt() && self.end.cmp(from, text).is_gt()
     }
 
     /// Whether everything it can ever cover is between two anchors.
-    pub(in crate::doc) fn is_within(&self, from: &Rank, to: &Rank, text: &Text) -> bool {
+    pub(crate) fn is_within(&self, from: &Rank, to: &Rank, text: &Text) -> bool {
         self.start.cmp(from, text).is_ge() && self.end.cmp(to, text).is_le()
     }
 }
@@ -138,14 +138,14 @@ const MAX_BLOCK: usize = if cfg!(all(debug_assertions, feature = "small-blocks")
 /// The marks of a text, sorted by start, in a tree of blocks that know how far they reach. Finding the marks over a
 /// place costs `O(log m · log n)` for each of them, and the same if there are none, with `m` marks.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct Index {
+pub(crate) struct Index {
     root: Block,
     /// The latest stamp of any mark that was ever here.
     last: Hlc,
 }
 
 impl Index {
-    pub(in crate::doc) fn new(marks: Option<&Marks>, text: &Text) -> Index {
+    pub(crate) fn new(marks: Option<&Marks>, text: &Text) -> Index {
         let all: Vec<MarkEntry> = marks.into_iter().flat_map(Marks::all).collect();
         let mut placed: Vec<Placed<'_>> = all.iter().filter_map(|made| Placed::new(made, text)).collect();
         placed.lean_sort_by(|a, b| a.start.cmp(&b.start, text));
@@ -162,17 +162,17 @@ impl Index {
     }
 
     /// All marks, by their starts.
-    pub(in crate::doc) fn iter(&self) -> impl Iterator<Item = &MarkEntry> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &MarkEntry> {
         self.root.iter()
     }
 
     /// The latest stamp of any mark that was ever here.
-    pub(in crate::doc) fn last(&self) -> Hlc {
+    pub(crate) fn last(&self) -> Hlc {
         self.last
     }
 
     /// Adds a mark; one whose anchors are not in this text covers nothing.
-    pub(in crate::doc) fn insert(&mut self, made: MarkEntry, text: &Text) {
+    pub(crate) fn insert(&mut self, made: MarkEntry, text: &Text) {
         let Some(Placed { start, end, mark, .. }) = Placed::new(&made, text) else { return };
         self.last.observe(mark.stamp);
         if let Some(rest) = self.root.insert(made, (start, end), text) {
@@ -182,7 +182,7 @@ impl Index {
     }
 
     /// Removes a mark.
-    pub(in crate::doc) fn remove(&mut self, (dot, mark): &MarkEntry, text: &Text) {
+    pub(crate) fn remove(&mut self, (dot, mark): &MarkEntry, text: &Text) {
         if let Some(start) = Rank::of(&mark.start, text) {
             self.root.remove(*dot, &start, text);
         }
@@ -192,7 +192,7 @@ impl Index {
     }
 
     /// The marks that start at or before `to`, and end at or behind `from`, sorted by start.
-    pub(in crate::doc) fn touching<'a>(
+    pub(crate) fn touching<'a>(
         &'a self,
         from: Rank,
         to: Rank,
@@ -204,7 +204,7 @@ impl Index {
     }
 
     /// The marks that cover something between two anchors, sorted by start.
-    pub(in crate::doc) fn between<'a>(
+    pub(crate) fn between<'a>(
         &'a self,
         from: Rank,
         to: Rank,
@@ -346,5 +346,5 @@ fn is_before(a: &Cursor, b: &Cursor, text: &Text) -> bool {
 #[cfg(test)]
 thread_local! {
     /// How many anchors were looked up, for tests of the cost of finding marks.
-    pub(in crate::doc) static LOOKED_UP: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+    pub(crate) static LOOKED_UP: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }

@@ -2,25 +2,26 @@
 
 use std::cmp::Reverse;
 
+use crdt_core::util::sort::LeanSort;
+
 use crate::text::{Cursor, Text};
-use crate::util::sort::LeanSort;
 
 use super::{Placed, Rank};
 
 /// An anchor and its current place.
-pub(in crate::doc) type Edge = (Cursor, Rank);
+pub(crate) type Edge = (Cursor, Rank);
 
 /// A part of a text that the same marks cover throughout.
 #[derive(Debug)]
-pub(in crate::doc) struct Piece<'a> {
-    pub(in crate::doc) start: Edge,
-    pub(in crate::doc) end: Edge,
+pub(crate) struct Piece<'a> {
+    pub(crate) start: Edge,
+    pub(crate) end: Edge,
     /// The marks that cover it, highest priority first.
-    pub(in crate::doc) marks: Vec<Placed<'a>>,
+    pub(crate) marks: Vec<Placed<'a>>,
 }
 
 /// Divides the text between two anchors wherever one of `marks`, which are sorted by start, starts or ends.
-pub(in crate::doc) fn pieces<'a>(marks: &[Placed<'a>], from: Edge, to: Edge, text: &Text) -> Vec<Piece<'a>> {
+pub(crate) fn pieces<'a>(marks: &[Placed<'a>], from: Edge, to: Edge, text: &Text) -> Vec<Piece<'a>> {
     let edges =
         marks.iter().flat_map(|placed| [(placed.mark.start, placed.start), (placed.mark.end, placed.end)]);
     let inside = |(_, rank): &Edge| rank.cmp(&from.1, text).is_gt() && rank.cmp(&to.1, text).is_lt();

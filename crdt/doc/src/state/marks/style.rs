@@ -9,18 +9,19 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::clock::id::Dot;
-use crate::doc::Scalar;
+use crdt_core::Dot;
+
+use crate::Scalar;
 use crate::text::{Cursor, Side, Text};
 
 use super::{Index, Mark, MarkEntry, Placed, Rank};
 
 /// The winning mark of each key, sorted by key. It includes marks that remove their key.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(in crate::doc) struct Style(Vec<MarkEntry>);
+pub(crate) struct Style(Vec<MarkEntry>);
 
 /// The mark with the highest priority for each key.
-pub(in crate::doc) fn winners<'a>(marks: impl Iterator<Item = Placed<'a>>) -> BTreeMap<&'a str, Placed<'a>> {
+pub(crate) fn winners<'a>(marks: impl Iterator<Item = Placed<'a>>) -> BTreeMap<&'a str, Placed<'a>> {
     let mut winners = BTreeMap::new();
     for placed in marks {
         let winner = winners.entry(placed.mark.key.as_str()).or_insert(placed);
@@ -32,12 +33,12 @@ pub(in crate::doc) fn winners<'a>(marks: impl Iterator<Item = Placed<'a>>) -> BT
 }
 
 impl Style {
-    pub(in crate::doc) fn of<'a>(marks: impl Iterator<Item = Placed<'a>>) -> Style {
+    pub(crate) fn of<'a>(marks: impl Iterator<Item = Placed<'a>>) -> Style {
         Style(winners(marks).into_values().map(|placed| (placed.dot, Arc::clone(placed.mark))).collect())
     }
 
     /// Adds a mark, if it has a higher priority than the present one of its key.
-    pub(in crate::doc) fn add(&mut self, placed: &Placed<'_>) {
+    pub(crate) fn add(&mut self, placed: &Placed<'_>) {
         let entry = (placed.dot, Arc::clone(placed.mark));
         match self.0.binary_search_by(|(_, mark)| mark.key.cmp(&placed.mark.key)) {
             Ok(at) if (self.0[at].1.stamp, self.0[at].0) < placed.priority() => self.0[at] = entry,
@@ -47,17 +48,17 @@ impl Style {
     }
 
     /// The marks that give their key a value.
-    pub(in crate::doc) fn shown(&self) -> impl Iterator<Item = &Mark> {
+    pub(crate) fn shown(&self) -> impl Iterator<Item = &Mark> {
         self.0.iter().map(|(_, mark)| &**mark).filter(|mark| mark.shown().is_some())
     }
 
     /// The mark that gives a key its value, if it has one.
-    pub(in crate::doc) fn get(&self, key: &str) -> Option<&Mark> {
+    pub(crate) fn get(&self, key: &str) -> Option<&Mark> {
         let at = self.0.binary_search_by(|(_, mark)| mark.key.as_str().cmp(key)).ok()?;
         Some(&*self.0[at].1).filter(|mark| mark.shown().is_some())
     }
 
-    pub(in crate::doc) fn value(&self, key: &str) -> Option<&Scalar> {
+    pub(crate) fn value(&self, key: &str) -> Option<&Scalar> {
         self.get(key).map(|mark| &mark.value)
     }
 
@@ -69,11 +70,11 @@ impl Style {
 
 /// Where to insert text, and what to do afterwards.
 #[derive(Debug, Default)]
-pub(in crate::doc) struct Insertion {
+pub(crate) struct Insertion {
     /// The deleted character that the text follows; `None` if it follows the previous visible one.
-    pub(in crate::doc) behind: Option<Dot>,
+    pub(crate) behind: Option<Dot>,
     /// The style that must be applied to the text, because no place in the gap has it.
-    pub(in crate::doc) style: Option<Style>,
+    pub(crate) style: Option<Style>,
 }
 
 impl Placed<'_> {
@@ -97,12 +98,12 @@ impl Placed<'_> {
 
 impl Index {
     /// The marks that cover the visible character at `pos`.
-    pub(in crate::doc) fn at<'a>(&'a self, pos: usize, text: &'a Text) -> impl Iterator<Item = Placed<'a>> {
+    pub(crate) fn at<'a>(&'a self, pos: usize, text: &'a Text) -> impl Iterator<Item = Placed<'a>> {
         self.between(Rank::before(pos), Rank::behind(pos + 1), text)
     }
 
     /// The marks that text typed at `pos` gets.
-    pub(in crate::doc) fn typed_at<'a>(
+    pub(crate) fn typed_at<'a>(
         &'a self,
         pos: usize,
         text: &Text,
@@ -116,7 +117,7 @@ impl Index {
 
     /// The style for text that replaces a range: that of its first character, without the marks that do not
     /// grow and end before the range does.
-    pub(in crate::doc) fn style_of_replacement(&self, range: Range<usize>, text: &Text) -> Style {
+    pub(crate) fn style_of_replacement(&self, range: Range<usize>, text: &Text) -> Style {
         let last = Style::of(self.at(range.end - 1, text));
         let stays = |placed: &Placed<'_>| {
             placed.mark.expand().at_end() || last.value(&placed.mark.key) == Some(&placed.mark.value)
@@ -125,12 +126,7 @@ impl Index {
     }
 
     /// Where text typed at `pos` goes. `is_usable` tells whether an edit may refer to a deleted character.
-    pub(in crate::doc) fn insertion(
-        &self,
-        pos: usize,
-        text: &Text,
-        is_usable: impl Fn(Dot) -> bool,
-    ) -> Insertion {
+    pub(crate) fn insertion(&self, pos: usize, text: &Text, is_usable: impl Fn(Dot) -> bool) -> Insertion {
         if !text.hides_before(pos) {
             return Insertion::default();
         }

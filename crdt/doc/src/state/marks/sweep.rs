@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
-use crate::doc::Scalar;
-use crate::util::sort::LeanSort;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Hlc};
+
+use crate::Scalar;
 
 use super::index::Placed;
 
 /// Where in a range marks start and end, and what they say there. `O(m log m)` for `m` marks in all, besides what is
 /// asked on the way.
 #[derive(Clone, Debug)]
-pub(in crate::doc) struct Sweep<'a> {
+pub(crate) struct Sweep<'a> {
     marks: Vec<Placed<'a>>,
     /// Where each mark starts or ends, in order, with the number of the mark.
     edges: Vec<(usize, usize)>,
@@ -28,7 +28,7 @@ pub(in crate::doc) struct Sweep<'a> {
 
 impl<'a> Sweep<'a> {
     /// Starts at the start of a range, with the marks that cover something in it.
-    pub(in crate::doc) fn new(marks: impl Iterator<Item = Placed<'a>>, range: Range<usize>) -> Sweep<'a> {
+    pub(crate) fn new(marks: impl Iterator<Item = Placed<'a>>, range: Range<usize>) -> Sweep<'a> {
         let marks: Vec<Placed<'a>> = marks.filter(|mark| mark.start.pos < mark.end.pos).collect();
         let ends = marks.iter().enumerate().flat_map(|(i, mark)| [(mark.start.pos, i), (mark.end.pos, i)]);
         let mut edges: Vec<(usize, usize)> = ends.collect();
@@ -47,28 +47,28 @@ impl<'a> Sweep<'a> {
     }
 
     /// The current position.
-    pub(in crate::doc) fn at(&self) -> usize {
+    pub(crate) fn at(&self) -> usize {
         self.at
     }
 
-    pub(in crate::doc) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.at >= self.end
     }
 
     /// The attributes of the next characters.
-    pub(in crate::doc) fn shown(&self) -> &BTreeMap<&'a str, &'a Scalar> {
+    pub(crate) fn shown(&self) -> &BTreeMap<&'a str, &'a Scalar> {
         &self.shown
     }
 
     /// The keys of the marks here, with their marks, the winner first.
-    pub(in crate::doc) fn marks(
+    pub(crate) fn marks(
         &self,
     ) -> impl Iterator<Item = (&'a str, impl Iterator<Item = Placed<'a>> + '_)> + '_ {
         self.here.iter().map(|(key, all)| (*key, all.iter().rev().map(|(_, _, mark)| self.marks[*mark])))
     }
 
     /// Moves to where the next mark starts or ends; returns whether the attributes change there.
-    pub(in crate::doc) fn step(&mut self) -> bool {
+    pub(crate) fn step(&mut self) -> bool {
         self.at = self.edges.get(self.crossed).map_or(self.end, |(pos, _)| (*pos).min(self.end));
         !self.is_done() && self.cross()
     }
@@ -106,7 +106,7 @@ impl<'a> Sweep<'a> {
 }
 
 /// The parts of a range in which a key has a value, sorted; adjoining parts with equal values are merged.
-pub(in crate::doc) fn runs<'a>(
+pub(crate) fn runs<'a>(
     marks: impl Iterator<Item = Placed<'a>>,
     range: Range<usize>,
     key: &str,

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use crdt_core::{Dot, Hlc, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
-use crate::doc::path::Path;
-use crate::doc::{Change, Expand, Patch, Scalar, TextMut, UndoManager, UndoOptions};
+use crate::path::Path;
 use crate::text::{Cursor, Extent, Side, TextPatch};
-use crate::{Doc, Dot, Hlc, ReplicaId, Replicated, VersionVector};
+use crate::{Change, Doc, Expand, Patch, Scalar, TextMut, UndoManager, UndoOptions};
 
 use super::Index;
 use super::index::LOOKED_UP;

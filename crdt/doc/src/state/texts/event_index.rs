@@ -1,8 +1,8 @@
 //! [`EventIndex`]: finds the texts that some events have edited.
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::util::sort::LeanSort;
-use crate::util::sorted_map::SortedMap;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::{Dot, ReplicaId, Span};
 
 /// Records each event at which a replica turned to another text. Until its next entry, the replica's events edit
 /// either that text or no indexed text at all. Typing on in one text therefore adds nothing.

@@ -1,6 +1,6 @@
 //! [`PathOrder`]: the numbers of a document's texts, sorted by path.
 
-use crate::doc::path::Path;
+use crate::path::Path;
 use crate::text::small;
 
 use super::Entry;

@@ -7,14 +7,14 @@
 
 use std::sync::OnceLock;
 
+use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::{Dot, ReplicaId, Span};
 use smallvec::SmallVec;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::text::core::Core;
 use crate::text::draft::Draft;
 use crate::text::oplog::MAX_ENTRY_LEN;
 use crate::text::oplog::op::Op;
-use crate::util::sorted_map::SortedMap;
 
 use super::{Either, Flat, Location, MAX_SHORT};
 

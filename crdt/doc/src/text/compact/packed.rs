@@ -7,8 +7,9 @@
 use std::iter::from_fn;
 use std::sync::OnceLock;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, ReplicaId, Span};
+
 use crate::text::core::Core;
 use crate::text::draft::edits::{put, take};
 use crate::text::gc::history::{self, Piece};

@@ -1,8 +1,8 @@
 //! Compares the compact representations with the full CRDT.
 
+use crdt_core::{Dot, ReplicaId, Span};
 use proptest::prelude::*;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::graph::{EventGraph, StoredGraph};
 use crate::text::representation::Representation;
 use crate::text::{Extent, Text};

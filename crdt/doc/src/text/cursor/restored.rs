@@ -7,9 +7,9 @@
 //! The replacement of a single character is also inserted directly behind its tombstone. It is recognized by
 //! the fact that its author's previous event deleted that character.
 
+use crdt_core::{Dot, Span};
 use smallvec::SmallVec;
 
-use crate::clock::id::{Dot, Span};
 use crate::text::Text;
 use crate::text::core::Core;
 use crate::text::gc::erase::ERASED;

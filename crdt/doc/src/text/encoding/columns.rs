@@ -5,8 +5,9 @@
 //! insertion whose neighbours are adjacent at that time. The columns contain no text. The file stores the
 //! visible text and the deleted text separately, both in text order.
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::codec::{DecodeError, Reader, Writer};
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{Dot, ReplicaId, Span};
+
 use crate::graph::LinearOrder;
 
 use super::replay::Replay;

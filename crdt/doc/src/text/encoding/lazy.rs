@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
+use crdt_core::codec::{DecodeError, Reader};
+use crdt_core::{ReplicaId, Span};
 use smallvec::SmallVec;
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::codec::compress::Compressed;
-use crate::codec::{DecodeError, Reader};
+use crate::compress::Compressed;
 use crate::graph::StoredGraph;
 
 use super::columns;

@@ -5,15 +5,17 @@
 //! deleted together. Replaying an operation shows or hides parts, and a position is a prefix sum over the
 //! parts.
 
-use crate::clock::id::Dot;
+use crdt_core::Dot;
+
 use crate::graph::Turn;
+
+use crdt_core::util::sort::LeanSort;
 
 use super::runs::FenwickTree;
 use crate::text::core::Core;
 use crate::text::oplog::op::Op;
 use crate::text::sequence::chunk::{Id, by_number};
 use crate::text::sequence::redeleted::Redeleted;
-use crate::util::sort::LeanSort;
 
 /// A text at some point in its history.
 pub(in crate::text) struct Replay<'a> {

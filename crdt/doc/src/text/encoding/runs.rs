@@ -5,15 +5,16 @@
 //! than the ids of its neighbours. The decoder inserts the runs in the same order, splitting earlier ones as
 //! needed. Which characters are deleted is stored separately, in text order.
 
-use crate::clock::id::{ReplicaId, Span};
-use crate::codec::{DecodeError, Reader, Writer};
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{ReplicaId, Span};
+
+use crdt_core::util::sort::LeanSort;
 
 use crate::text::core::Core;
 use crate::text::gc::history::{MAX_PIECE, Piece};
 use crate::text::rope::btree::BTree;
 use crate::text::rope::metrics::{Extent, Unit};
 use crate::text::sequence::chunk::Id;
-use crate::util::sort::LeanSort;
 
 /// A run of characters as it was inserted, before others were inserted into it.
 #[derive(Clone, Copy, Debug)]
@@ -284,8 +285,9 @@ impl FenwickTree {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Doc;
     use crate::text::gc::history;
-    use crate::{Doc, Replicated};
+    use crdt_core::Replicated;
     use proptest::prelude::*;
 
     proptest! {
@@ -339,10 +341,10 @@ mod tests {
                 let mut w = Writer::new();
                 encode(&core, &pieces, &replicas, &mut w);
                 let read = decode(&spans, &mut Reader::new(&w.into_body(), &[])).unwrap();
-                let names = |pieces: &[Piece], dot: &dyn Fn(Id) -> crate::Dot| -> Vec<_> {
+                let names = |pieces: &[Piece], dot: &dyn Fn(Id) -> crdt_core::Dot| -> Vec<_> {
                     pieces.iter().map(|piece| (dot(piece.first), piece.len, piece.deleted, piece.follows)).collect()
                 };
-                let dot = |id: Id| crate::Dot::new(replicas[id.replica as usize], id.seq);
+                let dot = |id: Id| crdt_core::Dot::new(replicas[id.replica as usize], id.seq);
                 prop_assert_eq!(names(&read, &dot), names(&pieces, &|id| core.dot(id)));
             }
         }

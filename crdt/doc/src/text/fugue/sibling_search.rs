@@ -111,8 +111,8 @@ impl Core {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::id::{Dot, ReplicaId};
     use crate::text::oplog::op::Op;
+    use crdt_core::{Dot, ReplicaId};
 
     type Written = (Dot, Op<'static>);
 

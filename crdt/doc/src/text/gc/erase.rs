@@ -5,9 +5,9 @@
 
 use std::borrow::Cow;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, Span, VersionVector};
+
 use crate::text::Text;
 use crate::text::compact::Compact;
 use crate::text::core::Core;

@@ -9,10 +9,11 @@
 //! collected character that now precedes it. That is enough, because every future author has seen all
 //! collected characters.
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{DecodeError, Reader, Writer};
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
+
+use crdt_core::util::sort::LeanSort;
 
 use super::tombstones;
 use crate::text::core::Core;
@@ -24,7 +25,6 @@ use crate::text::rope::metrics::{Extent, byte_of_char};
 use crate::text::sequence::Sequence;
 use crate::text::sequence::chunk::Id;
 use crate::text::sequence::redeleted::Redeleted;
-use crate::util::sort::LeanSort;
 
 /// The garbage collection horizon of a text, and what is kept about the characters below it.
 #[derive(Clone, Debug, Default)]

@@ -13,9 +13,9 @@
 //! insertion are then adjacent on all replicas, whatever each has dropped. Tombstones that a remaining
 //! operation or a mark refers to are kept as well.
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::codec::{DecodeError, Reader, Writer};
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, Span};
 
 use super::history::{self, Piece};
 use crate::text::Text;

@@ -1,12 +1,12 @@
 //! Reconstructs a text as it was at a past version.
 
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
+use crdt_core::{Dot, Span, VersionVector};
+
+use crdt_core::util::sort::LeanSort;
 
 use crate::text::Text;
 use crate::text::core::Core;
 use crate::text::sequence::chunk::Id;
-use crate::util::sort::LeanSort;
 
 impl Text {
     /// Returns the text as it was at `version`; `None` if any of the document's history has been

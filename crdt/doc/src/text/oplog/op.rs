@@ -1,9 +1,8 @@
 //! [`Op`]: a text operation as it is sent in a delta, and its encoding. It uses full ids, and borrows its text.
 
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::{Dot, Span};
 use smallvec::SmallVec;
-
-use crate::clock::id::{Dot, Span};
-use crate::codec::{DecodeError, Reader, Writer};
 
 use super::MAX_ENTRY_LEN;
 use crate::text::rope::metrics::{byte_from_end, byte_of_char};

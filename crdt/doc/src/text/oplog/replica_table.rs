@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::id::{Dot, ReplicaId};
+use crdt_core::{Dot, ReplicaId};
 
 use crate::text::sequence::chunk::Id;
 

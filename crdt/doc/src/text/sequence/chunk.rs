@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
+use crdt_core::util::sort::LeanSort;
 use smallvec::SmallVec;
 
 use crate::text::rope::metrics::Extent;
 use crate::text::rope::view::byte_in;
-use crate::util::sort::LeanSort;
 
 /// The id of a character: its replica's index in the text's replica table, and its sequence number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

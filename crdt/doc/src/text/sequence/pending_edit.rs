@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use crate::clock::id::Dot;
+use crdt_core::Dot;
 
 use super::Place;
 use super::chunk::{Id, MAX_BYTES, Spot, small};

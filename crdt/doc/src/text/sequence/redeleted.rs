@@ -61,7 +61,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::{Delta, Doc, ReplicaId, Replicated, VersionVector};
+    use crate::Doc;
+    use crdt_core::{Delta, ReplicaId, Replicated, VersionVector};
     use proptest::prelude::*;
 
     proptest! {

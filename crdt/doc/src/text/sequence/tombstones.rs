@@ -3,13 +3,14 @@
 
 use std::cmp::Ordering;
 
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, Span};
+
+use crdt_core::util::sort::LeanSort;
 
 use super::chunk::Id;
 use super::pending_edit::PendingEdit;
 use crate::text::Text;
-use crate::util::sort::LeanSort;
 
 impl Text {
     /// Which of two characters comes first, deleted or not; `None` if one is not in this text. `O(log n)`.
@@ -111,7 +112,8 @@ impl Text {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Doc, Dot, ReplicaId, Replicated, VersionVector};
+    use crate::Doc;
+    use crdt_core::{Dot, ReplicaId, Replicated, VersionVector};
     use proptest::prelude::*;
 
     fn id(n: u128) -> ReplicaId {

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, VersionVector};
+
 use super::{Entry, Form, OpaqueLog, wire};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId};
-use crate::clock::version::VersionVector;
-use crate::delta::{ApplyError, Delta};
 
 /// The part of a delta that can be delivered now.
 pub(super) struct Plan {

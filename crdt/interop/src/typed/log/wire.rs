@@ -1,11 +1,9 @@
 //! The body of a delta of an [`OpaqueLog`](super::OpaqueLog); `docs/formats.md` specifies it.
 
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader};
+use crdt_core::{Delta, Dot, Hlc, ReplicaId, Span, VersionVector, delta};
+
 use super::{Entry, Form};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader};
-use crate::delta::{self, Delta};
 use crate::typed::is_valid_type_name;
 
 const FORMAT: u8 = 1;

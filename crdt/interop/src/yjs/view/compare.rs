@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, Span, VersionVector};
+
 use super::super::block::{Content, Kind, Parent};
 use super::{Piece, View};
-use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
-use crate::clock::version::VersionVector;
 
 /// Visible content, without its ids.
 #[derive(PartialEq)]

@@ -1,9 +1,10 @@
 //! A Yjs document as plain data that includes the formatting of its texts, and has XML split into blocks.
 
+use crdt_doc::{Scalar, Value};
+
 use super::super::YjsDoc;
 use super::View;
 use super::tree::{Class, Node, Part};
-use crate::doc::{Scalar, Value};
 
 impl YjsDoc {
     pub(crate) fn rich_value(&self) -> Value {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use crate::doc::{Scalar, Value};
+use crdt_doc::{Scalar, Value};
 
 use super::super::block::number;
 use super::tree::{Class, Marks, Node, Part};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::id::Dot;
-use crate::codec::Reader;
-use crate::doc::{Scalar, Value};
+use crdt_core::Dot;
+use crdt_core::codec::Reader;
+use crdt_doc::{Scalar, Value};
 
 use super::super::block::{Content, Kind, Parent, any};
 use super::{Piece, View};

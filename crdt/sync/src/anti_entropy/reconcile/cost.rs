@@ -1,8 +1,8 @@
 //! Simulates reconciliation without a network, to measure its cost.
 
 use super::{Index, Item, answer};
-use crate::sync::anti_entropy::sketch::{Estimate, Sketch, cells_for, decode, more_cells};
-use crate::sync::frame::{Digest, Frame};
+use crate::anti_entropy::sketch::{Estimate, Sketch, cells_for, decode, more_cells};
+use crate::frame::{Digest, Frame};
 
 /// The cost for two repositories to find their differences.
 ///
@@ -113,8 +113,8 @@ fn digest(estimate: Option<Estimate>) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sync::anti_entropy::reconcile::VersionHash;
-    use crate::sync::{DocId, Fleet, Kind, Lane};
+    use crate::anti_entropy::reconcile::VersionHash;
+    use crate::{DocId, Fleet, Kind, Lane};
 
     /// A hundred documents of a million in eight lanes, compared by two daemons of a fleet. With cells in
     /// their earlier form, nearly each time some lane had too few of them. Equal documents cancel out, so
@@ -127,7 +127,7 @@ mod tests {
                 let doc: DocId = format!("doc-{time}-{n}").parse().unwrap();
                 let sides = lanes[usize::from(Lane::of(&doc, 8))].iter_mut();
                 for (seq, side) in (1..).zip(sides) {
-                    let version = [(crate::ReplicaId::from_u128(1), seq)].into_iter().collect();
+                    let version = [(crdt_core::ReplicaId::from_u128(1), seq)].into_iter().collect();
                     side.add(Item::new(&doc, Kind::DOC, VersionHash::of(&version)));
                 }
             }

@@ -1,4 +1,4 @@
-//! The storage of an [`Index`](crate::sync::reconcile::Index): a trie of the documents in memory, and a total
+//! The storage of an [`Index`](crate::reconcile::Index): a trie of the documents in memory, and a total
 //! for each bucket of those that are only on disk.
 
 use std::collections::{BTreeMap, btree_map};
@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::{Item, LEAF, MAX_DEPTH, fold, nibble, part};
-use crate::sync::docs::catalogue::{self, Catalogue};
+use crate::docs::catalogue::{self, Catalogue};
 
 /// Documents that are only on disk: a total for each prefix of [`PART_DEPTH`] nibbles, by the first place
 /// with it.
@@ -74,8 +74,8 @@ impl OnDisk {
 }
 
 /// The number of documents in a range, and a sum over them by which two repositories are compared. If a store
-/// keeps the total of each [part](crate::sync::DocId::part), its node need not read every document when it
-/// [starts](crate::sync::Node::park_all).
+/// keeps the total of each [part](crate::DocId::part), its node need not read every document when it
+/// [starts](crate::Node::park_all).
 ///
 /// ```
 /// use crdt::sync::Kind;

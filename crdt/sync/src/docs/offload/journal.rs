@@ -4,8 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::clock::version::VersionVector;
-use crate::delta::{Delta, Replicated};
+use crdt_core::{Delta, Replicated, VersionVector};
 
 /// Without a store, this many deltas are merged into one: a keystroke takes far more memory on its own.
 const MERGE_AFTER: usize = 64;
