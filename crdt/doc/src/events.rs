@@ -382,7 +382,6 @@ impl Subscribers {
         Subscription { _listener: listener }
     }
 
-    #[cfg(feature = "sync")]
     fn contains(&self, subscription: &Subscription) -> bool {
         self.all
             .iter()
@@ -390,7 +389,6 @@ impl Subscribers {
     }
 
     /// Adds the listeners of `earlier` in front of these.
-    #[cfg(feature = "sync")]
     fn prepend(&mut self, earlier: &Subscribers) {
         self.all.splice(..0, earlier.all.iter().filter(|listener| listener.strong_count() > 0).cloned());
     }
