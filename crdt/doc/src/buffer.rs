@@ -1,7 +1,5 @@
 //! [`DeltaBuffer`]: holds deltas that arrive before the events that they depend on.
 
-pub(super) mod dependencies;
-
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
@@ -14,7 +12,7 @@ use crdt_core::{Applied, ApplyError, Delta, Dot, Replicated, Span, VersionVector
 /// applies it as soon as they have arrived. Use one buffer for each document. It lives in memory only, and
 /// its deltas are not part of the document's version.
 ///
-/// Each waiting delta is indexed by an event that it lacks, so `n` deltas for a [`Doc`](super::Doc) take
+/// Each waiting delta is indexed by an event that it lacks, so `n` deltas for a [`Doc`](crate::Doc) take
 /// `O(n log n)` on top of applying them, in any order. Other [`Replicated`] types work too. If such a type
 /// does not report all [`dependencies`](Replicated::dependencies) of a delta, that delta is tried again
 /// whenever the document has advanced.

@@ -1,8 +1,10 @@
-//! Finds the conflicts that [`Doc::conflicts`] and [`Change::conflicts`] report.
+//! Finds the conflicts that [`Doc::conflicts`](crate::Doc::conflicts) and
+//! [`Change::conflicts`](crate::Change::conflicts) report.
 //!
 //! This file covers registers, moves, and edits that survive a concurrent removal. `conflicts/marks.rs`
 //! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
-//! and `conflicts/deleted_key.rs` covers deleted and replaced keys.
+//! and `conflicts/deleted_key.rs` covers deleted and replaced keys. `conflicts/contested.rs` finds
+//! those of one change.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
 //! merges. A removal leaves only an entry in the removal log. An edit is known to have survived a removal if
@@ -10,12 +12,14 @@
 //!
 //! [`Change::conflicts`]: super::Change::conflicts
 
+pub(crate) mod contested;
 mod deleted_key;
-pub(super) mod marks;
-pub(super) mod removed_parent;
-pub(super) mod removers;
+mod marks;
+mod removed_parent;
+mod removers;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crdt_core::context::DotRanges;
 use crdt_core::dots::{DotSet, DotStore, RemovalLog};
@@ -25,40 +29,59 @@ use crdt_core::tree::Parent;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc, Span};
 
+use crate::change::{Candidate, Conflict, Rule};
+use crate::recorder::{Moved, Recorder};
+use crate::state::State;
+use crate::state::container::Container;
+use crate::state::list::List;
+use crate::state::marks::{MarkChanges, Placed};
+use crate::state::path::{ContainerType, Path};
+use crate::state::tree::TreeState;
 use crate::text::Text;
+use crate::value::{Scalar, id_of};
+use removers::Removers;
 
-use super::events::recorder::Recorder;
-use super::events::{Candidate, Conflict, Rule};
-use super::path::{ContainerType, Path};
-use super::state::container::Container;
-use super::state::list::List;
-use super::state::tree::TreeState;
-use super::{Doc, Scalar};
-
-/// The elements or nodes that a merge moved in one list or tree, and the nodes whose moves were ignored
-/// before it because they formed a cycle.
-#[derive(Clone, Default, Debug)]
-pub(super) struct Moved {
-    pub(super) placed: BTreeSet<Dot>,
-    pub(super) gave_way: BTreeSet<Dot>,
+/// Finds the conflicts in a state.
+#[derive(Debug)]
+pub(crate) struct ConflictFinder<'a> {
+    state: &'a State,
+    /// An index of the removal log, which may be out of date.
+    removers: Option<&'a Removers>,
 }
 
-impl Doc {
+impl ConflictFinder<'_> {
+    /// All conflicts that no later edit has resolved, sorted by path.
+    pub(crate) fn all(&self) -> Vec<Conflict> {
+        let mut found = Vec::new();
+        self.state.root().walk(&Path::default(), &mut |parent, _, key, container| {
+            let path = parent.child(key.clone());
+            found.extend(self.move_conflicts(&path, container, None));
+            found.extend(self.removed_node_conflicts(&path, container));
+            found.extend(self.leaf_conflicts(&path, container, None));
+            true
+        });
+        for path in self.state.marked_texts() {
+            let len = self.state.texts().get(path).map_or(0, Text::len);
+            found.extend(self.mark_conflicts(path, 0..len).into_iter().map(|(conflict, _)| conflict));
+        }
+        found.extend(self.removal_conflicts(&contested_dots(self.state.removals())).0);
+        found.extend(self.removed_element_conflicts());
+        found.extend(self.deleted_key_conflicts());
+        sort_by_path(&mut found);
+        found
+    }
+
     /// The conflicts that a recorded transaction or merge created, sorted by path, and those of the `contested`
     /// dots that may lead to more reports later.
-    pub(super) fn new_conflicts(
-        &self,
-        recorder: &Recorder,
-        contested: &DotRanges,
-    ) -> (Vec<Conflict>, DotRanges) {
+    fn new_conflicts(&self, recorder: &Recorder, contested: &DotRanges) -> (Vec<Conflict>, DotRanges) {
         let mut conflicts = Vec::new();
         for path in recorder.touched() {
-            if let Some(container) = self.container(path.keys()) {
-                conflicts.extend(self.leaf_conflicts(path, container, Some(&recorder.new_events)));
+            if let Some(container) = self.state.container(path.keys()) {
+                conflicts.extend(self.leaf_conflicts(path, container, Some(recorder.new_events())));
             }
         }
-        for (path, moved) in &recorder.moved {
-            if let Some(container) = self.container(path.keys()) {
+        for (path, moved) in recorder.moved() {
+            if let Some(container) = self.state.container(path.keys()) {
                 conflicts.extend(self.move_conflicts(path, container, Some(moved)));
             }
         }
@@ -73,9 +96,29 @@ impl Doc {
         (conflicts, unsettled)
     }
 
+    /// The conflicts of marks in a range of the text at a path, each with the events that made the marks.
+    fn mark_conflicts(&self, path: &Path, range: Range<usize>) -> Vec<(Conflict, BTreeSet<Dot>)> {
+        let found = self.state.texts().get(path).zip(self.state.marks_of(path)).zip(self.state.pointer(path));
+        found.map_or_else(Vec::new, |(text, pointer)| {
+            marks::conflicts(&pointer, text, self.state.graph(), range)
+        })
+    }
+
+    /// The conflicts that new marks of the text at a path have with others.
+    fn new_mark_conflicts(&self, path: &Path, changes: &MarkChanges) -> Vec<Conflict> {
+        let Some(text) = self.state.texts().get(path) else { return Vec::new() };
+        let placed: Vec<Placed<'_>> =
+            changes.added.iter().filter_map(|made| Placed::new(made, text)).collect();
+        let from = placed.iter().map(|placed| placed.start.pos).min().unwrap_or_default();
+        let to = placed.iter().map(|placed| placed.end.pos).max().unwrap_or_default();
+        let is_new = |dots: &BTreeSet<Dot>| placed.iter().any(|placed| dots.contains(&placed.dot));
+        let found = self.mark_conflicts(path, from..to).into_iter();
+        found.filter(|(_, dots)| is_new(dots)).map(|(conflict, _)| conflict).collect()
+    }
+
     /// The conflicts in a register, disable-wins flag or remove-wins set. With `new_events`, conflicts
     /// between adding and removing are only reported if they involve one of those events.
-    pub(super) fn leaf_conflicts(
+    fn leaf_conflicts(
         &self,
         path: &Path,
         container: &Container,
@@ -87,7 +130,7 @@ impl Doc {
                 if register
                     .candidates()
                     .all(|(_, _, value)| matches!(value, Scalar::Str(s) if s.is_empty()))
-                    && self.is_kept_text(&path.beside(ContainerType::Text)) =>
+                    && self.state.is_kept_text(&path.beside(ContainerType::Text)) =>
             {
                 Vec::new()
             }
@@ -128,17 +171,12 @@ impl Doc {
             |value: &Scalar, dot: Dot| Candidate { value: value.clone(), author: dot.replica, stamp: None };
         let losers: Vec<Candidate> = added.iter().rev().map(|(dot, ())| of(&of_added, dot)).collect();
         let winner = of(&of_removed, removed.iter().next_back().filter(|_| !losers.is_empty())?.0);
-        let path = self.pointer(path)?;
+        let path = self.state.pointer(path)?;
         Some(Conflict { path, mark: None, item: None, rule: Rule::RemovalWins, winner, losers })
     }
 
     /// The conflicts of moves in the list or tree at a path; with `moved`, only the new ones.
-    pub(super) fn move_conflicts(
-        &self,
-        path: &Path,
-        container: &Container,
-        moved: Option<&Moved>,
-    ) -> Vec<Conflict> {
+    fn move_conflicts(&self, path: &Path, container: &Container, moved: Option<&Moved>) -> Vec<Conflict> {
         match container {
             Container::List(list) => {
                 let all = || list.moved().collect();
@@ -162,7 +200,7 @@ impl Doc {
 
     fn list_conflict(&self, path: &Path, list: &List, element: Dot) -> Option<Conflict> {
         let moves = list.moves(element).filter(|moves| moves.candidates().nth(1).is_some())?;
-        let order: &Text = self.texts.get(path)?;
+        let order: &Text = self.state.texts().get(path)?;
         list.place(order, element).filter(|(_, here)| *here)?;
         let index = |slot: &Dot| list.index_of(order, *slot).map_or(Scalar::Null, |i| Scalar::from(i as i64));
         self.last_writer_conflict(path, Some(element), candidates(moves, index))
@@ -189,7 +227,7 @@ impl Doc {
         let winner = moved(by, at, tree.parent_of(node)?);
         let losers = vec![moved(dot, stamp, wanted)];
         Some(Conflict {
-            path: self.pointer(path)?,
+            path: self.state.pointer(path)?,
             mark: None,
             item: Some(node),
             rule: Rule::Circle,
@@ -208,37 +246,19 @@ impl Doc {
         if losers.is_empty() {
             return None;
         }
-        Some(Conflict { path: self.pointer(path)?, mark: None, item, rule: Rule::Later, winner, losers })
-    }
-
-    /// The contested dots that a merge may have affected. Besides the newly contested ones, these include
-    /// dots removed by a write that was hidden before and is visible now.
-    pub(super) fn contested_in(&mut self, recorder: &Recorder) -> DotRanges {
-        let mut contested = recorder.contested.clone();
-        if let Some(known) = self.observers.contested().filter(|known| !known.is_empty()) {
-            for path in recorder.touched() {
-                let Some(container) = self.container(path.keys()) else { continue };
-                for (dot, _) in shown_by(container, recorder.members(path)) {
-                    contested
-                        .extend(&self.removals.of(dot).map(|ended| ended.meet(known)).unwrap_or_default());
-                }
-            }
-        }
-        if !contested.is_empty() || self.has_lost_elements(recorder) {
-            self.observers.index_removals(&self.removals, self.graph.version());
-        }
-        if let Some(known) = self.observers.contested().filter(|known| !known.is_empty()) {
-            // If an edit meets one more removal, all of its removals are reported.
-            for (edit, _) in self.edits_and_removals(&contested, &mut DotRanges::new()).into_keys() {
-                contested.extend(&self.removals.of(edit).map(|ended| ended.meet(known)).unwrap_or_default());
-            }
-        }
-        contested
+        Some(Conflict {
+            path: self.state.pointer(path)?,
+            mark: None,
+            item,
+            rule: Rule::Later,
+            winner,
+            losers,
+        })
     }
 
     /// Finds the edits that survived a concurrent removal. Also returns the `contested` dots that may lead to
     /// more reports.
-    pub(super) fn removal_conflicts(&self, contested: &DotRanges) -> (Vec<Conflict>, DotRanges) {
+    fn removal_conflicts(&self, contested: &DotRanges) -> (Vec<Conflict>, DotRanges) {
         let mut unsettled = DotRanges::new();
         let mut found: BTreeMap<Dot, Vec<Dot>> = BTreeMap::new();
         for ((edit, removal), both) in self.edits_and_removals(contested, &mut unsettled) {
@@ -250,7 +270,10 @@ impl Doc {
             let lost = if path.is_flag() { Scalar::from(false) } else { Scalar::Null };
             let of = |dot: &Dot| Candidate { value: lost.clone(), author: dot.replica, stamp: None };
             Some(Conflict {
-                path: self.pointer(&path).filter(|_| self.is_in_view(&path) && !self.is_overridden(&path))?,
+                path: self
+                    .state
+                    .pointer(&path)
+                    .filter(|_| self.state.is_in_view(&path) && !self.state.is_overridden(&path))?,
                 mark: None,
                 item: None,
                 rule: Rule::EditStays,
@@ -263,11 +286,13 @@ impl Doc {
 
     /// The entries of the removal log that name any of these dots. Scans the log unless its index is current.
     fn removals_naming(&self, dots: &DotRanges) -> Vec<(Dot, &DotRanges)> {
-        match self.observers.removers().filter(|index| index.is_current(self.graph.version())) {
-            Some(index) => {
-                index.of(dots).into_iter().filter_map(|by| Some((by, self.removals.of(by)?))).collect()
-            }
-            None => self.removals.iter().filter(|(_, ended)| ended.intersects(dots)).collect(),
+        match self.removers.filter(|index| index.is_current(self.state.version())) {
+            Some(index) => index
+                .of(dots)
+                .into_iter()
+                .filter_map(|by| Some((by, self.state.removals().of(by)?)))
+                .collect(),
+            None => self.state.removals().iter().filter(|(_, ended)| ended.intersects(dots)).collect(),
         }
     }
 
@@ -302,15 +327,15 @@ impl Doc {
             }
             open.push((span, by));
         }
-        let is_removal = |by: Dot| !self.removals.removed().contains(by);
-        pairs.retain(|(edit, removal), _| is_removal(*removal) && !self.graph.saw(*edit, *removal));
+        let is_removal = |by: Dot| !self.state.removals().removed().contains(by);
+        pairs.retain(|(edit, removal), _| is_removal(*removal) && !self.state.graph().saw(*edit, *removal));
         pairs
     }
 
     /// The innermost container that holds the value written by an event.
-    pub(super) fn leaf_of(&self, event: Dot) -> Option<(Path, &Container)> {
+    fn leaf_of(&self, event: Dot) -> Option<(Path, &Container)> {
         let events: DotRanges = core::iter::once(Span::from(event)).collect();
-        let (mut path, mut children) = (Path::default(), &self.root);
+        let (mut path, mut children) = (Path::default(), self.state.root());
         loop {
             let key = children.keys_within(&events).into_iter().next()?;
             let container = children.get(&key)?;
@@ -323,7 +348,7 @@ impl Doc {
     }
 
     /// What an event wrote, as conflicts report it.
-    pub(super) fn written_by(&self, event: Dot) -> Option<Scalar> {
+    fn written_by(&self, event: Dot) -> Option<Scalar> {
         self.shown_of(event).map(|(_, value)| value)
     }
 
@@ -388,17 +413,17 @@ fn moved(dot: Dot, stamp: Hlc, parent: Parent) -> Candidate {
     let value = match parent {
         Parent::Root => Scalar::from("top"),
         Parent::Trash => Scalar::Null,
-        Parent::Node(node) => Scalar::from(super::state::tree::id_of(node)),
+        Parent::Node(node) => Scalar::from(id_of(node)),
     };
     Candidate { value, author: dot.replica, stamp: Some(stamp) }
 }
 
 /// All dots that more than one event has removed. Scans the removal log.
-pub(super) fn contested_dots(removals: &RemovalLog) -> DotRanges {
+fn contested_dots(removals: &RemovalLog) -> DotRanges {
     RemovalLog::default().ended_twice(&DotRanges::new(), removals)
 }
 
 /// Sorts conflicts by path, keeping the order of those with the same path.
-pub(super) fn sort_by_path(conflicts: &mut [Conflict]) {
+fn sort_by_path(conflicts: &mut [Conflict]) {
     conflicts.lean_sort_by(|a, b| a.path.cmp(&b.path));
 }

@@ -11,13 +11,13 @@
 #[cfg(feature = "serde")]
 mod error;
 #[cfg(feature = "serde")]
-pub(super) mod hydrate;
+pub(crate) mod hydrate;
 #[cfg(feature = "json")]
 mod json;
 #[cfg(feature = "serde")]
-pub(super) mod node;
+pub(crate) mod node;
 #[cfg(feature = "serde")]
-pub(super) mod serialize;
+pub(crate) mod serialize;
 
 #[cfg(feature = "serde")]
 pub use error::{ValueError, ValueErrorKind};

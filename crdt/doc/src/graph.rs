@@ -32,7 +32,7 @@ use crate::compress::Compressed;
 
 pub(crate) use ancestry::Ancestry;
 pub(crate) use horizon::Horizon;
-use horizon::Sightings;
+pub(crate) use horizon::Sightings;
 use landmarks::Landmarks;
 pub(crate) use linear_order::{LinearOrder, Turn};
 

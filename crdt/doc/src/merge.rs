@@ -5,8 +5,7 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `diff.rs` | computes the delta between two versions |
-//! | `split.rs` | finds the versions at which a large delta may be divided |
+//! | `diff.rs` | computes the delta between two versions, and where a large one may be divided |
 //! | `validate.rs` | checks that a delta fits the document |
 //! | `causality.rs` | checks that text edits refer only to characters that their author had seen |
 //! | `screen.rs` | keeps a client's delta from changing events that are here already |
@@ -14,68 +13,95 @@
 //! | `run_index.rs` | finds the runs of a delta's events in which a text was edited |
 //! | `clock_skew.rs` | holds back events whose timestamps are too far in the future |
 
-mod causality;
-mod clock_skew;
-mod contradiction;
-mod diff;
+pub(crate) mod causality;
+pub(crate) mod clock_skew;
+pub(crate) mod contradiction;
+pub(crate) mod diff;
 mod run_index;
-mod screen;
-mod split;
-pub(super) mod validate;
+pub(crate) mod screen;
+pub(crate) mod validate;
 
 use std::collections::BTreeMap;
 
 use crdt_core::context::{CausalContext, DotRanges};
-use crdt_core::dots::{Changes, DotStore};
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Span};
 use smallvec::SmallVec;
 
+use crate::encoding::delta::{SHALLOW, Source, StateDelta, decode, deletes, in_order};
+use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
 use crate::graph::{Ancestry, GraphError};
-use crate::text::{Ops, Text};
-
-use super::encoding::delta::{StateDelta, decode, deletes, in_order};
-use super::encoding::snapshot::is_snapshot;
-use super::path::{ContainerType, Key, Path};
-use super::state::container::{Children, Container};
-use super::state::marks::{MarkChanges, Marks};
-use super::{Doc, Origin, read};
+use crate::observers::Observers;
+use crate::state::State;
+use crate::state::container::{Container, for_each_touched};
+use crate::state::marks::{MarkChanges, Marks};
+use crate::state::path::{ContainerType, Path};
+use crate::text::Ops;
+use clock_skew::ClockLimit;
+use diff::Diff;
 use run_index::RunIndex;
-use validate::{Source, UNKNOWN_ANCHOR};
+use validate::{UNKNOWN_ANCHOR, Validator, validate_spans};
 
-impl Doc {
+/// Applies deltas to a state, and tells its observers.
+#[derive(Debug)]
+pub(crate) struct Merge<'a> {
+    state: &'a mut State,
+    observers: &'a mut Observers,
+    /// Caches which events the authors of recent deltas had seen, for the causality check.
+    ancestry: &'a mut Ancestry,
+}
+
+/// Applies a delta that was accepted before, such as a step of a history.
+pub(crate) fn apply_stored(
+    state: &mut State,
+    observers: &mut Observers,
+    delta: &Delta,
+) -> Result<Applied, ApplyError> {
+    Merge::new(state, observers, &mut Ancestry::default()).apply(delta, u64::MAX, Source::Storage)
+}
+
+impl<'a> Merge<'a> {
+    #[inline]
+    pub(crate) fn new(
+        state: &'a mut State,
+        observers: &'a mut Observers,
+        ancestry: &'a mut Ancestry,
+    ) -> Self {
+        Merge { state, observers, ancestry }
+    }
+
     /// Validates a delta or snapshot and joins it into the document. Fails if a new event has a timestamp after
     /// `latest_ms`.
-    pub(super) fn apply_from(
+    pub(crate) fn apply(
         &mut self,
         delta: &Delta,
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
         if is_snapshot(delta) {
-            self.validate_spans(&delta.spans)?;
+            validate_spans(self.state, &delta.spans)?;
             return self.apply_snapshot(delta, latest_ms, source);
         }
-        if delta.is_known_to(self.graph.version()) {
+        if delta.is_known_to(self.state.version()) {
             return Ok(Applied::default());
         }
 
         // Decode and validate. The content of the document does not change here.
-        self.validate_spans(&delta.spans)?;
+        validate_spans(self.state, &delta.spans)?;
         let table: SmallVec<[ReplicaId; 4]> = delta.replicas().collect();
         let body = decode(delta, &table)?;
-        let ordered = self.graph.order(&delta.spans, &body.parents).map_err(|error| match error {
+        let ordered = self.state.graph().order(&delta.spans, &body.parents).map_err(|error| match error {
             GraphError::Missing => ApplyError::Missing,
             GraphError::Cycle => ApplyError::Refused("the dependencies of the events form a cycle"),
             GraphError::Late => ApplyError::Late,
         })?;
-        let seen = self.graph.check_horizon(&ordered, &body.parents).map_err(|_| ApplyError::Late)?;
+        let seen = self.state.check_horizon(&ordered, &body.parents).map_err(|_| ApplyError::Late)?;
         let marks = if body.is_text_only() { Vec::new() } else { body.state.marks() };
-        self.validate(delta, &ordered, &body, &marks)?;
-        self.validate_timestamps(delta, &body.state.fragment, latest_ms)?;
+        Validator::new(self.state, delta, &ordered, &body).check(&marks)?;
+        ClockLimit::new(self.state, latest_ms).check(delta, &body.state.fragment)?;
         if source == Source::Peer {
             // The ancestry cache must not keep answers about events that are then rejected.
-            causality::check(&self.graph, &mut self.ancestry, &ordered, &body.parents, &body.texts)
-                .inspect_err(|_| self.ancestry = Ancestry::default())?;
+            causality::check(self.state.graph(), self.ancestry, &ordered, &body.parents, &body.texts)
+                .inspect_err(|_| *self.ancestry = Ancestry::default())?;
         }
 
         // Join. A list has its elements in the containers and its order in a text, so record it before either
@@ -88,31 +114,29 @@ impl Doc {
             self.join_state(&delta.spans, &body.state, !marks.is_empty())
         };
         if let Err(refused) = self.join_texts(&ordered, &body.texts) {
-            self.observers.take_recorder();
-            self.ancestry = Ancestry::default();
+            self.observers.abort_merge();
+            *self.ancestry = Ancestry::default();
             return Err(refused);
         }
         if !mark_changes.is_empty() {
-            self.update_mark_indexes(mark_changes);
+            self.index_marks(mark_changes);
         }
 
         // Add the new events to the graph, and report the change.
-        let version = self.graph.version();
+        let version = self.state.version();
         let unseen_part = |span: &Span| {
             let after = version.get(span.replica).max(span.after);
             (after < span.to).then_some(Span { after, ..*span })
         };
         if let Some(recorder) = self.observers.recorder_mut() {
-            recorder.new_events = delta.spans.iter().filter_map(unseen_part).collect();
+            recorder.set_new_events(delta.spans.iter().filter_map(unseen_part).collect());
         }
         let new_events = match (delta.spans.as_slice(), ordered.as_slice()) {
             ([_], [_]) => None, // `ordered` is the answer already, which saves an allocation
             (spans, _) => Some(spans.iter().filter_map(unseen_part).collect()),
         };
-        self.graph.extend(&ordered, &body.parents, seen);
-        if let Some(recorder) = self.observers.take_recorder() {
-            self.notify(Origin::Remote, &recorder);
-        }
+        self.state.add_events(&ordered, &body.parents, seen);
+        self.observers.end_merge(self.state);
         Ok(Applied { novel: new_events.unwrap_or(ordered) })
     }
 
@@ -123,11 +147,11 @@ impl Doc {
         for (path, ops) in texts.iter().filter(|(path, _)| path.is_list()) {
             let runs = runs.of(ops);
             let inserted = in_order(&runs, ops).filter_map(|(at, op)| op.inserted(at)).flat_map(Span::dots);
-            let targets = deletes(ops, self.graph.version());
-            let order = self.texts.get(path).into_iter();
+            let targets = deletes(ops, self.state.version());
+            let order = self.state.texts().get(path).into_iter();
             let deleted = order
                 .flat_map(|order| targets.iter_ranges().flat_map(move |span| order.visible_within(span)));
-            recorder.list(path, &self.root, &self.texts, inserted.chain(deleted));
+            recorder.list(path, self.state, inserted.chain(deleted));
         }
     }
 
@@ -143,27 +167,26 @@ impl Doc {
             theirs.insert_span(span);
         }
         let ended: DotRanges = theirs.iter_ranges().collect();
-        let ours = CausalContext::from(self.graph.version().clone());
+        let ours = CausalContext::from(self.state.version().clone());
         let mut mark_changes = BTreeMap::new();
         let mut recorder = self.observers.recorder_mut();
-        if recorder.is_some() || !self.marks.is_empty() || has_marks {
-            for_each_touched(&self.root, &delta.fragment, &ended, |path, key, here, there| {
+        if recorder.is_some() || self.state.marked_texts().next().is_some() || has_marks {
+            for_each_touched(self.state.root(), &delta.fragment, &ended, |path, key, here, there| {
                 if key.ty == ContainerType::Marks {
                     let [here, there] = [here, there].map(|container| container.and_then(Container::marks));
                     let changes = Marks::changes(here, &ours, there, &ended);
                     mark_changes.insert(path.beside(ContainerType::Text), changes);
                 }
                 if let Some(recorder) = &mut recorder {
-                    recorder.before_join(path, key, [here, there], &ended, &self.root, &self.texts);
+                    recorder.before_join(path, key, [here, there], &ended, self.state);
                     if key.ty.nests() {
                         recorder.moves(path, here, there);
                     }
                 }
             });
         }
-        self.observers.track_removals(&self.removals, &delta.removals);
-        self.root.join(&ours, &delta.fragment, &theirs, &mut Changes::default());
-        self.removals.merge_after(&delta.removals, self.graph.forgotten());
+        self.observers.track_removals(self.state.removals(), &delta.removals);
+        self.state.join_containers(&ours, &delta.fragment, &theirs, &delta.removals);
         mark_changes
     }
 
@@ -172,10 +195,11 @@ impl Doc {
     fn join_texts(&mut self, ordered: &[Span], texts: &[(Path, Ops<'_>)]) -> Result<(), ApplyError> {
         let runs = RunIndex::new(ordered, texts.len());
         for (path, ops) in texts {
-            let (_, text) = self.texts.edit(path);
             let mut recorder = self.observers.recorder_mut().filter(|_| !path.is_list());
-            let (mut patches, mut inserted) = (Vec::new(), Vec::new());
-            let is_marked = recorder.is_some() && self.marks.contains_key(path);
+            let mut patches = Vec::new();
+            let mut inserted = Vec::new();
+            let is_marked = recorder.is_some() && self.state.has_marks(path);
+            let text = self.state.text_to_join(path);
             in_order(&runs.of(ops), ops).try_for_each(|(at, part)| {
                 let wanted = recorder.is_some().then_some(&mut patches);
                 if is_marked {
@@ -190,7 +214,7 @@ impl Doc {
                 recorder.inserted(path, inserted);
             }
             if path.is_list()
-                && let Some(list) = read::list_mut(&mut self.root, path)
+                && let Some(list) = self.state.list_mut(path)
             {
                 let deleted: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
                 for span in deleted.iter_ranges() {
@@ -198,55 +222,71 @@ impl Doc {
                 }
             }
         }
-        self.texts.note_merge(self.graph.version(), texts);
+        self.state.note_joined_texts(texts);
         Ok(())
     }
 
-    /// Updates the mark indexes. This must follow the join of the texts, as marks may be anchored to new
-    /// characters.
-    fn update_mark_indexes(&mut self, changes: BTreeMap<Path, MarkChanges>) {
-        let empty = Text::default(); // marks may arrive before any text
+    /// Updates the mark indexes, and records the marks that were added and removed.
+    fn index_marks(&mut self, changes: BTreeMap<Path, MarkChanges>) {
         for (path, changes) in changes.into_iter().filter(|(_, changes)| !changes.is_empty()) {
-            let text = self.texts.get(&path).unwrap_or(&empty);
-            if read::marks_at(&self.root, &path).is_none() {
-                self.marks.remove(&path);
-            } else if let Some(index) = self.marks.entry(path.clone()).or_default().get_mut() {
-                for mark in &changes.added {
-                    index.insert(mark.clone(), text);
-                }
-                for mark in &changes.removed {
-                    index.remove(mark, text);
-                }
-            }
+            self.state.index_marks(&path, &changes);
             if let Some(recorder) = self.observers.recorder_mut() {
                 recorder.marks(&path, changes);
             }
         }
     }
-}
 
-/// Calls `f` for each container that joining `fragment` into `root` will touch: those in `fragment`, and those
-/// that hold a dot in `ended`. `f` gets the path, its last key, the local container and the incoming one.
-pub(super) fn for_each_touched(
-    root: &Children,
-    fragment: &Children,
-    ended: &DotRanges,
-    mut f: impl FnMut(&Path, &Key, Option<&Container>, Option<&Container>),
-) {
-    let empty = Children::default();
-    let mut stack = vec![(Path::default(), Some(root), Some(fragment))];
-    while let Some((path, here, there)) = stack.pop() {
-        let (here, there) = (here.unwrap_or(&empty), there.unwrap_or(&empty));
-        let mut keys = here.keys_within(ended);
-        keys.extend(there.iter().map(|(key, _)| key.clone()));
-        for key in keys {
-            let child = path.child(key.clone());
-            let containers = [here, there].map(|children| children.get(&key));
-            f(&child, &key, containers[0], containers[1]);
-            if key.ty.nests() {
-                let [here, there] = containers.map(|container| container.and_then(Container::children));
-                stack.push((child, here, there));
-            }
+    /// Applies a snapshot. If this document is empty or behind the snapshot's horizon, the snapshot replaces
+    /// it. Otherwise the missing events are extracted and merged, which decodes the snapshot's history.
+    fn apply_snapshot(
+        &mut self,
+        delta: &Delta,
+        latest_ms: u64,
+        source: Source,
+    ) -> Result<Applied, ApplyError> {
+        let here = self.state.version().clone();
+        let known = delta.is_known_to(&here);
+        if known && delta.body.first().is_some_and(|flags| flags & SHALLOW == 0) {
+            return Ok(Applied::default());
         }
+        let mut snapshot = decode_snapshot(delta)?;
+        if !snapshot.version().covers(&here) && !self.descends_from_horizon(&mut snapshot) {
+            return Err(ApplyError::Behind);
+        }
+        if known {
+            return Ok(Applied::default());
+        }
+        ClockLimit::new(self.state, latest_ms).check(delta, snapshot.root()).map_err(
+            |error| match error {
+                // A shallow snapshot cannot be applied in part, so all of its authors have to wait.
+                ApplyError::Early(mut early) if !snapshot.forgotten().is_empty() => {
+                    let latest = early.values().max().copied().unwrap_or_default();
+                    early.extend(delta.spans.iter().map(|span| (span.replica, latest)));
+                    ApplyError::Early(early)
+                }
+                error => error,
+            },
+        )?;
+        if !here.is_empty() && here.covers(snapshot.forgotten()) {
+            return self.apply(
+                &Diff::new(&snapshot, &here).events_until(snapshot.version()),
+                u64::MAX,
+                source,
+            );
+        }
+        self.observers.begin_replacement(self.state, &snapshot);
+        self.state.replace_with(snapshot);
+        self.observers.end_merge(self.state);
+        Ok(Applied { novel: self.state.version().since(&here).collect() })
+    }
+
+    /// Whether every local event that the snapshot lacks was written after seeing the snapshot's horizon.
+    fn descends_from_horizon(&self, snapshot: &mut State) -> bool {
+        let unseen: Vec<Span> = self.state.version().since(snapshot.version()).collect();
+        let parents = self.state.graph().parents_in(&unseen);
+        let ordered = snapshot.graph().order(&unseen, &parents);
+        self.state.version().covers(snapshot.forgotten())
+            && (snapshot.forgotten().is_empty()
+                || ordered.is_ok_and(|ordered| snapshot.check_horizon(&ordered, &parents).is_ok()))
     }
 }

@@ -5,18 +5,19 @@ mod rows;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use crdt_core::codec::Reader;
 use crdt_core::messages;
-
 use crdt_core::tree::NodeId;
 
-use super::path::segments;
-use super::{Patch, Scalar, Value};
+use crate::change::Patch;
+use crate::pointer::segments;
 use crate::text::{Extent, TextPatch};
+use crate::value::{Scalar, Value};
 
 /// Why a patch does not fit a value. The value is unchanged.
 ///
 /// This means that the value was not equal to the document before the patch: it missed a patch, got one
-/// twice, or was edited. Start again from [`Doc::value`](super::Doc::value).
+/// twice, or was edited. Start again from [`Doc::value`](crate::Doc::value).
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum PatchError {
@@ -76,8 +77,8 @@ messages! { PatchError {
 } }
 
 impl Value {
-    /// Applies a patch. A value that starts as [`Doc::value`](super::Doc::value) and gets every patch of the
-    /// document in order is equal to the document's value after each [`Change`](super::Change).
+    /// Applies a patch. A value that starts as [`Doc::value`](crate::Doc::value) and gets every patch of the
+    /// document in order is equal to the document's value after each [`Change`](crate::Change).
     ///
     /// As in a document, missing maps on the path are created, and a container that the patch leaves empty is
     /// removed from its map. Plain data has no formatting, so a [`Patch::Mark`] is only checked.
@@ -105,7 +106,7 @@ impl Value {
     /// ```
     pub fn apply_patch(&mut self, patch: &Patch) -> Result<(), PatchError> {
         // No document is nested this deeply, even though each tree adds a level for its rows.
-        const MAX_SEGMENTS: usize = 2 * super::Doc::MAX_DEPTH;
+        const MAX_SEGMENTS: usize = 2 * Reader::MAX_DEPTH;
         let keys = segments(patch.path()).map(Vec::from_iter).filter(|keys| keys.len() <= MAX_SEGMENTS);
         apply_below(self, &keys.ok_or_else(|| no_such_path(patch))?, patch).map(drop)
     }

@@ -3,8 +3,10 @@
 //! Documents, replicas and texts too, and what a document tells of its changes: patches, conflicts, origins.
 //! Ids, events, versions, sets of events, stamps, values and cursors are read back.
 //!
-//! Sets of events, [`DotRanges`] and [`CausalContext`], are for each replica its runs, as first and last event. A [`OneOf`] is the
-//! variant it shows, as your enum says: derive serde's `Serialize` on it beside `Crdt`.
+//! Sets of events, [`DotRanges`](crdt_core::context::DotRanges) and
+//! [`CausalContext`](crdt_core::context::CausalContext), are for each replica its runs, as first and last event. A
+//! [`OneOf`](crdt_core::one_of::OneOf) is the variant it shows, as your enum says: derive serde's `Serialize` on it
+//! beside `Crdt`.
 //!
 //! ```
 //! use crdt::context::CausalContext;
@@ -17,7 +19,7 @@
 //! ```
 //!
 //! This is for showing and for logs. It is not how replicas are kept or sent: that is
-//! [`Replica::save`](crdt_core::replica::Replica::save), [`Doc::save`](crate::Doc::save) and
+//! [`Replica::save`](crdt_core::replica::Replica::save), [`Doc::save`] and
 //! [`Delta`](crdt_core::Delta), which keep what merging needs.
 //!
 //! ```
@@ -37,11 +39,13 @@ use crdt_core::{fields, shown};
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use crate::api::doc::Doc;
+use crate::change::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, TreePatch};
+use crate::convert::ValueErrorKind;
+use crate::hex::{hex, unhex};
+use crate::read::cursor::Cursor;
 use crate::text::{Extent, Text, TextPatch};
-use crate::{
-    Candidate, Change, Conflict, Cursor, Doc, MarkedRange, Origin, Patch, Rule, Scalar, TreePatch, Value,
-    ValueErrorKind,
-};
+use crate::value::{Scalar, Value};
 
 shown! {
     [] Doc: |doc, out| doc.value().serialize(out);
@@ -132,16 +136,6 @@ impl<'de> Deserialize<'de> for Cursor {
         let bytes = bytes.ok_or_else(|| de::Error::custom("invalid hexadecimal string"))?;
         Cursor::from_bytes(&bytes).map_err(de::Error::custom)
     }
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-pub(crate) fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
-    let (pairs, rest) = digits.as_deref()?.as_chunks::<2>();
-    rest.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
 }
 
 /// Refuses an integer that does not fit into an `i64`, and more than 512 levels of nesting.

@@ -180,6 +180,32 @@ impl Text {
         if self.has_no_pairs() { unit.min(self.len()) } else { self.find(Unit::Utf16, unit) }
     }
 
+    /// Converts a range of UTF-16 code units to the characters that it touches. An end inside a surrogate
+    /// pair therefore includes that whole character. An empty or reversed range gives an empty range at
+    /// [`utf16_to_char`](Self::utf16_to_char) of its start. `O(log n)`.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "a👋b"));
+    /// let note = doc.text("note").unwrap();
+    /// assert_eq!(note.utf16_to_chars(1..3), 1..2);
+    /// assert_eq!(note.utf16_to_chars(2..4), 1..3); // starts inside the emoji
+    /// assert_eq!(note.utf16_to_chars(2..2), 1..1);
+    /// ```
+    pub fn utf16_to_chars(&self, range: Range<usize>) -> Range<usize> {
+        let start = self.utf16_to_char(range.start);
+        if range.is_empty() {
+            return start..start;
+        }
+        start..(self.utf16_to_char(range.end - 1) + 1).min(self.len())
+    }
+
+    /// Like [`slice`](Self::slice), for a [range of UTF-16 code units](Self::utf16_to_chars).
+    pub fn slice_utf16(&self, range: Range<usize>) -> String {
+        self.slice(self.utf16_to_chars(range))
+    }
+
     /// The first character of a line, counted from 0; past the last line, the length. `O(log n)`.
     pub fn line_to_char(&self, line: usize) -> usize {
         self.find(Unit::Lines, line)

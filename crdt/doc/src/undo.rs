@@ -1,36 +1,20 @@
-//! Undo and redo: [`UndoManager`] keeps stacks of inverse edits, and runs them as new transactions.
+//! What undo records: the [`UndoLog`] of a document, whose steps consist of inverse edits.
 //!
-//! While a transaction runs, each edit records its [`Inverse`] (`undo/inverse.rs`). Content that an undo
-//! restores gets new ids, so [`IdMap`] maps the ids in older inverses to the current ones.
-//! `undo/marks.rs` restores formatting, and `undo/copies.rs` lets cursors follow restored content.
+//! While a transaction runs, each edit records its inverse (`inverse.rs`, and `reformat.rs` for marks). Content that an
+//! undo restores gets new ids, so `ids.rs` maps the ids in older inverses to the current ones. `api/undo.rs` runs the
+//! inverses.
 
-mod copies;
-mod inverse;
-mod marks;
+pub(crate) mod ids;
+pub(crate) mod inverse;
+pub(crate) mod reformat;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crdt_core::context::DotRanges;
-use crdt_core::util::sort::LeanSort;
-use crdt_core::{Dot, Span};
+use crate::backlog::Backlog;
+use ids::IdMap;
+use inverse::{Inverse, Inverses};
 
-use crate::text::Cursor;
-
-use super::Doc;
-use super::edit::{Existence, ListMut, Place, Priority, Spot, TextMut, TreeMut, Tx};
-use super::events::Origin;
-use super::events::backlog::Backlog;
-use super::path::{Key, Name, Path};
-use super::state::container::Container;
-use super::state::marks::Style;
-use super::state::tree::Spot as NodeSpot;
-
-use copies::Copies;
-pub(super) use inverse::{ElementContent, Inverse, Inverses, InversesEnd};
-pub(super) use marks::Reformat;
-
-/// Which transactions an [`UndoManager`] tracks, and how it groups them into steps.
+/// Which transactions an [`UndoManager`](crate::UndoManager) tracks, and how it groups them into steps.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};
@@ -64,80 +48,46 @@ impl Default for UndoOptions {
     }
 }
 
-/// Undoes and redoes what was edited here, never what others did.
-///
-/// Undoing writes new events, which others see as ordinary edits. Deleted characters and elements return to
-/// their places, around what others have inserted among them. A register gets back the value it had before
-/// the undone edit, even if others have written it since (Stewen, Kleppmann, "Undo and redo support for
-/// replicated registers", 2024); if it had several values, one of them. A counter is moved back by what was
-/// added. Log entries, and greatest or least numbers that were set, cannot be undone. In a flag or set where
-/// removing wins, what others have removed as well stays removed.
-///
-/// Restored text has the attributes that it had, and those that others have given it since. Undoing a mark
-/// changes nothing where others have set or removed the same attribute later, even if their edit has not arrived
-/// yet.
-///
-/// A document records edits for one manager at a time, from [`new`](Self::new) on. Several can
-/// [take turns](Self::resume).
-///
-/// ```
-/// use crdt::doc::{UndoManager, UndoOptions};
-/// use crdt::{Doc, ReplicaId, Replicated};
-///
-/// let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// let mut undo = UndoManager::new(&mut alice, UndoOptions::default());
-///
-/// alice.transact(1_000, |tx| tx.text("note").insert(0, "hello"));
-/// alice.transact(9_000, |tx| tx.text("note").delete(0..5));
-/// bob.apply(&alice.delta_since(bob.version()))?;
-/// bob.transact(9_500, |tx| tx.text("note").insert(0, "[bob was here] "));
-/// alice.apply(&bob.delta_since(alice.version()))?;
-///
-/// assert!(undo.undo(&mut alice, 10_000)); // the deletion
-/// assert!(alice.text("note").unwrap().to_string().contains("hello"));
-/// assert!(undo.undo(&mut alice, 10_000)); // the insertion
-/// assert_eq!(alice.text("note").unwrap().to_string(), "[bob was here] ");
-/// assert!(undo.redo(&mut alice, 10_000));
-/// assert!(alice.text("note").unwrap().to_string().contains("hello"));
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
-#[derive(Clone, Debug)]
-pub struct UndoManager {
-    options: UndoOptions,
-    done: Vec<Step>,
-    undone: Vec<Step>,
-    /// The next transaction starts a new step, however soon it follows.
-    stopped: bool,
-    ids: Arc<IdMap>,
-}
-
 /// What one undo reverts.
 #[derive(Clone, Debug)]
-struct Step {
+pub(crate) struct Step {
     inverses: Inverses,
     first_ms: u64,
     last_ms: u64,
 }
 
 impl Step {
+    pub(crate) fn new(inverses: Inverses, now_ms: u64) -> Self {
+        Step { inverses, first_ms: now_ms, last_ms: now_ms }
+    }
+
+    /// The inverses in the order in which they must run.
+    pub(crate) fn into_inverses(self) -> impl Iterator<Item = Inverse> {
+        self.inverses.all.into_iter().rev()
+    }
+
     /// Makes the next step a part of this one.
-    fn extend(&mut self, next: Step) {
+    pub(crate) fn extend(&mut self, next: Step) {
         next.inverses.all.into_iter().for_each(|inverse| self.inverses.note(inverse));
         self.last_ms = next.last_ms;
     }
 }
 
 impl UndoOptions {
+    /// Whether a step follows another one so soon that the two are one.
+    pub(crate) fn continues(&self, step: &Step, next: &Step) -> bool {
+        self.joins(step, next.first_ms)
+    }
+
     /// Whether a new edit belongs to the same step.
     fn joins(&self, step: &Step, now_ms: u64) -> bool {
         now_ms.saturating_sub(step.last_ms) <= self.capture_timeout_ms
     }
 }
 
-/// The steps that a document has recorded and its [`UndoManager`] has not collected yet.
+/// The steps that a document has recorded and its [`UndoManager`](crate::UndoManager) has not collected yet.
 #[derive(Clone, Debug)]
-pub(super) struct UndoLog {
+pub(crate) struct UndoLog {
     options: UndoOptions,
     steps: Backlog<Step>,
     /// The manager's mapping, through which cursors follow restored content.
@@ -145,12 +95,25 @@ pub(super) struct UndoLog {
 }
 
 impl UndoLog {
-    pub(super) fn ids(&self) -> &IdMap {
+    pub(crate) fn new(options: UndoOptions, ids: Arc<IdMap>) -> Self {
+        UndoLog { options, steps: Backlog::default(), ids }
+    }
+
+    /// Removes and returns the steps, oldest first.
+    pub(crate) fn take_steps(&mut self) -> Vec<Step> {
+        self.steps.take()
+    }
+
+    pub(crate) fn set_ids(&mut self, ids: Arc<IdMap>) {
+        self.ids = ids;
+    }
+
+    pub(crate) fn ids(&self) -> &IdMap {
         &self.ids
     }
 
     /// Returns the inverses to which a new transaction adds its own; `None` if its origin is not tracked.
-    pub(super) fn open(&mut self, origin: &str, now_ms: u64) -> Option<Inverses> {
+    pub(crate) fn open(&mut self, origin: &str, now_ms: u64) -> Option<Inverses> {
         let tracked = self.options.tracked_origins.as_ref();
         if tracked.is_some_and(|names| names.iter().all(|name| name != origin)) {
             return None;
@@ -160,7 +123,7 @@ impl UndoLog {
     }
 
     /// Takes back the inverses that [`open`](Self::open) returned, when the transaction has ended.
-    pub(super) fn close(&mut self, now_ms: u64, inverses: Inverses) {
+    pub(crate) fn close(&mut self, now_ms: u64, inverses: Inverses) {
         let grown = inverses.grown;
         let inverses = Inverses { grown: false, ..inverses };
         let steps = self.steps.recent();
@@ -170,7 +133,7 @@ impl UndoLog {
                 last.last_ms = if grown { now_ms } else { last.last_ms };
             }
             None if grown => {
-                steps.push(Step { inverses, first_ms: now_ms, last_ms: now_ms });
+                steps.push(Step::new(inverses, now_ms));
                 steps.drain(..steps.len().saturating_sub(self.options.max_steps));
             }
             None => {}
@@ -178,10 +141,10 @@ impl UndoLog {
     }
 
     /// The steps so far, which later transactions do not extend until the next checkpoint.
-    pub(super) fn checkpoint(&mut self) -> UndoLog {
+    pub(crate) fn checkpoint(&mut self) -> UndoLog {
         let options = self.options.clone();
         let steps = self.steps.checkpoint(|steps, step| {
-            match steps.last_mut().filter(|last| options.joins(last, step.first_ms)) {
+            match steps.last_mut().filter(|last| options.continues(last, &step)) {
                 Some(last) => last.extend(step),
                 None => steps.push(step),
             }
@@ -189,433 +152,4 @@ impl UndoLog {
         });
         UndoLog { options, steps, ids: Arc::clone(&self.ids) }
     }
-}
-
-impl UndoManager {
-    /// A manager for a document; edits from now on can be undone.
-    pub fn new(doc: &mut Doc, options: UndoOptions) -> Self {
-        doc.observers.set_undo_log(UndoLog {
-            options: options.clone(),
-            steps: Backlog::default(),
-            ids: Arc::default(),
-        });
-        UndoManager { options, done: Vec::new(), undone: Vec::new(), stopped: false, ids: Arc::default() }
-    }
-
-    /// Undoes the last step. Returns whether there was one. `now_ms` is the wall clock, as for [`Doc::transact`].
-    pub fn undo(&mut self, doc: &mut Doc, now_ms: u64) -> bool {
-        self.collect(doc);
-        let Some(step) = self.done.pop() else { return false };
-        let redo = self.run(doc, now_ms, step);
-        self.undone.push(redo);
-        self.stopped = true;
-        true
-    }
-
-    /// Redoes the last undone step. Returns whether there was one. A new edit drops the steps to redo.
-    pub fn redo(&mut self, doc: &mut Doc, now_ms: u64) -> bool {
-        self.collect(doc);
-        let Some(step) = self.undone.pop() else { return false };
-        let undo = self.run(doc, now_ms, step);
-        self.done.push(undo);
-        self.stopped = true;
-        true
-    }
-
-    /// How many steps can be undone.
-    pub fn undo_steps(&mut self, doc: &mut Doc) -> usize {
-        self.collect(doc);
-        self.done.len()
-    }
-
-    /// How many steps can be redone.
-    pub fn redo_steps(&mut self, doc: &mut Doc) -> usize {
-        self.collect(doc);
-        self.undone.len()
-    }
-
-    /// Makes the next transaction a step of its own, however soon it follows.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::doc::{UndoManager, UndoOptions};
-    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
-    /// doc.transact(0, |tx| tx.put("x", 1));
-    /// undo.stop_capturing(&mut doc); // for example, when the user clicks elsewhere
-    /// doc.transact(100, |tx| tx.put("x", 2));
-    /// assert_eq!(undo.undo_steps(&mut doc), 2);
-    /// ```
-    pub fn stop_capturing(&mut self, doc: &mut Doc) {
-        self.collect(doc);
-        self.stopped = true;
-    }
-
-    /// Drops all steps.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::doc::{UndoManager, UndoOptions};
-    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
-    /// doc.transact(0, |tx| tx.put("x", 1));
-    /// undo.clear(&mut doc); // for example, after loading
-    /// assert!(!undo.undo(&mut doc, 1_000));
-    /// ```
-    pub fn clear(&mut self, doc: &mut Doc) {
-        self.collect(doc);
-        self.done.clear();
-        self.undone.clear();
-    }
-
-    /// Stops recording, and keeps the steps so far.
-    ///
-    /// ```
-    /// use crdt::doc::{UndoManager, UndoOptions};
-    /// # let mut doc = crdt::Doc::new(crdt::ReplicaId::from_u128(1));
-    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
-    /// undo.pause(&mut doc);
-    /// doc.transact(0, |tx| tx.put("x", 1));
-    /// assert_eq!(undo.undo_steps(&mut doc), 0);
-    /// ```
-    pub fn pause(&mut self, doc: &mut Doc) {
-        self.collect(doc);
-        doc.observers.remove_undo_log();
-    }
-
-    /// Records again. Pause the manager that is recording before you resume or create another, and call the other
-    /// methods of a manager only while no other one is recording.
-    ///
-    /// ```
-    /// use crdt::doc::{UndoManager, UndoOptions};
-    /// # let mut doc = crdt::Doc::new(crdt::ReplicaId::from_u128(1));
-    /// let mut title = UndoManager::new(&mut doc, UndoOptions::default());
-    /// doc.transact(0, |tx| tx.text("title").insert(0, "Trip"));
-    /// title.pause(&mut doc);
-    /// let mut body = UndoManager::new(&mut doc, UndoOptions::default());
-    /// doc.transact(0, |tx| tx.text("body").insert(0, "Bring a tent."));
-    /// body.pause(&mut doc);
-    /// title.resume(&mut doc);
-    /// title.undo(&mut doc, 1_000);
-    /// assert_eq!(doc.value().to_string(), r#"{"body":"Bring a tent."}"#);
-    /// ```
-    pub fn resume(&mut self, doc: &mut Doc) {
-        self.collect(doc);
-        let (options, ids) = (self.options.clone(), Arc::clone(&self.ids));
-        doc.observers.set_undo_log(UndoLog { options, steps: Backlog::default(), ids });
-    }
-
-    /// Collects what was edited since the last call.
-    fn collect(&mut self, doc: &mut Doc) {
-        let log = doc.observers.undo_log_mut();
-        for step in log.map(|log| log.steps.take()).unwrap_or_default() {
-            self.undone.clear();
-            let options = &self.options;
-            let joins = |last: &&mut Step| !self.stopped && options.joins(last, step.first_ms);
-            match self.done.last_mut().filter(joins) {
-                Some(last) => last.extend(step),
-                None => self.done.push(step),
-            }
-            self.stopped = false;
-        }
-        let surplus = self.done.len().saturating_sub(self.options.max_steps);
-        self.done.drain(..surplus);
-    }
-
-    /// Runs the inverses of a step, the last first; returns what reverts them.
-    fn run(&mut self, doc: &mut Doc, now_ms: u64, step: Step) -> Step {
-        // The document lets go of the mapping, so that changing it needs no copy.
-        share_ids(doc, Arc::default());
-        let ids = Arc::make_mut(&mut self.ids);
-        let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
-            step.inverses.all.into_iter().rev().for_each(|inverse| run(tx, inverse, ids));
-        });
-        ids.copies.note_deletions(&inverses.all);
-        share_ids(doc, Arc::clone(&self.ids));
-        Step { inverses, first_ms: now_ms, last_ms: now_ms }
-    }
-}
-
-fn share_ids(doc: &mut Doc, ids: Arc<IdMap>) {
-    if let Some(log) = doc.observers.undo_log_mut() {
-        log.ids = ids;
-    }
-}
-
-/// Maps the ids of deleted content to the ids that it got when it was restored.
-#[derive(Clone, Debug, Default)]
-pub(super) struct IdMap {
-    /// Characters, and the placeholders of elements.
-    characters: IdRuns,
-    elements: IdRuns,
-    copies: Copies,
-    /// The marks that have been undone, and those that undoing and redoing wrote.
-    own_marks: DotRanges,
-    /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
-    is_rebase: bool,
-}
-
-impl IdMap {
-    /// An empty mapping for a rebase.
-    pub(super) fn for_rebase() -> Self {
-        IdMap { is_rebase: true, ..IdMap::default() }
-    }
-
-    pub(super) fn path(&self, path: &Path) -> Path {
-        let mut now = Path::default();
-        for key in path.keys() {
-            let name = match &key.name {
-                Name::Item(element) => Name::Item(self.elements.now(*element)),
-                name => name.clone(),
-            };
-            now.push(Key { name, ty: key.ty });
-        }
-        now
-    }
-
-    pub(super) fn element(&self, element: Dot) -> Dot {
-        self.elements.now(element)
-    }
-
-    pub(super) fn character(&self, dot: Dot) -> Dot {
-        self.characters.now(dot)
-    }
-
-    fn anchor(&self, anchor: Cursor) -> Cursor {
-        Cursor::new(anchor.anchor().map(|dot| self.character(dot)), anchor.side())
-    }
-
-    /// Whether a mark was undone, or written by an undo or a redo. Of the marks made since a step that is being
-    /// undone, all the rest come from other replicas or from untracked origins.
-    fn is_own(&self, mark: Dot) -> bool {
-        self.own_marks.contains(mark)
-    }
-
-    fn spot(&self, spot: NodeSpot) -> NodeSpot {
-        let now = |node: Dot| self.elements.now(node);
-        NodeSpot { parent: spot.parent.map(now), left: spot.left.map(now) }
-    }
-}
-
-/// Maps old event ids to new ones.
-#[derive(Clone, Debug, Default)]
-struct IdRuns {
-    /// From the first event of a run to the length of the run and its new first event.
-    runs: BTreeMap<Dot, (u64, Dot)>,
-}
-
-impl IdRuns {
-    fn note(&mut self, old: Dot, len: u64, new: Dot) {
-        self.runs.insert(old, (len, new));
-    }
-
-    /// The current id of an event.
-    fn now(&self, dot: Dot) -> Dot {
-        self.later(dot).last().unwrap_or(dot)
-    }
-
-    /// The ids that an event has been given, oldest first.
-    fn later(&self, dot: Dot) -> impl Iterator<Item = Dot> {
-        // Each step leads to a later event, so this terminates.
-        std::iter::successors(self.next(dot), |dot| self.next(*dot))
-    }
-
-    fn next(&self, dot: Dot) -> Option<Dot> {
-        let (first, (len, new)) = self.runs.range(..=dot).next_back()?;
-        (first.replica == dot.replica && dot.seq - first.seq < *len)
-            .then(|| Dot::new(new.replica, new.seq + (dot.seq - first.seq)))
-    }
-}
-
-/// Makes the edit that an inverse describes.
-pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
-    match inverse {
-        Inverse::All(all) => all.into_iter().for_each(|inverse| run(tx, inverse, ids)),
-        Inverse::Delete { path, first, len } => delete(tx, &ids.path(&path), first, len, ids),
-        Inverse::Insert { path, first, left, text, style } => write_marks(tx, ids, |tx, ids| {
-            insert(tx, &ids.path(&path), (first, left), (&text, &style), ids);
-        }),
-        Inverse::Reformat { path, before } => write_marks(tx, ids, |tx, ids| {
-            ids.own_marks.insert(before.event());
-            with_place(tx, &path, ids, |place| before.run(&mut place.into_text(), ids));
-        }),
-        Inverse::Marks { path, marks } => with_place(tx, &path, ids, |place| {
-            let mut text = place.into_text();
-            for (key, value, start, end) in marks {
-                text.put_mark(key, value, (ids.anchor(start), ids.anchor(end)), Priority::Now);
-            }
-        }),
-        Inverse::Put { path, value } => with_place(tx, &path, ids, |mut place| match value {
-            Some(value) => place.put(value),
-            None => place.clear(),
-        }),
-        Inverse::Offer { path, value } => with_place(tx, &path, ids, |mut place| match value {
-            Some(value) => place.offer(value),
-            None => place.clear(),
-        }),
-        Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
-        Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
-            let Some(Container::Counter(counter)) = place.container() else { return };
-            if counter.get() == 0 && counter.is_only_by(place.doc().author()) {
-                place.clear();
-            }
-        }),
-        Inverse::Member { path, member, put_in } => with_place(tx, &path, ids, |mut place| {
-            if !put_in || ids.is_rebase || !place.is_removed_by_others(Some(&member)) {
-                place.member(member, put_in);
-            }
-        }),
-        Inverse::Flag { path, enable } => with_place(tx, &path, ids, |mut place| {
-            if !enable || ids.is_rebase || !place.is_removed_by_others(None) {
-                place.flag(enable);
-            }
-        }),
-        Inverse::Append { path, stamp, entry } => {
-            with_place(tx, &path, ids, |mut place| place.append_at(stamp, entry));
-        }
-        Inverse::Retract { path, event } => {
-            with_place(tx, &path, ids, |mut place| place.retract(event));
-        }
-        Inverse::Existence { path, edit } => {
-            let restores_key = matches!(edit, Existence::Renew(_));
-            with_place(tx, &path, ids, |place| edit.run(place));
-            if restores_key {
-                let path = ids.path(&path);
-                ids.copies.note_key(tx.place(&Path::default()).doc(), &path);
-            }
-        }
-        Inverse::RemoveElement { list, element } => {
-            let element = ids.elements.now(element);
-            with_list(tx, &list, ids, |mut list| {
-                if list.has(element) {
-                    list.remove_element(element);
-                }
-            });
-        }
-        Inverse::Stand { tree, node, at } => {
-            let (node, at) = (ids.elements.now(node), at.map(|at| ids.spot(at)));
-            with_place(tx, &tree, ids, |place| TreeMut(place).stand(node, at));
-        }
-        Inverse::RestoreNode { tree, node, at } => {
-            let (at, mut new) = (ids.spot(at), None);
-            with_place(tx, &tree, ids, |place| new = Some(TreeMut(place).create_at(at)));
-            if let Some(new) = new {
-                ids.elements.note(node, 1, new);
-            }
-        }
-        Inverse::RestoreElement { list, element, slot, left, holds } => {
-            let (slot, left) = (ids.character(slot), left.map(|left| ids.character(left)));
-            let mut new = None;
-            with_list(tx, &list, ids, |mut list| {
-                new = Some((list.insert_at(Spot::Again { slot, left }, holds), list.0.path().clone()));
-            });
-            if let Some((new, list)) = new {
-                ids.copies.note_container(new, &list);
-                ids.elements.note(element, 1, new);
-                ids.characters.note(slot, 1, new);
-            }
-        }
-        Inverse::MoveBack { list, element, slot, left } => {
-            let (element, slot) = (ids.elements.now(element), ids.character(slot));
-            let left = left.map(|left| ids.character(left));
-            let mut new = None;
-            with_list(tx, &list, ids, |mut list| {
-                if list.has(element) {
-                    new = Some(list.0.doc().next_event(1));
-                    list.move_element(element, Spot::Again { slot, left });
-                }
-            });
-            // Older inverses may name the old placeholder as their left neighbour.
-            if let Some(new) = new {
-                ids.characters.note(slot, 1, new);
-            }
-        }
-    }
-}
-
-/// Makes an edit that may write marks, and remembers that they are not the work of others.
-fn write_marks(tx: &mut Tx<'_>, ids: &mut IdMap, edit: impl FnOnce(&mut Tx<'_>, &mut IdMap)) {
-    let before = tx.place(&Path::default()).doc().next_event(0);
-    edit(tx, ids);
-    let to = tx.place(&Path::default()).doc().next_event(0).seq;
-    if to > before.seq {
-        ids.own_marks.insert_span(Span { replica: before.replica, after: before.seq, to });
-    }
-}
-
-/// Edits the place at a path, unless an element or a key on the way is gone.
-fn with_place(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(Place<'_>)) {
-    let place = tx.place(&ids.path(path));
-    if place.doc().pointer(place.path()).is_some() {
-        edit(place);
-    }
-}
-
-fn with_list(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(ListMut<'_>)) {
-    with_place(tx, path, ids, |place| edit(ListMut(place)));
-}
-
-/// Deletes those characters that are still there, adjoining ones together.
-fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {
-    let mut text = tx.place(path).into_text();
-    let span = Span { replica: first.replica, after: first.seq - 1, to: first.seq + len - 1 };
-    let dots = (span.after + 1..=span.to).map(|seq| ids.character(Dot::new(span.replica, seq)));
-    let visible = dots.filter_map(|dot| text.place_of(dot)).filter(|(_, visible)| *visible);
-    let mut at: Vec<usize> = visible.map(|(pos, _)| pos).collect();
-    at.lean_sort_unstable();
-    while let Some(last) = at.pop() {
-        let mut from = last;
-        while at.last().is_some_and(|before| before + 1 == from) {
-            from -= 1;
-            at.pop();
-        }
-        text.delete(from..last + 1);
-    }
-}
-
-/// Inserts a deleted text at its old place, in several parts if anything has been inserted among its tombstones.
-fn insert(
-    tx: &mut Tx<'_>,
-    path: &Path,
-    (first, left): (Dot, Option<Dot>),
-    (text, style): (&str, &Style),
-    ids: &mut IdMap,
-) {
-    let place = tx.place(path);
-    if place.doc().pointer(place.path()).is_none() {
-        return;
-    }
-    ids.copies.note_container(place.doc().next_event(1), place.path());
-    let (author, mut target) = (place.doc().author(), place.into_text());
-    let (tombstone, mut left) = (ids.character(first), left.map(|left| ids.character(left)));
-    for (offset, part) in adjoining_parts(&target, tombstone, text) {
-        let [old, deleted] = [first, tombstone].map(|dot| Dot::new(dot.replica, dot.seq + offset));
-        let (new, len) = (Dot::new(author, target.graph().version().get(author) + 1), part.chars().count());
-        // Rebased text was never deleted, and gets the attributes of its new surroundings.
-        let styles = if ids.is_rebase {
-            Vec::new()
-        } else {
-            marks::restored_styles(&target, (deleted, len), style, ids)
-        };
-        target.insert_again((deleted, left), part, &styles);
-        ids.characters.note(old, len as u64, new);
-        left = Some(Dot::new(author, new.seq + len as u64 - 1));
-    }
-}
-
-/// Splits deleted text, whose tombstones are numbered from `first`, wherever other characters lie between them.
-/// Deleted characters count too, because cursors name them and an undo may restore them. Returns each part with
-/// its offset in characters.
-fn adjoining_parts<'a>(target: &TextMut<'_>, first: Dot, text: &'a str) -> Vec<(u64, &'a str)> {
-    let tombstone = |offset: u64| Dot::new(first.replica, first.seq + offset);
-    let (mut parts, mut start) = (Vec::new(), (0, 0));
-    for (offset, (byte, _)) in (0..).zip(text.char_indices()).skip(1) {
-        if !target.adjoin(tombstone(offset - 1), tombstone(offset)) && target.can_reference(tombstone(offset))
-        {
-            parts.push((start.0, &text[start.1..byte]));
-            start = (offset, byte);
-        }
-    }
-    parts.push((start.0, &text[start.1..]));
-    parts
 }

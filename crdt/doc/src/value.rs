@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::tree::NodeId;
 
-use super::path::segments;
+use crate::pointer::segments;
 
 /// A plain value.
 ///
@@ -48,14 +49,14 @@ pub enum Scalar {
 
 impl Scalar {
     /// The whole number equal to this floating point number, if there is one: others may have written it as that.
-    pub(super) fn as_whole(&self) -> Option<Scalar> {
+    pub(crate) fn as_whole(&self) -> Option<Scalar> {
         let Scalar::Float(x) = self else { return None };
         let whole = *x as i64;
         (whole as f64 == *x && whole < i64::MAX).then_some(Scalar::Int(whole))
     }
 
     /// The inverse of `From<u64>`.
-    pub(super) fn as_u64(&self) -> Option<u64> {
+    pub(crate) fn as_u64(&self) -> Option<u64> {
         match self {
             Scalar::Int(n) => u64::try_from(*n).ok(),
             Scalar::Str(digits) => digits.parse().ok().filter(|n: &u64| Scalar::from(*n) == *self),
@@ -64,7 +65,7 @@ impl Scalar {
     }
 
     /// The nearest `f32`; `None` if this is not a number, or if it is finite and too large for an `f32`.
-    pub(super) fn as_f32(&self) -> Option<f32> {
+    pub(crate) fn as_f32(&self) -> Option<f32> {
         match *self {
             Scalar::Int(n) => Some(n as f32),
             Scalar::Float(x) => Some(x as f32).filter(|rounded| rounded.is_finite() == x.is_finite()),
@@ -359,12 +360,12 @@ impl Value {
         if let Value::Map(map) = self { Some(map) } else { None }
     }
 
-    pub(super) fn as_scalar(&self) -> Option<&Scalar> {
+    pub(crate) fn as_scalar(&self) -> Option<&Scalar> {
         if let Value::Scalar(scalar) = self { Some(scalar) } else { None }
     }
 
     /// The part below these keys.
-    pub(super) fn pointer_by(&self, mut keys: impl Iterator<Item = String>) -> Option<&Value> {
+    pub(crate) fn pointer_by(&self, mut keys: impl Iterator<Item = String>) -> Option<&Value> {
         keys.try_fold(self, |value, key| match value {
             Value::Map(map) => map.get(&key),
             Value::List(list) => list.get(key.parse::<usize>().ok()?),
@@ -430,6 +431,11 @@ impl fmt::Display for Value {
             }
         }
     }
+}
+
+/// The id of a node, as in rows and conflicts.
+pub(crate) fn id_of(node: NodeId) -> String {
+    format!("{}-{}", node.replica, node.seq)
 }
 
 #[cfg(test)]

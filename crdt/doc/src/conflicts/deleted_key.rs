@@ -10,19 +10,20 @@ use std::collections::BTreeSet;
 use crdt_core::Dot;
 use crdt_core::util::sort::{LeanCollect, LeanSort};
 
-use crate::events::recorder::Recorder;
-use crate::events::{Candidate, Conflict, Rule};
-use crate::path::{ContainerType, Key, Name, Path};
+use super::ConflictFinder;
+use crate::change::{Candidate, Conflict, Rule};
+use crate::recorder::Recorder;
 use crate::state::container::Container;
 use crate::state::generation::is_deleted;
-use crate::{Doc, Value};
+use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::value::Value;
 
-impl Doc {
+impl ConflictFinder<'_> {
     /// The conflicts of all deleted keys.
-    pub(crate) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
+    pub(super) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
         let mut deleted: BTreeSet<_> =
-            self.texts.paths().filter_map(|text| self.deleted_on(text)).lean_collect();
-        self.root.walk(&Path::default(), &mut |path, siblings, key, _| {
+            self.state.texts().paths().filter_map(|text| self.state.deleted_on(text)).lean_collect();
+        self.state.root().walk(&Path::default(), &mut |path, siblings, key, _| {
             let is_deleted = is_deleted(Some(siblings), key);
             if is_deleted {
                 deleted.insert((path.clone(), key.name.clone()));
@@ -33,15 +34,17 @@ impl Doc {
     }
 
     /// The conflicts of this kind that a merge created.
-    pub(crate) fn new_deleted_key_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
-        if recorder.new_events.is_empty() {
+    pub(super) fn new_deleted_key_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
+        if recorder.new_events().is_empty() {
             return Vec::new();
         }
         let mut deleted = BTreeSet::new();
-        deleted.extend(recorder.touched().chain(recorder.texts()).filter_map(|path| self.deleted_on(path)));
-        deleted.extend(recorder.ended_generations(self));
+        deleted.extend(
+            recorder.touched().chain(recorder.texts()).filter_map(|path| self.state.deleted_on(path)),
+        );
+        deleted.extend(recorder.ended_generations(self.state));
         let lost = self.losses(deleted).into_iter();
-        let is_new = |event: &Dot| recorder.new_events.contains(*event);
+        let is_new = |event: &Dot| recorder.new_events().contains(*event);
         lost.filter(|(_, events)| events.iter().any(is_new)).map(|(conflict, _)| conflict).collect()
     }
 
@@ -50,7 +53,7 @@ impl Doc {
         let (mut found, mut contested) = (Vec::new(), BTreeSet::new());
         for (map, name) in &hidden {
             let Some(key) = name.as_str() else { continue };
-            let current = self.current_name(map, key);
+            let current = self.state.current_name(map, key);
             if self.whole_value(map, &current).is_none() || self.rival(map, name, &current).is_none() {
                 found.extend(self.lost_under(map, name));
             } else if contested.insert((map, key)) {
@@ -62,14 +65,14 @@ impl Doc {
 
     /// The conflict between the values that were written to a key concurrently, if one was a replacement.
     fn replacement_conflict(&self, map: &Path, key: &str) -> Option<(Conflict, Vec<Dot>)> {
-        let current = self.current_name(map, key);
+        let current = self.state.current_name(map, key);
         let (event, winner) = self.whole_value(map, &current)?;
-        let names = self.generation_names(map, key);
+        let names = self.state.generation_names(map, key);
         let mut rivals: Vec<_> = names.iter().filter_map(|name| self.rival(map, name, &current)).collect();
         rivals.lean_sort_by_key(|(_, rival)| Reverse((rival.stamp, rival.author)));
         let (mut events, losers): (Vec<Dot>, Vec<Candidate>) = rivals.into_iter().unzip();
         events.push(event);
-        let path = self.pointer(&map.child(Key::generation_of(key)))?;
+        let path = self.state.pointer(&map.child(Key::generation_of(key)))?;
         Some((Conflict { path, mark: None, item: None, rule: Rule::Later, winner, losers }, events))
     }
 
@@ -82,21 +85,23 @@ impl Doc {
     /// The value of a generation and the event that wrote it, if it is a plain value or a replacement that no
     /// later one has seen. A map or list is given as JSON.
     fn whole_value(&self, map: &Path, name: &Name) -> Option<(Dot, Candidate)> {
-        let shown = map.child(self.first_visible(map, name)?);
+        let shown = map.child(self.state.first_visible(map, name)?);
         let generation = name.generation();
         let started = generation.replacement().map(|(stamp, _)| stamp);
-        let (event, stamp) = match self.container(shown.keys()) {
-            Some(Container::Register(register)) if !self.is_kept_text(&shown.beside(ContainerType::Text)) => {
+        let (event, stamp) = match self.state.container(shown.keys()) {
+            Some(Container::Register(register))
+                if !self.state.is_kept_text(&shown.beside(ContainerType::Text)) =>
+            {
                 register.latest().map(|(event, stamp, _)| (event, started.max(Some(stamp))))?
             }
             _ => {
-                let register = self.container(map.child(Key::generation_of(name.as_str()?)).keys());
+                let register = self.state.container(map.child(Key::generation_of(name.as_str()?)).keys());
                 let Container::Generation(register) = register? else { return None };
                 let (event, _) = register.candidates().find(|(_, other)| **other == generation)?;
                 generation.is_replacement().then_some((event, started))?
             }
         };
-        let value = match self.value_of(&shown)? {
+        let value = match self.state.value_of(&shown)? {
             Value::Scalar(scalar) => scalar,
             container => container.to_string().into(),
         };
@@ -106,10 +111,10 @@ impl Doc {
     /// The edits that are left in the deleted generation `name` of a key of `map`, with the events involved.
     fn lost_under(&self, map: &Path, name: &Name) -> Option<(Conflict, Vec<Dot>)> {
         let register = map.child(Key::generation_of(name.as_str()?));
-        let Container::Generation(generations) = self.container(register.keys())? else { return None };
+        let Container::Generation(generations) = self.state.container(register.keys())? else { return None };
         let (deletion, _) = generations.candidates().max_by_key(|(dot, generation)| (**generation, *dot))?;
         let mut lost = self.left_in(map, name);
-        lost.retain(|(edit, _)| !self.forgotten().contains(*edit));
+        lost.retain(|(edit, _)| !self.state.forgotten().contains(*edit));
         self.loss(&register, None, deletion, lost)
     }
 }

@@ -5,12 +5,11 @@ use std::ops::Range;
 
 use crdt_core::{Dot, ReplicaId};
 
+use crate::change::{Candidate, Conflict, MarkedRange, Rule};
 use crate::graph::EventGraph;
-use crate::text::Text;
-use crate::{Candidate, Conflict, MarkedRange, Rule};
-
 use crate::state::marks::index::{Index, Placed, Rank};
 use crate::state::marks::sweep::Sweep;
+use crate::text::Text;
 
 /// The number of authors whose marks of one key are compared at one place; marks with lower priority are left out.
 const MAX_AUTHORS: usize = 16;
@@ -23,7 +22,7 @@ struct Overlap<'a> {
 }
 
 /// The conflicts in a range of the text at `pointer`.
-pub(crate) fn conflicts(
+pub(super) fn conflicts(
     pointer: &str,
     (text, index): (&Text, &Index),
     graph: &EventGraph,

@@ -9,22 +9,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdt_core::context::DotRanges;
 use crdt_core::dots::DotStore;
 use crdt_core::tree::{NodeId, Parent};
+use crdt_core::util::sort::{LeanCollect, LeanSort};
 use crdt_core::util::sorted_map::collect_small;
 use crdt_core::{Dot, ReplicaId, Span};
 
-use crdt_core::util::sort::{LeanCollect, LeanSort};
-
-use super::Moved;
-use crate::events::recorder::Recorder;
-use crate::events::{Candidate, Conflict, Rule};
-use crate::path::{Key, Name, Path};
+use super::ConflictFinder;
+use crate::change::{Candidate, Conflict, Rule};
+use crate::recorder::{Moved, Recorder};
 use crate::state::container::Container;
-use crate::state::tree::{TreeState, id_of};
-use crate::{Doc, Scalar};
+use crate::state::path::{Key, Name, Path};
+use crate::state::tree::TreeState;
+use crate::value::{Scalar, id_of};
 
-impl Doc {
+impl ConflictFinder<'_> {
     /// The edits inside the removed nodes of a tree that were concurrent with the removals.
-    pub(crate) fn removed_node_conflicts(&self, path: &Path, container: &Container) -> Vec<Conflict> {
+    pub(super) fn removed_node_conflicts(&self, path: &Path, container: &Container) -> Vec<Conflict> {
         let Container::Tree(tree) = container else { return Vec::new() };
         tree.trash().filter_map(|node| Some(self.lost_with(path, tree, node)?.0)).collect()
     }
@@ -37,19 +36,19 @@ impl Doc {
     }
 
     /// The conflicts of this kind that a merge created, in all trees and lists.
-    pub(crate) fn new_removed_parent_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
-        let is_new = |dot: &Dot| recorder.new_events.contains(*dot);
+    pub(super) fn new_removed_parent_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
+        let is_new = |dot: &Dot| recorder.new_events().contains(*dot);
         let in_lists = self.lost_elements(self.changed_elements(recorder)).into_iter();
         let mut found: Vec<Conflict> =
             in_lists.filter(|(_, events)| events.iter().any(is_new)).map(|(conflict, _)| conflict).collect();
         for path in recorder.changed_trees() {
-            let Some(Container::Tree(tree)) = self.container(path.keys()) else { continue };
+            let Some(Container::Tree(tree)) = self.state.container(path.keys()) else { continue };
             if tree.trash().next().is_none() {
                 continue;
             }
             // Something below a removed node changed, or on the way there.
             let moved = moved_in(recorder, &path, tree);
-            let part = tree.part(&recorder.new_events);
+            let part = tree.part(recorder.new_events());
             let written = part.items().iter().filter_map(|(key, _)| key.item_name());
             let typed = recorder.texts().filter_map(|text| node_below(&path, text));
             let changed = moved.iter().copied().chain(written).chain(typed);
@@ -69,8 +68,9 @@ impl Doc {
     /// What the removal of a node removed without having seen it, and the events that wrote it.
     fn lost_with(&self, path: &Path, tree: &TreeState, node: NodeId) -> Option<(Conflict, Vec<Dot>)> {
         let removal = tree.moves(node)?.into_iter().next().filter(|(_, _, to)| *to == Parent::Trash)?.0;
-        let all = self.graph.unseen_by(removal)?;
-        let unseen: Vec<Span> = all.into_iter().map(|span| self.graph.unaware(span, removal)).collect();
+        let all = self.state.graph().unseen_by(removal)?;
+        let unseen: Vec<Span> =
+            all.into_iter().map(|span| self.state.graph().unaware(span, removal)).collect();
         let unseen: Vec<Span> = unseen.into_iter().filter(|span| span.to > span.after).collect();
         let events: DotRanges = unseen.iter().copied().collect();
         let part = tree.part(&events);
@@ -87,7 +87,7 @@ impl Doc {
             lost.extend(counts.map(|(dot, _, _)| (dot, Scalar::from(id_of(below)))));
         }
         for span in &unseen {
-            for (at, text) in self.texts.touched_by(&[*span]) {
+            for (at, text) in self.state.texts().touched_by(&[*span]) {
                 if !at.is_list()
                     && node_below(path, at).and_then(|below| removed_with(tree, below)) == Some(node)
                 {
@@ -113,38 +113,38 @@ impl Doc {
         let of = |value: Scalar, dot: Dot| Candidate { value, author: dot.replica, stamp: None };
         let events: Vec<Dot> = lost.iter().map(|(dot, _)| *dot).chain([removal]).collect();
         let losers: Vec<Candidate> = lost.into_iter().map(|(dot, value)| of(value, dot)).collect();
-        let path = self.pointer(path).filter(|_| !losers.is_empty())?;
+        let path = self.state.pointer(path).filter(|_| !losers.is_empty())?;
         let winner = of(Scalar::Null, removal);
         let conflict = Conflict { path, mark: None, item, rule: Rule::RemovalWins, winner, losers };
         Some((conflict, events))
     }
 
     /// The edits in removed elements of lists that the removals had not seen.
-    pub(crate) fn removed_element_conflicts(&self) -> impl Iterator<Item = Conflict> {
+    pub(super) fn removed_element_conflicts(&self) -> impl Iterator<Item = Conflict> {
         let mut elements = BTreeSet::new();
-        self.root.walk(&Path::default(), &mut |path, _, key, _| {
+        self.state.root().walk(&Path::default(), &mut |path, _, key, _| {
             if path.is_list() {
                 let gone = key.item_name().filter(|element| self.is_gone(path, *element));
                 elements.extend(gone.map(|element| (path.clone(), element)));
             }
             true
         });
-        let typed = self.texts.paths().flat_map(elements_above);
+        let typed = self.state.texts().paths().flat_map(Path::elements_above);
         elements.extend(typed.filter(|(list, element)| self.is_gone(list, *element)));
         self.lost_elements(elements).into_iter().map(|(conflict, _)| conflict)
     }
 
     /// Whether an element is not in its list.
     fn is_gone(&self, list: &Path, element: Dot) -> bool {
-        self.place_of(list, element).is_none_or(|(_, here)| !here)
+        self.state.place_of(list, element).is_none_or(|(_, here)| !here)
     }
 
     /// The removed elements in which a merge changed something, or that it removed.
     fn changed_elements(&self, recorder: &Recorder) -> BTreeSet<(Path, Dot)> {
-        if recorder.new_events.is_empty() {
+        if recorder.new_events().is_empty() {
             return BTreeSet::new();
         }
-        let changed = recorder.touched().chain(recorder.texts()).flat_map(elements_above);
+        let changed = recorder.touched().chain(recorder.texts()).flat_map(Path::elements_above);
         collect_small(
             changed.chain(recorder.elements()).filter(|(list, element)| self.is_gone(list, *element)),
         )
@@ -169,12 +169,14 @@ impl Doc {
         let mut left = Vec::new();
         for key in Key::all_named(name) {
             let place = parent.child(key);
-            if let Some(container) = self.container(place.keys()) {
+            if let Some(container) = self.state.container(place.keys()) {
                 container
                     .for_each_dot(&mut |dot| left.extend(self.written_by(dot).map(|value| (dot, value))));
             }
-            for text in self.texts_below(&place).filter(|text| !text.is_list()) {
-                let Some(text) = self.texts.get(text).filter(|text| !text.is_empty()) else { continue };
+            for text in self.state.texts_below(&place).filter(|text| !text.is_list()) {
+                let Some(text) = self.state.texts().get(text).filter(|text| !text.is_empty()) else {
+                    continue;
+                };
                 let mut last: BTreeMap<ReplicaId, Dot> = BTreeMap::new();
                 for dot in text.dots() {
                     last.entry(dot.replica).and_modify(|last| *last = dot.max(*last)).or_insert(dot);
@@ -199,7 +201,7 @@ impl Doc {
                 let of = all.meet(&events).iter_ranges().flat_map(Span::dots).collect::<Vec<Dot>>();
                 for element in of.iter().filter_map(|dot| ended.get(dot)) {
                     // What replaced it was ended in turn, or is still there; a removal leaves nothing to end.
-                    if self.removals.removed().contains(by) {
+                    if self.state.removals().removed().contains(by) {
                         later.extend(followed.insert(by).then_some((by, *element)));
                     } else if self.leaf_of(by).is_none() {
                         let last = removals.entry(*element).or_insert(by);
@@ -213,18 +215,9 @@ impl Doc {
     }
 }
 
-/// The list elements that contain a path, with their lists.
-pub(crate) fn elements_above(path: &Path) -> impl Iterator<Item = (Path, Dot)> + '_ {
-    let ways = (1..path.keys().len()).map(|len| path.keys().split_at(len));
-    ways.filter_map(|(list, below)| {
-        let list = Path::from(list);
-        Some((list.is_list().then_some(list)?, below.first()?.item_name()?))
-    })
-}
-
 /// The nodes that a merge moved, or that are elsewhere because others were moved.
 fn moved_in(recorder: &Recorder, path: &Path, tree: &TreeState) -> BTreeSet<NodeId> {
-    let Some(Moved { placed, gave_way }) = recorder.moved.get(path) else { return BTreeSet::new() };
+    let Some(Moved { placed, gave_way }) = recorder.moved().get(path) else { return BTreeSet::new() };
     let now: BTreeSet<NodeId> = tree.gave_way().lean_collect();
     placed.iter().chain(now.symmetric_difference(gave_way)).copied().collect()
 }
@@ -238,10 +231,4 @@ fn removed_with(tree: &TreeState, node: NodeId) -> Option<NodeId> {
 /// The node of the tree at `tree` through which `path` leads.
 fn node_below(tree: &Path, path: &Path) -> Option<NodeId> {
     path.keys().strip_prefix(tree.keys())?.first()?.item_name()
-}
-
-/// The trees that contain a path.
-pub(crate) fn trees_above(path: &Path) -> impl Iterator<Item = Path> + '_ {
-    let prefixes = (1..path.keys().len()).map(|len| Path::from(&path.keys()[..len]));
-    prefixes.filter(Path::is_tree)
 }

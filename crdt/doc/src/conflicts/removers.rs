@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 /// An index from removed dots to the entries of the removal log that name them. It is only a cache: it is
 /// built when an edit first meets a concurrent removal, and catches up whenever that happens again.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Removers {
+pub(super) struct Removers {
     /// The events whose entries are indexed.
     version: VersionVector,
     /// Disjoint runs of dots, by their last dot.
@@ -27,12 +27,12 @@ struct Run {
 
 impl Removers {
     /// Whether the index has all entries of a document at this version.
-    pub(crate) fn is_current(&self, version: &VersionVector) -> bool {
+    pub(super) fn is_current(&self, version: &VersionVector) -> bool {
         self.version == *version
     }
 
     /// Adds the entries that the log has gained since the last call. `version` is that of its document.
-    pub(crate) fn update(&mut self, log: &RemovalLog, version: &VersionVector) {
+    pub(super) fn update(&mut self, log: &RemovalLog, version: &VersionVector) {
         let new_events: DotRanges = version.since(&self.version).collect();
         for (by, removed) in log.part(&new_events).iter() {
             for span in removed.iter_ranges() {
@@ -43,7 +43,7 @@ impl Removers {
     }
 
     /// The events that removed any of these dots.
-    pub(crate) fn of(&self, dots: &DotRanges) -> BTreeSet<Dot> {
+    pub(super) fn of(&self, dots: &DotRanges) -> BTreeSet<Dot> {
         let runs = dots.iter_ranges().flat_map(|span| self.overlapping(span));
         let mut events = BTreeSet::new();
         events.extend(runs.flat_map(|(_, run)| run.by.iter().copied()));

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::path::point;
+use crate::pointer::point;
 
 /// A value could not be written, read or converted. The document is unchanged.
 ///

@@ -1,6 +1,4 @@
-//! Reads a `Deserialize` type from a document or a [`Value`].
-
-use std::collections::BTreeMap;
+//! Reads a `Deserialize` type from a [`Value`].
 
 use serde::de::value::{BorrowedStrDeserializer, SeqDeserializer};
 use serde::de::{
@@ -9,64 +7,8 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
-use crate::path::{point, segments};
-use crate::{Doc, MapMut, Scalar, Value};
-
-impl Doc {
-    /// Reads the value at a JSON pointer or root key into a `Deserialize` type. The empty path reads the whole
-    /// document. If there is no value, an `Option` reads as `None`.
-    ///
-    /// # Errors
-    /// There is no value at the path, or it does not fit the type. The error names the part that does not fit.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// #[derive(serde::Deserialize)]
-    /// struct Person {
-    ///     name: String,
-    ///     born: Option<u16>,
-    /// }
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("owner").put("name", "Ada"));
-    /// let owner: Person = doc.hydrate("/owner")?;
-    /// assert_eq!((owner.name.as_str(), owner.born), ("Ada", None));
-    /// # Ok::<(), crdt::doc::ValueError>(())
-    /// ```
-    pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
-        hydrate_found(self.get(path).as_ref(), path)
-    }
-}
-
-impl MapMut<'_> {
-    /// Like [`Doc::hydrate`], with a path that starts at this map. It sees the edits of the open transaction.
-    ///
-    /// # Errors
-    /// Those of [`Doc::hydrate`].
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut days: Vec<String> = tx.hydrate::<Option<_>>("/days")?.unwrap_or_default();
-    ///     days.push("Monday".into());
-    ///     tx.reconcile("/days", &days)
-    /// })?;
-    /// assert_eq!(doc.get("/days/0"), Some("Monday".into()));
-    /// # Ok::<(), crdt::doc::ValueError>(())
-    /// ```
-    pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
-        hydrate_found(self.find(path).as_ref(), path)
-    }
-
-    fn find(&self, path: &str) -> Option<Value> {
-        let doc = self.0.doc();
-        let mut pointer = doc.pointer(self.0.path())?;
-        for key in keys_of(path) {
-            point(&mut pointer, &key);
-        }
-        doc.get(&pointer).or_else(|| path.is_empty().then(|| Value::Map(BTreeMap::new())))
-    }
-}
+use crate::pointer::keys_of;
+use crate::value::{Scalar, Value};
 
 impl Value {
     /// Reads this value into a `Deserialize` type, which may borrow its strings and bytes.
@@ -84,12 +26,7 @@ impl Value {
     }
 }
 
-/// The keys of a path as [`Doc::get`] takes it: a JSON pointer, or one key without a leading slash.
-pub(crate) fn keys_of(path: &str) -> Vec<String> {
-    segments(path).map_or_else(|| vec![path.to_owned()], Iterator::collect)
-}
-
-fn hydrate_found<T: DeserializeOwned>(found: Option<&Value>, path: &str) -> Result<T, ValueError> {
+pub(crate) fn hydrate_found<T: DeserializeOwned>(found: Option<&Value>, path: &str) -> Result<T, ValueError> {
     let result = match found {
         Some(value) => value.hydrate(),
         None => T::deserialize(Nothing),

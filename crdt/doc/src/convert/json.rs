@@ -9,8 +9,8 @@ use serde_json::Value as Json;
 
 use super::serialize::parse_number;
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
-use crate::plain::{hex, unhex};
-use crate::{Scalar, Value};
+use crate::hex::{hex, unhex};
+use crate::value::{Scalar, Value};
 
 const NON_FINITE: [(&str, f64); 3] =
     [("NaN", f64::NAN), ("Infinity", f64::INFINITY), ("-Infinity", f64::NEG_INFINITY)];

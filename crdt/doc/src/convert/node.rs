@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use crdt_core::codec::Reader;
+
 use super::{ValueError, ValueErrorKind};
-use crate::{Doc, Scalar, Value};
+use crate::value::{Scalar, Value};
 
 #[derive(Debug)]
 pub(crate) enum Node {
@@ -172,8 +174,8 @@ impl Node {
 
     /// Checks that the node fits into a document when it is written at the level `depth`.
     pub(crate) fn check_depth(&self, depth: usize) -> Result<(), ValueError> {
-        let too_deep = ValueErrorKind::TooDeep { limit: Doc::MAX_DEPTH };
-        self.check(depth, &|_, depth| if depth > Doc::MAX_DEPTH { Err(too_deep.clone()) } else { Ok(()) })
+        let too_deep = ValueErrorKind::TooDeep { limit: Reader::MAX_DEPTH };
+        self.check(depth, &|_, depth| if depth > Reader::MAX_DEPTH { Err(too_deep.clone()) } else { Ok(()) })
     }
 
     /// Calls `check` with each part and its level, and returns the first error with the path of that part.

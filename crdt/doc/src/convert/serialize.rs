@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use crdt_core::codec::Reader;
 use serde::ser::{self, Error as _, Serialize};
 
 use super::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
-use crate::Scalar;
+use crate::value::Scalar;
 
 /// The most options and newtypes that may enclose a value. They add no level to it, but they use the stack.
 const MAX_WRAPPERS: usize = 4 * MAX_DEPTH;
@@ -77,7 +78,7 @@ impl Serializer {
 
 /// Names the limit of documents, because that is the one that the caller has to meet.
 fn too_deep() -> ValueError {
-    ValueErrorKind::TooDeep { limit: crate::Doc::MAX_DEPTH }.into()
+    ValueErrorKind::TooDeep { limit: Reader::MAX_DEPTH }.into()
 }
 
 /// Wraps the content of an enum variant in a map with the variant's name as its only key.

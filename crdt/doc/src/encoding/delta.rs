@@ -15,17 +15,15 @@
 use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::context::DotRanges;
 use crdt_core::dots::{DotSorter, DotStore, Entries, RemovalLog};
+use crdt_core::util::sort::LeanSort;
 use crdt_core::{Delta, Dot, ReplicaId, Span, VersionVector};
 use smallvec::SmallVec;
 
 use crate::graph::Parents;
-use crate::text::{Op, Ops, Text};
-
-use crdt_core::util::sort::LeanSort;
-
-use crate::path::{ContainerType, Path};
 use crate::state::container::{Children, Container, decode_children};
 use crate::state::marks::Marks;
+use crate::state::path::{ContainerType, Path};
+use crate::text::{Op, Ops, Text};
 
 const STATE: u8 = 1;
 const TEXTS: u8 = 2;
@@ -368,4 +366,12 @@ pub(crate) fn in_order<'a>(ordered: &[Span], ops: &[(Dot, Op<'a>)]) -> impl Iter
             (Dot::new(at.replica, at.seq + skip), op.part(*at, skip, span.to + 1 - at.seq - skip))
         })
     })
+}
+
+/// Where a delta comes from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Source {
+    Peer,
+    /// It was accepted before, perhaps by a release that did not check causality.
+    Storage,
 }

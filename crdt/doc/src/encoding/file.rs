@@ -9,7 +9,7 @@
 //! history = for each text, its operations and its deleted text
 //! ```
 //!
-//! `state`, `graph` and both parts of `history` are compressed separately (`codec/compress.rs`) if that makes
+//! `state`, `graph` and both parts of `history` are compressed separately (`compress.rs`) if that makes
 //! them shorter. Replicas are referred to by their index in `version`.
 //!
 //! A *shallow* document is one whose history has been partly garbage-collected. It has its own format
@@ -21,18 +21,16 @@ use std::sync::{Arc, OnceLock};
 use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, seal, unseal};
 use crdt_core::dots::DotStore;
 use crdt_core::util::sorted_map::collect_small;
-use crdt_core::{ApplyError, Dot, ReplicaId, Replicated, Span, VersionVector};
-
-use crate::compress::Compressed;
-use crate::graph::{EventGraph, Horizon, LinearOrder, StoredGraph};
-use crate::text::{Text, TextSource};
+use crdt_core::{ApplyError, Dot, ReplicaId, Span, VersionVector};
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
-use super::history::is_file_with_history;
-use crate::Doc;
-use crate::history::gc::anchors;
-use crate::path::Path;
+use crate::compress::Compressed;
+use crate::graph::{EventGraph, Horizon, LinearOrder, StoredGraph};
+use crate::state::State;
+use crate::state::gc::anchors;
+use crate::state::path::Path;
 use crate::state::texts::Texts;
+use crate::text::{Text, TextSource};
 
 const MAGIC: &[u8; 4] = b"CRDT";
 /// Older formats, still read, whose state does not use the compact encoding.
@@ -63,212 +61,153 @@ pub(crate) struct Form {
     pub(crate) short: bool,
 }
 
-impl Doc {
-    /// Serializes the document with all history that has not been [garbage-collected](Self::forget). Equal
-    /// documents with the same horizon give equal bytes, unless they [keep their history](Self::keep_history),
-    /// which is saved in the order in which it arrived.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.put("title", "hello"));
-    /// let copy = Doc::load(&doc.save(), ReplicaId::from_u128(2))?;
-    /// assert_eq!(copy.value(), doc.value());
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
-    pub fn save(&self) -> Vec<u8> {
-        if self.keeps_history() { self.save_with_history() } else { self.save_content() }
-    }
-
-    /// Serializes everything except a [kept history](Self::keep_history).
-    pub(crate) fn save_content(&self) -> Vec<u8> {
-        let events = self.graph.remembered();
-        let shallow = !self.forgotten().is_empty();
-        let mut w = Writer::new();
-        w.u64(events.len() as u64);
-        for span in &events {
-            w.raw(span.replica.as_bytes());
-            w.u64(span.to);
-            if shallow {
-                w.u64(span.after);
-            }
-        }
-        let pack = |state: Vec<u8>| {
-            if shallow && state.len() >= LONG { Compressed::quick(state) } else { Compressed::new(state) }
-        };
-        self.parts(&events, pack).iter().for_each(|part| part.encode(&mut w));
-        let format = match (shallow, self.has_expired()) {
-            (false, _) => FORMAT,
-            (true, false) => SHALLOW,
-            (true, true) => EXPIRED,
-        };
-        seal(MAGIC, format, &w.into_body())
-    }
-
-    /// Serializes the document without its history: only the compressed content and the ids of its
-    /// characters.
-    ///
-    /// A document [loaded](Self::load) from these bytes is [garbage-collected](Self::forget) up to the
-    /// current version, so it merges only with replicas that have reached that version. Tombstones are
-    /// included unless they have [expired](Self::expire). Once they have, a text that people typed takes 1.2
-    /// to 1.9 times the size of the compressed text alone.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "a draft of a draft"));
-    /// doc.transact(0, |tx| tx.text("note").replace(0..18, "final"));
-    /// let mut reader = Doc::load(&doc.save_shallow(), ReplicaId::from_u128(2))?;
-    /// doc.transact(0, |tx| tx.text("note").insert(5, "!"));
-    /// reader.apply(&doc.delta_since(reader.version()))?;
-    /// assert_eq!(reader.text("note").unwrap().to_string(), "final!");
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
-    pub fn save_shallow(&self) -> Vec<u8> {
-        let mut copy = self.fork_content(self.author);
-        copy.forget(self.version());
-        copy.save()
-    }
-
-    /// Encodes the sections that follow the version. `pack` compresses the state.
-    pub(crate) fn parts(&self, events: &[Span], pack: impl Fn(Vec<u8>) -> Compressed) -> Vec<Compressed> {
-        let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
-        let mut parts = vec![pack(self.state(&replicas))];
-        let shallow = !self.forgotten().is_empty();
-        let parents = self.graph.parents_in(events);
-        let mut graph = Writer::with_table(replicas.iter().copied());
+/// Encodes a file without a kept history.
+pub(crate) fn encode_file(state: &State) -> Vec<u8> {
+    let events = state.graph().remembered();
+    let shallow = !state.forgotten().is_empty();
+    let mut w = Writer::new();
+    w.u64(events.len() as u64);
+    for span in &events {
+        w.raw(span.replica.as_bytes());
+        w.u64(span.to);
         if shallow {
-            encode_dots(self.graph.horizon().heads(), &mut graph);
+            w.u64(span.after);
         }
-        parents.encode(events, &mut graph);
-        parts.push(Compressed::numbers(graph.into_body()));
-        let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, &parents) };
-        for (path, text) in self.written_texts() {
-            parts.extend(match shallow {
-                true => text.shallow(events, &replicas, &anchors(&self.root, path)),
-                false => text.history(&linear_order, &replicas),
-            });
-        }
-        parts
     }
+    let pack = |bytes: Vec<u8>| {
+        if shallow && bytes.len() >= LONG { Compressed::quick(bytes) } else { Compressed::new(bytes) }
+    };
+    encode_sections(state, &events, pack).iter().for_each(|part| part.encode(&mut w));
+    let format = match (shallow, state.has_expired()) {
+        (false, _) => FORMAT,
+        (true, false) => SHALLOW,
+        (true, true) => EXPIRED,
+    };
+    seal(MAGIC, format, &w.into_body())
+}
 
-    fn written_texts(&self) -> impl Iterator<Item = (&Path, &Text)> {
-        self.texts.iter().filter(|(_, text)| text.is_written())
+/// Encodes the sections that follow the version. `pack` compresses the state.
+pub(super) fn encode_sections(
+    state: &State,
+    events: &[Span],
+    pack: impl Fn(Vec<u8>) -> Compressed,
+) -> Vec<Compressed> {
+    let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
+    let mut parts = vec![pack(encode_content(state, &replicas))];
+    let shallow = !state.forgotten().is_empty();
+    let parents = state.graph().parents_in(events);
+    let mut graph = Writer::with_table(replicas.iter().copied());
+    if shallow {
+        encode_dots(state.graph().horizon().heads(), &mut graph);
     }
+    parents.encode(events, &mut graph);
+    parts.push(Compressed::numbers(graph.into_body()));
+    let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, &parents) };
+    for (path, text) in written_texts(state) {
+        parts.extend(match shallow {
+            true => text.shallow(events, &replicas, &anchors(state.root(), path)),
+            false => text.history(&linear_order, &replicas),
+        });
+    }
+    parts
+}
 
-    /// Encodes the heads, the containers and the visible text.
-    fn state(&self, replicas: &[ReplicaId]) -> Vec<u8> {
-        let mut w = Writer::with_table(replicas.iter().copied()).in_compact();
-        encode_dots(self.graph.heads(), &mut w);
-        let is_empty = self.removals.is_empty() && self.root.is_bottom();
-        w.u8(u8::from(!is_empty));
-        if !is_empty {
-            encode_state(&[], &self.removals, &self.root, &mut w);
-        }
-        w.u64(self.written_texts().count() as u64);
-        for (path, text) in self.written_texts() {
-            path.encode(&mut w);
-            w.u64(text.len_utf8() as u64);
-            text.chunks().for_each(|chunk| w.raw(chunk.as_bytes()));
-        }
-        w.into_body()
-    }
+fn written_texts(state: &State) -> impl Iterator<Item = (&Path, &Text)> {
+    state.texts().iter().filter(|(_, text)| text.is_written())
+}
 
-    /// Loads a document from the bytes that [`save`](Self::save) returned. It makes further edits under the
-    /// id `author`, which must be new unless this is the only copy.
-    ///
-    /// Loading takes time proportional to the content. The history of a text is decoded when it is first
-    /// needed, for example by the first edit. To keep that delay away from the first keystroke, call
-    /// `doc.text("note").map(|note| note.dot_at(0))` after displaying the document.
-    ///
-    /// # Errors
-    /// [`ApplyError::Invalid`] if the bytes are damaged, are not a saved document, or have a newer format.
-    pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
-        if is_file_with_history(bytes) {
-            return Doc::load_with_history(bytes, author);
-        }
-        let mut doc = Doc::new(author);
-        let (format, content) = unseal(MAGIC, PLAIN..=EXPIRED, bytes)?;
-        let form = Form {
-            shallow: matches!(format, PLAIN_SHALLOW | PIECES | SHALLOW | EXPIRED),
-            brief: format >= PLAIN_NAMES,
-            short: format >= FORMAT,
-        };
-        let mut r = Reader::new(content, &[]);
-        let events = read_version(&mut r, form.shallow)?;
-        doc.read(events, &mut r, form)?;
-        // The document may have been saved after a garbage collection but before its tombstones expired.
-        doc.expiring = doc.forgotten().clone();
-        Ok(doc)
+/// Encodes the heads, the containers and the visible text.
+fn encode_content(state: &State, replicas: &[ReplicaId]) -> Vec<u8> {
+    let mut w = Writer::with_table(replicas.iter().copied()).in_compact();
+    encode_dots(state.graph().heads(), &mut w);
+    let is_empty = state.removals().is_empty() && state.root().is_bottom();
+    w.u8(u8::from(!is_empty));
+    if !is_empty {
+        encode_state(&[], state.removals(), state.root(), &mut w);
     }
+    w.u64(written_texts(state).count() as u64);
+    for (path, text) in written_texts(state) {
+        path.encode(&mut w);
+        w.u64(text.len_utf8() as u64);
+        text.chunks().for_each(|chunk| w.raw(chunk.as_bytes()));
+    }
+    w.into_body()
+}
 
-    /// Reads [`parts`](Self::parts) into an empty document.
-    pub(crate) fn read(
-        &mut self,
-        events: Vec<Span>,
-        r: &mut Reader<'_>,
-        form: Form,
-    ) -> Result<(), ApplyError> {
-        let version: VersionVector = events.iter().map(|span| (span.replica, span.to)).collect();
-        let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
-        let state = Compressed::read(r)?;
-        let graph = Compressed::decode(r)?;
-        let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
-        let horizon = if form.shallow {
-            read_horizon(&events, &graph.unpack()?, &replicas)?
-        } else {
-            Horizon::default()
-        };
-        let order = Arc::new(StoredGraph::new(events, graph));
-        let s = Reader::new(&state, &replicas);
-        let mut s = if form.brief { s.in_compact() } else { s };
-        let heads = decode_dots(&mut s)?;
-        let delta = match s.u8()? {
-            0 => StateDelta::default(),
-            1 => s.with_duplicate_check(DuplicateCheck::Whole, decode_state)?,
-            _ => return Err(s.invalid("unknown flag in the document state").into()),
-        };
-        let source = Arc::new(TextSource::new(Arc::clone(&order), form.short));
-        let count = s.count(2)?;
-        // The history of a text takes at least four bytes.
-        let mut texts: Vec<(Path, Text)> = Vec::with_capacity(count.min(r.remaining() / 4));
-        for _ in 0..count {
-            let (path, visible) = (Path::decode(&mut s)?, s.str()?);
-            if texts.last().is_some_and(|(last, _)| *last >= path) {
-                return Err(s.invalid("texts must be sorted by path").into());
-            }
-            texts.push((path, Text::read(visible, r, &source)?));
-        }
-        self.texts = Texts::loaded(texts, &version);
-        s.end()?;
-        r.end()?;
-        self.check(&version, horizon.cut(), &heads, &all, &delta)?;
-        self.marks = collect_small(delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
-        (self.root, self.removals) = (delta.fragment, delta.removals);
-        self.graph = EventGraph::restored(version, heads, order, horizon);
-        Ok(())
-    }
+/// Decodes a file without a kept history.
+pub(crate) fn decode_file(bytes: &[u8], author: ReplicaId) -> Result<State, ApplyError> {
+    let (format, content) = unseal(MAGIC, PLAIN..=EXPIRED, bytes)?;
+    let form = Form {
+        shallow: matches!(format, PLAIN_SHALLOW | PIECES | SHALLOW | EXPIRED),
+        brief: format >= PLAIN_NAMES,
+        short: format >= FORMAT,
+    };
+    let mut r = Reader::new(content, &[]);
+    let events = read_version(&mut r, form.shallow)?;
+    decode_sections(author, events, &mut r, form)
+}
 
-    /// Checks that a file refers only to events that it contains.
-    fn check(
-        &self,
-        version: &VersionVector,
-        cut: &VersionVector,
-        heads: &[Dot],
-        all: &[Span],
-        delta: &StateDelta,
-    ) -> Result<(), ApplyError> {
-        if !heads.iter().all(|head| version.get(head.replica) == head.seq) {
-            return Err(ApplyError::Refused("a head is not the latest event of its replica"));
+/// Decodes what [`encode_sections`] wrote.
+pub(super) fn decode_sections(
+    author: ReplicaId,
+    events: Vec<Span>,
+    r: &mut Reader<'_>,
+    form: Form,
+) -> Result<State, ApplyError> {
+    let version: VersionVector = events.iter().map(|span| (span.replica, span.to)).collect();
+    let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
+    let state = Compressed::read(r)?;
+    let graph = Compressed::decode(r)?;
+    let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
+    let horizon =
+        if form.shallow { read_horizon(&events, &graph.unpack()?, &replicas)? } else { Horizon::default() };
+    let order = Arc::new(StoredGraph::new(events, graph));
+    let s = Reader::new(&state, &replicas);
+    let mut s = if form.brief { s.in_compact() } else { s };
+    let heads = decode_dots(&mut s)?;
+    let delta = match s.u8()? {
+        0 => StateDelta::default(),
+        1 => s.with_duplicate_check(DuplicateCheck::Whole, decode_state)?,
+        _ => return Err(s.invalid("unknown flag in the document state").into()),
+    };
+    let source = Arc::new(TextSource::new(Arc::clone(&order), form.short));
+    let count = s.count(2)?;
+    // The history of a text takes at least four bytes.
+    let mut texts: Vec<(Path, Text)> = Vec::with_capacity(count.min(r.remaining() / 4));
+    for _ in 0..count {
+        let (path, visible) = (Path::decode(&mut s)?, s.str()?);
+        if texts.last().is_some_and(|(last, _)| *last >= path) {
+            return Err(s.invalid("texts must be sorted by path").into());
         }
-        if !delta.needed.is_empty() || !delta.removals.removed().within(version) {
-            return Err(ApplyError::Refused("a removal refers to an unknown event"));
-        }
-        if delta.removals.iter().any(|(by, _)| cut.contains(by)) {
-            return Err(ApplyError::Refused("the removal log has an entry for a garbage-collected event"));
-        }
-        delta.effects(all).map(drop).map_err(ApplyError::Refused)
+        texts.push((path, Text::read(visible, r, &source)?));
     }
+    let texts = Texts::loaded(texts, &version);
+    s.end()?;
+    r.end()?;
+    check(&version, horizon.cut(), &heads, &all, &delta)?;
+    let marks = collect_small(delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
+    let graph = EventGraph::restored(version, heads, order, horizon);
+    Ok(State::restored(author, graph, delta.fragment, delta.removals, texts, marks))
+}
+
+/// Checks that a file refers only to events that it contains.
+fn check(
+    version: &VersionVector,
+    cut: &VersionVector,
+    heads: &[Dot],
+    all: &[Span],
+    delta: &StateDelta,
+) -> Result<(), ApplyError> {
+    if !heads.iter().all(|head| version.get(head.replica) == head.seq) {
+        return Err(ApplyError::Refused("a head is not the latest event of its replica"));
+    }
+    if !delta.needed.is_empty() || !delta.removals.removed().within(version) {
+        return Err(ApplyError::Refused("a removal refers to an unknown event"));
+    }
+    if delta.removals.iter().any(|(by, _)| cut.contains(by)) {
+        return Err(ApplyError::Refused("the removal log has an entry for a garbage-collected event"));
+    }
+    delta.effects(all).map(drop).map_err(ApplyError::Refused)
 }
 
 /// Reads each replica's id and the span of its events that are not garbage-collected.
@@ -326,6 +265,8 @@ fn read_horizon(events: &[Span], graph: &[u8], replicas: &[ReplicaId]) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Doc;
+    use crdt_core::Replicated;
     use crdt_core::codec::with_checksum;
     use proptest::prelude::*;
 

@@ -17,14 +17,11 @@ use std::collections::BTreeMap;
 
 use crdt_core::codec::{DecodeError, Reader, Writer, seal, unseal};
 use crdt_core::delta::{read_id, span};
-use crdt_core::{ApplyError, Delta, ReplicaId, VersionVector};
+use crdt_core::{Delta, ReplicaId};
 
-use crate::compress::{Compressed, MAX_RATIO_OF_LONG};
-
+use super::delta::Source;
 use super::snapshot::unpacked;
-use crate::Doc;
-use crate::history::Step;
-use crate::merge::validate::Source;
+use crate::compress::{Compressed, MAX_RATIO_OF_LONG};
 
 /// The first byte of a body with history. No ordinary body has these flags.
 const HISTORY: u8 = 128;
@@ -39,6 +36,16 @@ const FORMAT: u8 = 9;
 /// How many bytes the snapshots among a peer's steps may decompress to, on top of what the size of the delta
 /// allows. They are compressed twice, so the limit on each compression does not bound them enough.
 const MAX_NESTED: usize = 256 << 20;
+
+/// One step of a history: a transaction, or several that arrived without their history.
+///
+/// Its delta was extracted right after its events, so it still has the values that were overwritten later.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Step {
+    pub(crate) delta: Delta,
+    /// Whether these are events from before the history began, or from before the point where it was trimmed.
+    pub(crate) is_start: bool,
+}
 
 pub(crate) fn has_history(delta: &Delta) -> bool {
     delta.body.first() == Some(&HISTORY)
@@ -218,27 +225,21 @@ fn decode_step(
 }
 
 /// Whether a file has the format with history, or a later one.
-pub(super) fn is_file_with_history(bytes: &[u8]) -> bool {
+pub(crate) fn is_file_with_history(bytes: &[u8]) -> bool {
     bytes.get(MAGIC.len()).is_some_and(|format| *format >= FORMAT)
 }
 
-impl Doc {
-    /// Implements [`save`](Self::save) for a document that keeps its history.
-    pub(super) fn save_with_history(&self) -> Vec<u8> {
-        seal(MAGIC, FORMAT, &self.with_history(self.snapshot(), &VersionVector::new()).to_bytes())
-    }
+/// Encodes a file that consists of a snapshot with its history section.
+pub(crate) fn seal_with_history(snapshot: &Delta) -> Vec<u8> {
+    seal(MAGIC, FORMAT, &snapshot.to_bytes())
+}
 
-    /// Implements [`load`](Self::load) for a file with history.
-    pub(super) fn load_with_history(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
-        let (_, content) = unseal(MAGIC, FORMAT..=FORMAT, bytes)?;
-        let delta = Delta::from_bytes(content)?;
-        if !has_history(&delta) {
-            return Err(DecodeError::Invalid { at: 0, what: "the file lacks its history section" }.into());
-        }
-        // A document does not accept events of its own author.
-        let mut doc = Doc::new(ReplicaId::MIN);
-        doc.apply_with_history(&delta, u64::MAX, Source::Storage)?;
-        doc.set_author(author);
-        Ok(doc)
+/// Decodes what [`seal_with_history`] wrote.
+pub(crate) fn unseal_with_history(bytes: &[u8]) -> Result<Delta, DecodeError> {
+    let (_, content) = unseal(MAGIC, FORMAT..=FORMAT, bytes)?;
+    let delta = Delta::from_bytes(content)?;
+    if !has_history(&delta) {
+        return Err(DecodeError::Invalid { at: 0, what: "the file lacks its history section" });
     }
+    Ok(delta)
 }

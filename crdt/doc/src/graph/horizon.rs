@@ -17,7 +17,7 @@ pub(crate) struct Horizon {
 
 /// The heads of the horizon that events have seen. There is an entry for each event that has seen more of
 /// them than the previous event of its replica.
-pub(super) type Sightings = BTreeMap<Dot, Vec<Dot>>;
+pub(crate) type Sightings = BTreeMap<Dot, Vec<Dot>>;
 
 impl Horizon {
     pub(crate) const fn new(cut: VersionVector, heads: Vec<Dot>) -> Horizon {

@@ -4,102 +4,119 @@
 //! is validated when they are replayed, like any delta, so forged steps can affect only what the past looks like.
 //! Steps travel only with events that the receiver lacks, which keeps a trimmed history from coming back.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::borrow::Cow;
 
-use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, VersionVector};
+use crdt_core::codec::DecodeError;
+use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
-use crate::Doc;
-use crate::buffer::dependencies;
-use crate::encoding::history::{Steps, attach, has_history, split};
+use super::History;
+use crate::encoding::delta::Source;
+use crate::encoding::dependencies::dependencies;
+use crate::encoding::history::{Step, Steps, attach, has_history, split};
 use crate::encoding::snapshot::is_snapshot;
-use crate::merge::validate::Source;
-
-use super::{History, Step};
+use crate::merge::apply_stored;
+use crate::merge::diff::Diff;
+use crate::observers::Observers;
+use crate::state::State;
 
 /// The size of the largest step that is sent whole to a replica that has a part of it, in bytes.
 const MAX_RESENT: usize = 1 << 20;
 
-impl Doc {
-    /// Adds the history of its events to a delta for a replica at `since`, if the document keeps one.
-    pub(crate) fn with_history(&self, delta: Delta, since: &VersionVector) -> Delta {
-        let Some(history) = &self.history else { return delta };
+impl History {
+    /// Adds the history of its events to a delta for a replica at `since`.
+    pub(crate) fn attach_to(&self, delta: Delta, since: &VersionVector) -> Delta {
         // A snapshot suits every replica, so a node may cache it and send it to one that has nothing.
         let nothing = VersionVector::new();
         let since = if is_snapshot(&delta) { &nothing } else { since };
-        let steps = history.steps_ending_in(&delta.spans).filter(|step| step.is_within(since, &delta.spans));
+        let steps = self.steps_ending_in(&delta.spans).filter(|step| step.is_within(since, &delta.spans));
         attach(&delta, steps.filter_map(|step| step.after(since)))
     }
+}
 
-    /// Applies a delta, and records its steps. A delta with history makes this document keep one too.
-    #[inline]
-    pub(crate) fn apply_with_history(
-        &mut self,
-        delta: &Delta,
-        latest_ms: u64,
-        source: Source,
-    ) -> Result<Applied, ApplyError> {
-        let delta = &*crdt_core::authors::section::strip(delta);
-        if self.history.is_none() && !has_history(delta) {
-            return self.apply_from(delta, latest_ms, source);
-        }
-        self.apply_and_record(delta, latest_ms, source)
-    }
+/// A delta that is about to be applied, divided into its events and its steps.
+#[derive(Debug)]
+pub(crate) struct Incoming<'a> {
+    events: Cow<'a, Delta>,
+    steps: Steps<'a>,
+    /// Whether the whole delta is from before the history began.
+    is_start: bool,
+    has_history: bool,
+    /// The version of the receiver before the delta.
+    before: VersionVector,
+}
 
-    fn apply_and_record(
-        &mut self,
-        delta: &Delta,
-        latest_ms: u64,
+impl<'a> Incoming<'a> {
+    /// Divides a delta for a replica at `version`.
+    pub(crate) fn new(
+        delta: &'a Delta,
         source: Source,
-    ) -> Result<Applied, ApplyError> {
+        version: &VersionVector,
+    ) -> Result<Self, DecodeError> {
         let (events, section) = split(delta)?;
-        let before = self.version().clone();
         let steps =
-            if events.is_known_to(&before) { Steps::default() } else { section.steps(delta, source)? };
-        // Starting a history encodes the document, which is not worth it for a delta that has to wait.
-        let must_start = self.history.is_none() && before.covers(&dependencies::of(&events));
-        let started = must_start.then(|| Box::new(History::starting_at(self)));
-
-        // A subscriber may panic after the events were applied, and the history must have them even then.
-        let result = catch_unwind(AssertUnwindSafe(|| self.apply_from(&events, latest_ms, source)));
-        if !matches!(result, Ok(Err(_)))
-            && let Some(mut history) = self.history.take().or(started)
-        {
-            steps.for_each(|step| {
-                if step.delta.is_known_to(self.version()) {
-                    history.add(step);
-                }
-            });
-            // If the steps leave out any of the new events, all of those together are one step.
-            let new: Vec<Span> = self.version().since(&before).collect();
-            if !history.covers(&new) {
-                let is_usable = new == events.spans || self.is_behind(&before);
-                let delta =
-                    if is_usable { events.into_owned() } else { self.encode_delta(&before, self.version()) };
-                history.add(&Step { delta, is_start: section.is_start() });
-            }
-            if has_history(delta) {
-                history.mark_announced();
-            }
-            self.history = Some(history);
-        }
-        result.unwrap_or_else(|panic| resume_unwind(panic))
+            if events.is_known_to(version) { Steps::default() } else { section.steps(delta, source)? };
+        Ok(Incoming {
+            events,
+            steps,
+            is_start: section.is_start(),
+            has_history: has_history(delta),
+            before: version.clone(),
+        })
     }
 
-    /// Implements [`part_until`](Replicated::part_until). The part carries the steps that lie within it.
-    pub(crate) fn part_with_history(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
-        let (events, section) = split(delta).ok()?;
-        let part = self.without_future_events(&events, latest_ms)?;
-        if !has_history(delta) {
-            return Some(part);
-        }
-        let mut within = Vec::new();
-        section.steps(delta, Source::Peer).ok()?.for_each(|step| {
-            if step.is_within(self.version(), &part.spans) {
-                within.push(step.clone());
+    /// The delta without its history.
+    pub(crate) fn events(&self) -> &Delta {
+        &self.events
+    }
+
+    /// Whether the receiver has all that the events depend on.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.before.covers(&dependencies(&self.events))
+    }
+
+    /// Adds the steps to the history of a state that has applied the events.
+    pub(crate) fn add_to(self, history: &mut History, state: &State) {
+        self.steps.for_each(|step| {
+            if step.delta.is_known_to(state.version()) {
+                history.add(step);
             }
         });
-        Some(attach(&part, within.into_iter()))
+        // If the steps leave out any of the new events, all of those together are one step.
+        let new: Vec<Span> = state.version().since(&self.before).collect();
+        if !history.covers(&new) {
+            let is_usable = new == self.events.spans || state.is_behind(&self.before);
+            let delta = if is_usable {
+                self.events.into_owned()
+            } else {
+                Diff::new(state, &self.before).events_until(state.version())
+            };
+            history.add(&Step { delta, is_start: self.is_start });
+        }
+        if self.has_history {
+            history.mark_announced();
+        }
     }
+}
+
+/// The part of a delta that `choose` takes from its events, for a replica at `version`. The part carries the steps
+/// that lie within it.
+pub(crate) fn part_with_steps(
+    delta: &Delta,
+    version: &VersionVector,
+    choose: impl FnOnce(&Delta) -> Option<Delta>,
+) -> Option<Delta> {
+    let (events, section) = split(delta).ok()?;
+    let part = choose(&events)?;
+    if !has_history(delta) {
+        return Some(part);
+    }
+    let mut within = Vec::new();
+    section.steps(delta, Source::Peer).ok()?.for_each(|step| {
+        if step.is_within(version, &part.spans) {
+            within.push(step.clone());
+        }
+    });
+    Some(attach(&part, within.into_iter()))
 }
 
 impl Step {
@@ -118,9 +135,9 @@ impl Step {
         if self.delta.spans.iter().all(|span| version.get(span.replica) <= span.after) {
             return Some(self);
         }
-        let mut doc = Doc::new(ReplicaId::MIN);
-        if doc.apply_from(&self.delta, u64::MAX, Source::Storage).is_ok() {
-            return Some(Step { delta: doc.delta_since(version), ..self });
+        let mut state = State::new(ReplicaId::MIN);
+        if apply_stored(&mut state, &mut Observers::default(), &self.delta).is_ok() {
+            return Some(Step { delta: Diff::new(&state, version).until(state.version()), ..self });
         }
         (self.delta.body.len() <= MAX_RESENT).then_some(self)
     }

@@ -3,21 +3,13 @@
 use std::collections::BTreeMap;
 
 use crdt_core::util::sort::LeanSort;
-use crdt_core::{Delta, ReplicaId, Replicated, Span, VersionVector};
-
-use crate::Doc;
+use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
 use super::timeline::TimelineSlot;
-
-/// One step of a history: a transaction, or several that arrived without their history.
-///
-/// Its delta was extracted right after its events, so it still has the values that were overwritten later.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Step {
-    pub(crate) delta: Delta,
-    /// Whether these are events from before the history began, or from before the point where it was trimmed.
-    pub(crate) is_start: bool,
-}
+use crate::encoding::history::Step;
+use crate::encoding::snapshot::encode_snapshot;
+use crate::merge::diff::Diff;
+use crate::state::State;
 
 /// The steps of a document in the order of their arrival, which is a causal order. Together they contain all of
 /// its events. Two steps may overlap.
@@ -37,11 +29,11 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// A history that begins with the current state of `doc`.
-    pub(super) fn starting_at(doc: &Doc) -> Self {
-        let mut history = History { starts_late: !doc.version().is_empty(), ..History::default() };
+    /// A history that begins with the current `state`.
+    pub(crate) fn starting_at(state: &State) -> Self {
+        let mut history = History { starts_late: !state.version().is_empty(), ..History::default() };
         if history.starts_late {
-            history.add(&Step { delta: doc.snapshot(), is_start: true });
+            history.add(&Step { delta: encode_snapshot(state), is_start: true });
         }
         history
     }
@@ -61,6 +53,14 @@ impl History {
         self.bytes.push(step.is_start.into());
         self.bytes.extend(step.delta.head(0));
         self.bytes.extend(&step.delta.body);
+    }
+
+    /// Appends the local events after `since` as one step, if there are any.
+    pub(crate) fn add_local(&mut self, state: &State, since: &VersionVector) {
+        if since.get(state.author()) < state.version().get(state.author()) {
+            self.add(&Step { delta: Diff::new(state, since).events_until(state.version()), is_start: false });
+            self.mark_announced();
+        }
     }
 
     fn last_event(&self, author: ReplicaId) -> u64 {

@@ -1,4 +1,5 @@
-//! [`Timeline`]: the index that lets [`Doc::diff`] take time proportional to the changes between two versions.
+//! [`Timeline`]: the index that lets [`Doc::diff`](crate::Doc::diff) take time proportional to the changes between
+//! two versions.
 //!
 //! A patch has positions, which depend on the whole text or list at the time, so it can only be computed on a
 //! document at that version. The timeline replays the history once, as far as it is asked to, and keeps the
@@ -7,11 +8,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crdt_core::{Dot, ReplicaId, Replicated, Span, VersionVector};
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
-use crate::{Doc, Patch};
-
-use super::{History, HistoryError};
+use super::{History, HistoryError, Replay};
+use crate::change::Patch;
+use crate::observers::Observers;
+use crate::state::State;
 
 /// The timeline of a history, once a diff has needed it. A clone of the history starts without.
 #[derive(Debug, Default)]
@@ -27,13 +29,32 @@ impl TimelineSlot {
     fn lock(&self) -> MutexGuard<'_, Option<Box<Timeline>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// The patches from one version to a later one. If concurrent edits lead the timeline past one of them, it is
+    /// replaced by one that passes through both.
+    pub(super) fn diff(
+        &self,
+        replay: Replay<'_>,
+        versions: [&VersionVector; 2],
+    ) -> Result<Vec<Patch>, HistoryError> {
+        let mut timeline = self.lock().take().unwrap_or_else(|| Timeline::new(replay.history));
+        let mut patches = timeline.diff(replay, versions);
+        if matches!(patches, Ok(None)) {
+            timeline = Timeline::new(replay.history);
+            patches = timeline.diff(replay, versions);
+        }
+        *self.lock() = Some(timeline);
+        patches?.ok_or(HistoryError::NeverWas)
+    }
 }
 
 /// One sequence of versions through a history, with the patches between them.
 #[derive(Debug)]
 struct Timeline {
-    /// The document at the last version.
-    past: Doc,
+    /// The state at the last version.
+    past: State,
+    /// Collects the patches of `past`.
+    observers: Observers,
     /// The last version. It is a clone of the caller's where possible, because those compare quickly.
     end: VersionVector,
     patches: Vec<Patch>,
@@ -55,13 +76,14 @@ struct Point {
 
 impl Timeline {
     fn new(history: &History) -> Box<Self> {
-        let mut past = Doc::new(ReplicaId::MIN);
+        let mut observers = Observers::default();
         // No diff includes the start of a history, whose patches would copy the whole document.
         if !history.starts_late() {
-            past.record_patches();
+            observers.record_patches();
         }
         Box::new(Timeline {
-            past,
+            past: State::new(ReplicaId::MIN),
+            observers,
             end: VersionVector::new(),
             patches: Vec::new(),
             points: vec![Point::default()],
@@ -73,24 +95,18 @@ impl Timeline {
     /// The patches from one version to a later one; `None` if the timeline cannot pass through both.
     fn diff(
         &mut self,
-        doc: &Doc,
-        history: &History,
+        replay: Replay<'_>,
         [from, to]: [&VersionVector; 2],
     ) -> Result<Option<Vec<Patch>>, HistoryError> {
-        let Some(first) = self.reach(doc, history, from)? else { return Ok(None) };
-        let Some(last) = self.reach(doc, history, to)? else { return Ok(None) };
+        let Some(first) = self.reach(replay, from)? else { return Ok(None) };
+        let Some(last) = self.reach(replay, to)? else { return Ok(None) };
         Ok(self.patches.get(first.patches..last.patches).map(<[Patch]>::to_vec))
     }
 
     /// Finds a version, after extending the timeline to it if it is later than the end.
-    fn reach(
-        &mut self,
-        doc: &Doc,
-        history: &History,
-        version: &VersionVector,
-    ) -> Result<Option<Point>, HistoryError> {
+    fn reach(&mut self, replay: Replay<'_>, version: &VersionVector) -> Result<Option<Point>, HistoryError> {
         if version.covers(&self.end) {
-            self.extend(doc, history, version)?;
+            self.extend(replay, version)?;
         }
         let point = self.find(version);
         if let Some(point) = point {
@@ -99,11 +115,11 @@ impl Timeline {
         Ok(point)
     }
 
-    fn extend(&mut self, doc: &Doc, history: &History, version: &VersionVector) -> Result<(), HistoryError> {
-        let Timeline { past, end, patches, points, reached, .. } = self;
-        let result = doc.replay(history, past, [end, version], |past, _, new| {
-            past.record_patches();
-            patches.extend(past.take_patches());
+    fn extend(&mut self, replay: Replay<'_>, version: &VersionVector) -> Result<(), HistoryError> {
+        let Timeline { past, observers, end, patches, points, reached, .. } = self;
+        let result = replay.run(past, observers, [end, version], |observers, _, new| {
+            observers.record_patches();
+            patches.extend(observers.take_patches());
             let events = points.last().map_or(0, |point| point.events) + count(new);
             points.push(Point { events, patches: patches.len() });
             reached.extend(new.iter().map(|span| (Dot::new(span.replica, span.to), events)));
@@ -135,28 +151,11 @@ fn count(spans: &[Span]) -> u128 {
     spans.iter().map(|span| u128::from(span.len())).sum()
 }
 
-impl Doc {
-    /// Implements [`diff`](Self::diff). If concurrent edits lead the timeline past one of the versions, it is
-    /// replaced by one that passes through both.
-    pub(super) fn patches_between(
-        &self,
-        history: &History,
-        versions: [&VersionVector; 2],
-    ) -> Result<Vec<Patch>, HistoryError> {
-        let mut timeline = history.timeline().lock().take().unwrap_or_else(|| Timeline::new(history));
-        let mut patches = timeline.diff(self, history, versions);
-        if matches!(patches, Ok(None)) {
-            timeline = Timeline::new(history);
-            patches = timeline.diff(self, history, versions);
-        }
-        *history.timeline().lock() = Some(timeline);
-        patches?.ok_or(HistoryError::NeverWas)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Doc;
+    use crdt_core::Replicated;
 
     /// Finding a version on the timeline is what spares a diff the replay.
     #[test]
@@ -176,7 +175,7 @@ mod tests {
         let doc = Doc::load(&doc.save(), ReplicaId::from_u128(3)).unwrap();
         assert_eq!(doc.diff(&versions[38], &versions[39]).unwrap().len(), 1);
 
-        let mut timeline = doc.history.as_ref().unwrap().timeline().lock().take().unwrap();
+        let mut timeline = doc.history().unwrap().timeline().lock().take().unwrap();
         for index in (0..40).map(|n| n * 7 % 40) {
             let point = timeline.find(&versions[index]).unwrap();
             assert_eq!(point.patches, index + 1);

@@ -2,8 +2,8 @@
 
 use crdt_core::VersionVector;
 
-use crate::Doc;
-use crate::events::observers::checkpoint::Checkpoint;
+use crate::api::doc::Doc;
+use crate::observers::checkpoint::Checkpoint;
 
 /// The observers and the garbage collection horizon of a document before an edit.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub struct Savepoint {
 impl Savepoint {
     pub fn before_edit(doc: &mut Doc) -> Self {
         Savepoint {
-            observers: doc.observers.checkpoint(),
+            observers: doc.observers_mut().checkpoint(),
             keeps_history: doc.keeps_history(),
             horizon: doc.forgotten().clone(),
         }
@@ -25,13 +25,13 @@ impl Savepoint {
 
     /// Accepts the edit, and tells the subscribers what changed.
     pub fn commit(self, doc: &mut Doc) {
-        doc.observers.commit(self.observers);
+        doc.observers_mut().commit(self.observers);
     }
 
     /// Moves the saved state into a document that was rebuilt as it was before the edit.
     pub fn restore(self, doc: &mut Doc) {
         doc.forget(&self.horizon);
-        doc.observers.restore(self.observers);
+        doc.observers_mut().restore(self.observers);
         if self.keeps_history {
             doc.keep_history();
         }

@@ -3,25 +3,22 @@
 //! A file stores operations in a causal order. An edit that refers to a character without depending on it
 //! could be stored before that character, and the history of the text could then not be loaded.
 
-use crdt_core::{ApplyError, Delta, Dot, Replicated, Span};
-
-use crate::graph::{Ancestry, EventGraph, Parents};
-use crate::text::{Op, Ops};
-
 use crdt_core::util::sort::LeanSort;
+use crdt_core::{ApplyError, Delta, Dot, Span, VersionVector};
 
 use super::run_index::RunIndex;
-use crate::Doc;
 use crate::encoding::delta::in_order;
-use crate::encoding::snapshot::is_snapshot;
-use crate::path::Path;
+use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
+use crate::graph::{Ancestry, EventGraph, Parents};
+use crate::state::path::Path;
+use crate::text::{Op, Ops};
 
 const HIDDEN_DEPENDENCY: ApplyError =
     ApplyError::Refused("a text edit refers to a character that its author claims not to have seen");
 const UNREADABLE_HISTORY: ApplyError = ApplyError::Refused("the history in the snapshot cannot be decoded");
 
 /// Checks the operations of the `ordered` runs of new events, whose parents are `parents`.
-pub(crate) fn check(
+pub(super) fn check(
     graph: &EventGraph,
     ancestry: &mut Ancestry,
     ordered: &[Span],
@@ -79,19 +76,17 @@ fn foreign_references(at: Dot, op: &Op<'_>) -> [Option<Dot>; 2] {
     [first.filter(is_foreign), second.filter(is_foreign)]
 }
 
-impl Doc {
-    /// [`verify`](Replicated::verify): decodes and checks the history in a snapshot, which applying it leaves packed.
-    pub(crate) fn verify_snapshot(&self, delta: &Delta) -> Result<(), ApplyError> {
-        if !is_snapshot(delta) || delta.is_known_to(self.version()) {
-            return Ok(());
-        }
-        let snapshot = Doc::decode_snapshot(delta)?;
-        let (start, ordered, parents) = snapshot.graph.replay().ok_or(UNREADABLE_HISTORY)?;
-        if !snapshot.texts.iter().all(|(_, text)| text.has_readable_history()) {
-            return Err(UNREADABLE_HISTORY);
-        }
-        let texts = snapshot.texts.iter().map(|(path, text)| (path.clone(), text.all_ops().collect()));
-        let texts: Vec<(Path, Ops<'_>)> = texts.collect();
-        check(&start, &mut Ancestry::default(), &ordered, &parents, &texts)
+/// Decodes and checks the history in a snapshot, which applying it leaves packed. `version` is that of the receiver.
+pub(crate) fn verify_snapshot(version: &VersionVector, delta: &Delta) -> Result<(), ApplyError> {
+    if !is_snapshot(delta) || delta.is_known_to(version) {
+        return Ok(());
     }
+    let snapshot = decode_snapshot(delta)?;
+    let (start, ordered, parents) = snapshot.graph().replay().ok_or(UNREADABLE_HISTORY)?;
+    if !snapshot.texts().iter().all(|(_, text)| text.has_readable_history()) {
+        return Err(UNREADABLE_HISTORY);
+    }
+    let texts = snapshot.texts().iter().map(|(path, text)| (path.clone(), text.all_ops().collect()));
+    let texts: Vec<(Path, Ops<'_>)> = texts.collect();
+    check(&start, &mut Ancestry::default(), &ordered, &parents, &texts)
 }

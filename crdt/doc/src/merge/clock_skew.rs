@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use crdt_core::context::DotRanges;
-use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, Replicated, Span};
+use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, Span};
 
-use crate::Doc;
-use crate::events::observers::Observers;
+use super::diff::Diff;
+use crate::state::State;
 use crate::state::container::{Children, Container};
 
 /// An edit that has to sort after one from the future is stamped up to [`Hlc::MAX_STEP`] after it, so a delta
@@ -18,15 +18,21 @@ const MAX_STEPS: u64 = 16;
 /// How often the acceptable part of a delta is shrunk in search of a consistent state before giving up.
 const MAX_ROUNDS: usize = 64;
 
-impl Doc {
+/// The latest timestamp that a state accepts.
+#[derive(Debug)]
+pub(crate) struct ClockLimit<'a> {
+    state: &'a State,
+    latest_ms: u64,
+}
+
+impl<'a> ClockLimit<'a> {
+    pub(crate) fn new(state: &'a State, latest_ms: u64) -> Self {
+        ClockLimit { state, latest_ms }
+    }
+
     /// Checks that no new event in `children`, the fragment of `delta`, is stamped later than allowed.
-    pub(crate) fn validate_timestamps(
-        &self,
-        delta: &Delta,
-        children: &Children,
-        latest_ms: u64,
-    ) -> Result<(), ApplyError> {
-        let future = self.future_events(delta.events(), children, latest_ms);
+    pub(super) fn check(&self, delta: &Delta, children: &Children) -> Result<(), ApplyError> {
+        let future = self.future_events(delta.events(), children);
         if future.is_empty() {
             return Ok(());
         }
@@ -36,56 +42,53 @@ impl Doc {
     }
 
     /// The new events in `children` that are stamped later than allowed, for a delta with `events` events.
-    fn future_events(&self, events: u64, children: &Children, latest_ms: u64) -> Vec<(Dot, Hlc)> {
+    fn future_events(&self, events: u64, children: &Children) -> Vec<(Dot, Hlc)> {
         let mut future = Vec::new();
-        if latest_ms < u64::MAX {
+        if self.latest_ms < u64::MAX {
             each_stamp(children, &mut |dot, stamp| {
-                if stamp.millis() > latest_ms && !self.graph.version().contains(dot) {
+                if stamp.millis() > self.latest_ms && !self.state.version().contains(dot) {
                     future.push((dot, stamp));
                 }
             });
         }
         if !future.is_empty() {
             let mut here = Hlc::ZERO;
-            each_stamp(&self.root, &mut |_, stamp| here.observe(stamp));
+            each_stamp(self.state.root(), &mut |_, stamp| here.observe(stamp));
             let follows =
                 Hlc::from_bits(here.to_bits().saturating_add(events.min(MAX_STEPS) * Hlc::MAX_STEP));
-            future.retain(|(_, stamp)| here.millis() <= latest_ms || *stamp > follows);
+            future.retain(|(_, stamp)| here.millis() <= self.latest_ms || *stamp > follows);
         }
         future
     }
 
     /// Returns the delta without its future events and the events that depend on them. Events are left out in
-    /// whole runs, so that no transaction is applied in part.
-    pub(crate) fn without_future_events(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
-        if delta.events() < 2 {
-            return None;
-        }
-        let mut all = Doc { history: None, observers: Observers::default(), ..self.clone() };
-        all.apply(delta).ok()?;
-        let here = self.version();
+    /// whole runs, so that no transaction is applied in part. `all` is a copy of the state that has applied the
+    /// whole delta.
+    pub(crate) fn acceptable_part(&self, delta: &Delta, all: &State) -> Option<Delta> {
+        let here = self.state.version();
         if all.is_behind(here) {
             return None;
         }
         let spans: Vec<Span> = all.version().since(here).collect();
-        let parents = all.graph.parents_in(&spans);
-        let ordered = self.graph.order(&spans, &parents).ok()?;
-        let future = self.future_events(delta.events(), &all.root, latest_ms);
+        let parents = all.graph().parents_in(&spans);
+        let ordered = self.state.graph().order(&spans, &parents).ok()?;
+        let future = self.future_events(delta.events(), all.root());
         let mut out: DotRanges = future.into_iter().map(|(dot, _)| Span::from(dot)).collect();
+        let diff = Diff::new(all, here);
         for _ in 0..MAX_ROUNDS {
             let until = parents.without(here, &ordered, &out);
             let spans: Vec<Span> = until.since(here).collect();
-            let state = all.state_delta(&spans, &until, here);
-            if spans.is_empty() || !state.placeholders().iter().all(|dot| until.contains(*dot)) {
+            let effects = diff.effects(&spans, &until);
+            if spans.is_empty() || !effects.placeholders().iter().all(|dot| until.contains(*dot)) {
                 return None;
             }
-            if state.needed.is_empty() {
-                return Some(all.encode_delta(here, &until));
+            if effects.needed.is_empty() {
+                return Some(diff.events_until(&until));
             }
             // What a left-out event removed must not be shown without that event.
             let wanted: DotRanges = spans.into_iter().collect();
-            for by in state.needed {
-                out.extend(&all.removals.of(by)?.meet(&wanted));
+            for by in effects.needed {
+                out.extend(&all.removals().of(by)?.meet(&wanted));
             }
         }
         None

@@ -5,56 +5,36 @@
 
 use crdt_core::context::DotRanges;
 use crdt_core::dots::DotStore;
-use crdt_core::{Dot, Replicated, Span, VersionVector};
+use crdt_core::{Dot, Span, VersionVector};
 
-use crate::Doc;
-use crate::path::Path;
+use crate::state::State;
+use crate::state::path::Path;
 use crate::text::Text;
 
-impl Doc {
-    /// Whether the two documents have different edits under the same event ids, so that merging them would lose
-    /// content. That happens if one [`ReplicaId`](crdt_core::ReplicaId) has written to both separately.
-    ///
-    /// This is never true for replicas of one document, whatever they have trimmed or garbage-collected. It compares
-    /// the current content, so it misses a difference in values that later edits have overwritten or deleted. The
-    /// time taken is proportional to the size of both documents.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let [a, b] = [1, 2].map(ReplicaId::from_u128);
-    /// let (mut note, mut unrelated) = (Doc::new(a), Doc::new(a));
-    /// note.transact(0, |tx| tx.put("title", "draft"));
-    /// unrelated.transact(0, |tx| tx.put("price", 5));
-    /// assert!(note.contradicts(&unrelated));
-    ///
-    /// let mut fork = note.fork(b);
-    /// fork.transact(1, |tx| tx.put("title", "final"));
-    /// assert!(!note.contradicts(&fork));
-    /// ```
-    pub fn contradicts(&self, other: &Doc) -> bool {
-        let shared: DotRanges = self.version().meet(other.version()).since(&VersionVector::new()).collect();
-        if shared.is_empty() {
-            return false;
-        }
-        let sides = [Side::new(self, other), Side::new(other, self)];
-        let mut paths =
-            self.texts.paths().chain(other.texts.paths().filter(|path| !self.texts.contains(path)));
-        values_differ(&sides, &shared) || paths.any(|path| texts_differ(&sides, &shared, path))
+/// Whether two states have different edits under the same event ids.
+pub(crate) fn contradict(one: &State, other: &State) -> bool {
+    let shared: DotRanges = one.version().meet(other.version()).since(&VersionVector::new()).collect();
+    if shared.is_empty() {
+        return false;
     }
+    let sides = [Side::new(one, other), Side::new(other, one)];
+    let mut paths =
+        one.texts().paths().chain(other.texts().paths().filter(|path| !one.texts().contains(path)));
+    values_differ(&sides, &shared) || paths.any(|path| texts_differ(&sides, &shared, path))
 }
 
 /// One of the two documents.
 struct Side<'a> {
-    doc: &'a Doc,
+    state: &'a State,
     /// The events that only this document has. `None` if it has garbage-collected some of them, which may have
     /// removed anything.
     later: Option<Vec<Span>>,
 }
 
 impl<'a> Side<'a> {
-    fn new(doc: &'a Doc, other: &Doc) -> Self {
-        let is_known = other.version().covers(doc.forgotten());
-        Side { doc, later: is_known.then(|| doc.version().since(other.version()).collect()) }
+    fn new(state: &'a State, other: &State) -> Self {
+        let is_known = other.version().covers(state.forgotten());
+        Side { state, later: is_known.then(|| state.version().since(other.version()).collect()) }
     }
 
     /// Whether `absent` has dots that are not among those which the later events have `removed`.
@@ -67,23 +47,23 @@ impl<'a> Side<'a> {
 fn values_differ([ours, theirs]: &[Side<'_>; 2], shared: &DotRanges) -> bool {
     let [here, there] = [ours, theirs].map(|side| {
         let mut dots = Vec::new();
-        side.doc.root.for_each_dot(&mut |dot| dots.push(dot));
+        side.state.root().for_each_dot(&mut |dot| dots.push(dot));
         DotRanges::from_iter(dots).meet(shared)
     });
     let lacks_any = |side: &Side<'_>, absent: DotRanges| {
         side.lacks_any(&absent, |later| {
-            side.doc.removals.part(&later.iter().copied().collect()).removed().clone()
+            side.state.removals().part(&later.iter().copied().collect()).removed().clone()
         })
     };
     let both = here.meet(&there);
     lacks_any(ours, there.without(&both))
         || lacks_any(theirs, here.without(&both))
-        || ours.doc.root.part(&both) != theirs.doc.root.part(&both)
+        || ours.state.root().part(&both) != theirs.state.root().part(&both)
 }
 
 fn texts_differ([ours, theirs]: &[Side<'_>; 2], shared: &DotRanges, path: &Path) -> bool {
     let empty = Text::default();
-    let [our_text, their_text] = [ours, theirs].map(|side| side.doc.texts.get(path).unwrap_or(&empty));
+    let [our_text, their_text] = [ours, theirs].map(|side| side.state.texts().get(path).unwrap_or(&empty));
     let [here, there] = [our_text, their_text].map(|text| visible(text).meet(shared));
     let both = here.meet(&there);
     ours.lacks_any(&there.without(&both), |later| our_text.deleted_by(later).into_iter().collect())

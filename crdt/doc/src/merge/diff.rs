@@ -1,4 +1,4 @@
-//! Computes the delta between two versions of a document.
+//! [`Diff`]: computes the delta between two versions of a document, and where a large one may be split.
 //!
 //! A document keeps no log of the deltas that it has applied. Each delta is extracted from the current state:
 //! the values whose dots lie between the two versions, the matching entries of the removal log, and the matching
@@ -6,68 +6,183 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 
 use crdt_core::context::DotRanges;
 use crdt_core::dots::DotStore;
-use crdt_core::{Delta, Dot, Replicated, Span, VersionVector};
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Delta, Dot, Span, VersionVector};
 
-use crate::Doc;
 use crate::encoding::delta::{StateDelta, encode};
+use crate::encoding::snapshot::encode_snapshot;
+use crate::state::State;
 
-impl Doc {
-    /// Implements [`Replicated::delta_between`].
-    #[doc(hidden)]
-    pub fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        let until = if std::ptr::eq(until, self.version()) || self.version().covers(until) {
+/// A document with fewer events is sent as an ordinary delta, which is as small and cheaper to build.
+const MIN_EVENTS: u64 = 256;
+
+/// A document with at least this many events, whose texts have at most [`FEW_OPERATIONS`] each, is also sent
+/// as an ordinary delta. That copies pasted text instead of compressing it.
+const PASTED_EVENTS: u64 = 1 << 16;
+const FEW_OPERATIONS: usize = 16;
+
+/// What a state has that a replica at the version `since` lacks.
+#[derive(Debug)]
+pub(crate) struct Diff<'a> {
+    state: &'a State,
+    since: &'a VersionVector,
+}
+
+impl<'a> Diff<'a> {
+    #[inline]
+    pub(crate) fn new(state: &'a State, since: &'a VersionVector) -> Self {
+        Diff { state, since }
+    }
+
+    /// The delta up to `until`, or a snapshot if that is needed or better.
+    pub(crate) fn until(&self, until: &VersionVector) -> Delta {
+        let until = if std::ptr::eq(until, self.state.version()) || self.state.version().covers(until) {
             Cow::Borrowed(until)
         } else {
-            Cow::Owned(until.meet(self.version()))
+            Cow::Owned(until.meet(self.state.version()))
         };
-        if self.needs_snapshot(since, &until) { self.snapshot() } else { self.encode_delta(since, &until) }
+        if self.needs_snapshot(&until) { encode_snapshot(self.state) } else { self.events_until(&until) }
     }
 
-    /// Encodes the events between two versions and their effects, never as a snapshot. `until` must not be ahead
+    /// Encodes the events up to `until` and their effects, never as a snapshot. `until` must not be ahead
     /// of the document.
-    pub(crate) fn encode_delta(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        let spans: Vec<Span> = until.since(since).collect();
-        let state = self.state_delta(&spans, until, since);
-        let texts = self.texts.touched_by(&spans);
-        let parents = self.graph.parents_in(&spans);
-        encode(spans, &parents, &state, &texts)
+    pub(crate) fn events_until(&self, until: &VersionVector) -> Delta {
+        let spans: Vec<Span> = until.since(self.since).collect();
+        let effects = self.effects(&spans, until);
+        let texts = self.state.texts().touched_by(&spans);
+        let parents = self.state.graph().parents_in(&spans);
+        encode(spans, &parents, &effects, &texts)
     }
 
-    /// Extracts the effects of `spans`, the events between `since` and `until`, on the containers.
-    pub(super) fn state_delta(
-        &self,
-        spans: &[Span],
-        until: &VersionVector,
-        since: &VersionVector,
-    ) -> StateDelta {
-        let mut state = StateDelta::default();
-        if !self.root.is_bottom() || !self.removals.is_empty() {
+    /// Extracts the effects of `spans`, the events up to `until`, on the containers.
+    pub(super) fn effects(&self, spans: &[Span], until: &VersionVector) -> StateDelta {
+        let mut effects = StateDelta::default();
+        if !self.state.root().is_bottom() || !self.state.removals().is_empty() {
             let wanted: DotRanges = spans.iter().copied().collect();
-            state.needed = self.later_removals(&wanted, until, since);
-            (state.removals, state.fragment) = (self.removals.part(&wanted), self.root.part(&wanted));
+            effects.needed = self.later_removals(&wanted, until);
+            effects.removals = self.state.removals().part(&wanted);
+            effects.fragment = self.state.root().part(&wanted);
         }
-        self.add_later_erasures(spans, [since, until], &mut state.needed);
-        state
+        self.add_later_erasures(spans, until, &mut effects.needed);
+        effects
     }
 
     /// Finds the events after both versions that removed a value written by a `wanted` event. The delta cannot
     /// carry that value any more, so the receiver must wait for these events too.
-    fn later_removals(&self, wanted: &DotRanges, until: &VersionVector, since: &VersionVector) -> Vec<Dot> {
-        if until == self.version() {
+    fn later_removals(&self, wanted: &DotRanges, until: &VersionVector) -> Vec<Dot> {
+        if until == self.state.version() {
             return Vec::new(); // the usual case: there are no later events
         }
-        let later: DotRanges = self.version().since(&until.clone().merged(since)).collect();
+        let later: DotRanges = self.state.version().since(&until.clone().merged(self.since)).collect();
         // An event that only expired characters is not needed, because their insertions are still sent.
         let typed = OnceCell::new();
         let is_typed = |ended: &DotRanges| {
-            ended.meet(wanted).without(typed.get_or_init(|| self.texts.inserted_by(wanted))).is_empty()
+            ended
+                .meet(wanted)
+                .without(typed.get_or_init(|| self.state.texts().inserted_by(wanted)))
+                .is_empty()
         };
         let ends_wanted = |(by, ended): (Dot, &DotRanges)| {
             (ended.intersects(wanted) && !(ended.contains(by) && is_typed(ended))).then_some(by)
         };
-        self.removals.part(&later).iter().filter_map(ends_wanted).collect()
+        self.state.removals().part(&later).iter().filter_map(ends_wanted).collect()
+    }
+
+    /// Adds the events to `needed` without which a delta of `spans` would show erased characters: the
+    /// deletions of those characters that are in neither version.
+    fn add_later_erasures(&self, spans: &[Span], until: &VersionVector, needed: &mut Vec<Dot>) {
+        if until == self.state.version() {
+            return;
+        }
+        let mut latest = VersionVector::new();
+        for deletion in self
+            .state
+            .texts()
+            .touched_by(spans)
+            .into_iter()
+            .flat_map(|(_, text)| text.erasures_needed_by(spans))
+        {
+            if !self.since.contains(deletion) && !until.contains(deletion) {
+                latest.advance(deletion.replica, deletion.seq);
+            }
+        }
+        if !latest.is_empty() {
+            needed.extend(latest.iter().map(|(replica, seq)| Dot::new(replica, seq)));
+            needed.lean_sort_unstable();
+            needed.dedup();
+        }
+    }
+
+    /// Whether to send a snapshot to the other replica. It needs one if it is behind the horizon, and
+    /// benefits from one if it has nothing yet and the document contains text.
+    fn needs_snapshot(&self, until: &VersionVector) -> bool {
+        let version = self.state.version();
+        let much = || version.total() >= MIN_EVENTS && !self.state.texts().is_empty() && !self.is_pasted();
+        let knows_any = || self.since.iter().any(|(replica, _)| version.get(replica) > 0);
+        self.state.is_behind(self.since) || until == version && !knows_any() && much()
+    }
+
+    /// Whether the document is long but was written in few operations. Erased text does not count, as it
+    /// compresses to almost nothing.
+    fn is_pasted(&self) -> bool {
+        self.state.version().total() >= PASTED_EVENTS
+            && self
+                .state
+                .texts()
+                .iter()
+                .all(|(_, text)| text.has_at_most_ops(FEW_OPERATIONS) && !text.has_erased())
+    }
+
+    /// The version after the next `events` events, or slightly more, so that the delta up to it can be applied and
+    /// shows no operation half done. With `whole_runs` it divides no transaction either: their boundaries are not
+    /// recorded, but none continues past the end of a run of events.
+    pub(crate) fn split_point(&self, events: u64, whole_runs: bool) -> VersionVector {
+        // A replica behind the horizon needs a snapshot, which cannot be split.
+        if self.state.is_behind(self.since) {
+            return self.state.version().clone();
+        }
+        let mut with = BTreeSet::new();
+        loop {
+            let until = self.state.graph().step(self.since, events, &with, whole_runs);
+            let spans: Vec<Span> = until.since(self.since).collect();
+            // A step that depends on a later one would wait for ever; so would the content of an element without the
+            // element, which is placed by the event after it.
+            let delta = self.effects(&spans, &until);
+            let is_later = |dot: &Dot| !until.contains(*dot) && !self.since.contains(*dot);
+            let needed = delta.needed.iter().copied().chain(delta.placeholders()).filter(is_later);
+            let moves = spans.iter().filter_map(|span| self.end_of_move(Dot::new(span.replica, span.to)));
+            let before = with.len();
+            with.extend(needed.chain(moves));
+            if with.len() == before {
+                return until;
+            }
+        }
+    }
+
+    /// The event that ends the move of an element, if a move is under way after `last`. A move first inserts a
+    /// placeholder, then deletes the old ones, then says which element the new placeholder belongs to: until then it
+    /// would show an empty element. A removal is mistaken for a move, which is harmless: the step just ends later.
+    fn end_of_move(&self, last: Dot) -> Option<Dot> {
+        let Dot { replica, seq } = last;
+        let there = self.state.version().get(replica);
+        if seq >= there {
+            return None;
+        }
+        let event = [Span::from(last)];
+        let (_, order) =
+            self.state.texts().touched_by(&event).into_iter().find(|(path, _)| path.is_list())?;
+        let mut end = seq;
+        for (at, op) in order.ops(Span { replica, after: seq, to: there }) {
+            if at.seq != end + 1 || op.inserted(at).is_some() {
+                break;
+            }
+            end += op.len();
+        }
+        let is_deletion = || !order.deleted_by(&event).is_empty();
+        (end < there && (end > seq || is_deletion())).then_some(Dot::new(replica, end + 1))
     }
 }

@@ -3,76 +3,76 @@
 use std::cell::{Cell, OnceCell};
 
 use crdt_core::context::DotRanges;
-use crdt_core::{ApplyError, Delta, Dot, ReplicaId, Replicated, Span};
-
-use crate::text::{Op, Text};
+use crdt_core::{ApplyError, Delta, Dot, ReplicaId, Span};
 
 use super::run_index::RunIndex;
-use crate::Doc;
 use crate::encoding::delta::{Body, deletes, in_order};
-use crate::path::Path;
+use crate::state::State;
 use crate::state::marks::Marks;
+use crate::state::path::Path;
+use crate::text::{Op, Text};
 
-pub(crate) const UNKNOWN_ANCHOR: ApplyError =
+pub(super) const UNKNOWN_ANCHOR: ApplyError =
     ApplyError::Refused("a text edit refers to an unknown character");
 
-/// Where a delta comes from.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Source {
-    Peer,
-    /// It was accepted before, perhaps by a release that did not check [causality](super::causality).
-    Storage,
+/// Checks that these events can have come from another replica. Unknown events under the local id cannot.
+pub(super) fn validate_spans(state: &State, spans: &[Span]) -> Result<(), ApplyError> {
+    validate_authors(spans)?;
+    if spans
+        .iter()
+        .any(|span| span.replica == state.author() && span.to > state.version().get(state.author()))
+    {
+        return Err(ApplyError::Refused(
+            "the delta has events under this replica's id that it did not write",
+        ));
+    }
+    Ok(())
 }
 
-impl Doc {
-    /// Checks that these events can have come from another replica. Unknown events under the local id cannot.
-    pub(crate) fn validate_spans(&self, spans: &[Span]) -> Result<(), ApplyError> {
-        Doc::validate_authors(spans)?;
-        if spans.iter().any(|span| span.replica == self.author && span.to > self.version().get(self.author)) {
-            return Err(ApplyError::Refused(
-                "the delta has events under this replica's id that it did not write",
-            ));
-        }
-        Ok(())
+/// Checks that the spans are not empty, are in range, and have valid authors.
+pub(crate) fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
+    if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
+        return Err(ApplyError::Refused("a span of events is empty or exceeds the maximum sequence number"));
+    }
+    if spans.iter().any(|span| span.replica == ReplicaId::MIN) {
+        return Err(ApplyError::Refused("the nil replica id cannot be the author of events"));
+    }
+    Ok(())
+}
+
+/// A decoded delta, with the state that it is about to be joined into.
+#[derive(Debug)]
+pub(super) struct Validator<'a, 'b> {
+    state: &'a State,
+    delta: &'a Delta,
+    /// The new events, as runs in causal order.
+    ordered: &'a [Span],
+    body: &'a Body<'b>,
+}
+
+impl<'a, 'b> Validator<'a, 'b> {
+    pub(super) fn new(state: &'a State, delta: &'a Delta, ordered: &'a [Span], body: &'a Body<'b>) -> Self {
+        Validator { state, delta, ordered, body }
     }
 
-    /// Checks that the spans are not empty, are in range, and have valid authors.
-    #[doc(hidden)]
-    pub fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
-        if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
-            return Err(ApplyError::Refused(
-                "a span of events is empty or exceeds the maximum sequence number",
-            ));
-        }
-        if spans.iter().any(|span| span.replica == ReplicaId::MIN) {
-            return Err(ApplyError::Refused("the nil replica id cannot be the author of events"));
-        }
-        Ok(())
-    }
-
-    /// Checks that a decoded delta fits this document, so that applying it cannot fail.
-    pub(crate) fn validate(
-        &self,
-        delta: &Delta,
-        ordered: &[Span],
-        body: &Body<'_>,
-        marks: &[(Path, &Marks)],
-    ) -> Result<(), ApplyError> {
+    /// Checks that the delta fits the state, so that applying it cannot fail. `marks` are those in the delta.
+    pub(super) fn check(&self, marks: &[(Path, &Marks)]) -> Result<(), ApplyError> {
+        let Validator { state, delta, ordered, body } = *self;
         if !body.is_text_only() {
-            self.validate_state(delta, ordered, body, marks)?;
+            self.check_containers(marks)?;
         }
         // For events that are here already, an operation no longer says what it was, so its new part is checked on
         // its own.
-        let is_new = |span: &Span| self.version().get(span.replica) <= span.after;
+        let is_new = |span: &Span| state.version().get(span.replica) <= span.after;
         let runs = RunIndex::new(ordered, body.texts.len());
         for (path, ops) in &body.texts {
             // A single operation in one piece, such as a keystroke, is checked when it is applied.
-            if body.is_one_op() && ordered.len() == 1 && self.texts.contains(path) {
+            if body.is_one_op() && ordered.len() == 1 && state.texts().contains(path) {
                 break;
             }
-            let text = self.texts.get(path);
+            let text = state.texts().get(path);
             // Many operations may delete the same characters, so look them up only once.
-            let gone = deletes(ops, self.version());
+            let gone = deletes(ops, state.version());
             if !gone.iter_ranges().all(|span| Text::has_all(text, span, &DotRanges::new())) {
                 return Err(UNKNOWN_ANCHOR);
             }
@@ -91,15 +91,10 @@ impl Doc {
         Ok(())
     }
 
-    fn validate_state(
-        &self,
-        delta: &Delta,
-        ordered: &[Span],
-        body: &Body<'_>,
-        marks: &[(Path, &Marks)],
-    ) -> Result<(), ApplyError> {
+    fn check_containers(&self, marks: &[(Path, &Marks)]) -> Result<(), ApplyError> {
+        let Validator { state, delta, ordered, body } = *self;
         let coming = |dot: &Dot| delta.spans.iter().any(|s| s.replica == dot.replica && dot.seq <= s.to);
-        let here = |dot: &Dot| self.version().contains(*dot) || coming(dot);
+        let here = |dot: &Dot| state.version().contains(*dot) || coming(dot);
         // The content of an element is written just before its placeholder, and must not arrive without it.
         if !body.state.needed.iter().all(here)
             || !body.state.placeholders().iter().all(here)
@@ -112,14 +107,14 @@ impl Doc {
             |path: &Path| coming.binary_search_by(|(at, _)| (*at).cmp(path)).ok().map(|i| &coming[i].1);
         // Only new marks are checked: a known one may have been removed, and its anchors dropped.
         let is_placed = |path: &Path, marks: &Marks| {
-            let new = marks.iter().filter(|(dot, _)| !self.version().contains(*dot));
+            let new = marks.iter().filter(|(dot, _)| !state.version().contains(*dot));
             new.flat_map(|(_, mark)| mark.anchors())
-                .all(|dot| Text::has(self.texts.get(path), dot, come(path)))
+                .all(|dot| Text::has(state.texts().get(path), dot, come(path)))
         };
         if !marks.iter().all(|(path, marks)| is_placed(path, marks)) {
             return Err(ApplyError::Refused("a mark is anchored to an unknown character"));
         }
-        let known = delta.spans.iter().fold(self.version().clone(), |mut version, span| {
+        let known = delta.spans.iter().fold(state.version().clone(), |mut version, span| {
             version.advance(span.replica, span.to);
             version
         });
@@ -127,7 +122,7 @@ impl Doc {
             return Err(ApplyError::Refused("a removal refers to an unknown event"));
         }
         // Only new events are checked: the removals of known ones may have been garbage-collected.
-        if !body.accounts_for(ordered, self.removals.removed()) {
+        if !body.accounts_for(ordered, state.removals().removed()) {
             return Err(ApplyError::Refused("the delta lists events that have no effect"));
         }
         Ok(())

@@ -6,8 +6,8 @@ use crdt_core::tree::NodeId;
 use crdt_core::util::sorted_map::collect_small;
 
 use super::{PatchError, check_length};
-use crate::state::tree::id_of;
-use crate::{TreePatch, Value};
+use crate::change::TreePatch;
+use crate::value::{Value, id_of};
 
 /// Applies a patch to the rows of the tree at `path`. On an error, they are unchanged.
 pub(super) fn apply(rows: &mut Vec<Value>, patch: &TreePatch, path: &str) -> Result<(), PatchError> {

@@ -1,54 +1,26 @@
-//! Formats a document for people: as JSON, or with `{:#}` as an outline that shows who wrote each value.
+//! Formats a document for people, as an outline that shows who wrote each value.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Formatter};
 
 use crdt_core::dots::{DotSet, DotStore};
 use crdt_core::register::LwwRegister;
+use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, ReplicaId};
 
-use crdt_core::util::sort::LeanSort;
-
-use crate::path::{ContainerType, Key, Name, Path};
+use crate::state::State;
 use crate::state::container::Container;
-use crate::{Doc, Scalar, Value};
+use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::value::{Scalar, Value};
 
-/// Writes JSON. The alternate form (`{:#}`) writes one line for each value, with its authors.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// let mut alice = Doc::new(ReplicaId::from_u128(0xa));
-/// let mut bob = Doc::new(ReplicaId::from_u128(0xb));
-/// alice.transact(1_000, |tx| {
-///     tx.text("note").insert(0, "milk");
-///     tx.map("form").put("title", "Launch");
-/// });
-/// bob.transact(2_000, |tx| {
-///     tx.counter("votes").add(3);
-///     tx.map("form").put("title", "Ship it");
-/// });
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// assert_eq!(alice.to_string(), r#"{"form":{"title":"Ship it"},"note":"milk","votes":3}"#);
-/// assert_eq!(format!("{alice:#}"), "\
-/// form:
-///   title: \"Ship it\" by 0000000b at 2000 ms, over \"Launch\" by 0000000a at 1000 ms
-/// note: \"milk\" (4 by 0000000a)
-/// votes: 3 (3 by 0000000b)");
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
-impl fmt::Display for Doc {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        if !f.alternate() {
-            return self.value().fmt(f);
-        }
-        let mut lines = Lines { doc: self, first: true };
-        lines.below(f, &Path::default(), 0)
-    }
+/// Writes one line for each value, with its authors.
+pub(crate) fn write_outline(f: &mut Formatter<'_>, state: &State) -> fmt::Result {
+    Lines { state, first: true }.below(f, &Path::default(), 0)
 }
 
 /// Writes lines without a final newline.
 struct Lines<'a> {
-    doc: &'a Doc,
+    state: &'a State,
     first: bool,
 }
 
@@ -61,11 +33,11 @@ impl Lines<'_> {
 
     /// Everything below a map, or the root.
     fn below(&mut self, f: &mut Formatter<'_>, path: &Path, depth: usize) -> fmt::Result {
-        let children = self.doc.children(path);
-        for key in self.doc.keys_below(path, children) {
+        let children = self.state.children(path);
+        for key in self.state.keys_below(path, children) {
             let Some(name) = key.name.as_str() else { continue };
             let place = path.child(key.clone());
-            if self.doc.is_visible(&place) {
+            if self.state.is_visible(&place) {
                 self.line(f, depth, name)?;
                 self.place(f, &place, key.ty, depth)?;
             }
@@ -75,11 +47,11 @@ impl Lines<'_> {
 
     /// Writes the content of a container, after its name.
     fn place(&mut self, f: &mut Formatter<'_>, path: &Path, ty: ContainerType, depth: usize) -> fmt::Result {
-        match (ty, self.doc.container(path.keys())) {
-            (ContainerType::Text, _) => text(f, self.doc, path),
+        match (ty, self.state.container(path.keys())) {
+            (ContainerType::Text, _) => text(f, self.state, path),
             (ContainerType::Map, _) => self.below(f, path, depth + 1),
             (ContainerType::List, _) => {
-                let mut elements = self.doc.elements(path).into_iter().enumerate();
+                let mut elements = self.state.elements(path).into_iter().enumerate();
                 elements.try_for_each(|(i, element)| self.element(f, path, i, element, depth + 1))
             }
             (_, Some(Container::Tree(tree))) => {
@@ -106,17 +78,17 @@ impl Lines<'_> {
         self.line(f, depth, &index.to_string())?;
         let name = Name::Item(element);
         let shown = Key::all_named(&name)
-            .find(|key| key.ty != ContainerType::Present && self.doc.is_visible(&list.child(key.clone())));
+            .find(|key| key.ty != ContainerType::Present && self.state.is_visible(&list.child(key.clone())));
         match shown {
             Some(key) => self.place(f, &list.child(key.clone()), key.ty, depth),
-            None => write!(f, " {}", self.doc.element_value(list, element)),
+            None => write!(f, " {}", self.state.element_value(list, element)),
         }
     }
 }
 
 /// The text, and how many of its characters each author wrote.
-fn text(f: &mut Formatter<'_>, doc: &Doc, path: &Path) -> fmt::Result {
-    let Some(text) = doc.texts.get(path) else { return Ok(()) };
+fn text(f: &mut Formatter<'_>, state: &State, path: &Path) -> fmt::Result {
+    let Some(text) = state.texts().get(path) else { return Ok(()) };
     write!(f, " {}", Value::from(text.to_string()))?;
     let mut by_author: BTreeMap<ReplicaId, i64> = BTreeMap::new();
     text.dots().for_each(|dot| *by_author.entry(dot.replica).or_default() += 1);
@@ -213,6 +185,7 @@ impl fmt::Display for By<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Doc;
     use crdt_core::tree::Position;
 
     #[test]

@@ -2,11 +2,13 @@
 
 use crdt_core::log::Log;
 
+use super::tree::TreeView;
+use crate::pointer::point;
+use crate::state::State;
+use crate::state::path::ContainerType;
+use crate::state::pointers::Found;
 use crate::text::Text;
-
-use super::Found;
-use crate::path::{ContainerType, point};
-use crate::{Doc, Scalar, TreeView, Value};
+use crate::value::{Scalar, Value};
 
 /// A step of a path: a name in a map, or an index in a list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -49,30 +51,15 @@ impl From<usize> for Segment<'_> {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Ref<'a> {
-    doc: &'a Doc,
+    state: &'a State,
     pointer: String,
 }
 
-impl Doc {
-    /// Refers to whatever is at a JSON pointer.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("trip").list("todo").push("tickets"));
-    /// assert_eq!(doc.at_pointer("/trip/todo").list_len(), Some(1));
-    /// ```
-    pub fn at_pointer(&self, pointer: &str) -> Ref<'_> {
-        Ref { doc: self, pointer: pointer.to_owned() }
-    }
-
-    /// The root with this name, as the start of a path.
-    pub fn root(&self, name: &str) -> Ref<'_> {
-        Ref { doc: self, pointer: String::new() }.at(name)
-    }
-}
-
 impl<'a> Ref<'a> {
+    pub(crate) fn new(state: &'a State, pointer: &str) -> Self {
+        Ref { state, pointer: pointer.to_owned() }
+    }
+
     /// The place one step below.
     #[must_use]
     pub fn at<'s>(&self, step: impl Into<Segment<'s>>) -> Ref<'a> {
@@ -81,17 +68,17 @@ impl<'a> Ref<'a> {
             Segment::Name(name) => point(&mut pointer, name),
             Segment::Index(index) => point(&mut pointer, &index.to_string()),
         }
-        Ref { doc: self.doc, pointer }
+        Ref { state: self.state, pointer }
     }
 
-    /// The path as a JSON pointer, as in [`Doc::get`], patches and conflicts.
+    /// The path as a JSON pointer, as in [`Doc::get`](crate::Doc::get), patches and conflicts.
     pub fn pointer(&self) -> &str {
         &self.pointer
     }
 
     /// The value there, as plain data.
     pub fn value(&self) -> Option<Value> {
-        self.doc.get(&self.pointer)
+        self.state.get(&self.pointer)
     }
 
     /// Whether there is a value. Unlike [`value`](Self::value), this does not copy it.
@@ -103,7 +90,7 @@ impl<'a> Ref<'a> {
     /// assert!(doc.root("form").exists() && !doc.root("form").at("age").exists());
     /// ```
     pub fn exists(&self) -> bool {
-        self.doc.resolve(&self.pointer).is_some()
+        self.state.resolve(&self.pointer).is_some()
     }
 
     /// Whether the value there is a map. Unlike [`value`](Self::value), this does not copy its entries.
@@ -115,7 +102,7 @@ impl<'a> Ref<'a> {
     /// assert!(doc.root("form").is_map() && !doc.root("form").at("name").is_map());
     /// ```
     pub fn is_map(&self) -> bool {
-        match self.doc.resolve(&self.pointer) {
+        match self.state.resolve(&self.pointer) {
             Some(Found::Whole | Found::Below(Value::Map(_))) => true,
             Some(Found::At(path)) => path.parent().is_some_and(|(_, key)| key.ty == ContainerType::Map),
             Some(Found::Below(_)) | None => false,
@@ -131,8 +118,8 @@ impl<'a> Ref<'a> {
     /// assert_eq!((doc.root("items").list_len(), doc.root("items").at(0).list_len()), (Some(1), None));
     /// ```
     pub fn list_len(&self) -> Option<usize> {
-        match self.doc.resolve(&self.pointer)? {
-            Found::At(path) if path.is_list() => Some(self.doc.list_len(&path)),
+        match self.state.resolve(&self.pointer)? {
+            Found::At(path) if path.is_list() => Some(self.state.list_len(&path)),
             _ => None,
         }
     }
@@ -145,16 +132,16 @@ impl<'a> Ref<'a> {
 
     /// The text there.
     pub fn text(&self) -> Option<&'a Text> {
-        self.doc.text(&self.pointer)
+        self.state.text(&self.pointer)
     }
 
     /// The log there.
     pub fn log(&self) -> Option<&'a Log<Scalar>> {
-        self.doc.log(&self.pointer)
+        self.state.log(&self.pointer)
     }
 
     /// The tree there.
     pub fn tree(&self) -> Option<TreeView<'a>> {
-        self.doc.tree(&self.pointer)
+        TreeView::at_pointer(self.state, &self.pointer)
     }
 }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::path::point;
-use crate::{Doc, Scalar, Value};
+use super::spans::Spans;
+use crate::pointer::point;
+use crate::state::State;
+use crate::value::{Scalar, Value};
 
 /// Each run repeats the marks that apply to it, so a small document could produce quadratic output. Once about
 /// this many bytes of marks have been shown, the remaining runs are shown without theirs.
@@ -45,23 +47,13 @@ impl Formatter {
         }
         Value::Map([("insert".to_owned(), content), ("attributes".to_owned(), Value::Map(attributes))].into())
     }
-}
-
-impl Doc {
-    /// Like [`value`](Self::value), but each formatted text is a list of runs.
-    #[doc(hidden)]
-    pub fn rich_value(&self) -> Value {
-        let mut value = self.value();
-        self.add_formatting(&mut value, &mut String::new(), &mut Formatter::default());
-        value
-    }
 
     /// Replaces each formatted text in `value`, which is at `pointer`, with its runs.
-    fn add_formatting(&self, value: &mut Value, pointer: &mut String, formatter: &mut Formatter) {
+    pub(crate) fn format(&mut self, state: &State, value: &mut Value, pointer: &mut String) {
         let length = pointer.len();
         let mut visit = |key: &str, child: &mut Value| {
             point(pointer, key);
-            self.add_formatting(child, pointer, formatter);
+            self.format(state, child, pointer);
             pointer.truncate(length);
         };
         match value {
@@ -70,10 +62,10 @@ impl Doc {
                 elements.iter_mut().enumerate().for_each(|(index, child)| visit(&index.to_string(), child));
             }
             Value::Scalar(Scalar::Str(_)) => {
-                let spans = || self.spans(pointer).into_iter().flatten();
+                let spans = || Spans::at_pointer(state, pointer, 0..usize::MAX).into_iter().flatten();
                 if spans().any(|span| !span.attributes().is_empty()) {
                     let runs =
-                        spans().map(|span| formatter.run(span.to_string().into(), span.attributes().iter()));
+                        spans().map(|span| self.run(span.to_string().into(), span.attributes().iter()));
                     *value = Value::List(runs.collect());
                 }
             }

@@ -6,10 +6,10 @@ use std::ops::Range;
 
 use crdt_core::util::sorted_map::collect_small;
 
-use crate::text::Text;
-
+use crate::state::State;
 use crate::state::marks::{Index, Rank, Sweep, winners};
-use crate::{Doc, Scalar, Value};
+use crate::text::Text;
+use crate::value::{Scalar, Value};
 
 /// The attributes of characters, by key.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -109,11 +109,35 @@ impl fmt::Display for TextSpan<'_> {
     }
 }
 
-/// A text in order, in pieces with uniform attributes; see [`Doc::spans`].
+/// A text in order, in pieces with uniform attributes; see [`Doc::spans`](crate::Doc::spans).
 #[derive(Clone, Debug)]
 pub struct Spans<'a> {
     text: &'a Text,
     sweep: Sweep<'a>,
+}
+
+impl<'a> Spans<'a> {
+    /// The characters in `range` that exist, of the text at a JSON pointer or root key.
+    pub(crate) fn at_pointer(state: &'a State, pointer: &str, range: Range<usize>) -> Option<Self> {
+        let (text, index) = state.rich_text(pointer)?;
+        let range = range.start.min(text.len())..range.end.min(text.len());
+        let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
+        let marks = index.into_iter().flat_map(|index| index.between(from, to, text));
+        Some(Spans { text, sweep: Sweep::new(marks, range) })
+    }
+
+    /// The spans as a Quill delta.
+    pub(crate) fn into_delta(self) -> Value {
+        let piece = |span: TextSpan<'_>| {
+            let mut piece: BTreeMap<_, Value> =
+                collect_small([("insert".to_owned(), span.to_string().into())]);
+            if !span.attributes().is_empty() {
+                piece.insert("attributes".to_owned(), span.attributes().to_value());
+            }
+            Value::Map(piece)
+        };
+        Value::List(self.map(piece).collect())
+    }
 }
 
 impl<'a> Iterator for Spans<'a> {
@@ -140,106 +164,4 @@ pub(crate) fn attributes_at<'a>(
     let winners = if typed { winners(index.typed_at(pos, text)) } else { winners(index.at(pos, text)) };
     let shown = winners.into_iter().filter_map(|(key, placed)| Some((key, placed.mark.shown()?)));
     Attributes(shown.collect())
-}
-
-impl Doc {
-    /// The text at a JSON pointer, or at a root, in pieces with uniform attributes. `None` if nothing was ever
-    /// written there. `O(m log n)` for `m` marks, without copying the text.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Expand};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "The fox jumped.");
-    ///     tx.text("note").mark(4..7, "bold", true, Expand::After);
-    /// });
-    /// let html: String = doc.spans("note").unwrap().map(|span| match span.attributes().get("bold") {
-    ///     Some(_) => format!("<b>{span}</b>"),
-    ///     None => span.to_string(),
-    /// }).collect();
-    /// assert_eq!(html, "The <b>fox</b> jumped.");
-    /// ```
-    pub fn spans(&self, pointer: &str) -> Option<Spans<'_>> {
-        let len = self.text(pointer)?.len();
-        self.spans_in(pointer, 0..len)
-    }
-
-    /// Like [`spans`](Self::spans), for the characters in a range that exist.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// # use crdt::doc::Expand;
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "hello world");
-    ///     tx.text("note").mark(0..5, "bold", true, Expand::After);
-    /// });
-    /// let pieces: Vec<String> = doc.spans_in("note", 3..8).unwrap().map(|span| span.to_string()).collect();
-    /// assert_eq!(pieces, ["lo", " wo"]);
-    /// ```
-    pub fn spans_in(&self, pointer: &str, range: Range<usize>) -> Option<Spans<'_>> {
-        let (text, index) = self.rich_text(pointer)?;
-        let range = range.start.min(text.len())..range.end.min(text.len());
-        let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
-        let marks = index.into_iter().flat_map(|index| index.between(from, to, text));
-        Some(Spans { text, sweep: Sweep::new(marks, range) })
-    }
-
-    /// The attributes of the character at `pos` in the text at a JSON pointer, or at a root. `None` if there is no
-    /// such character. `O(log m · log n)` for `m` marks, and the marks over the character.
-    pub fn attributes(&self, pointer: &str, pos: usize) -> Option<Attributes<'_>> {
-        let (text, index) = self.rich_text(pointer)?;
-        (pos < text.len()).then(|| attributes_at(index, text, pos, false))
-    }
-
-    /// The attributes that a character inserted at `pos` would have: what a toolbar shows for a cursor. `None` if
-    /// there is no text, or if it ends before `pos`. Costs the same as [`attributes`](Self::attributes).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Expand};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "bold");
-    ///     tx.text("note").mark(0..4, "bold", true, Expand::After);
-    /// });
-    /// assert!(doc.attributes_for_insert("note", 0).unwrap().is_empty());
-    /// assert!(doc.attributes_for_insert("note", 4).unwrap().get("bold").is_some());
-    /// ```
-    pub fn attributes_for_insert(&self, pointer: &str, pos: usize) -> Option<Attributes<'_>> {
-        let (text, index) = self.rich_text(pointer)?;
-        (pos <= text.len()).then(|| attributes_at(index, text, pos, true))
-    }
-
-    /// The text at a JSON pointer, or at a root, as a Quill delta: a list of `{"insert": …, "attributes": …}`.
-    /// [`TextMut::apply_delta`](crate::TextMut::apply_delta) applies it. `None` if nothing was ever written there.
-    /// It contains no lengths, so it suits editors of any unit.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Expand};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "The fox");
-    ///     tx.text("note").mark(4..7, "bold", true, Expand::After);
-    /// });
-    /// let json = r#"[{"insert":"The "},{"attributes":{"bold":true},"insert":"fox"}]"#;
-    /// assert_eq!(doc.to_delta("note").unwrap().to_string(), json);
-    /// ```
-    pub fn to_delta(&self, pointer: &str) -> Option<Value> {
-        let piece = |span: TextSpan<'_>| {
-            let mut piece: BTreeMap<_, Value> =
-                collect_small([("insert".to_owned(), span.to_string().into())]);
-            if !span.attributes().is_empty() {
-                piece.insert("attributes".to_owned(), span.attributes().to_value());
-            }
-            Value::Map(piece)
-        };
-        Some(Value::List(self.spans(pointer)?.map(piece).collect()))
-    }
-
-    /// The text at a JSON pointer, or at a root, with its marks if it has any.
-    fn rich_text(&self, pointer: &str) -> Option<(&Text, Option<&Index>)> {
-        let path = self.text_path(pointer)?;
-        let text = self.texts.get(&path).filter(|text| text.is_written())?;
-        Some((text, self.marks_of(&path)))
-    }
 }

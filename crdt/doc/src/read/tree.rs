@@ -1,14 +1,10 @@
 //! [`TreeView`]: reads a tree in a document, node by node or as rows of plain data.
 
-use std::collections::BTreeMap;
-
 use crdt_core::tree::{NodeId, Tree};
-use crdt_core::util::sorted_map::collect_small;
 
-use crate::path::{ContainerType, Key, Path};
-use crate::state::container::Container;
-use crate::state::tree::{TreeState, id_of};
-use crate::{Doc, Value};
+use crate::state::State;
+use crate::state::path::{ContainerType, Key, Path};
+use crate::value::Value;
 
 /// A tree for reading.
 ///
@@ -33,12 +29,27 @@ use crate::{Doc, Value};
 /// ```
 #[derive(Debug)]
 pub struct TreeView<'a> {
-    doc: &'a Doc,
+    state: &'a State,
     path: Path,
     tree: &'a Tree<()>,
 }
 
 impl<'a> TreeView<'a> {
+    /// The tree at a path, if it ever had a node.
+    pub(crate) fn new(state: &'a State, path: Path) -> Option<Self> {
+        let tree = state.container(path.keys())?.tree()?.nodes();
+        Some(TreeView { state, path, tree })
+    }
+
+    /// The tree at a JSON pointer or root key.
+    pub(crate) fn at_pointer(state: &'a State, pointer: &str) -> Option<Self> {
+        let path = match pointer.strip_prefix('/') {
+            None => state.child_path(&Path::default(), Key::new(pointer, ContainerType::Tree)),
+            Some(_) => state.tree_path(pointer)?,
+        };
+        TreeView::new(state, path)
+    }
+
     /// The children of a node, or the nodes at the top for `None`, in order.
     pub fn children(&self, parent: Option<NodeId>) -> impl DoubleEndedIterator<Item = NodeId> + 'a {
         self.tree.children(parent)
@@ -59,7 +70,7 @@ impl<'a> TreeView<'a> {
     /// assert_eq!(doc.tree("book").unwrap().row(chapter), Some(1));
     /// ```
     pub fn row(&self, node: NodeId) -> Option<usize> {
-        self.doc.row_of(&self.path, node)
+        self.state.row_of(&self.path, node)
     }
 
     /// Whether a node is shown. `O(log n)`.
@@ -93,64 +104,6 @@ impl<'a> TreeView<'a> {
 
     /// The content of a node, as a map; empty if the node does not exist.
     pub fn data(&self, node: NodeId) -> Value {
-        self.doc.node_data(&self.path, node)
-    }
-}
-
-impl Doc {
-    /// The tree at a JSON pointer, or in the root of that name. `None` if no node is shown.
-    pub fn tree(&self, pointer: &str) -> Option<TreeView<'_>> {
-        let path = match pointer.strip_prefix('/') {
-            None => self.child_path(&Path::default(), Key::new(pointer, ContainerType::Tree)),
-            Some(_) => self.tree_path(pointer)?,
-        };
-        self.tree_view(path)
-    }
-
-    pub(crate) fn tree_view(&self, path: Path) -> Option<TreeView<'_>> {
-        let tree = self.container(path.keys())?.tree()?.nodes();
-        Some(TreeView { doc: self, path, tree })
-    }
-
-    /// The content of a node of a tree.
-    pub(crate) fn node_data(&self, tree: &Path, node: NodeId) -> Value {
-        let data = self.value_of(&tree.child(Key::item(node, ContainerType::Map)));
-        data.unwrap_or_else(|| Value::Map(BTreeMap::new()))
-    }
-
-    fn tree_state(&self, path: &Path) -> Option<&TreeState> {
-        self.container(path.keys())?.tree()
-    }
-
-    /// A tree as plain data; `None` if no node is shown.
-    pub(crate) fn rows(&self, path: &Path, container: &Container) -> Option<Value> {
-        let Container::Tree(tree) = container else { return None };
-        let rows: Vec<Value> = tree.walk().map(|(depth, node)| self.row_of_node(path, depth, node)).collect();
-        (!rows.is_empty()).then_some(Value::List(rows))
-    }
-
-    fn row_of_node(&self, path: &Path, depth: usize, node: NodeId) -> Value {
-        let row = [
-            ("data", self.node_data(path, node)),
-            ("depth", Value::from(depth as i64)),
-            ("id", id_of(node).into()),
-        ];
-        Value::Map(collect_small(row.map(|(key, value)| (key.to_owned(), value))))
-    }
-
-    /// The node in a row. `O(log n)`.
-    pub(crate) fn row(&self, path: &Path, segment: &str) -> Option<NodeId> {
-        let n = segment.parse().ok()?;
-        self.tree_state(path)?.nodes().at_row(n)
-    }
-
-    pub(crate) fn row_value(&self, path: &Path, node: NodeId) -> Option<Value> {
-        let tree = self.tree_state(path)?;
-        Some(self.row_of_node(path, tree.nodes().depth(node)?, node))
-    }
-
-    /// The row of a node. `O(log n)`.
-    pub(crate) fn row_of(&self, path: &Path, node: NodeId) -> Option<usize> {
-        self.tree_state(path)?.nodes().row_of(node)
+        self.state.node_data(&self.path, node)
     }
 }

@@ -22,13 +22,12 @@ use std::ops::{Range, RangeInclusive};
 use crdt_core::codec::{DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotSorter, DotStore};
+use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted_map::{SortedMap, collect_small};
 use crdt_core::{Dot, Span, VersionVector};
 
-use crdt_core::util::sort::LeanSort;
-
 use super::container::Container;
-use crate::path::{ContainerType, Key, Name, Path};
+use super::path::{ContainerType, Key, Name, Path};
 use dot_index::DotIndex;
 use packed::{Packed, Packer};
 

@@ -1,6 +1,6 @@
 //! [`Container`]: the CRDT stored at one path of a document.
 //!
-//! To add a container type, append it to `container_types!` in `doc/path.rs` and to `containers!` below. The
+//! To add a container type, append it to `container_types!` in `path.rs` and to `containers!` below. The
 //! compiler then reports the matches that need a new arm.
 
 use std::collections::BTreeMap;
@@ -18,9 +18,9 @@ use crdt_core::{Dot, VersionVector};
 use super::generation::{Generation, is_deleted};
 use super::list::List;
 use super::marks::Marks;
+use super::path::{ContainerType, Key, Path};
 use super::tree::TreeState;
-use crate::path::ContainerType;
-use crate::{Scalar, Value};
+use crate::value::{Scalar, Value};
 
 pub(crate) use super::children::Children;
 
@@ -284,4 +284,43 @@ pub(crate) fn decode_children(
     r: &mut Reader<'_>,
 ) -> Result<Children, DecodeError> {
     Children::decode(above, r)
+}
+
+impl Children {
+    /// The container at a path below these children.
+    pub(crate) fn container_at(&self, path: &[Key]) -> Option<&Container> {
+        let (first, rest) = path.split_first()?;
+        rest.iter().try_fold(self.get(first)?, |container, key| container.children()?.get(key))
+    }
+
+    /// The marks of the text at a path below these children.
+    pub(crate) fn marks_at(&self, text: &Path) -> Option<&Marks> {
+        self.container_at(text.beside(ContainerType::Marks).keys())?.marks()
+    }
+}
+
+/// Calls `f` for each container that joining `fragment` into `root` will touch: those in `fragment`, and those
+/// that hold a dot in `ended`. `f` gets the path, its last key, the local container and the incoming one.
+pub(crate) fn for_each_touched(
+    root: &Children,
+    fragment: &Children,
+    ended: &DotRanges,
+    mut f: impl FnMut(&Path, &Key, Option<&Container>, Option<&Container>),
+) {
+    let empty = Children::default();
+    let mut stack = vec![(Path::default(), Some(root), Some(fragment))];
+    while let Some((path, here, there)) = stack.pop() {
+        let (here, there) = (here.unwrap_or(&empty), there.unwrap_or(&empty));
+        let mut keys = here.keys_within(ended);
+        keys.extend(there.iter().map(|(key, _)| key.clone()));
+        for key in keys {
+            let child = path.child(key.clone());
+            let containers = [here, there].map(|children| children.get(&key));
+            f(&child, &key, containers[0], containers[1]);
+            if key.ty.nests() {
+                let [here, there] = containers.map(|container| container.and_then(Container::children));
+                stack.push((child, here, there));
+            }
+        }
+    }
 }

@@ -16,9 +16,8 @@ use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::dots::{Cx, DotStore};
 use crdt_core::{Hlc, ReplicaId};
 
-use crate::path::{ContainerType, Key, Name};
-
 use super::container::{Children, Container};
+use super::path::{ContainerType, Key, Name};
 
 /// One lifetime of a key of a map, from one deletion or replacement to the next.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

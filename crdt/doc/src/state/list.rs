@@ -22,10 +22,9 @@ use crdt_core::register::LwwRegister;
 use crdt_core::{Dot, Hlc, Span, VersionVector};
 use smallvec::SmallVec;
 
-use crate::text::Text;
-
 use super::container::{Children, Container, decode_children};
-use crate::path::{ContainerType, Key, Name};
+use super::path::{ContainerType, Key, Name};
+use crate::text::Text;
 use move_index::MoveIndex;
 
 /// The character that stands for an element in the text that orders a list.

@@ -33,13 +33,10 @@ use crdt_core::util::sorted_map::collect_small;
 use crdt_core::{Dot, Hlc};
 use smol_str::SmolStr;
 
+use super::path::Path;
 use crate::text::{Cursor, Side};
+use crate::value::Scalar;
 
-use crate::Scalar;
-use crate::path::Path;
-
-pub(crate) use crate::conflicts::marks::conflicts;
-pub(crate) use crate::events::marks_diff::patches;
 pub(crate) use index::{Index, Placed, Rank};
 pub(crate) use pieces::{Edge, Piece, pieces};
 pub(crate) use style::{Insertion, Style, winners};

@@ -10,14 +10,12 @@ use std::collections::VecDeque;
 use std::sync::OnceLock;
 
 use crdt_core::context::DotRanges;
+use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 use smallvec::SmallVec;
 
+use super::path::Path;
 use crate::text::{Ops, Text, small};
-
-use crdt_core::util::sort::LeanSort;
-
-use crate::path::Path;
 use event_index::EventIndex;
 use path_order::PathOrder;
 

@@ -1,4 +1,4 @@
-//! [`TreeState`]: the replicated state of a movable tree. `edit/tree.rs` edits it, and `read/tree.rs` reads it.
+//! [`TreeState`]: the replicated state of a movable tree. `api/edit/tree.rs` edits it, and `read/tree.rs` reads it.
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
@@ -7,7 +7,7 @@ use crdt_core::tree::{NodeId, Parent, Position, Tree};
 use crdt_core::{Dot, Hlc, VersionVector};
 
 use super::container::{Children, Container, decode_children};
-use crate::path::{ContainerType, Key};
+use super::path::{ContainerType, Key};
 
 /// The parent and position of each node, and the map of data that it holds.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -179,9 +179,4 @@ impl Decode for TreeState {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(TreeState { nodes: Decode::decode(r)?, items: decode_children(Some(ContainerType::Tree), r)? })
     }
-}
-
-/// The id of a node, as in rows and conflicts.
-pub(crate) fn id_of(node: NodeId) -> String {
-    format!("{}-{}", node.replica, node.seq)
 }

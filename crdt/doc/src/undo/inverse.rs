@@ -6,15 +6,15 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc, Span};
 use smol_str::SmolStr;
 
-use crate::edit::Existence;
-use crate::path::{ContainerType, Key, Name, Path};
+use super::reformat::Reformat;
+use crate::state::State;
 use crate::state::container::Container;
+use crate::state::generation::Generation;
 use crate::state::marks::{Index, Rank, Style};
+use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::tree::Spot as NodeSpot;
 use crate::text::{Cursor, Text};
-use crate::{Doc, Scalar};
-
-use super::Reformat;
+use crate::value::Scalar;
 
 /// An edit that reverts another one. It refers to ids instead of positions, so it stays valid whatever other
 /// replicas do in the meantime.
@@ -97,6 +97,38 @@ pub(crate) enum ElementContent {
     Container(ContainerType),
 }
 
+/// The part of an [`Inverse`] that reverts the creation or deletion of a container. Each variant says what its path
+/// leads to.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Existence {
+    /// Keeps a container while it is empty. The path leads to a text, or to the placeholder of a list or map.
+    Keep,
+    /// Deletes a key, and prepares it for the restored value of this generation. The path leads to the key's
+    /// generation register.
+    Renew(Generation),
+    /// Gives a key of a restored map its former generation, unless it has one. The path is as for `Renew`.
+    Resume(Generation),
+    /// Deletes a list element. The path leads to its tombstone.
+    DeleteElement,
+    /// Records that a deleted element was restored, so that a redo deletes it instead of removing it. The path
+    /// is as for `DeleteElement`.
+    ElementRestored,
+}
+
+impl Existence {
+    pub(crate) fn at(self, path: Path) -> Inverse {
+        Inverse::Existence { path, edit: self }
+    }
+
+    /// The inverse that puts the value of `name` in the map at `map` back under its key, in place of whatever
+    /// is there by then.
+    pub(crate) fn restore_key(state: &State, map: &Path, name: &Name) -> Option<Inverse> {
+        let renew = Existence::Renew(name.generation()).at(map.child(Key::generation_of(name.as_str()?)));
+        let content = Key::all_named(name).filter_map(|key| Inverse::restore(state, &map.child(key)));
+        Some(Inverse::All([renew].into_iter().chain(content).collect()))
+    }
+}
+
 impl Inverse {
     /// The inverse of adding `n` to a counter, which may not exist yet.
     pub(crate) fn subtract(counter: Option<&Container>, path: &Path, n: i64) -> Option<Inverse> {
@@ -132,9 +164,9 @@ impl Inverse {
     }
 
     /// The inverse that restores all visible content at a path and below it; `None` if there is none.
-    pub(crate) fn restore(doc: &Doc, path: &Path) -> Option<Inverse> {
+    pub(crate) fn restore(state: &State, path: &Path) -> Option<Inverse> {
         let mut all = Vec::new();
-        restore_into(doc, path, &mut all);
+        restore_into(state, path, &mut all);
         (!all.is_empty()).then_some(Inverse::All(all))
     }
 
@@ -155,34 +187,34 @@ impl Inverse {
     }
 
     /// What restores an element of a list with all its content.
-    pub(crate) fn restore_element(doc: &Doc, list: &Path, element: Dot) -> Option<Inverse> {
+    pub(crate) fn restore_element(state: &State, list: &Path, element: Dot) -> Option<Inverse> {
         let mut all = Vec::new();
-        restore_element_into(doc, list, element, &mut all);
+        restore_element_into(state, list, element, &mut all);
         Some(Inverse::All(all))
     }
 }
 
-fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
+fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
     let Some((above, key)) = path.parent() else { return };
-    if doc.is_kept_text(path) {
+    if state.is_kept_text(path) {
         all.push(Existence::Keep.at(path.clone()));
     }
-    match (key.ty, doc.container(path.keys())) {
+    match (key.ty, state.container(path.keys())) {
         (ContainerType::Text, _) => {
-            let Some(text) = doc.texts.get(path) else { return };
+            let Some(text) = state.texts().get(path) else { return };
             all.extend(Inverse::reinsert(text, None, path, 0..text.len()));
-            if let Some(index) = doc.marks_of(path) {
+            if let Some(index) = state.marks_of(path) {
                 let reformat = |before| Inverse::Reformat { path: path.clone(), before: Box::new(before) };
-                all.extend(Reformat::whole_text(text, index, doc.next_event(1)).into_iter().map(reformat));
+                all.extend(Reformat::whole_text(text, index, state.next_event(1)).into_iter().map(reformat));
             }
         }
         (ContainerType::List, _) => {
-            let elements = doc.elements(path);
-            elements.into_iter().for_each(|element| restore_element_into(doc, path, element, all));
+            let elements = state.elements(path);
+            elements.into_iter().for_each(|element| restore_element_into(state, path, element, all));
         }
         (ContainerType::Map, container) => {
-            for key in doc.keys_below(path, container.and_then(Container::children)) {
-                restore_into(doc, &path.child(key), all);
+            for key in state.keys_below(path, container.and_then(Container::children)) {
+                restore_into(state, &path.child(key), all);
             }
         }
         (ContainerType::Tree, Some(Container::Tree(tree))) => {
@@ -190,15 +222,15 @@ fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
             for node in tree.all() {
                 let at = tree.spot(node);
                 all.push(Inverse::RestoreNode { tree: path.clone(), node, at });
-                restore_into(doc, &path.child(Key::item(node, ContainerType::Map)), all);
+                restore_into(state, &path.child(Key::item(node, ContainerType::Map)), all);
             }
             let removed = tree.trash().map(|node| Inverse::Stand { tree: path.clone(), node, at: None });
             all.extend(removed);
         }
         // Resuming the greatest generation would hide the value that overrides it.
-        (ContainerType::Generation, _) if doc.is_overridden(path) => {
+        (ContainerType::Generation, _) if state.is_overridden(path) => {
             let (map, key) = (Path::from(above), key.name.as_str().unwrap_or_default());
-            all.extend(Existence::restore_key(doc, &map, &doc.current_name(&map, key)));
+            all.extend(Existence::restore_key(state, &map, &state.current_name(&map, key)));
         }
         (_, Some(container)) => restore_leaf(container, path, all),
         (_, None) => {}
@@ -249,22 +281,22 @@ fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
     }
 }
 
-fn restore_element_into(doc: &Doc, list: &Path, element: Dot, all: &mut Vec<Inverse>) {
+fn restore_element_into(state: &State, list: &Path, element: Dot, all: &mut Vec<Inverse>) {
     let name = Name::Item(element);
-    let slot = doc.list(list).map_or(element, |list| list.slot(element));
-    let (left, holds) = (doc.left_of(list, slot), held(doc, list, element));
+    let slot = state.list(list).map_or(element, |list| list.slot(element));
+    let (left, holds) = (state.left_of(list, slot), held(state, list, element));
     let plain = matches!(holds, ElementContent::Plain(_));
     all.push(Inverse::RestoreElement { list: list.clone(), element, slot, left, holds });
     for key in Key::all_named(&name).filter(|key| !plain || key.ty != ContainerType::Register) {
-        restore_into(doc, &list.child(key), all);
+        restore_into(state, &list.child(key), all);
     }
 }
 
-fn held(doc: &Doc, list: &Path, element: Dot) -> ElementContent {
-    if let Some(kind) = doc.container_kind(list, element) {
+fn held(state: &State, list: &Path, element: Dot) -> ElementContent {
+    if let Some(kind) = state.container_kind(list, element) {
         return ElementContent::Container(kind);
     }
-    match doc.container(list.child(Key::item(element, ContainerType::Register)).keys()) {
+    match state.container(list.child(Key::item(element, ContainerType::Register)).keys()) {
         Some(Container::Register(register)) => {
             ElementContent::Plain(register.get().cloned().unwrap_or_default())
         }

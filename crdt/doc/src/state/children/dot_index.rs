@@ -5,8 +5,8 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted_map::SortedMap;
 use crdt_core::{Dot, Span};
 
-use crate::path::Key;
 use crate::state::container::Container;
+use crate::state::path::Key;
 
 /// Maps disjoint ranges of events to keys. If a dot in a range is live, it is stored under that key.
 ///

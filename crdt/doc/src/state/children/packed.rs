@@ -12,12 +12,11 @@ use crdt_core::register::LwwRegister;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc, ReplicaId, Span};
 
-use crate::Scalar;
-use crate::path::{ContainerType, Key, Name};
-use crate::state::container::Container;
-
 use super::dot_column::DotColumn;
 use super::row_cache::RowCache;
+use crate::state::container::Container;
+use crate::state::path::{ContainerType, Key, Name};
+use crate::value::Scalar;
 
 /// The greatest weight of a row, which is the length of its strings plus [`DOT_WEIGHT`] for each dot. This
 /// bounds the work of unpacking a row for an edit.

@@ -3,8 +3,8 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::path::Key;
 use crate::state::container::Container;
+use crate::state::path::Key;
 
 /// The number of rows whose slots are allocated together.
 const BLOCK: usize = 32;

@@ -10,7 +10,7 @@ fn id(n: u128) -> ReplicaId {
 
 /// How much of the order of the list has been looked at so far.
 fn steps(doc: &Doc) -> u64 {
-    let lists = doc.texts.iter().filter(|(path, _)| path.is_list());
+    let lists = doc.state().texts().iter().filter(|(path, _)| path.is_list());
     lists.map(|(_, order)| order.steps()).sum()
 }
 
@@ -23,7 +23,7 @@ fn costs(mut here: Doc) -> Vec<(&'static str, [u64; 2])> {
     let mut undo = UndoManager::new(&mut here, UndoOptions::default());
     let listen = |doc: &mut Doc| doc.subscribe(|change| assert!(!change.patches.is_empty()));
     let _heard = [listen(&mut here), listen(&mut there)];
-    let middle = here.list_len(&here.list_path("/l").unwrap().0) / 2;
+    let middle = here.state().list_len(&here.state().list_path("/l").unwrap().0) / 2;
     let edits: [(&'static str, Edit<'_>); 6] = [
         ("insert", &|tx| tx.list("l").insert(middle, "new")),
         ("append", &|tx| tx.list("l").push("new")),

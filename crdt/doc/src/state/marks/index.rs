@@ -9,9 +9,8 @@ use std::sync::Arc;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc};
 
-use crate::text::{Cursor, Side, Text};
-
 use super::{Mark, MarkEntry, Marks};
+use crate::text::{Cursor, Side, Text};
 
 /// The current place of an anchor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

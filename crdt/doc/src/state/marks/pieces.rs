@@ -4,9 +4,8 @@ use std::cmp::Reverse;
 
 use crdt_core::util::sort::LeanSort;
 
-use crate::text::{Cursor, Text};
-
 use super::{Placed, Rank};
+use crate::text::{Cursor, Text};
 
 /// An anchor and its current place.
 pub(crate) type Edge = (Cursor, Rank);

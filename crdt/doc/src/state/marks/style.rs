@@ -11,10 +11,9 @@ use std::sync::Arc;
 
 use crdt_core::Dot;
 
-use crate::Scalar;
-use crate::text::{Cursor, Side, Text};
-
 use super::{Index, Mark, MarkEntry, Placed, Rank};
+use crate::text::{Cursor, Side, Text};
+use crate::value::Scalar;
 
 /// The winning mark of each key, sorted by key. It includes marks that remove their key.
 #[derive(Clone, PartialEq, Debug, Default)]

@@ -6,9 +6,8 @@ use std::ops::Range;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc};
 
-use crate::Scalar;
-
 use super::index::Placed;
+use crate::value::Scalar;
 
 /// Where in a range marks start and end, and what they say there. `O(m log m)` for `m` marks in all, besides what is
 /// asked on the way.

@@ -1,9 +1,8 @@
 //! [`PathOrder`]: the numbers of a document's texts, sorted by path.
 
-use crate::path::Path;
-use crate::text::small;
-
 use super::Entry;
+use crate::state::path::Path;
+use crate::text::small;
 
 /// A block with more numbers than this is split.
 const MAX_BLOCK: usize = small(512, 4);

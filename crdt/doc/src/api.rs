@@ -1,0 +1,19 @@
+//! [`Doc`](doc::Doc), and the handles that borrow or own one. They form one layer, because a document hands out
+//! transactions and a transaction shows its document.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `doc` | the document and its methods |
+//! | `edit` | `Tx`, and the handles that edit each container type |
+//! | `reconcile` | the edits that turn a document into a given value |
+//! | `schema` | typed access through derived structs |
+//! | `undo`, `rebase` | running recorded edits again |
+//! | `utf16` | positions in UTF-16 code units, and Quill deltas that use them |
+
+pub(crate) mod doc;
+pub(crate) mod edit;
+pub(crate) mod rebase;
+pub(crate) mod reconcile;
+pub mod schema;
+pub(crate) mod undo;
+pub(crate) mod utf16;

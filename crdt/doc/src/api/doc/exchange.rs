@@ -1,0 +1,238 @@
+//! Exchanges deltas with other replicas, directly or through a sync node.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+use crdt_core::authors::Authors;
+use crdt_core::{Applied, ApplyError, Delta, Replicated, Span, VersionVector};
+
+use super::Doc;
+use crate::encoding::delta::Source;
+use crate::encoding::dependencies::dependencies;
+use crate::encoding::history::{has_history, without_history};
+use crate::encoding::snapshot::encode_snapshot;
+use crate::history::History;
+use crate::history::exchange::{Incoming, part_with_steps};
+use crate::hosting::Lineage;
+use crate::merge::Merge;
+use crate::merge::causality::verify_snapshot;
+use crate::merge::clock_skew::ClockLimit;
+use crate::merge::contradiction::contradict;
+use crate::merge::diff::Diff;
+use crate::merge::screen::screen;
+use crate::merge::validate::validate_authors;
+use crate::read::rich::Formatter;
+use crate::value::Value;
+
+impl Replicated for Doc {
+    fn version(&self) -> &VersionVector {
+        self.state.version()
+    }
+
+    fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+        let delta = self.delta_or_snapshot(since, until);
+        match &self.history {
+            Some(history) => history.attach_to(delta, since),
+            None => delta,
+        }
+    }
+
+    fn is_behind(&self, since: &VersionVector) -> bool {
+        self.state.is_behind(since)
+    }
+
+    fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
+        Diff::new(&self.state, since).split_point(events, false)
+    }
+
+    fn whole_step(&self, since: &VersionVector, events: u64) -> VersionVector {
+        Diff::new(&self.state, since).split_point(events, true)
+    }
+
+    fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
+        verify_snapshot(self.version(), &without_history(delta))
+    }
+
+    fn dependencies(&self, delta: &Delta) -> VersionVector {
+        dependencies(&without_history(delta))
+    }
+
+    fn apply_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        self.apply_with_history(delta, u64::MAX, Source::Storage)
+    }
+
+    fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        self.apply_until(delta, u64::MAX)
+    }
+
+    fn part_until(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
+        part_with_steps(delta, self.version(), |events| {
+            if events.events() < 2 {
+                return None;
+            }
+            let mut all = Doc { ancestry: self.ancestry.clone(), ..Doc::with_state(self.state.clone()) };
+            all.apply(events).ok()?;
+            ClockLimit::new(&self.state, latest_ms).acceptable_part(events, &all.state)
+        })
+    }
+
+    fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
+        self.apply_with_history(delta, latest_ms, Source::Peer)
+    }
+}
+
+impl Doc {
+    /// Merges the edits of `other` that this document lacks. This is short for [`apply`](Replicated::apply)
+    /// with a delta of `other`, so subscribers see it as a remote change. The two documents must not have
+    /// made different edits under the same author; see [`fork`](Self::fork).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let mut draft = doc.fork(ReplicaId::from_u128(2));
+    /// doc.transact(1_000, |tx| tx.put("title", "Trip"));
+    /// draft.transact(1_000, |tx| tx.put("days", 3));
+    /// doc.merge(&draft)?;
+    /// assert_eq!(doc.value().to_string(), r#"{"days":3,"title":"Trip"}"#);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`ApplyError::Behind`] or [`ApplyError::Late`] if one document has
+    /// [garbage-collected](Self::collect_garbage) history that the other one's edits need, and
+    /// [`ApplyError::Refused`] if `other` has new edits under this document's author. The document is
+    /// unchanged.
+    pub fn merge(&mut self, other: &Doc) -> Result<Applied, ApplyError> {
+        self.apply(&other.delta_since(self.version()))
+    }
+
+    /// Whether the two documents have different edits under the same event ids, so that merging them would lose
+    /// content. That happens if one [`ReplicaId`](crdt_core::ReplicaId) has written to both separately.
+    ///
+    /// This is never true for replicas of one document, whatever they have trimmed or garbage-collected. It compares
+    /// the current content, so it misses a difference in values that later edits have overwritten or deleted. The
+    /// time taken is proportional to the size of both documents.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let [a, b] = [1, 2].map(ReplicaId::from_u128);
+    /// let (mut note, mut unrelated) = (Doc::new(a), Doc::new(a));
+    /// note.transact(0, |tx| tx.put("title", "draft"));
+    /// unrelated.transact(0, |tx| tx.put("price", 5));
+    /// assert!(note.contradicts(&unrelated));
+    ///
+    /// let mut fork = note.fork(b);
+    /// fork.transact(1, |tx| tx.put("title", "final"));
+    /// assert!(!note.contradicts(&fork));
+    /// ```
+    pub fn contradicts(&self, other: &Doc) -> bool {
+        contradict(&self.state, &other.state)
+    }
+
+    /// Returns the delta that [`delta_since`](Replicated::delta_since) would if the document did not
+    /// [keep its history](Self::keep_history). If the receiver keeps one, the whole delta is a single step of it.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let [mut doc, mut other] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
+    /// doc.keep_history();
+    /// doc.transact(0, |tx| tx.put("title", "draft"));
+    /// other.apply(&doc.delta_without_history(other.version()))?;
+    /// assert_eq!((other.value(), other.keeps_history()), (doc.value(), false));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn delta_without_history(&self, since: &VersionVector) -> Delta {
+        Diff::new(&self.state, since).until(self.version())
+    }
+
+    /// Applies a delta, and records its steps. A delta with history makes this document keep one too.
+    #[inline]
+    fn apply_with_history(
+        &mut self,
+        delta: &Delta,
+        latest_ms: u64,
+        source: Source,
+    ) -> Result<Applied, ApplyError> {
+        let delta = &*crdt_core::authors::section::strip(delta);
+        if self.history.is_none() && !has_history(delta) {
+            return self.apply_events(delta, latest_ms, source);
+        }
+        self.apply_and_record(delta, latest_ms, source)
+    }
+
+    fn apply_and_record(
+        &mut self,
+        delta: &Delta,
+        latest_ms: u64,
+        source: Source,
+    ) -> Result<Applied, ApplyError> {
+        let incoming = Incoming::new(delta, source, self.version())?;
+        // Starting a history encodes the document, which is not worth it for a delta that has to wait.
+        let must_start = self.history.is_none() && incoming.is_ready();
+        let started = must_start.then(|| Box::new(History::starting_at(&self.state)));
+        // A subscriber may panic after the events were applied, and the history must have them even then.
+        let result =
+            catch_unwind(AssertUnwindSafe(|| self.apply_events(incoming.events(), latest_ms, source)));
+        if !matches!(result, Ok(Err(_)))
+            && let Some(mut history) = self.history.take().or(started)
+        {
+            incoming.add_to(&mut history, &self.state);
+            self.history = Some(history);
+        }
+        result.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    #[inline]
+    fn apply_events(&mut self, delta: &Delta, latest_ms: u64, source: Source) -> Result<Applied, ApplyError> {
+        Merge::new(&mut self.state, &mut self.observers, &mut self.ancestry).apply(delta, latest_ms, source)
+    }
+}
+
+/// What `AnyDoc` needs in order to host a document in a sync node.
+#[doc(hidden)]
+impl Doc {
+    pub fn attributions(&self) -> &Authors {
+        &self.authors
+    }
+
+    pub fn attributions_mut(&mut self) -> &mut Authors {
+        &mut self.authors
+    }
+
+    pub fn lineage(&mut self) -> &mut Lineage {
+        &mut self.lineage
+    }
+
+    /// Whether the document has local state that reloading it would lose: observers, or a history that the store
+    /// does not know of.
+    pub fn is_watched(&self) -> bool {
+        self.has_unannounced_history() || !self.observers.is_empty()
+    }
+
+    /// Like [`value`](Self::value), but each formatted text is a list of runs.
+    pub fn rich_value(&self) -> Value {
+        let mut value = self.value();
+        Formatter::default().format(&self.state, &mut value, &mut String::new());
+        value
+    }
+
+    /// Like [`delta_between`](Replicated::delta_between), without the history.
+    pub fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+        Diff::new(&self.state, since).until(until)
+    }
+
+    /// The whole document as a snapshot, without the history.
+    pub fn snapshot(&self) -> Delta {
+        encode_snapshot(&self.state)
+    }
+
+    /// Keeps a delta from `subject` from changing events that are here already. Returns the delta to apply instead,
+    /// if any.
+    pub fn screen(&self, delta: &Delta, subject: Option<&str>) -> Result<Option<Delta>, ApplyError> {
+        screen(self.version(), &self.authors, delta, subject)
+    }
+
+    /// Checks that the spans are not empty, are in range, and have valid authors.
+    pub fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
+        validate_authors(spans)
+    }
+}

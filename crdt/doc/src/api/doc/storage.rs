@@ -1,0 +1,232 @@
+//! Saves and loads a document, as a whole or incrementally.
+
+use crdt_core::codec::DecodeError;
+use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
+
+use super::Doc;
+use crate::encoding::file::{decode_file, encode_file};
+use crate::encoding::history::{is_file_with_history, seal_with_history, unseal_with_history};
+use crate::encoding::incremental::{encode_increment, read_increment};
+use crate::encoding::snapshot::encode_snapshot;
+
+/// The result of [loading a file of incremental saves](Doc::load_incremental).
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// use crdt::VersionVector;
+/// doc.transact(0, |tx| tx.put("title", "hello"));
+/// let mut file = doc.save_since(&VersionVector::new());
+/// let whole = file.len();
+/// file.extend([1, 2, 3]); // an incomplete write
+/// let loaded = Doc::load_pieces(&file, ReplicaId::from_u128(2))?;
+/// assert_eq!((loaded.pieces, loaded.len, loaded.torn), (1, whole, 3));
+/// assert_eq!(loaded.doc.value(), doc.value());
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Loaded {
+    /// The document, with all intact saves applied.
+    pub doc: Doc,
+    /// The number of intact incremental saves.
+    #[doc(alias = "increments")]
+    pub pieces: usize,
+    /// The total length of the intact saves, in bytes. Truncate the file to this length before appending to
+    /// it.
+    pub len: usize,
+    /// The number of bytes after the intact saves. These come from an interrupted write or from damage, and
+    /// were ignored.
+    pub torn: usize,
+}
+
+impl Doc {
+    /// Serializes the document with all history that has not been [garbage-collected](Self::forget). Equal
+    /// documents with the same horizon give equal bytes, unless they [keep their history](Self::keep_history),
+    /// which is saved in the order in which it arrived.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.put("title", "hello"));
+    /// let copy = Doc::load(&doc.save(), ReplicaId::from_u128(2))?;
+    /// assert_eq!(copy.value(), doc.value());
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn save(&self) -> Vec<u8> {
+        match &self.history {
+            Some(history) => {
+                seal_with_history(&history.attach_to(encode_snapshot(&self.state), &VersionVector::new()))
+            }
+            None => encode_file(&self.state),
+        }
+    }
+
+    /// Serializes the document as [`save`](Self::save) would if it did not [keep its history](Self::keep_history).
+    /// Unlike the result of [`save_shallow`](Self::save_shallow), this one merges with every replica, and contains
+    /// deleted text.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.keep_history();
+    /// doc.transact(0, |tx| tx.put("title", "draft"));
+    /// let copy = Doc::load(&doc.save_without_history(), ReplicaId::from_u128(2))?;
+    /// assert_eq!((copy.value(), copy.keeps_history()), (doc.value(), false));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn save_without_history(&self) -> Vec<u8> {
+        encode_file(&self.state)
+    }
+
+    /// Serializes the document without its history: only the compressed content and the ids of its
+    /// characters.
+    ///
+    /// A document [loaded](Self::load) from these bytes is [garbage-collected](Self::forget) up to the
+    /// current version, so it merges only with replicas that have reached that version. Tombstones are
+    /// included unless they have [expired](Self::expire). Once they have, a text that people typed takes 1.2
+    /// to 1.9 times the size of the compressed text alone.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "a draft of a draft"));
+    /// doc.transact(0, |tx| tx.text("note").replace(0..18, "final"));
+    /// let mut reader = Doc::load(&doc.save_shallow(), ReplicaId::from_u128(2))?;
+    /// doc.transact(0, |tx| tx.text("note").insert(5, "!"));
+    /// reader.apply(&doc.delta_since(reader.version()))?;
+    /// assert_eq!(reader.text("note").unwrap().to_string(), "final!");
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn save_shallow(&self) -> Vec<u8> {
+        let mut copy = self.state.clone();
+        copy.forget(self.version());
+        encode_file(&copy)
+    }
+
+    /// Loads a document from the bytes that [`save`](Self::save) returned. It makes further edits under the
+    /// id `author`, which must be new unless this is the only copy.
+    ///
+    /// Loading takes time proportional to the content. The history of a text is decoded when it is first
+    /// needed, for example by the first edit. To keep that delay away from the first keystroke, call
+    /// `doc.text("note").map(|note| note.dot_at(0))` after displaying the document.
+    ///
+    /// # Errors
+    /// [`ApplyError::Invalid`] if the bytes are damaged, are not a saved document, or have a newer format.
+    pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
+        if !is_file_with_history(bytes) {
+            return decode_file(bytes, author).map(Doc::with_state);
+        }
+        // A document does not accept events of its own author.
+        let mut doc = Doc::new(ReplicaId::MIN);
+        doc.apply_stored(&unseal_with_history(bytes)?)?;
+        doc.set_author(author);
+        Ok(doc)
+    }
+
+    /// Saves incrementally: returns the changes since a version, as bytes to append to a file. Also available
+    /// as [`save_incremental`](Self::save_incremental).
+    ///
+    /// Pass an empty version to start a new file. The result is empty if nothing has changed, and the time
+    /// taken is proportional to the changes.
+    ///
+    /// A file that consists of many saves is slow to load. To compact it, save the whole document to a new
+    /// file and replace the old one.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "hello"));
+    /// let mut file = doc.save_since(&VersionVector::new());
+    /// let mut saved = doc.version().clone();
+    ///
+    /// doc.transact(0, |tx| tx.text("note").insert(5, "!"));
+    /// file.extend(doc.save_since(&saved)); // and fsync
+    /// saved = doc.version().clone();
+    /// file.extend(&doc.save_since(&VersionVector::new())[..9]); // the power fails while this is written
+    ///
+    /// let loaded = Doc::load_pieces(&file, ReplicaId::from_u128(2))?;
+    /// assert_eq!((loaded.doc.version(), loaded.pieces, loaded.torn), (&saved, 2, 9));
+    /// file.truncate(loaded.len);
+    /// if loaded.pieces > 1_000 {
+    ///     file = loaded.doc.save_since(&VersionVector::new()); // one piece again
+    /// }
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn save_since(&self, since: &VersionVector) -> Vec<u8> {
+        let delta = self.delta_since(since);
+        if delta.is_empty() { Vec::new() } else { encode_increment(&delta) }
+    }
+
+    /// Loads a file of incremental saves, written by [`save_since`](Self::save_since). Also available as
+    /// [`load_incremental`](Self::load_incremental).
+    ///
+    /// The document makes further edits under the id `author`, which must be new unless this is the only
+    /// copy.
+    ///
+    /// Loading stops at the first save that is incomplete or damaged, and reports the remaining bytes in
+    /// [`Loaded::torn`]. If the very first save is incomplete, the document is empty.
+    ///
+    /// # Errors
+    /// [`ApplyError::Invalid`] if the first save is complete but damaged, if the bytes are not an incremental
+    /// save, or if a save has a newer format. Any error of [`apply`](Replicated::apply) if the saves do not
+    /// belong together.
+    pub fn load_pieces(bytes: &[u8], author: ReplicaId) -> Result<Loaded, ApplyError> {
+        let mut loaded = Loaded { doc: Doc::new(ReplicaId::MIN), pieces: 0, len: 0, torn: 0 };
+        while let Some(rest) = bytes.get(loaded.len..).filter(|rest| !rest.is_empty()) {
+            match read_increment(rest) {
+                Ok(Some((delta, len))) => {
+                    loaded.doc.apply_stored(&delta)?;
+                    loaded.pieces += 1;
+                    loaded.len += len;
+                }
+                Ok(None) => break,
+                Err(error @ DecodeError::Version { .. }) => return Err(error.into()),
+                Err(error) if loaded.pieces == 0 => return Err(error.into()),
+                Err(_) => break,
+            }
+        }
+        loaded.torn = bytes.len() - loaded.len;
+        loaded.doc.set_author(author);
+        Ok(loaded)
+    }
+
+    /// Saves the changes since a version, to be appended to a file. This is another name for
+    /// [`save_since`](Self::save_since).
+    pub fn save_incremental(&self, since: &VersionVector) -> Vec<u8> {
+        self.save_since(since)
+    }
+
+    /// Loads a file of incremental saves. This is another name for [`load_pieces`](Self::load_pieces).
+    ///
+    /// # Errors
+    /// The same as for [`load_pieces`](Self::load_pieces).
+    pub fn load_incremental(bytes: &[u8], author: ReplicaId) -> Result<Loaded, ApplyError> {
+        Doc::load_pieces(bytes, author)
+    }
+
+    /// Returns the deltas in a sequence of incremental saves, to apply them to an existing document.
+    ///
+    /// # Errors
+    /// Fails if any save is incomplete or damaged.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let [mut doc, mut copy] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
+    /// doc.transact(0, |tx| tx.put("title", "draft"));
+    /// for delta in Doc::read_incremental(&doc.save_since(copy.version()))? {
+    ///     copy.apply(&delta)?;
+    /// }
+    /// assert_eq!(copy.value(), doc.value());
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn read_incremental(bytes: &[u8]) -> Result<Vec<Delta>, DecodeError> {
+        let (mut deltas, mut at) = (Vec::new(), 0);
+        while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
+            let (delta, len) = read_increment(rest)?.ok_or(DecodeError::UnexpectedEnd { at: bytes.len() })?;
+            deltas.push(delta);
+            at += len;
+        }
+        Ok(deltas)
+    }
+}

@@ -1,0 +1,83 @@
+//! [`Rescue`]: replays the unsent edits of a replica that has fallen behind the garbage collection horizon.
+
+use super::doc::Doc;
+use super::undo::run;
+use crate::change::Origin;
+use crate::rebase::{RescuedEdit, unsent_edits};
+use crate::state::State;
+use crate::undo::ids::IdMap;
+
+/// A prepared rebase: the target document, and the edits to replay on it. [`Doc::rebase`] returns it. Also
+/// exported as [`Rebase`](crate::Rebase).
+#[derive(Clone, Debug)]
+pub struct Rescue {
+    onto: Doc,
+    edits: Vec<RescuedEdit>,
+}
+
+impl Rescue {
+    pub(super) fn new(stale: &State, onto: Doc) -> Self {
+        Rescue { edits: unsent_edits(stale, onto.state()), onto }
+    }
+
+    /// The edits that the target document lacks, for review.
+    pub fn edits(&self) -> &[RescuedEdit] {
+        &self.edits
+    }
+
+    /// The target document, without the edits.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
+    /// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
+    /// # alice.transact(0, |tx| tx.put("title", "Launch"));
+    /// # late.apply(&alice.delta_since(late.version()))?;
+    /// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
+    /// alice.transact(2, |tx| tx.put("title", "Shipped"));
+    /// # alice.forget(&alice.version().clone());
+    /// # let mut fresh = Doc::new(c);
+    /// # fresh.apply(&alice.delta_since(fresh.version()))?;
+    /// let rescue = late.rescue(fresh);
+    /// assert_eq!(rescue.document().get("/title"), Some("Shipped".into()));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn document(&self) -> &Doc {
+        &self.onto
+    }
+
+    /// Replays the edits that [can be replayed](RescuedEdit::has_place) and that `approve` accepts, as one
+    /// transaction by the author of the target document. Returns the resulting document and the skipped
+    /// edits.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// # let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
+    /// # let (mut alice, mut late) = (Doc::new(a), Doc::new(b));
+    /// # alice.transact(0, |tx| tx.put("title", "Launch"));
+    /// # late.apply(&alice.delta_since(late.version()))?;
+    /// late.transact(1, |tx| tx.put("title", "Ship it")); // offline for months
+    /// alice.transact(2, |tx| tx.put("title", "Shipped"));
+    /// # alice.forget(&alice.version().clone());
+    /// # let mut fresh = Doc::new(c);
+    /// # fresh.apply(&alice.delta_since(fresh.version()))?;
+    /// let rescue = late.rescue(fresh);
+    /// let (doc, left) = rescue.apply(3, |edit| edit.path() != "/title"); // not approved
+    /// assert_eq!((doc.get("/title"), left.len()), (Some("Shipped".into()), 1));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn apply(
+        self,
+        now_ms: u64,
+        mut approve: impl FnMut(&RescuedEdit) -> bool,
+    ) -> (Doc, Vec<RescuedEdit>) {
+        let mut doc = self.onto;
+        let (made, left): (Vec<_>, Vec<_>) =
+            self.edits.into_iter().partition(|edit| edit.has_place() && approve(edit));
+        let mut ids = IdMap::for_rebase();
+        doc.transact_with_inverses(now_ms, Origin::Local("rescue".into()), |tx| {
+            made.into_iter().for_each(|edit| run(tx, edit.into_inverse(), &mut ids));
+        });
+        (doc, left)
+    }
+}

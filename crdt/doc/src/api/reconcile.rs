@@ -1,0 +1,43 @@
+//! Writes whole values into a document, or makes only the edits that turn its content into a new value.
+//!
+//! A value is first converted to a `Node` and checked, so the edits that follow cannot fail.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `write.rs` | `put_value` and `reconcile`, and how they follow a path |
+//! | `pointer.rs` | `delete_value`, `move_element` and `hydrate`, and how to reach the map or list that holds a path |
+//! | `excerpt.rs`, `restore.rs` | a copy of a part of a document with its types and marks, and how it is written back |
+//! | `shape.rs` | `Shape`, which names the texts, counters, flags, sets and list keys in a value |
+//! | `map.rs`, `list.rs`, `tree.rs` | the edits of each kind of container |
+//! | `matching.rs` | which new list element continues which old one |
+//! | `text.rs` | `TextMut::set` and `diff_text` |
+//! | `diff.rs` | the diff of two sequences |
+
+mod diff;
+#[cfg(feature = "serde")]
+mod excerpt;
+#[cfg(feature = "serde")]
+mod list;
+#[cfg(feature = "serde")]
+mod map;
+#[cfg(feature = "serde")]
+mod matching;
+#[cfg(feature = "serde")]
+mod pointer;
+#[cfg(feature = "serde")]
+mod restore;
+#[cfg(feature = "serde")]
+mod shape;
+mod text;
+#[cfg(feature = "serde")]
+mod tree;
+#[cfg(feature = "serde")]
+mod write;
+
+#[cfg(feature = "serde")]
+pub use excerpt::Excerpt;
+#[cfg(feature = "serde")]
+pub use matching::{ElementMatch, match_elements};
+#[cfg(feature = "serde")]
+pub use shape::Shape;
+pub use text::diff_text;

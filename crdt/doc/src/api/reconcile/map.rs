@@ -1,0 +1,281 @@
+//! Writes and reconciles the entries of a map, which can be containers of every type.
+//!
+//! A document leaves out a container without content, unless one of the `create_` methods has marked it. A map or
+//! list is marked when it is empty, and also when it loses an entry, because another replica may concurrently
+//! delete the rest. Other maps and lists stay unmarked, which saves an event and keeps them readable by older
+//! replicas.
+//!
+//! A value that takes the place of another one starts a generation of its key, so that it never merges with a
+//! concurrent replacement. So does a tuple or enum under a new key, unless its map is new and belongs to this write
+//! alone. Other values under a new key merge with those that are created there concurrently.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crdt_core::util::sort::LeanCollect;
+
+use super::{list, tree};
+use crate::api::edit::{MapMut, SetMut};
+use crate::convert::node::{Absent, ListKind, Node, ScalarKind};
+use crate::state::path::{ContainerType, Key, Name};
+use crate::text::Text;
+use crate::undo::inverse::Existence;
+use crate::value::{Scalar, Value};
+
+pub(super) type Entries = BTreeMap<String, Node>;
+
+/// The type of the container that is shown under a key.
+pub(super) fn shown_type(map: &MapMut<'_>, key: &str) -> Option<ContainerType> {
+    map.0.state().shown(map.0.path(), &Name::from(key)).map(|key| key.ty)
+}
+
+/// Fills an empty map that no other replica can have created too.
+pub(super) fn fill(map: &mut MapMut<'_>, entries: &Entries) {
+    for (key, new) in entries {
+        create(map, key, new);
+    }
+}
+
+/// Writes a value under a key that shows nothing, and at which other replicas may create a value too.
+pub(super) fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node) {
+    create_shared_part(map, key, new, false);
+}
+
+fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct: bool) {
+    if new.is_indivisible() {
+        return replace(map, key, new);
+    }
+    // Tombstones may be left under the key.
+    map.delete(key);
+    match new {
+        Node::Map(entries, absent, _) if !entries.is_empty() => {
+            let is_struct = matches!(absent, Absent::Keep { .. });
+            if is_struct && !is_in_struct {
+                map.0.delete_key_on_undo(key);
+            }
+            let mut inner = map.map(key);
+            for (key, new) in entries {
+                create_shared_part(&mut inner, key, new, is_in_struct || is_struct);
+            }
+        }
+        _ => create(map, key, new),
+    }
+}
+
+/// Writes a value under a key that shows nothing.
+pub(super) fn create(map: &mut MapMut<'_>, key: &str, new: &Node) {
+    match new {
+        Node::Scalar(Scalar::Str(text), ScalarKind::Text) => map.create_text(key).insert(0, text),
+        Node::Scalar(Scalar::Int(0), ScalarKind::Counter) => {
+            // A counter exists only after something was added to it.
+            map.counter(key).add(1);
+            map.counter(key).add(-1);
+        }
+        Node::Scalar(Scalar::Int(n), ScalarKind::Counter) => map.counter(key).add(*n),
+        Node::Scalar(Scalar::Bool(true), ScalarKind::Flag) => map.flag(key).enable(),
+        Node::Scalar(scalar, _) => map.put(key, scalar.clone()),
+        Node::List(items, _) if items.is_empty() => _ = map.create_list(key),
+        Node::List(items, ListKind::Set) => {
+            update_set(&mut map.set(key), &[], items.iter().filter_map(Node::as_scalar).collect());
+        }
+        Node::List(items, _) => list::fill(&mut map.list(key), items),
+        Node::Map(entries, ..) if entries.is_empty() => _ = map.create_map(key),
+        Node::Map(entries, ..) => fill(&mut map.map(key), entries),
+    }
+}
+
+/// Writes a value in place of what is under a key. Of concurrent replacements, the latest wins as a whole.
+pub(super) fn replace(map: &mut MapMut<'_>, key: &str, new: &Node) {
+    use ScalarKind::{Counter, Flag, Text};
+    let is_plain = matches!(new, Node::Scalar(_, kind) if !matches!(kind, Text | Counter | Flag));
+    match shown_type(map, key) {
+        Some(ContainerType::Register) if is_plain => {}
+        None if is_plain => map.delete(key),
+        _ => map.0.replace_key(key),
+    }
+    create(map, key, new);
+}
+
+/// The keys of `old` that have to be deleted.
+pub(super) fn stale_keys<'a>(
+    old: &'a BTreeMap<String, Value>,
+    new: &'a Entries,
+    absent: &'a Absent,
+) -> impl Iterator<Item = &'a String> {
+    old.keys().filter(|key| !new.contains_key(*key) && absent.deletes(key))
+}
+
+pub(super) fn reconcile(map: &mut MapMut<'_>, old: &BTreeMap<String, Value>, new: &Entries, absent: &Absent) {
+    for key in stale_keys(old, new, absent) {
+        map.delete(key);
+    }
+    for (key, new) in new {
+        reconcile_entry(map, key, old.get(key), new);
+    }
+}
+
+/// Turns `old`, the value that a key shows, into `new`.
+pub(super) fn reconcile_entry(map: &mut MapMut<'_>, key: &str, old: Option<&Value>, new: &Node) {
+    if old.is_some_and(|old| new.matches(old)) {
+        return;
+    }
+    let ty = emptied_type(map, key, old).or_else(|| shown_type(map, key));
+    let ty = ty.filter(|_| old.is_none_or(|old| !new.replaces(old)));
+    let is_updated = ty.is_some_and(|ty| match new {
+        Node::Scalar(scalar, kind) => update_scalar(map, key, ty, old, scalar, *kind),
+        Node::List(..) => update_list(map, key, ty, old, new),
+        Node::Map(entries, absent, _) => match old {
+            Some(Value::Map(old)) => {
+                update_map(map, key, old, entries, absent);
+                true
+            }
+            _ => false,
+        },
+    });
+    match old {
+        _ if is_updated => {}
+        Some(_) => replace(map, key, new),
+        None => create_shared(map, key, new),
+    }
+}
+
+/// The type of a container under a key that has no content now, but has left tombstones.
+fn emptied_type(map: &mut MapMut<'_>, key: &str, shown: Option<&Value>) -> Option<ContainerType> {
+    let types: &[ContainerType] = match shown {
+        None => &[ContainerType::Text, ContainerType::DwFlag, ContainerType::Tree, ContainerType::RwSet],
+        Some(Value::List(items)) if items.is_empty() => &[ContainerType::Tree, ContainerType::RwSet],
+        Some(_) => &[],
+    };
+    types.iter().copied().find(|ty| {
+        let place = map.0.child(Key::new(key, *ty));
+        place.container().is_some() || place.state().texts().get(place.path()).is_some_and(Text::is_written)
+    })
+}
+
+fn update_map(
+    map: &mut MapMut<'_>,
+    key: &str,
+    old: &BTreeMap<String, Value>,
+    new: &Entries,
+    absent: &Absent,
+) {
+    let loses_entries = stale_keys(old, new, absent).next().is_some();
+    reconcile(&mut if loses_entries { map.create_map(key) } else { map.map(key) }, old, new, absent);
+    // The last visible entry may have been a disable-wins flag that is disabled now.
+    if shown_type(map, key).is_none() {
+        map.create_map(key);
+    }
+}
+
+/// Edits a container of type `ty` so that it shows a plain value. Returns `false` if it cannot.
+fn update_scalar(
+    map: &mut MapMut<'_>,
+    key: &str,
+    ty: ContainerType,
+    old: Option<&Value>,
+    new: &Scalar,
+    kind: ScalarKind,
+) -> bool {
+    let old_number = old.and_then(Value::as_i64).unwrap_or_default();
+    match (ty, new) {
+        (ContainerType::Text, Scalar::Str(text)) => map.create_text(key).set(text),
+        (ContainerType::Counter, Scalar::Int(n)) => {
+            map.counter(key).add(n.saturating_sub(old_number));
+            // The difference may not fit into an `i64`, and the totals of a counter saturate.
+            return map.get(key) == Some(Value::from(*n));
+        }
+        (ContainerType::Flag, Scalar::Bool(false)) => {
+            // A disabled flag is not shown, so a register shows the `false`. An enabled flag hides it again.
+            map.flag(key).disable();
+            if map.get(key) != Some(false.into()) {
+                map.put(key, false);
+            }
+        }
+        (ContainerType::Register, Scalar::Bool(true))
+            if kind == ScalarKind::Flag && old == Some(&false.into()) =>
+        {
+            map.flag(key).enable();
+        }
+        (ContainerType::DwFlag, Scalar::Bool(true)) => map.dw_flag(key).enable(),
+        (ContainerType::DwFlag, Scalar::Bool(false)) => {
+            if old.is_some() {
+                map.dw_flag(key).disable();
+            }
+        }
+        (ContainerType::Max | ContainerType::Min, Scalar::Int(n)) => {
+            let is_max = ty == ContainerType::Max;
+            if is_max != (*n > old_number) {
+                map.remove(key);
+            }
+            if is_max { map.max(key) } else { map.min(key) }.set(*n);
+        }
+        _ => return false,
+    }
+    true
+}
+
+/// Edits a container of type `ty` so that it shows a list. Returns `false` if it cannot.
+fn update_list(map: &mut MapMut<'_>, key: &str, ty: ContainerType, old: Option<&Value>, new: &Node) -> bool {
+    let Node::List(items, kind) = new else { return false };
+    let old_items = old.and_then(Value::as_list).unwrap_or_default();
+    match (ty, new.as_scalars()) {
+        (ContainerType::List, Some(members)) if old_items.is_empty() && matches!(kind, ListKind::Set) => {
+            update_set(&mut map.set(key), &[], members);
+        }
+        (ContainerType::List, _) => {
+            let (state, key_of_list) = (map.0.state(), Key::new(key, ContainerType::List));
+            if !list::keeps_positions(state, &state.child_path(map.0.path(), key_of_list), old_items, new) {
+                return false;
+            }
+            let plan = list::Plan::new(&map.list(key), old_items, items, kind);
+            let mut list = if plan.deletes_elements() { map.create_list(key) } else { map.list(key) };
+            plan.apply(&mut list);
+        }
+        (ContainerType::Set | ContainerType::RwSet, Some(members)) => {
+            let mut set = if ty == ContainerType::Set { map.set(key) } else { map.rw_set(key) };
+            if update_set(&mut set, old_items, members) || items.is_empty() {
+                show_as_list_when_empty(map, key);
+            }
+        }
+        (ContainerType::Values, Some(values)) if values.len() == 1 => map.offer(key, values[0].clone()),
+        (ContainerType::Log, Some(entries)) if !entries.is_empty() => {
+            let only_grows = entries.len() > old_items.len()
+                && items.iter().zip(old_items).all(|(new, old)| new.matches(old));
+            if !only_grows {
+                map.remove(key);
+            }
+            for entry in &entries[if only_grows { old_items.len() } else { 0 }..] {
+                map.log(key).append((*entry).clone());
+            }
+        }
+        (ContainerType::Tree, _) => {
+            let Some(removed_nodes) = tree::reconcile(&mut map.tree(key), items) else { return false };
+            if removed_nodes || items.is_empty() {
+                show_as_list_when_empty(map, key);
+            }
+        }
+        (ContainerType::Register, _) => match (old.and_then(Value::as_bytes), new.as_byte_vec()) {
+            (Some(_), Some(bytes)) => map.put(key, bytes),
+            _ => return false,
+        },
+        _ => return false,
+    }
+    true
+}
+
+/// Writes the marker of an empty list, which a set or tree hides while it has content.
+fn show_as_list_when_empty(map: &mut MapMut<'_>, key: &str) {
+    Existence::Keep.run(map.0.child(Key::new(key, ContainerType::EmptyList)));
+}
+
+/// Returns whether a member was removed.
+fn update_set(set: &mut SetMut<'_>, old: &[Value], new: Vec<&Scalar>) -> bool {
+    let old: BTreeSet<&Scalar> = old.iter().filter_map(Value::as_scalar).lean_collect();
+    let new: BTreeSet<_> = new.lean_collect();
+    for member in old.difference(&new) {
+        set.remove((*member).clone());
+    }
+    for member in new.difference(&old) {
+        set.insert((*member).clone());
+    }
+    !old.is_subset(&new)
+}

@@ -1,0 +1,502 @@
+//! The schema field types that have no nested fields: registers, sets, counters, flags, logs and texts.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use crdt_core::{Dot, Hlc};
+
+use super::{Element, Field, FieldMut, FieldRef, Kind, Plain};
+use crate::api::edit::TextMut;
+use crate::state::container::Container;
+use crate::state::path::ContainerType;
+use crate::text;
+
+/// A plain value; of concurrent writes the one with the later stamp wins, and
+/// [`Doc::conflicts`](crate::Doc::conflicts) reports the others.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{Register, Schema};
+/// #[derive(Schema)]
+/// struct Form {
+///     name: Register<String>,
+///     born: Register<i64>,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(0, |tx| tx.edit_as::<Form>().name().set("Ada"));
+/// let form = doc.read_as::<Form>();
+/// assert_eq!((form.name().get().as_deref(), form.born().get()), (Some("Ada"), None));
+/// ```
+#[derive(Debug)]
+pub struct Register<T>(PhantomData<fn() -> T>);
+
+/// A plain value that keeps all concurrent writes until the next one.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// use crdt::doc::schema::{Schema, Values};
+/// #[derive(Schema)]
+/// struct Form {
+///     colour: Values<String>,
+/// }
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// alice.transact(0, |tx| tx.edit_as::<Form>().colour().offer("red"));
+/// bob.transact(0, |tx| tx.edit_as::<Form>().colour().offer("blue"));
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// assert_eq!(alice.read_as::<Form>().colour().iter().collect::<Vec<_>>(), ["red", "blue"]);
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Debug)]
+pub struct Values<T>(PhantomData<fn() -> T>);
+
+/// A set of plain values; adding beats concurrent removing.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{Schema, Set};
+/// #[derive(Schema)]
+/// struct Page {
+///     tags: Set<String>,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(0, |tx| ["b", "a"].into_iter().for_each(|tag| tx.edit_as::<Page>().tags().insert(tag)));
+/// assert_eq!(doc.read_as::<Page>().tags().iter().collect::<Vec<_>>(), ["a", "b"]);
+/// ```
+#[derive(Debug)]
+pub struct Set<T>(PhantomData<fn() -> T>);
+
+/// A sum to which everybody can add.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{Counter, Schema};
+/// #[derive(Schema)]
+/// struct Poll {
+///     votes: Counter,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(0, |tx| tx.edit_as::<Poll>().votes().add(3));
+/// assert_eq!(doc.read_as::<Poll>().votes().get(), 3);
+/// ```
+#[derive(Debug)]
+pub struct Counter(());
+
+/// A truth value; enabling beats concurrent disabling.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{Flag, Schema};
+/// #[derive(Schema)]
+/// struct Task {
+///     done: Flag,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(0, |tx| tx.edit_as::<Task>().done().enable());
+/// assert!(doc.read_as::<Task>().done().get());
+/// ```
+#[derive(Debug)]
+pub struct Flag(());
+
+/// A truth value; disabling beats concurrent enabling.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// use crdt::doc::schema::{DwFlag, Schema};
+/// #[derive(Schema)]
+/// struct Door {
+///     open: DwFlag,
+/// }
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// alice.transact(0, |tx| tx.edit_as::<Door>().open().enable());
+/// bob.apply(&alice.delta_since(bob.version()))?;
+/// alice.transact(1, |tx| tx.edit_as::<Door>().open().enable());
+/// bob.transact(1, |tx| tx.edit_as::<Door>().open().disable()); // concurrently
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// assert!(!alice.read_as::<Door>().open().get());
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Debug)]
+pub struct DwFlag(());
+
+/// A set of plain values; removing beats concurrent adding.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{RwSet, Schema};
+/// #[derive(Schema)]
+/// struct Room {
+///     members: RwSet<String>,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(0, |tx| tx.edit_as::<Room>().members().insert("ada"));
+/// let members = doc.read_as::<Room>().members();
+/// assert!(members.contains("ada") && members.iter().eq(["ada"]));
+/// ```
+#[derive(Debug)]
+pub struct RwSet<T>(PhantomData<fn() -> T>);
+
+/// The greatest number ever set; see [`ExtremeMut`](crate::ExtremeMut).
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{Max, Min, Schema};
+/// #[derive(Schema)]
+/// struct Game {
+///     best: Max,
+///     worst: Min,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// for points in [3, 7, 5] {
+///     doc.transact(0, |tx| {
+///         tx.edit_as::<Game>().best().set(points);
+///         tx.edit_as::<Game>().worst().set(points);
+///     });
+/// }
+/// let game = doc.read_as::<Game>();
+/// assert_eq!((game.best().get(), game.worst().get()), (Some(7), Some(3)));
+/// ```
+#[derive(Debug)]
+pub struct Max(());
+
+/// The least number ever set; see [`Max`].
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{Min, Schema};
+/// #[derive(Schema)]
+/// struct Race {
+///     record: Min,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(0, |tx| tx.edit_as::<Race>().record().set(958));
+/// assert_eq!(doc.read_as::<Race>().record().get(), Some(958));
+/// ```
+#[derive(Debug)]
+pub struct Min(());
+
+/// Entries that everybody can append, ordered by time; see [`LogMut`](crate::LogMut).
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{Log, Schema};
+/// #[derive(Schema)]
+/// struct Room {
+///     chat: Log<String>,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(5, |tx| tx.edit_as::<Room>().chat().append("hello"));
+/// let chat = doc.read_as::<Room>().chat();
+/// assert_eq!(chat.iter().collect::<Vec<_>>(), ["hello"]);
+/// let (at, event, entry) = chat.stamped().next().unwrap();
+/// assert_eq!((at.millis(), event.replica, entry.as_str()), (5, doc.author(), "hello"));
+/// ```
+#[derive(Debug)]
+pub struct Log<T>(PhantomData<fn() -> T>);
+
+/// A text for collaborative editing, with marks. It is edited by [`TextMut`] and read as a
+/// [`text::Text`]; [`Doc::spans`](crate::Doc::spans) reads the marks at its
+/// [`pointer`](FieldRef::pointer).
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// use crdt::doc::schema::{Schema, Text};
+/// #[derive(Schema)]
+/// struct Page {
+///     body: Text,
+/// }
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(0, |tx| tx.edit_as::<Page>().body().insert(0, "hello"));
+/// let body = doc.read_as::<Page>().body();
+/// assert_eq!((body.to_string().as_str(), body.len()), ("hello", 5));
+/// ```
+#[derive(Debug)]
+pub struct Text(());
+
+field!([T: Plain] Register<T>: Register);
+field!([T: Plain] Values<T>: Values);
+field!([T: Plain] Set<T>: Set);
+field!([] Counter: Counter);
+field!([] Flag: Flag);
+field!([] DwFlag: DwFlag);
+field!([T: Plain] RwSet<T>: RwSet);
+field!([] Max: Max);
+field!([] Min: Min);
+field!([T: Plain] Log<T>: Log);
+
+impl<T: Plain> Element for Register<T> {}
+
+impl<T: Plain> FieldRef<'_, Register<T>> {
+    /// The value; `None` if none was written, or one that is not a `T`.
+    pub fn get(&self) -> Option<T> {
+        match self.container()? {
+            Container::Register(register) => T::from_scalar(register.get()?),
+            _ => None,
+        }
+    }
+}
+
+impl<T: Plain> FieldMut<'_, Register<T>> {
+    /// Writes the value.
+    pub fn set(&mut self, value: impl Into<T>) {
+        self.place.put(value.into().into_scalar());
+    }
+}
+
+impl<'a, T: Plain> FieldRef<'a, Values<T>> {
+    /// The values, in the same order on every replica.
+    pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
+        let values = match self.container() {
+            Some(Container::Values(values)) => Some(values.iter()),
+            _ => None,
+        };
+        values.into_iter().flatten().filter_map(T::from_scalar)
+    }
+}
+
+impl<T: Plain> FieldMut<'_, Values<T>> {
+    /// Writes a value in place of all present ones; concurrent writes are kept beside it.
+    pub fn offer(&mut self, value: impl Into<T>) {
+        self.place.offer(value.into().into_scalar());
+    }
+}
+
+impl<'a, T: Plain> FieldRef<'a, Set<T>> {
+    /// The members, in their order.
+    pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
+        let members = match self.container() {
+            Some(Container::Set(set)) => Some(set.iter()),
+            _ => None,
+        };
+        members.into_iter().flatten().filter_map(T::from_scalar)
+    }
+
+    /// Whether a value is a member.
+    pub fn contains(&self, member: impl Into<T>) -> bool {
+        let Some(Container::Set(set)) = self.container() else { return false };
+        let member = member.into().into_scalar();
+        set.contains(&member) || member.as_whole().is_some_and(|whole| set.contains(&whole))
+    }
+}
+
+impl<T: Plain> FieldMut<'_, Set<T>> {
+    /// Adds a member.
+    pub fn insert(&mut self, member: impl Into<T>) {
+        self.place.member(member.into().into_scalar(), true);
+    }
+
+    /// Removes a member. If another replica adds it concurrently, it stays.
+    pub fn remove(&mut self, member: impl Into<T>) {
+        let member = member.into().into_scalar();
+        if let Some(whole) = member.as_whole() {
+            self.place.member(whole, false);
+        }
+        self.place.member(member, false);
+    }
+}
+
+impl FieldRef<'_, Counter> {
+    /// The sum; 0 if nothing was added.
+    pub fn get(&self) -> i64 {
+        match self.container() {
+            Some(Container::Counter(counter)) => counter.get(),
+            _ => 0,
+        }
+    }
+}
+
+impl FieldMut<'_, Counter> {
+    /// Adds `n`, which may be negative.
+    pub fn add(&mut self, n: i64) {
+        self.place.add(n);
+    }
+}
+
+impl FieldRef<'_, Flag> {
+    /// Whether it is raised.
+    pub fn get(&self) -> bool {
+        matches!(self.container(), Some(Container::Flag(flag)) if flag.is_enabled())
+    }
+}
+
+impl FieldMut<'_, Flag> {
+    /// Raises the flag.
+    pub fn enable(&mut self) {
+        self.place.flag(true);
+    }
+
+    /// Lowers the flag. If another replica raises it concurrently, it stays raised.
+    pub fn disable(&mut self) {
+        self.place.flag(false);
+    }
+}
+
+impl FieldRef<'_, DwFlag> {
+    /// Whether it is raised.
+    pub fn get(&self) -> bool {
+        matches!(self.container(), Some(Container::DwFlag(flag)) if flag.is_enabled())
+    }
+}
+
+impl FieldMut<'_, DwFlag> {
+    /// Raises the flag.
+    pub fn enable(&mut self) {
+        self.place.flag(true);
+    }
+
+    /// Lowers the flag, even if another replica raises it concurrently.
+    pub fn disable(&mut self) {
+        self.place.flag(false);
+    }
+}
+
+impl<'a, T: Plain> FieldRef<'a, RwSet<T>> {
+    /// The members, in their order.
+    pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
+        let members = match self.container() {
+            Some(Container::RwSet(set)) => Some(set.iter()),
+            _ => None,
+        };
+        members.into_iter().flatten().filter_map(T::from_scalar)
+    }
+
+    /// Whether a value is a member.
+    pub fn contains(&self, member: impl Into<T>) -> bool {
+        let Some(Container::RwSet(set)) = self.container() else { return false };
+        let member = member.into().into_scalar();
+        set.contains(&member) || member.as_whole().is_some_and(|whole| set.contains(&whole))
+    }
+}
+
+impl<T: Plain> FieldMut<'_, RwSet<T>> {
+    /// Adds a member.
+    pub fn insert(&mut self, member: impl Into<T>) {
+        self.place.member(member.into().into_scalar(), true);
+    }
+
+    /// Removes a member, even if another replica adds it concurrently.
+    pub fn remove(&mut self, member: impl Into<T>) {
+        let member = member.into().into_scalar();
+        if let Some(whole) = member.as_whole() {
+            self.place.member(whole, false);
+        }
+        self.place.member(member, false);
+    }
+}
+
+impl FieldRef<'_, Max> {
+    /// The number; `None` if none was set.
+    pub fn get(&self) -> Option<i64> {
+        match self.container()? {
+            Container::Max(register) => register.get().copied(),
+            _ => None,
+        }
+    }
+}
+
+impl FieldRef<'_, Min> {
+    /// The number; `None` if none was set.
+    pub fn get(&self) -> Option<i64> {
+        match self.container()? {
+            Container::Min(register) => register.get().copied(),
+            _ => None,
+        }
+    }
+}
+
+impl FieldMut<'_, Max> {
+    /// Sets a number, unless the current one is greater.
+    pub fn set(&mut self, n: i64) {
+        self.place.put_unrecorded(n.into());
+    }
+}
+
+impl FieldMut<'_, Min> {
+    /// Sets a number, unless the current one is less.
+    pub fn set(&mut self, n: i64) {
+        self.place.put_unrecorded(n.into());
+    }
+}
+
+impl<'a, T: Plain> FieldRef<'a, Log<T>> {
+    /// The entries.
+    pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
+        self.stamped().map(|(_, _, entry)| entry)
+    }
+
+    /// The entries, each with its time and the event that wrote it.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// use crdt::doc::schema::{Log, Map};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(5, |tx| tx.edit_as::<Map<Log<i64>>>().entry("sizes").append(7));
+    /// let sizes = doc.read_as::<Map<Log<i64>>>().get("sizes").unwrap();
+    /// assert!(sizes.stamped().all(|(at, _, size)| (at.millis(), size) == (5, 7)));
+    /// ```
+    pub fn stamped(&self) -> impl Iterator<Item = (Hlc, Dot, T)> + use<'a, T> {
+        let entries = self.container().and_then(Container::log).map(|log| log.stamped());
+        entries.into_iter().flatten().filter_map(|(at, by, entry)| Some((at, by, T::from_scalar(entry)?)))
+    }
+}
+
+impl<T: Plain> FieldMut<'_, Log<T>> {
+    /// Appends an entry after all present ones.
+    pub fn append(&mut self, entry: impl Into<T>) {
+        self.place.append(entry.into().into_scalar());
+    }
+}
+
+impl Field for Text {
+    type Ref<'a> = FieldRef<'a, Self>;
+    type Mut<'a> = TextMut<'a>;
+    const KIND: Kind = Kind(ContainerType::Text);
+
+    fn read(at: FieldRef<'_, Self>) -> FieldRef<'_, Self> {
+        at
+    }
+
+    fn edit(at: FieldMut<'_, Self>) -> TextMut<'_> {
+        at.place.into_text()
+    }
+}
+
+impl Element for Text {}
+impl super::Container for Text {}
+
+impl<'a> FieldRef<'a, Text> {
+    /// The text; `None` if nothing was ever written.
+    pub fn get(&self) -> Option<&'a text::Text> {
+        self.state.texts().get(&self.path).filter(|text| text.is_written())
+    }
+
+    /// The number of characters.
+    pub fn len(&self) -> usize {
+        self.get().map_or(0, text::Text::len)
+    }
+
+    /// Whether there are none.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// use crdt::doc::schema::{Schema, Text};
+    /// #[derive(Schema)]
+    /// struct Page {
+    ///     body: Text,
+    /// }
+    /// let doc = Doc::new(ReplicaId::from_u128(1));
+    /// let body = doc.read_as::<Page>().body();
+    /// assert!(body.is_empty() && body.get().is_none());
+    /// ```
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+}
+
+/// The characters, without marks.
+impl fmt::Display for FieldRef<'_, Text> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.get().map_or(Ok(()), |text| text.fmt(f))
+    }
+}

@@ -1,0 +1,406 @@
+//! Undo and redo: [`UndoManager`] keeps stacks of inverse edits, and [`run`] makes them as new edits.
+
+mod marks;
+
+use std::sync::Arc;
+
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Span};
+
+use super::doc::Doc;
+use super::edit::{ListMut, Place, Priority, Spot, TextMut, TreeMut, Tx};
+use crate::change::Origin;
+use crate::state::container::Container;
+use crate::state::marks::Style;
+use crate::state::path::Path;
+use crate::undo::ids::IdMap;
+use crate::undo::inverse::{Existence, Inverse};
+use crate::undo::{Step, UndoLog, UndoOptions};
+use marks::reformat;
+
+/// Undoes and redoes what was edited here, never what others did.
+///
+/// Undoing writes new events, which others see as ordinary edits. Deleted characters and elements return to
+/// their places, around what others have inserted among them. A register gets back the value it had before
+/// the undone edit, even if others have written it since (Stewen, Kleppmann, "Undo and redo support for
+/// replicated registers", 2024); if it had several values, one of them. A counter is moved back by what was
+/// added. Log entries, and greatest or least numbers that were set, cannot be undone. In a flag or set where
+/// removing wins, what others have removed as well stays removed.
+///
+/// Restored text has the attributes that it had, and those that others have given it since. Undoing a mark
+/// changes nothing where others have set or removed the same attribute later, even if their edit has not arrived
+/// yet.
+///
+/// A document records edits for one manager at a time, from [`new`](Self::new) on. Several can
+/// [take turns](Self::resume).
+///
+/// ```
+/// use crdt::doc::{UndoManager, UndoOptions};
+/// use crdt::{Doc, ReplicaId, Replicated};
+///
+/// let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// let mut undo = UndoManager::new(&mut alice, UndoOptions::default());
+///
+/// alice.transact(1_000, |tx| tx.text("note").insert(0, "hello"));
+/// alice.transact(9_000, |tx| tx.text("note").delete(0..5));
+/// bob.apply(&alice.delta_since(bob.version()))?;
+/// bob.transact(9_500, |tx| tx.text("note").insert(0, "[bob was here] "));
+/// alice.apply(&bob.delta_since(alice.version()))?;
+///
+/// assert!(undo.undo(&mut alice, 10_000)); // the deletion
+/// assert!(alice.text("note").unwrap().to_string().contains("hello"));
+/// assert!(undo.undo(&mut alice, 10_000)); // the insertion
+/// assert_eq!(alice.text("note").unwrap().to_string(), "[bob was here] ");
+/// assert!(undo.redo(&mut alice, 10_000));
+/// assert!(alice.text("note").unwrap().to_string().contains("hello"));
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct UndoManager {
+    options: UndoOptions,
+    done: Vec<Step>,
+    undone: Vec<Step>,
+    /// The next transaction starts a new step, however soon it follows.
+    stopped: bool,
+    ids: Arc<IdMap>,
+}
+
+impl UndoManager {
+    /// A manager for a document; edits from now on can be undone.
+    pub fn new(doc: &mut Doc, options: UndoOptions) -> Self {
+        doc.observers_mut().set_undo_log(UndoLog::new(options.clone(), Arc::default()));
+        UndoManager { options, done: Vec::new(), undone: Vec::new(), stopped: false, ids: Arc::default() }
+    }
+
+    /// Undoes the last step. Returns whether there was one. `now_ms` is the wall clock, as for [`Doc::transact`].
+    pub fn undo(&mut self, doc: &mut Doc, now_ms: u64) -> bool {
+        self.collect(doc);
+        let Some(step) = self.done.pop() else { return false };
+        let redo = self.run(doc, now_ms, step);
+        self.undone.push(redo);
+        self.stopped = true;
+        true
+    }
+
+    /// Redoes the last undone step. Returns whether there was one. A new edit drops the steps to redo.
+    pub fn redo(&mut self, doc: &mut Doc, now_ms: u64) -> bool {
+        self.collect(doc);
+        let Some(step) = self.undone.pop() else { return false };
+        let undo = self.run(doc, now_ms, step);
+        self.done.push(undo);
+        self.stopped = true;
+        true
+    }
+
+    /// How many steps can be undone.
+    pub fn undo_steps(&mut self, doc: &mut Doc) -> usize {
+        self.collect(doc);
+        self.done.len()
+    }
+
+    /// How many steps can be redone.
+    pub fn redo_steps(&mut self, doc: &mut Doc) -> usize {
+        self.collect(doc);
+        self.undone.len()
+    }
+
+    /// Makes the next transaction a step of its own, however soon it follows.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::doc::{UndoManager, UndoOptions};
+    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+    /// doc.transact(0, |tx| tx.put("x", 1));
+    /// undo.stop_capturing(&mut doc); // for example, when the user clicks elsewhere
+    /// doc.transact(100, |tx| tx.put("x", 2));
+    /// assert_eq!(undo.undo_steps(&mut doc), 2);
+    /// ```
+    pub fn stop_capturing(&mut self, doc: &mut Doc) {
+        self.collect(doc);
+        self.stopped = true;
+    }
+
+    /// Drops all steps.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::doc::{UndoManager, UndoOptions};
+    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+    /// doc.transact(0, |tx| tx.put("x", 1));
+    /// undo.clear(&mut doc); // for example, after loading
+    /// assert!(!undo.undo(&mut doc, 1_000));
+    /// ```
+    pub fn clear(&mut self, doc: &mut Doc) {
+        self.collect(doc);
+        self.done.clear();
+        self.undone.clear();
+    }
+
+    /// Stops recording, and keeps the steps so far.
+    ///
+    /// ```
+    /// use crdt::doc::{UndoManager, UndoOptions};
+    /// # let mut doc = crdt::Doc::new(crdt::ReplicaId::from_u128(1));
+    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+    /// undo.pause(&mut doc);
+    /// doc.transact(0, |tx| tx.put("x", 1));
+    /// assert_eq!(undo.undo_steps(&mut doc), 0);
+    /// ```
+    pub fn pause(&mut self, doc: &mut Doc) {
+        self.collect(doc);
+        doc.observers_mut().remove_undo_log();
+    }
+
+    /// Records again. Pause the manager that is recording before you resume or create another, and call the other
+    /// methods of a manager only while no other one is recording.
+    ///
+    /// ```
+    /// use crdt::doc::{UndoManager, UndoOptions};
+    /// # let mut doc = crdt::Doc::new(crdt::ReplicaId::from_u128(1));
+    /// let mut title = UndoManager::new(&mut doc, UndoOptions::default());
+    /// doc.transact(0, |tx| tx.text("title").insert(0, "Trip"));
+    /// title.pause(&mut doc);
+    /// let mut body = UndoManager::new(&mut doc, UndoOptions::default());
+    /// doc.transact(0, |tx| tx.text("body").insert(0, "Bring a tent."));
+    /// body.pause(&mut doc);
+    /// title.resume(&mut doc);
+    /// title.undo(&mut doc, 1_000);
+    /// assert_eq!(doc.value().to_string(), r#"{"body":"Bring a tent."}"#);
+    /// ```
+    pub fn resume(&mut self, doc: &mut Doc) {
+        self.collect(doc);
+        doc.observers_mut().set_undo_log(UndoLog::new(self.options.clone(), Arc::clone(&self.ids)));
+    }
+
+    /// Collects what was edited since the last call.
+    fn collect(&mut self, doc: &mut Doc) {
+        let log = doc.observers_mut().undo_log_mut();
+        for step in log.map(UndoLog::take_steps).unwrap_or_default() {
+            self.undone.clear();
+            let options = &self.options;
+            let joins = |last: &&mut Step| !self.stopped && options.continues(last, &step);
+            match self.done.last_mut().filter(joins) {
+                Some(last) => last.extend(step),
+                None => self.done.push(step),
+            }
+            self.stopped = false;
+        }
+        let surplus = self.done.len().saturating_sub(self.options.max_steps);
+        self.done.drain(..surplus);
+    }
+
+    /// Runs the inverses of a step, the last first; returns what reverts them.
+    fn run(&mut self, doc: &mut Doc, now_ms: u64, step: Step) -> Step {
+        // The document lets go of the mapping, so that changing it needs no copy.
+        share_ids(doc, Arc::default());
+        let ids = Arc::make_mut(&mut self.ids);
+        let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
+            step.into_inverses().for_each(|inverse| run(tx, inverse, ids));
+        });
+        ids.note_undone(&inverses);
+        share_ids(doc, Arc::clone(&self.ids));
+        Step::new(inverses, now_ms)
+    }
+}
+
+fn share_ids(doc: &mut Doc, ids: Arc<IdMap>) {
+    if let Some(log) = doc.observers_mut().undo_log_mut() {
+        log.set_ids(ids);
+    }
+}
+
+/// Makes the edit that an inverse describes.
+pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
+    match inverse {
+        Inverse::All(all) => all.into_iter().for_each(|inverse| run(tx, inverse, ids)),
+        Inverse::Delete { path, first, len } => delete(tx, &ids.path(&path), first, len, ids),
+        Inverse::Insert { path, first, left, text, style } => write_marks(tx, ids, |tx, ids| {
+            insert(tx, &ids.path(&path), (first, left), (&text, &style), ids);
+        }),
+        Inverse::Reformat { path, before } => write_marks(tx, ids, |tx, ids| {
+            ids.note_own_marks(before.event.into());
+            with_place(tx, &path, ids, |place| reformat(&mut place.into_text(), &before, ids));
+        }),
+        Inverse::Marks { path, marks } => with_place(tx, &path, ids, |place| {
+            let mut text = place.into_text();
+            for (key, value, start, end) in marks {
+                text.put_mark(key, value, (ids.anchor(start), ids.anchor(end)), Priority::Now);
+            }
+        }),
+        Inverse::Put { path, value } => with_place(tx, &path, ids, |mut place| match value {
+            Some(value) => place.put(value),
+            None => place.clear(),
+        }),
+        Inverse::Offer { path, value } => with_place(tx, &path, ids, |mut place| match value {
+            Some(value) => place.offer(value),
+            None => place.clear(),
+        }),
+        Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
+        Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
+            let Some(Container::Counter(counter)) = place.container() else { return };
+            if counter.get() == 0 && counter.is_only_by(place.state().author()) {
+                place.clear();
+            }
+        }),
+        Inverse::Member { path, member, put_in } => with_place(tx, &path, ids, |mut place| {
+            if !put_in || ids.is_rebase() || !place.is_removed_by_others(Some(&member)) {
+                place.member(member, put_in);
+            }
+        }),
+        Inverse::Flag { path, enable } => with_place(tx, &path, ids, |mut place| {
+            if !enable || ids.is_rebase() || !place.is_removed_by_others(None) {
+                place.flag(enable);
+            }
+        }),
+        Inverse::Append { path, stamp, entry } => {
+            with_place(tx, &path, ids, |mut place| place.append_at(stamp, entry));
+        }
+        Inverse::Retract { path, event } => {
+            with_place(tx, &path, ids, |mut place| place.retract(event));
+        }
+        Inverse::Existence { path, edit } => {
+            let restores_key = matches!(edit, Existence::Renew(_));
+            with_place(tx, &path, ids, |place| edit.run(place));
+            if restores_key {
+                let path = ids.path(&path);
+                ids.note_key(tx.doc().state(), &path);
+            }
+        }
+        Inverse::RemoveElement { list, element } => {
+            let element = ids.element(element);
+            with_list(tx, &list, ids, |mut list| {
+                if list.has(element) {
+                    list.remove_element(element);
+                }
+            });
+        }
+        Inverse::Stand { tree, node, at } => {
+            let (node, at) = (ids.element(node), at.map(|at| ids.spot(at)));
+            with_place(tx, &tree, ids, |place| TreeMut(place).stand(node, at));
+        }
+        Inverse::RestoreNode { tree, node, at } => {
+            let (at, mut new) = (ids.spot(at), None);
+            with_place(tx, &tree, ids, |place| new = Some(TreeMut(place).create_at(at)));
+            if let Some(new) = new {
+                ids.note_element(node, new);
+            }
+        }
+        Inverse::RestoreElement { list, element, slot, left, holds } => {
+            let (slot, left) = (ids.character(slot), left.map(|left| ids.character(left)));
+            let mut new = None;
+            with_list(tx, &list, ids, |mut list| {
+                new = Some((list.insert_at(Spot::Again { slot, left }, holds), list.0.path().clone()));
+            });
+            if let Some((new, list)) = new {
+                ids.note_container(new, &list);
+                ids.note_element(element, new);
+                ids.note_characters(slot, 1, new);
+            }
+        }
+        Inverse::MoveBack { list, element, slot, left } => {
+            let (element, slot) = (ids.element(element), ids.character(slot));
+            let left = left.map(|left| ids.character(left));
+            let mut new = None;
+            with_list(tx, &list, ids, |mut list| {
+                if list.has(element) {
+                    new = Some(list.0.state().next_event(1));
+                    list.move_element(element, Spot::Again { slot, left });
+                }
+            });
+            // Older inverses may name the old placeholder as their left neighbour.
+            if let Some(new) = new {
+                ids.note_characters(slot, 1, new);
+            }
+        }
+    }
+}
+
+/// Makes an edit that may write marks, and remembers that they are not the work of others.
+fn write_marks(tx: &mut Tx<'_>, ids: &mut IdMap, edit: impl FnOnce(&mut Tx<'_>, &mut IdMap)) {
+    let before = tx.doc().state().next_event(0);
+    edit(tx, ids);
+    let to = tx.doc().state().next_event(0).seq;
+    if to > before.seq {
+        ids.note_own_marks(Span { replica: before.replica, after: before.seq, to });
+    }
+}
+
+/// Edits the place at a path, unless an element or a key on the way is gone.
+fn with_place(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(Place<'_>)) {
+    let place = tx.place(&ids.path(path));
+    if place.state().pointer(place.path()).is_some() {
+        edit(place);
+    }
+}
+
+fn with_list(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(ListMut<'_>)) {
+    with_place(tx, path, ids, |place| edit(ListMut(place)));
+}
+
+/// Deletes those characters that are still there, adjoining ones together.
+fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {
+    let mut text = tx.place(path).into_text();
+    let span = Span { replica: first.replica, after: first.seq - 1, to: first.seq + len - 1 };
+    let dots = (span.after + 1..=span.to).map(|seq| ids.character(Dot::new(span.replica, seq)));
+    let visible = dots.filter_map(|dot| text.place_of(dot)).filter(|(_, visible)| *visible);
+    let mut at: Vec<usize> = visible.map(|(pos, _)| pos).collect();
+    at.lean_sort_unstable();
+    while let Some(last) = at.pop() {
+        let mut from = last;
+        while at.last().is_some_and(|before| before + 1 == from) {
+            from -= 1;
+            at.pop();
+        }
+        text.delete(from..last + 1);
+    }
+}
+
+/// Inserts a deleted text at its old place, in several parts if anything has been inserted among its tombstones.
+fn insert(
+    tx: &mut Tx<'_>,
+    path: &Path,
+    (first, left): (Dot, Option<Dot>),
+    (text, style): (&str, &Style),
+    ids: &mut IdMap,
+) {
+    let place = tx.place(path);
+    if place.state().pointer(place.path()).is_none() {
+        return;
+    }
+    ids.note_container(place.state().next_event(1), place.path());
+    let (author, mut target) = (place.state().author(), place.into_text());
+    let (tombstone, mut left) = (ids.character(first), left.map(|left| ids.character(left)));
+    for (offset, part) in adjoining_parts(&target, tombstone, text) {
+        let [old, deleted] = [first, tombstone].map(|dot| Dot::new(dot.replica, dot.seq + offset));
+        let (new, len) = (Dot::new(author, target.graph().version().get(author) + 1), part.chars().count());
+        // Rebased text was never deleted, and gets the attributes of its new surroundings.
+        let styles = if ids.is_rebase() {
+            Vec::new()
+        } else {
+            marks::restored_styles(&target, (deleted, len), style, ids)
+        };
+        target.insert_again((deleted, left), part, &styles);
+        ids.note_characters(old, len as u64, new);
+        left = Some(Dot::new(author, new.seq + len as u64 - 1));
+    }
+}
+
+/// Splits deleted text, whose tombstones are numbered from `first`, wherever other characters lie between them.
+/// Deleted characters count too, because cursors name them and an undo may restore them. Returns each part with
+/// its offset in characters.
+fn adjoining_parts<'a>(target: &TextMut<'_>, first: Dot, text: &'a str) -> Vec<(u64, &'a str)> {
+    let tombstone = |offset: u64| Dot::new(first.replica, first.seq + offset);
+    let (mut parts, mut start) = (Vec::new(), (0, 0));
+    for (offset, (byte, _)) in (0..).zip(text.char_indices()).skip(1) {
+        if !target.adjoin(tombstone(offset - 1), tombstone(offset)) && target.can_reference(tombstone(offset))
+        {
+            parts.push((start.0, &text[start.1..byte]));
+            start = (offset, byte);
+        }
+    }
+    parts.push((start.0, &text[start.1..]));
+    parts
+}

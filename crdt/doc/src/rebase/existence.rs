@@ -1,0 +1,57 @@
+//! Finds the unsent deletions of keys, and the unsent creations of empty containers.
+
+use crdt_core::Dot;
+
+use super::{Finder, Rescued};
+use crate::state::container::{Children, Container};
+use crate::state::path::{ContainerType, Path};
+use crate::undo::inverse::Existence;
+
+impl Finder<'_> {
+    /// Finds the keys of a map that were deleted. One edit covers a deletion and the value that replaced it.
+    pub(super) fn deleted_keys(&mut self, map: &Path, written: &Children) {
+        for (register, _) in written.iter().filter(|(key, _)| key.ty == ContainerType::Generation) {
+            let Some(key) = register.name.as_str() else { continue };
+            let [ours, theirs] = [self.stale, self.onto].map(|state| state.current_name(map, key));
+            let register = map.child(register.clone());
+            self.deleted.insert(register.clone());
+            let what = match (self.stale.entry_value(map, key), self.onto.entry_value(map, key)) {
+                (Some(value), now) => Rescued::Put { value, now },
+                // If others deleted the key too, what it holds now is a new value of theirs.
+                (None, Some(now)) if theirs.generation() < ours.generation() => Rescued::Removed(now),
+                (None, _) => continue,
+            };
+            if let Some(redo) = Existence::restore_key(self.stale, map, &ours) {
+                self.note(&register, what, redo);
+            }
+        }
+    }
+
+    /// Whether a path leads through a key that [`deleted_keys`](Self::deleted_keys) found, or through an element
+    /// whose deletion is unsent.
+    pub(super) fn is_inside_deletion(&self, path: &Path) -> bool {
+        let is_deleted = |(list, element): (Path, Dot)| {
+            self.stale.list(&list).is_some_and(|list| list.is_deleted(element))
+                && self.onto.place_of(&list, element).is_some_and(|(_, here)| here)
+        };
+        !self.deleted.is_empty()
+            && path.generation_registers().any(|register| self.deleted.contains(&register))
+            || path.elements_above().any(is_deleted)
+    }
+
+    /// If `written` is the placeholder of an empty container, adds the edit that creates it and returns `true`.
+    pub(super) fn empty_container(&mut self, path: &Path, written: &Container) -> bool {
+        let text = path.beside(ContainerType::Text);
+        let (kept, exists) = match written {
+            Container::EmptyList(_) | Container::EmptyMap(_) => (path, self.onto.is_visible(path)),
+            Container::Register(_) if self.stale.is_kept_text(&text) => {
+                (&text, self.onto.is_kept_text(&text))
+            }
+            _ => return false,
+        };
+        if let Some(empty) = self.stale.value_of(path).filter(|_| !exists) {
+            self.note(path, Rescued::Made(empty), Existence::Keep.at(kept.clone()));
+        }
+        true
+    }
+}

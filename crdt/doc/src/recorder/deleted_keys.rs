@@ -1,0 +1,94 @@
+//! Records the deletions and replacements of keys, and reports each by one patch with the key's whole new value.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crdt_core::util::sort::LeanCollect;
+
+use super::Recorder;
+use super::set_values::SetValues;
+use crate::change::Patch;
+use crate::pointer::point;
+use crate::state::State;
+use crate::state::container::{Children, Container};
+use crate::state::generation::Generation;
+use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::value::Value;
+
+impl Recorder {
+    /// Records the current generation of a key before its container at `path` changes, if that can change it.
+    pub(crate) fn generation(&mut self, path: &Path, root: &Children) {
+        use ContainerType::{List, Map, Register};
+        let Some((map, key)) = path.parent().filter(|_| self.watched) else { return };
+        let is_register = key.ty == ContainerType::Generation;
+        let matters = is_register || matches!(key.ty, Register | Map | List);
+        let Some(name) = key.name.as_str().filter(|_| matters) else { return };
+        let children =
+            if map.is_empty() { Some(root) } else { root.container_at(map).and_then(Container::children) };
+        if is_register || Generation::greatest(children, name).replacement().is_some() {
+            let register = Path::from(map).child(Key::generation_of(name));
+            self.generations.entry(register).or_insert_with(|| Generation::current(children, name));
+        }
+    }
+
+    /// The names that were current before this change and are no longer, each with the path of its map.
+    pub(crate) fn ended_generations(&self, state: &State) -> impl Iterator<Item = (Path, Name)> {
+        self.generations.iter().filter_map(|(path, before)| {
+            let (map, key) = path.parent()?;
+            let (map, key) = (Path::from(map), key.name.as_str()?);
+            let has_ended = Generation::current(state.children(&map), key) != *before;
+            has_ended.then(|| (map, Name::in_generation(key, *before)))
+        })
+    }
+
+    /// Whether `key` was in its current generation when the change began. `children` are those of `map`.
+    pub(super) fn was_current(&self, map: &Path, children: Option<&Children>, key: &Key) -> bool {
+        let Some(name) = key.name.as_str() else { return true };
+        let recorded = if self.generations.is_empty() {
+            None
+        } else {
+            self.generations.get(&map.child(Key::generation_of(name)))
+        };
+        key.name.generation() == recorded.copied().unwrap_or_else(|| Generation::current(children, name))
+    }
+
+    /// Replaces the patches under each deleted key by one at the end. They describe the new value, and so do not
+    /// apply to the old one.
+    pub(super) fn report_deleted_keys(&self, state: &State, patches: &mut Vec<Patch>, sets: &mut SetValues) {
+        let mut whole = BTreeMap::new();
+        whole.extend(self.ended_generations(state).filter_map(|(map, name)| new_value(state, map, &name)));
+        if whole.is_empty() {
+            return;
+        }
+        sets.forget_positions();
+        let pointers: BTreeSet<String> = whole.keys().cloned().lean_collect();
+        let is_below = |path: &str| path.match_indices('/').any(|(end, _)| pointers.contains(&path[..end]));
+        patches.retain(|patch| !pointers.contains(patch.path()) && !is_below(patch.path()));
+        let outermost = whole.into_iter().filter(|(path, _)| !is_below(path));
+        patches.extend(outermost.map(|(path, value)| Patch::Value { path, value }));
+    }
+}
+
+/// The JSON pointer and the value of a deleted key, unless it is out of view. If the deletion has left the maps
+/// around the key without content, this reports the outermost of them, because another value may show there now.
+fn new_value(state: &State, mut map: Path, name: &Name) -> Option<(String, Option<Value>)> {
+    state.pointer(&map)?;
+    let mut name = name.clone();
+    while !state.is_visible(&map) {
+        let (above, key) = map.parent().map(|(above, key)| (Path::from(above), key.clone()))?;
+        if let Some(item) = key.item_name() {
+            let value = if above.is_tree() {
+                state.node_data(&above, item)
+            } else {
+                state.element_value(&above, item)
+            };
+            return state
+                .pointer(&map)
+                .filter(|_| state.is_in_view(&map))
+                .map(|pointer| (pointer, Some(value)));
+        }
+        (map, name) = (above, key.name);
+    }
+    let (mut pointer, key) = (state.pointer(&map).filter(|_| state.is_in_view(&map))?, name.as_str()?);
+    point(&mut pointer, key);
+    Some((pointer, state.entry_value(&map, key)))
+}

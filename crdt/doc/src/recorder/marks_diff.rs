@@ -1,0 +1,148 @@
+//! Computes the [`Patch`]es that describe how a transaction or merge changed the attributes of a text.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use crdt_core::util::sort::{LeanCollect, LeanSort};
+use crdt_core::util::sorted_map::collect_small;
+use crdt_core::{Dot, Span};
+
+use crate::change::Patch;
+use crate::state::marks::index::{Index, Placed, Rank};
+use crate::state::marks::sweep::{Sweep, runs};
+use crate::state::marks::{MarkChanges, MarkEntry};
+use crate::text::Text;
+use crate::value::Scalar;
+
+/// For each key, the ranges where its value changed, with the new value.
+type Found<'a> = BTreeMap<&'a str, Vec<(Range<usize>, Option<&'a Scalar>)>>;
+
+/// The attribute patches of the text at a pointer, after the marks in `changes` were added and removed, and the spans in
+/// `inserted` were written. Each span was inserted in one place, and anything within it later. Inserted text has no
+/// attributes at first.
+///
+/// Costs the marks over what was inserted, and for each changed key its marks over the changed ones.
+pub(super) fn patches(
+    pointer: &str,
+    text: &Text,
+    index: &Index,
+    changes: &MarkChanges,
+    inserted: &[Span],
+) -> Vec<Patch> {
+    let new = inserted.iter().filter_map(|span| {
+        let (from, _) = text.place_of(Dot::new(span.replica, span.after + 1))?;
+        let (last, visible) = text.place_of(Dot::new(span.replica, span.to))?;
+        Some(from..last + usize::from(visible))
+    });
+    let new = union(new.collect());
+    let mut found = Found::new();
+    for range in &new {
+        note_all(text, index, range.clone(), &mut found);
+    }
+    let mut changed: BTreeMap<&str, Vec<Range<usize>>> = BTreeMap::new();
+    for made in changes.added.iter().chain(&changes.removed) {
+        if let Some(Placed { start, end, .. }) = Placed::new(made, text) {
+            changed.entry(&made.1.key).or_default().push(start.pos..end.pos.max(start.pos));
+        }
+    }
+    for (key, ranges) in changed {
+        for range in without(&union(ranges), &new) {
+            note_key(text, index, changes, (key, range), &mut found);
+        }
+    }
+    into_patches(pointer, text, found)
+}
+
+/// Notes all attributes of new text.
+fn note_all<'a>(text: &'a Text, index: &'a Index, range: Range<usize>, found: &mut Found<'a>) {
+    let marks = index.between(Rank::before(range.start), Rank::behind(range.end), text);
+    let mut sweep = Sweep::new(marks, range);
+    while !sweep.is_done() {
+        let (from, shown) = (sweep.at(), sweep.shown().clone());
+        sweep.step();
+        for (key, value) in shown {
+            found.entry(key).or_default().push((from..sweep.at(), Some(value)));
+        }
+    }
+}
+
+/// Notes where in a range the value of a key changed.
+fn note_key<'a>(
+    text: &'a Text,
+    index: &'a Index,
+    changes: &'a MarkChanges,
+    (key, range): (&'a str, Range<usize>),
+    found: &mut Found<'a>,
+) {
+    let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
+    let added: BTreeSet<Dot> = changes.added.iter().map(|(dot, _)| *dot).lean_collect();
+    let kept = index.between(from, to, text).filter(|placed| !added.contains(&placed.dot));
+    let gone = changes.removed.iter().filter_map(|made: &MarkEntry| Placed::new(made, text));
+    let before = runs(kept.chain(gone), range.clone(), key);
+    let now = runs(index.between(from, to, text), range.clone(), key);
+    let ends = before.iter().chain(&now).flat_map(|(range, _)| [range.start, range.end]);
+    let cuts: BTreeSet<usize> = collect_small(ends.chain([range.start, range.end]));
+    let cuts: Vec<usize> = cuts.into_iter().collect();
+    for (from, to) in cuts.iter().zip(cuts.iter().skip(1)) {
+        let value = value_at(&now, *from);
+        if value != value_at(&before, *from) {
+            found.entry(key).or_default().push((*from..*to, value));
+        }
+    }
+}
+
+fn value_at<'a>(runs: &[(Range<usize>, &'a Scalar)], pos: usize) -> Option<&'a Scalar> {
+    let (range, value) = runs.get(runs.partition_point(|(range, _)| range.end <= pos))?;
+    (range.start <= pos).then_some(value)
+}
+
+fn into_patches(pointer: &str, text: &Text, found: Found<'_>) -> Vec<Patch> {
+    let mut all: Vec<(Range<usize>, &str, Option<&Scalar>)> = Vec::new();
+    for (key, mut ranges) in found {
+        ranges.lean_sort_unstable_by_key(|(range, _)| range.start);
+        for (range, value) in ranges {
+            match all.last_mut().filter(|(last, k, v)| *k == key && last.end == range.start && *v == value) {
+                Some((last, ..)) => last.end = range.end,
+                _ => all.push((range, key, value)),
+            }
+        }
+    }
+    all.lean_sort_by_key(|(range, ..)| range.start);
+    let patch = |(range, key, value): (Range<usize>, &str, Option<&Scalar>)| Patch::Mark {
+        path: pointer.to_owned(),
+        range: text.extent_to(range.start)..text.extent_to(range.end),
+        key: key.to_owned(),
+        value: value.cloned(),
+    };
+    all.into_iter().map(patch).collect()
+}
+
+/// The sorted union of ranges: touching ones are merged, empty ones dropped.
+fn union(mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
+    ranges.retain(|range| !range.is_empty());
+    ranges.lean_sort_unstable_by_key(|range| range.start);
+    let mut out: Vec<Range<usize>> = Vec::with_capacity(ranges.len());
+    for range in ranges {
+        match out.last_mut().filter(|last| last.end >= range.start) {
+            Some(last) => last.end = last.end.max(range.end),
+            None => out.push(range),
+        }
+    }
+    out
+}
+
+/// The parts of some ranges that are in no hole; both are sorted, without overlaps.
+fn without(ranges: &[Range<usize>], holes: &[Range<usize>]) -> Vec<Range<usize>> {
+    let mut out = Vec::new();
+    for range in ranges {
+        let mut from = range.start;
+        let first = holes.partition_point(|hole| hole.end <= range.start);
+        for hole in holes.iter().skip(first).take_while(|hole| hole.start < range.end) {
+            out.push(from..hole.start.max(from));
+            from = hole.end;
+        }
+        out.push(from..range.end.max(from));
+    }
+    out.retain(|range| !range.is_empty());
+    out
+}

@@ -1,0 +1,124 @@
+//! Garbage collection for documents.
+//!
+//! It takes two rounds. [`Doc::forget`](crate::Doc::forget) drops the history up to a causally stable version,
+//! called the horizon, but keeps tombstones. [`Doc::expire`](crate::Doc::expire) then writes an event after which
+//! no edit may refer to those tombstones. When the horizon passes that event too, the tombstones are dropped.
+//! `text/gc/tombstones.rs` explains why one round is not enough.
+//!
+//! [`Doc::erase_deleted`](crate::Doc::erase_deleted) drops only the content of deleted text, which needs no stable
+//! version.
+
+use crdt_core::context::DotRanges;
+use crdt_core::dots::{Cx, DotStore, RemovalLog};
+use crdt_core::{Dot, Hlc, VersionVector};
+
+use super::State;
+use super::container::Children;
+use super::path::Path;
+use crate::text::Text;
+
+impl State {
+    /// Whether any text still holds tombstones whose expiry event has been garbage-collected.
+    pub(crate) fn has_expired(&self) -> bool {
+        !self.forgotten().is_empty() && self.texts.iter().any(|(_, text)| text.has_expired())
+    }
+
+    /// Garbage-collects the history up to `stable`. Returns `false` if the horizon has reached it already.
+    pub(crate) fn forget(&mut self, stable: &VersionVector) -> bool {
+        if self.forgotten().covers(&stable.meet(self.version())) {
+            return false;
+        }
+        let cut = self.graph.forget(stable);
+        if cut.is_empty() {
+            return true;
+        }
+        let events: DotRanges = cut.since(&VersionVector::new()).collect();
+        let forgotten = self.removals.part(&events);
+        self.texts.each(|path, text| text.forget(&cut, forgotten.removed(), &anchors(&self.root, path)));
+        if self.removals.forget_events(&cut) || self.texts.iter().any(|(_, text)| text.is_written()) {
+            self.expiring.merge(&stable.meet(self.version()));
+        }
+        true
+    }
+
+    /// Whether tombstones may be waiting to [expire](Self::expire).
+    #[inline]
+    pub(crate) fn is_expiring(&self) -> bool {
+        !self.expiring.is_empty()
+    }
+
+    /// Writes the event that expires the tombstones below the horizon, if there are any.
+    pub(crate) fn expire(&mut self) {
+        let stable = std::mem::take(&mut self.expiring);
+        let mut cx = Cx::new(self.author, self.version().get(self.author), Hlc::ZERO);
+        self.root.expire(&VersionVector::new(), &stable, &mut cx);
+        let mut expired = cx.removed();
+        let deleted =
+            self.texts.iter().map(|(path, text)| text.expirable().without(&anchors(&self.root, path)));
+        let deleted: DotRanges = deleted.flat_map(|dots| dots.iter_ranges().collect::<Vec<_>>()).collect();
+        expired.extend(&deleted.without(self.removals.removed()));
+        if !expired.is_empty() {
+            self.graph.append(self.author, 1);
+            self.removals.record_expired(cx.event(), expired);
+        }
+    }
+
+    /// Writes an event without any effect. It is an expiry that expires nothing, which every release can read.
+    pub(crate) fn write_empty_event(&mut self) {
+        self.removals.record_expired(self.next_event(1), DotRanges::new());
+        self.graph.append(self.author, 1);
+    }
+
+    /// Erases the text that events in `before` deleted, and returns the number of newly erased characters.
+    pub(crate) fn erase_deleted(&mut self, before: &VersionVector) -> u64 {
+        let mut erased = 0;
+        self.texts.each(|path, text| {
+            // The text of a list consists of placeholders.
+            if !path.is_list() {
+                erased += text.erase_deleted(before);
+            }
+        });
+        erased
+    }
+}
+
+/// The characters to which the marks of a text are anchored. Their tombstones must be kept.
+pub(crate) fn anchors(root: &Children, text: &Path) -> DotRanges {
+    root.marks_at(text).into_iter().flat_map(|marks| marks.anchors()).collect()
+}
+
+/// Whether this replica knows that a tombstone has expired. New edits must not refer to it.
+pub(crate) fn is_expired(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
+    removals.removed().contains(dot) || text.is_expired(dot)
+}
+
+/// Whether a new edit may refer to a character: it exists here and has not expired.
+pub(crate) fn can_reference(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
+    text.place_of(dot).is_some() && !is_expired(removals, text, dot)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Doc;
+    use crdt_core::ReplicaId;
+    use crdt_core::Replicated;
+
+    /// A member can say that it ended an event which it had not seen, and which is not stable yet.
+    #[test]
+    fn a_forged_removal_can_be_forgotten_and_loaded() {
+        let [c, e, a] = [1, 2, 3].map(ReplicaId::from_u128);
+        let (mut carol, mut eve, mut alice) = (Doc::new(c), Doc::new(e), Doc::new(a));
+        carol.transact(0, |tx| tx.put("x", 1));
+        let first = carol.delta_since(&VersionVector::new());
+        eve.apply(&first).unwrap();
+        eve.transact(1, |tx| tx.put("x", 2));
+        let mut forged = eve.delta_since(carol.version());
+        assert_eq!(forged.body[1..6], [1, 1, 1, 1, 1], "it builds on Carol's event");
+        forged.body.splice(1..6, [0]); // on nothing
+        alice.apply(&first).unwrap();
+        alice.apply(&forged).unwrap();
+        alice.forget(&[(e, 1)].into_iter().collect());
+        assert_eq!(Doc::load(&alice.save(), a).unwrap().value(), alice.value());
+    }
+}

@@ -1,0 +1,87 @@
+//! Translates the keys of maps into the names of their current [generations](Generation).
+
+use std::collections::BTreeSet;
+
+use super::State;
+use super::container::Container;
+use super::generation::{Generation, in_all_generations, is_deleted};
+use super::path::{ContainerType, Key, Name, Path};
+
+impl State {
+    /// The name that a key of the map at `map` has now.
+    pub(crate) fn current_name(&self, map: &Path, key: &str) -> Name {
+        Name::in_generation(key, Generation::current(self.children(map), key))
+    }
+
+    /// The names of the generations of a key that may have content. Empty if the key has only its first one.
+    pub(crate) fn generation_names(&self, map: &Path, key: &str) -> BTreeSet<Name> {
+        let children =
+            self.children(map).filter(|map| Generation::greatest(Some(map), key) != Generation::FIRST);
+        let mut names = BTreeSet::new();
+        for (child, container) in children.into_iter().flat_map(|map| in_all_generations(map, key)) {
+            match container {
+                // A generation that holds only a text has no container.
+                Container::Generation(register) => {
+                    names.extend(register.candidates().map(|(_, held)| Name::in_generation(key, *held)));
+                }
+                _ => _ = names.insert(child.name.clone()),
+            }
+        }
+        names
+    }
+
+    /// Whether a path ends in a key that [is overridden](Generation::is_overridden).
+    pub(crate) fn is_overridden(&self, path: &Path) -> bool {
+        let Some((map, key)) = path.parent() else { return false };
+        key.name.as_str().is_some_and(|key| Generation::is_overridden(self.children(&Path::from(map)), key))
+    }
+
+    /// The path of a child. A string stands for the current generation of that key.
+    pub(crate) fn child_path(&self, parent: &Path, key: Key) -> Path {
+        parent.child(self.current_key(parent, key))
+    }
+
+    /// A key of a child of `parent`, with a string replaced by the name of its current generation.
+    pub(crate) fn current_key(&self, parent: &Path, mut key: Key) -> Key {
+        if let Name::Str(name) = &key.name {
+            let generation = Generation::current(self.children(parent), name);
+            if generation != Generation::FIRST {
+                key.name = Name::in_generation(name, generation);
+            }
+        }
+        key
+    }
+
+    /// The path that an earlier one has now. It differs if a key on the way was deleted and restored.
+    pub(crate) fn current_path(&self, path: &Path) -> Path {
+        let (mut now, mut children) = (Path::default(), Some(&self.root));
+        for mut key in path.keys().iter().cloned() {
+            if let Some(name) = key.name.as_str().filter(|_| key.ty != ContainerType::Generation) {
+                let (current, then) = (Generation::current(children, name), key.name.generation());
+                if current != then && current.continues(then) {
+                    let restored = Name::in_generation(name, current);
+                    // If another replica's undo has left the key empty, an edit would create part of a value.
+                    let is_own = current.replacement().is_some_and(|(_, author)| author == self.author);
+                    if is_own || self.first_visible(&now, &restored).is_some() {
+                        key.name = restored;
+                    }
+                }
+            }
+            children = children.and_then(|children| children.get(&key)?.children());
+            now.push(key);
+        }
+        now
+    }
+
+    /// The first name on a path that belongs to a deleted generation of its key, with the path of its map.
+    pub(crate) fn deleted_on(&self, path: &Path) -> Option<(Path, Name)> {
+        let mut children = Some(&self.root);
+        for (depth, key) in path.keys().iter().enumerate() {
+            if is_deleted(children, key) {
+                return Some((Path::from(&path.keys()[..depth]), key.name.clone()));
+            }
+            children = children.filter(|_| key.ty.nests()).and_then(|children| children.get(key)?.children());
+        }
+        None
+    }
+}

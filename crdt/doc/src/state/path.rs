@@ -1,0 +1,445 @@
+//! [`Path`]: the address of a container in a document, with one [`Key`] for each level.
+
+use std::sync::Arc;
+
+use crdt_core::Dot;
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use smallvec::SmallVec;
+use smol_str::SmolStr;
+
+use super::generation::Generation;
+
+/// Declares [`ContainerType`]. The position of a variant is its number in the encoding, so new ones go last.
+macro_rules! container_types {
+    ($($(#[$doc:meta])* $variant:ident)*) => {
+        /// The type of a container, which is part of its key. If two replicas concurrently use one name for
+        /// different types, both containers exist and no edit is lost. The one whose type comes first is
+        /// shown.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+        pub(crate) enum ContainerType {
+            $($(#[$doc])* $variant,)*
+        }
+
+        impl ContainerType {
+            const ALL: &[ContainerType] = &[$(ContainerType::$variant),*];
+        }
+    };
+}
+
+container_types! {
+    Text
+    List
+    Map
+    Set
+    Counter
+    Flag
+    Values
+    Register
+    /// Marks an element of a list as a container, even an empty one.
+    Present
+    Tree
+    /// The marks of the text of the same name.
+    Marks
+    Max
+    Min
+    DwFlag
+    RwSet
+    Log
+    /// Shows an empty list while the list of the same name has no elements.
+    EmptyList
+    /// Shows an empty map while the map of the same name has no entries.
+    EmptyMap
+    /// The greatest generation of a key that was deleted or replaced.
+    Generation
+    /// The tombstone of a deleted list element, which keeps a concurrent move from bringing it back.
+    Deleted
+}
+
+impl ContainerType {
+    /// The first type in order.
+    pub(crate) const FIRST: ContainerType = ContainerType::Text;
+    /// The last type in order.
+    pub(crate) const LAST: ContainerType = ContainerType::ALL[ContainerType::ALL.len() - 1];
+
+    /// The type with this number, if a list element can be created with it.
+    pub(crate) fn container(number: u64) -> Option<ContainerType> {
+        [ContainerType::Text, ContainerType::List, ContainerType::Map]
+            .into_iter()
+            .find(|ty| *ty as u64 == number)
+    }
+
+    /// The types that a list element can hold. The others exist only under string keys.
+    fn in_elements() -> &'static [ContainerType] {
+        ContainerType::ALL.split_at(ContainerType::Marks as usize + 1).0
+    }
+
+    /// The types that the value under a key of a map can have.
+    fn in_maps() -> &'static [ContainerType] {
+        ContainerType::ALL.split_at(ContainerType::Generation as usize).0
+    }
+
+    /// The type of the value that is shown in place of an empty container of this type that is kept.
+    pub(crate) fn placeholder(self) -> Option<ContainerType> {
+        match self {
+            ContainerType::Text => Some(ContainerType::Register),
+            ContainerType::List => Some(ContainerType::EmptyList),
+            ContainerType::Map => Some(ContainerType::EmptyMap),
+            _ => None,
+        }
+    }
+
+    /// Whether every edit replaces the value as a whole.
+    pub(crate) fn is_plain(self) -> bool {
+        use ContainerType::{DwFlag, Flag, Max, Min, Register, Values};
+        matches!(self, Register | Values | Flag | DwFlag | Max | Min)
+    }
+
+    /// The types that take precedence over this one when they have the same name.
+    pub(crate) fn higher_precedence(self) -> &'static [ContainerType] {
+        ContainerType::ALL.split_at(self as usize).0
+    }
+
+    /// Whether a container of this type has children.
+    pub(crate) fn nests(self) -> bool {
+        matches!(self, ContainerType::Map | ContainerType::List | ContainerType::Tree)
+    }
+}
+
+/// The name of a container within its parent.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Name {
+    /// A key of a map, in its first generation.
+    Str(SmolStr),
+    /// An element of a list or a node of a tree, by the event that created it.
+    Item(Dot),
+    /// A key of a map in a later generation. With the first generation, it names the key's generation register.
+    Renewed(Arc<(SmolStr, Generation)>),
+}
+
+impl Name {
+    /// The name of a key of a map in a generation.
+    pub(crate) fn in_generation(key: &str, generation: Generation) -> Name {
+        match generation {
+            Generation::FIRST => Name::from(key),
+            later => Name::Renewed(Arc::new((key.into(), later))),
+        }
+    }
+
+    /// The key of a map that this names, in any generation.
+    pub(crate) fn as_str(&self) -> Option<&str> {
+        match self {
+            Name::Str(key) => Some(key),
+            Name::Renewed(renewed) => Some(&renewed.0),
+            Name::Item(_) => None,
+        }
+    }
+
+    /// The types that a value with this name can have, in order of precedence.
+    pub(crate) fn types(&self) -> &'static [ContainerType] {
+        match self {
+            Name::Str(_) | Name::Renewed(_) => ContainerType::in_maps(),
+            Name::Item(_) => ContainerType::in_elements(),
+        }
+    }
+
+    pub(crate) fn generation(&self) -> Generation {
+        match self {
+            Name::Renewed(renewed) => renewed.1,
+            Name::Str(_) | Name::Item(_) => Generation::FIRST,
+        }
+    }
+}
+
+impl From<&str> for Name {
+    fn from(name: &str) -> Self {
+        Name::Str(name.into())
+    }
+}
+
+/// The name and type of a container.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Key {
+    pub(crate) name: Name,
+    pub(crate) ty: ContainerType,
+}
+
+impl Key {
+    pub(crate) fn new(name: impl Into<Name>, ty: ContainerType) -> Self {
+        Key { name: name.into(), ty }
+    }
+
+    pub(crate) fn item(element: Dot, ty: ContainerType) -> Self {
+        Key { name: Name::Item(element), ty }
+    }
+
+    /// The register that holds the greatest generation of a key of a map.
+    pub(crate) fn generation_of(key: &str) -> Self {
+        Key { name: Name::Renewed(Arc::new((key.into(), Generation::FIRST))), ty: ContainerType::Generation }
+    }
+
+    /// The keys of all types with this name, in order of precedence.
+    pub(crate) fn all_named(name: &Name) -> impl Iterator<Item = Key> + '_ {
+        name.types().iter().map(move |ty| Key { name: name.clone(), ty: *ty })
+    }
+
+    /// The element or node that it names, if it names one.
+    pub(crate) fn item_name(&self) -> Option<Dot> {
+        match self.name {
+            Name::Item(item) => Some(item),
+            Name::Str(_) | Name::Renewed(_) => None,
+        }
+    }
+
+    pub(crate) fn is_text(&self) -> bool {
+        self.ty == ContainerType::Text
+    }
+
+    /// Whether this key is valid in a parent of type `above`. Lists hold elements, trees hold the maps of
+    /// their nodes, and maps hold string keys.
+    pub(crate) fn fits(&self, above: Option<ContainerType>) -> bool {
+        let item = matches!(self.name, Name::Item(_));
+        match above {
+            Some(ContainerType::List) => {
+                item && (ContainerType::in_elements().contains(&self.ty) || self.ty == ContainerType::Deleted)
+            }
+            Some(ContainerType::Tree) => item && self.ty == ContainerType::Map,
+            _ => !item && !matches!(self.ty, ContainerType::Present | ContainerType::Deleted),
+        }
+    }
+}
+
+/// A bit in the byte of the type: the name is an element, not a string.
+const ITEM: u8 = 0x80;
+/// A bit in the byte of the type: a generation follows the string.
+const RENEWED: u8 = 0x40;
+
+impl Encode for Key {
+    fn encode(&self, w: &mut Writer) {
+        match &self.name {
+            Name::Str(name) => {
+                w.u8(self.ty as u8);
+                w.string(name);
+            }
+            Name::Item(element) => {
+                w.u8(self.ty as u8 | ITEM);
+                w.dot(*element);
+            }
+            Name::Renewed(renewed) if self.ty == ContainerType::Generation => {
+                w.u8(self.ty as u8);
+                w.string(&renewed.0);
+            }
+            Name::Renewed(renewed) => {
+                w.u8(self.ty as u8 | RENEWED);
+                w.string(&renewed.0);
+                renewed.1.encode(w);
+            }
+        }
+    }
+}
+
+impl Decode for Key {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let kind = r.u8()?;
+        let (number, known) = (kind & !ITEM, ContainerType::ALL.len() as u64 - 1);
+        let later = DecodeError::Version { found: number.into(), known };
+        let ty = ContainerType::ALL.get(usize::from(number & !RENEWED)).copied().ok_or(later)?;
+        let name = match (kind & (ITEM | RENEWED), ty) {
+            (0, ContainerType::Generation) => return r.string(Key::generation_of),
+            (0, _) => r.string(|name| name.into())?,
+            (ITEM, _) => Name::Item(r.dot()?),
+            (RENEWED, ty) if ty != ContainerType::Generation => {
+                let key: SmolStr = r.string(|name| name.into())?;
+                Name::Renewed(Arc::new((key, Generation::decode(r)?)))
+            }
+            _ => return Err(r.invalid("this kind of key cannot have a generation")),
+        };
+        Ok(Key { name, ty })
+    }
+}
+
+/// The keys from the root down.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) struct Path(SmallVec<[Key; 2]>);
+
+impl Path {
+    /// The text at a root.
+    pub(crate) fn root_text(name: &str) -> Path {
+        Path::from(Key::new(name, ContainerType::Text))
+    }
+
+    /// Whether it leads to the text at a root.
+    #[inline]
+    pub(crate) fn is_root_text(&self, root: &str) -> bool {
+        matches!(self.keys(), [Key { name: Name::Str(name), ty: ContainerType::Text }] if name == root)
+    }
+
+    /// The path of the child `key`.
+    pub(crate) fn child(&self, key: Key) -> Path {
+        let mut keys = self.0.clone();
+        keys.push(key);
+        Path(keys)
+    }
+
+    pub(crate) fn push(&mut self, key: Key) {
+        self.0.push(key);
+    }
+
+    pub(crate) fn keys(&self) -> &[Key] {
+        &self.0
+    }
+
+    /// The keys of the parent, and the last key; `None` for the root.
+    pub(crate) fn parent(&self) -> Option<(&[Key], &Key)> {
+        self.0.split_last().map(|(last, above)| (above, last))
+    }
+
+    /// The elements of lists and nodes of trees on the way.
+    pub(crate) fn items(&self) -> impl Iterator<Item = Dot> + '_ {
+        self.0.iter().filter_map(Key::item_name)
+    }
+
+    /// The paths of the generation registers of all keys of maps on the way.
+    pub(crate) fn generation_registers(&self) -> impl Iterator<Item = Path> + '_ {
+        self.0.iter().enumerate().filter_map(|(depth, key)| {
+            Some(Path::from(&self.0[..depth]).child(Key::generation_of(key.name.as_str()?)))
+        })
+    }
+
+    /// The path with the same name and another type.
+    pub(crate) fn beside(&self, ty: ContainerType) -> Path {
+        let mut path = self.clone();
+        if let Some(key) = path.0.last_mut() {
+            key.ty = ty;
+        }
+        path
+    }
+
+    /// Whether it leads to a list.
+    pub(crate) fn is_list(&self) -> bool {
+        self.0.last().is_some_and(|key| key.ty == ContainerType::List)
+    }
+
+    /// Whether it leads to a flag.
+    pub(crate) fn is_flag(&self) -> bool {
+        self.0.last().is_some_and(|key| matches!(key.ty, ContainerType::Flag | ContainerType::DwFlag))
+    }
+
+    /// Whether it leads to a register in which the later stamp wins.
+    pub(crate) fn is_register(&self) -> bool {
+        self.0.last().is_some_and(|key| key.ty == ContainerType::Register)
+    }
+
+    /// Whether it leads to a tree.
+    pub(crate) fn is_tree(&self) -> bool {
+        self.0.last().is_some_and(|key| key.ty == ContainerType::Tree)
+    }
+
+    /// Whether changes here produce no `Patch::Value`, because the container is internal or has its own kind
+    /// of patch.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.0.last().is_none_or(|key| {
+            matches!(
+                key.ty,
+                ContainerType::Present
+                    | ContainerType::List
+                    | ContainerType::Tree
+                    | ContainerType::Marks
+                    | ContainerType::Log
+                    | ContainerType::Generation
+                    | ContainerType::Deleted
+            )
+        })
+    }
+
+    /// The number of levels.
+    pub(crate) fn depth(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The list elements that contain this path, with their lists.
+    pub(crate) fn elements_above(&self) -> impl Iterator<Item = (Path, Dot)> + '_ {
+        let ways = (1..self.keys().len()).map(|len| self.keys().split_at(len));
+        ways.filter_map(|(list, below)| {
+            let list = Path::from(list);
+            Some((list.is_list().then_some(list)?, below.first()?.item_name()?))
+        })
+    }
+
+    /// The trees that contain this path.
+    pub(crate) fn trees_above(&self) -> impl Iterator<Item = Path> + '_ {
+        let prefixes = (1..self.keys().len()).map(|len| Path::from(&self.keys()[..len]));
+        prefixes.filter(Path::is_tree)
+    }
+}
+
+impl From<Key> for Path {
+    fn from(key: Key) -> Self {
+        Path(core::iter::once(key).collect())
+    }
+}
+
+impl From<&[Key]> for Path {
+    fn from(keys: &[Key]) -> Self {
+        Path(keys.into())
+    }
+}
+
+/// A bit in the head of a path: it leads to a list, not to a text; its last name is an element, not a string.
+const TO_LIST: u64 = 1;
+const LAST_IS_ITEM: u64 = 2;
+
+/// The path of a text or list: a head with the number of levels above the last, their keys, and the last name. At a
+/// root it takes one byte more than its name. If the last name has a generation, all levels are written as keys.
+impl Encode for Path {
+    fn encode(&self, w: &mut Writer) {
+        let Some((above, last)) = self.parent() else { return };
+        if let Name::Renewed(_) = last.name {
+            w.u64((self.depth() as u64) << 2);
+            return self.keys().iter().for_each(|key| key.encode(w));
+        }
+        let list = if last.ty == ContainerType::List { TO_LIST } else { 0 };
+        let item = if matches!(last.name, Name::Item(_)) { LAST_IS_ITEM } else { 0 };
+        w.u64((above.len() as u64) << 2 | list | item);
+        above.iter().for_each(|key| key.encode(w));
+        match last.item_name() {
+            Some(element) => w.dot(element),
+            None => w.str(last.name.as_str().unwrap_or_default()),
+        }
+    }
+}
+
+impl Decode for Path {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let head = r.u64()?;
+        if head >> 2 > Reader::MAX_DEPTH as u64 {
+            return Err(r.limit("nesting depth of a path"));
+        }
+        let mut path = Path::default();
+        for _ in 0..head >> 2 {
+            path.push(Key::decode(r)?);
+        }
+        // A text or list has no string keys, so no name can follow one of them.
+        let is_complete = head & (TO_LIST | LAST_IS_ITEM) == 0
+            && matches!(
+                path.keys().last(),
+                Some(Key { name: Name::Renewed(_), ty: ContainerType::Text | ContainerType::List })
+            );
+        if !is_complete {
+            if path.depth() == Reader::MAX_DEPTH {
+                return Err(r.limit("nesting depth of a path"));
+            }
+            let name =
+                if head & LAST_IS_ITEM == 0 { Name::Str(r.str()?.into()) } else { Name::Item(r.dot()?) };
+            let ty = if head & TO_LIST == 0 { ContainerType::Text } else { ContainerType::List };
+            path.push(Key { name, ty });
+        }
+        let mut above = None;
+        for key in path.keys() {
+            if above.is_some_and(|ty: ContainerType| !ty.nests()) || !key.fits(above) {
+                return Err(r.invalid("the path does not lead to a text or list"));
+            }
+            above = Some(key.ty);
+        }
+        Ok(path)
+    }
+}

@@ -1,0 +1,154 @@
+//! Translates between JSON pointers and paths, and reads by pointer.
+
+use crdt_core::log::Log;
+
+use super::State;
+use super::container::Container;
+use super::marks::Index;
+use super::path::{ContainerType, Key, Name, Path};
+use crate::pointer::{point, segments};
+use crate::text::Text;
+use crate::value::{Scalar, Value};
+
+/// What a JSON pointer refers to.
+pub(crate) enum Found {
+    Whole,
+    At(Path),
+    /// Within a plain value.
+    Below(Value),
+}
+
+impl State {
+    /// The value at a JSON pointer or root key.
+    pub(crate) fn get(&self, pointer: &str) -> Option<Value> {
+        match self.resolve(pointer)? {
+            Found::Whole => Some(self.value()),
+            Found::At(path) => self.value_of(&path).or_else(|| match path.parent()? {
+                (list, Key { name: Name::Item(element), .. }) => {
+                    Some(self.element_value(&Path::from(list), *element))
+                }
+                _ => self.value_of(&self.placeholder_of(&path)?),
+            }),
+            Found::Below(value) => Some(value),
+        }
+    }
+
+    /// The text at a JSON pointer or root key, if one was ever written there.
+    pub(crate) fn text(&self, pointer: &str) -> Option<&Text> {
+        self.texts.get(&self.text_path(pointer)?).filter(|text| text.is_written())
+    }
+
+    /// The log that is shown at a JSON pointer or root key.
+    pub(crate) fn log(&self, pointer: &str) -> Option<&Log<Scalar>> {
+        let Found::At(path) = self.resolve(pointer)? else { return None };
+        self.container(path.keys())?.log()
+    }
+
+    /// The text at a JSON pointer, or at a root, with its marks if it has any.
+    pub(crate) fn rich_text(&self, pointer: &str) -> Option<(&Text, Option<&Index>)> {
+        let path = self.text_path(pointer)?;
+        let text = self.texts.get(&path).filter(|text| text.is_written())?;
+        Some((text, self.marks_of(&path)))
+    }
+
+    /// The path of a tree at a JSON pointer.
+    pub(crate) fn tree_path(&self, pointer: &str) -> Option<Path> {
+        match self.resolve(pointer)? {
+            Found::At(path) if path.is_tree() => Some(path),
+            _ => None,
+        }
+    }
+
+    /// The path of a text, which may be empty, at a JSON pointer or at a root by its name alone.
+    pub(crate) fn text_path(&self, pointer: &str) -> Option<Path> {
+        if !pointer.starts_with('/') {
+            return Some(self.child_path(&Path::default(), Key::new(pointer, ContainerType::Text)));
+        }
+        let (above, name) = pointer.rsplit_once('/')?;
+        let above = match self.resolve(above)? {
+            Found::Whole => Path::default(),
+            Found::At(path) => path,
+            Found::Below(_) => return None,
+        };
+        let name = self.name_below(&above, &segments(&format!("/{name}"))?.next()?)?;
+        Some(above.child(Key { name, ty: ContainerType::Text }))
+    }
+
+    /// The path of the list at a JSON pointer, and its length.
+    pub(crate) fn list_path(&self, pointer: &str) -> Option<(Path, usize)> {
+        let Found::At(path) = self.resolve(pointer)? else { return None };
+        self.texts.get(&path).filter(|_| path.is_list())?;
+        let len = self.list_len(&path);
+        Some((path, len))
+    }
+
+    /// Resolves a JSON pointer or root key to a container, or to a part of a plain value.
+    pub(crate) fn resolve(&self, pointer: &str) -> Option<Found> {
+        if !pointer.is_empty() && !pointer.starts_with('/') {
+            return self
+                .shown(&Path::default(), &Name::from(pointer))
+                .map(|root| Found::At(Path::from(root)));
+        }
+        let mut path = Path::default();
+        let mut rest = segments(pointer)?;
+        while let Some(segment) = rest.next() {
+            if path.is_tree() {
+                // A row: its content is below `data`.
+                let node = self.row(&path, &segment)?;
+                match rest.next() {
+                    Some(part) if part == "data" => path.push(Key::item(node, ContainerType::Map)),
+                    part => {
+                        let row = self.row_value(&path, node)?;
+                        return row.pointer_by(part.into_iter().chain(rest)).cloned().map(Found::Below);
+                    }
+                }
+                continue;
+            }
+            let name = self.name_below(&path, &segment)?;
+            let key = self.shown(&path, &name)?;
+            path.push(key.clone());
+            if !key.ty.nests() {
+                let Some(key) = rest.next() else { break };
+                if let Some(log) = self.container(path.keys()).and_then(Container::log) {
+                    let entry = log.iter().nth(key.parse().ok()?).filter(|_| rest.next().is_none())?;
+                    return Some(Found::Below(entry.clone().into()));
+                }
+                let value = self.value_of(&path)?;
+                return value.pointer_by(std::iter::once(key).chain(rest)).cloned().map(Found::Below);
+            }
+        }
+        Some(if path.depth() == 0 { Found::Whole } else { Found::At(path) })
+    }
+
+    /// The name that a segment of a JSON pointer refers to in the container at a path.
+    fn name_below(&self, path: &Path, segment: &str) -> Option<Name> {
+        match path.parent() {
+            Some((_, key)) if key.ty == ContainerType::List => {
+                self.element(path, segment.parse().ok()?).map(Name::Item)
+            }
+            _ => Some(self.current_name(path, segment)),
+        }
+    }
+
+    /// A path as a JSON pointer; `None` if an element on the way is not in its list, or a key was deleted.
+    pub(crate) fn pointer(&self, path: &Path) -> Option<String> {
+        if self.deleted_on(path).is_some() {
+            return None;
+        }
+        let mut pointer = String::new();
+        let mut above = Path::default();
+        for key in path.keys() {
+            match &key.name {
+                Name::Str(name) => point(&mut pointer, name),
+                Name::Renewed(renewed) => point(&mut pointer, &renewed.0),
+                Name::Item(node) if above.is_tree() => {
+                    point(&mut pointer, &self.row_of(&above, *node)?.to_string());
+                    point(&mut pointer, "data");
+                }
+                Name::Item(element) => point(&mut pointer, &self.index(&above, *element)?.to_string()),
+            }
+            above.push(key.clone());
+        }
+        Some(pointer)
+    }
+}

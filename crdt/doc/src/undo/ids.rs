@@ -1,0 +1,196 @@
+//! [`IdMap`]: the ids that undos have given to restored content, for older inverses and for cursors.
+//!
+//! A cursor whose character is deleted stays at its tombstone. An undo that restores a whole text as a new one
+//! does not restore the tombstones, though, and a redo may leave them in another order. The cursor therefore
+//! takes its place from the text in which an ordinary edit deleted the character.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, Span};
+
+use super::inverse::{Inverse, Inverses};
+use crate::state::State;
+use crate::state::path::{Key, Name, Path};
+use crate::state::tree::Spot as NodeSpot;
+use crate::text::{Cursor, Text};
+
+/// Maps the ids of deleted content to the ids that it got when it was restored.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct IdMap {
+    /// Characters, and the placeholders of elements.
+    characters: IdRuns,
+    elements: IdRuns,
+    /// The text or list that holds the copies from an event on, up to the next entry.
+    containers: BTreeMap<Dot, Path>,
+    /// The copies that an undo or a redo has deleted again.
+    deleted_by_undo: DotRanges,
+    /// The deleted keys that were restored: the path of the map and the new name of each.
+    keys: BTreeSet<(Path, Name)>,
+    /// The marks that have been undone, and those that undoing and redoing wrote.
+    own_marks: DotRanges,
+    /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
+    is_rebase: bool,
+}
+
+impl IdMap {
+    /// An empty mapping for a rebase.
+    pub(crate) fn for_rebase() -> Self {
+        IdMap { is_rebase: true, ..IdMap::default() }
+    }
+
+    pub(crate) fn path(&self, path: &Path) -> Path {
+        let mut now = Path::default();
+        for key in path.keys() {
+            let name = match &key.name {
+                Name::Item(element) => Name::Item(self.elements.now(*element)),
+                name => name.clone(),
+            };
+            now.push(Key { name, ty: key.ty });
+        }
+        now
+    }
+
+    pub(crate) fn element(&self, element: Dot) -> Dot {
+        self.elements.now(element)
+    }
+
+    pub(crate) fn character(&self, dot: Dot) -> Dot {
+        self.characters.now(dot)
+    }
+
+    pub(crate) fn anchor(&self, anchor: Cursor) -> Cursor {
+        Cursor::new(anchor.anchor().map(|dot| self.character(dot)), anchor.side())
+    }
+
+    /// Whether a mark was undone, or written by an undo or a redo. Of the marks made since a step that is being
+    /// undone, all the rest come from other replicas or from untracked origins.
+    pub(crate) fn is_own(&self, mark: Dot) -> bool {
+        self.own_marks.contains(mark)
+    }
+
+    pub(crate) fn spot(&self, spot: NodeSpot) -> NodeSpot {
+        let now = |node: Dot| self.elements.now(node);
+        NodeSpot { parent: spot.parent.map(now), left: spot.left.map(now) }
+    }
+
+    pub(crate) fn is_rebase(&self) -> bool {
+        self.is_rebase
+    }
+
+    /// Records that `len` characters from `old` on were restored from `new` on.
+    pub(crate) fn note_characters(&mut self, old: Dot, len: u64, new: Dot) {
+        self.characters.note(old, len, new);
+    }
+
+    /// Records that a list element or tree node was restored as `new`.
+    pub(crate) fn note_element(&mut self, old: Dot, new: Dot) {
+        self.elements.note(old, 1, new);
+    }
+
+    /// Records that the marks of these events are [not the work of others](Self::is_own).
+    pub(crate) fn note_own_marks(&mut self, events: Span) {
+        self.own_marks.insert_span(events);
+    }
+
+    /// Records that the copies from `first` on are in a text or list.
+    pub(crate) fn note_container(&mut self, first: Dot, path: &Path) {
+        if self.container_of(first) != Some(path) {
+            self.containers.insert(first, path.clone());
+        }
+    }
+
+    /// Records that the key at the end of a path has just been restored.
+    pub(crate) fn note_key(&mut self, state: &State, path: &Path) {
+        if let Some((map, key)) = path.parent()
+            && let Some(key) = key.name.as_str()
+        {
+            let map = state.current_path(&Path::from(map));
+            let name = state.current_name(&map, key);
+            self.keys.insert((map, name));
+        }
+    }
+
+    fn container_of(&self, copy: Dot) -> Option<&Path> {
+        let (first, path) = self.containers.range(..=copy).next_back()?;
+        (first.replica == copy.replica).then_some(path)
+    }
+
+    /// Records what an undo or a redo has deleted, given the inverses of its edits.
+    pub(crate) fn note_undone(&mut self, inverses: &Inverses) {
+        self.note_deletions(&inverses.all);
+    }
+
+    fn note_deletions(&mut self, inverses: &[Inverse]) {
+        for inverse in inverses {
+            match inverse {
+                Inverse::All(all) => self.note_deletions(all),
+                Inverse::Insert { first, text, .. } => {
+                    let (after, len) = (first.seq - 1, text.chars().count() as u64);
+                    self.deleted_by_undo.insert_span(Span { replica: first.replica, after, to: after + len });
+                }
+                Inverse::RestoreElement { element, .. } => self.deleted_by_undo.insert(*element),
+                _ => {}
+            }
+        }
+    }
+
+    /// Whether this manager, and not another replica, has restored the content of `old` at `new`.
+    pub(crate) fn has_restored(&self, old: &Path, new: &Path) -> bool {
+        let mut keys = new.keys().iter().enumerate();
+        self.path(old) != *old
+            || keys
+                .any(|(depth, key)| self.keys.contains(&(Path::from(&new.keys()[..depth]), key.name.clone())))
+    }
+
+    /// The latest copy of a character or element that no undo or redo has deleted, with its text or list.
+    pub(crate) fn lasting_copy(&self, dot: Dot, is_element: bool) -> Option<(&Path, Dot)> {
+        let ids = if is_element { &self.elements } else { &self.characters };
+        let copy = ids.later(dot).filter(|copy| !self.deleted_by_undo.contains(*copy)).last()?;
+        Some((self.container_of(copy)?, copy))
+    }
+
+    /// The position of a character of `old` in `new`, the text that an undo has restored it as, and whether the
+    /// character is visible there. If it is not, this costs the deleted characters that precede it.
+    pub(crate) fn place_in_copy(&self, dot: Dot, old: &Text, new: &Text) -> Option<(usize, bool)> {
+        let position = |dot: Dot| new.position_of(self.character(dot));
+        if let Some(pos) = position(dot) {
+            return Some((pos, true));
+        }
+        // The tombstones that an undo has left behind are not in order with their copies.
+        let is_latest =
+            |dot: &Dot| self.characters.next(*dot).is_none_or(|copy| old.place_of(copy).is_none());
+        let previous = old.preceding(dot)?.filter(is_latest).find_map(position);
+        Some((previous.map_or(0, |pos| pos + 1), false))
+    }
+}
+
+/// Maps old event ids to new ones.
+#[derive(Clone, Debug, Default)]
+struct IdRuns {
+    /// From the first event of a run to the length of the run and its new first event.
+    runs: BTreeMap<Dot, (u64, Dot)>,
+}
+
+impl IdRuns {
+    fn note(&mut self, old: Dot, len: u64, new: Dot) {
+        self.runs.insert(old, (len, new));
+    }
+
+    /// The current id of an event.
+    fn now(&self, dot: Dot) -> Dot {
+        self.later(dot).last().unwrap_or(dot)
+    }
+
+    /// The ids that an event has been given, oldest first.
+    fn later(&self, dot: Dot) -> impl Iterator<Item = Dot> {
+        // Each step leads to a later event, so this terminates.
+        std::iter::successors(self.next(dot), |dot| self.next(*dot))
+    }
+
+    fn next(&self, dot: Dot) -> Option<Dot> {
+        let (first, (len, new)) = self.runs.range(..=dot).next_back()?;
+        (first.replica == dot.replica && dot.seq - first.seq < *len)
+            .then(|| Dot::new(new.replica, new.seq + (dot.seq - first.seq)))
+    }
+}
