@@ -19,7 +19,7 @@ use crate::backup::BackupSlot;
 use crate::change::{Change, Patch};
 use crate::graph::{Ancestry, EventGraph};
 use crate::history::History;
-use crate::hosting::Lineage;
+use crate::lineage::Lineage;
 use crate::observers::Observers;
 use crate::observers::subscribers::Subscription;
 use crate::recorder::Recorder;

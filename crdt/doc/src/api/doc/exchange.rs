@@ -12,7 +12,7 @@ use crate::encoding::history::{has_history, without_history};
 use crate::encoding::snapshot::encode_snapshot;
 use crate::history::History;
 use crate::history::exchange::{Incoming, part_with_steps};
-use crate::hosting::Lineage;
+use crate::lineage::Lineage;
 use crate::merge::Merge;
 use crate::merge::causality::verify_snapshot;
 use crate::merge::clock_skew::ClockLimit;
