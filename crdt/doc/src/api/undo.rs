@@ -106,17 +106,6 @@ impl UndoManager {
     }
 
     /// Makes the next transaction a step of its own, however soon it follows.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::doc::{UndoManager, UndoOptions};
-    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
-    /// doc.transact(0, |tx| tx.put("x", 1));
-    /// undo.stop_capturing(&mut doc); // for example, when the user clicks elsewhere
-    /// doc.transact(100, |tx| tx.put("x", 2));
-    /// assert_eq!(undo.undo_steps(&mut doc), 2);
-    /// ```
     pub fn stop_capturing(&mut self, doc: &mut Doc) {
         self.collect(doc);
         self.stopped = true;

@@ -145,3 +145,28 @@ impl<'a> Ref<'a> {
         TreeView::at_pointer(self.state, &self.pointer)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crdt_core::ReplicaId;
+    use crdt_core::tree::Position;
+
+    use crate::Doc;
+
+    #[test]
+    fn a_path_leads_to_texts_logs_and_trees() {
+        let mut doc = Doc::new(ReplicaId::from_u128(1));
+        let (top, below) = doc.transact(0, |tx| {
+            let mut map = tx.map("a/b");
+            map.text("note").insert(0, "hi");
+            map.log("chat").append("hello");
+            let top = map.tree("outline").create(None, Position::Last);
+            (top, map.tree("outline").create(Some(top), Position::Last))
+        });
+        let map = doc.root("a/b");
+        assert_eq!(map.at("note").pointer(), "/a~1b/note");
+        assert_eq!(map.at("note").text().unwrap().to_string(), "hi");
+        assert_eq!(map.at("chat").log().unwrap().len(), 1);
+        assert_eq!(map.at("outline").tree().unwrap().parent(below), Some(top));
+    }
+}

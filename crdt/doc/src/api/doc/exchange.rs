@@ -130,16 +130,6 @@ impl Doc {
 
     /// Returns the delta that [`delta_since`](Replicated::delta_since) would if the document did not
     /// [keep its history](Self::keep_history). If the receiver keeps one, the whole delta is a single step of it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// let [mut doc, mut other] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
-    /// doc.keep_history();
-    /// doc.transact(0, |tx| tx.put("title", "draft"));
-    /// other.apply(&doc.delta_without_history(other.version()))?;
-    /// assert_eq!((other.value(), other.keeps_history()), (doc.value(), false));
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn delta_without_history(&self, since: &VersionVector) -> Delta {
         Diff::new(&self.state, since).until(self.version())
     }

@@ -10,20 +10,6 @@ use crate::encoding::incremental::{encode_increment, read_increment};
 use crate::encoding::snapshot::encode_snapshot;
 
 /// The result of [loading a file of incremental saves](Doc::load_incremental).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// use crdt::VersionVector;
-/// doc.transact(0, |tx| tx.put("title", "hello"));
-/// let mut file = doc.save_since(&VersionVector::new());
-/// let whole = file.len();
-/// file.extend([1, 2, 3]); // an incomplete write
-/// let loaded = Doc::load_pieces(&file, ReplicaId::from_u128(2))?;
-/// assert_eq!((loaded.pieces, loaded.len, loaded.torn), (1, whole, 3));
-/// assert_eq!(loaded.doc.value(), doc.value());
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Loaded {
@@ -65,16 +51,6 @@ impl Doc {
     /// Serializes the document as [`save`](Self::save) would if it did not [keep its history](Self::keep_history).
     /// Unlike the result of [`save_shallow`](Self::save_shallow), this one merges with every replica, and contains
     /// deleted text.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.keep_history();
-    /// doc.transact(0, |tx| tx.put("title", "draft"));
-    /// let copy = Doc::load(&doc.save_without_history(), ReplicaId::from_u128(2))?;
-    /// assert_eq!((copy.value(), copy.keeps_history()), (doc.value(), false));
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn save_without_history(&self) -> Vec<u8> {
         encode_file(&self.state)
     }

@@ -43,6 +43,16 @@ impl Tx<'_> {
     }
 
     /// The whole document, read through a schema; see [`Doc::read_as`].
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// use crdt::doc::schema::{Counter, Map};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| {
+    ///     tx.counter("votes").add(2);
+    ///     assert_eq!(tx.read_as::<Map<Counter>>().get("votes").unwrap().get(), 2);
+    /// });
+    /// ```
     pub fn read_as<T: Schema>(&self) -> T::Ref<'_> {
         self.doc().read_as::<T>()
     }
@@ -206,5 +216,24 @@ impl LogMut<'_> {
     /// Whether the log has no entries.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdt_core::ReplicaId;
+
+    use crate::{Doc, Expand};
+
+    #[test]
+    fn handles_show_the_edits_of_their_transaction() {
+        Doc::new(ReplicaId::from_u128(1)).transact(0, |tx| {
+            tx.counter("votes").add(2);
+            assert_eq!(tx.counter("votes").get(), 2);
+            tx.log("chat").append("hello");
+            assert!(tx.log("chat").iter().eq([&"hello".into()]));
+            tx.text("note").insert_with(0, "hi", [("bold", true)], |_| Expand::After);
+            assert_eq!(tx.text("note").attributes(0).len(), 1);
+        });
     }
 }

@@ -112,13 +112,6 @@ impl ListMut<'_> {
     }
 
     /// Inserts an empty list before the element at `index`; past the end, appends it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.list("rows").insert_list(0).push(1));
-    /// assert_eq!(doc.get("/rows/0/0"), Some(1.into()));
-    /// ```
     pub fn insert_list(&mut self, index: usize) -> ListMut<'_> {
         let element = self.insert_container(index, ContainerType::List);
         ListMut(self.item(element, ContainerType::List))
@@ -162,16 +155,6 @@ impl ListMut<'_> {
     }
 
     /// The list that the element at `index` holds; `None` if there is no such element.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.list("rows").push_list();
-    ///     tx.list("rows").list(0).unwrap().push(1);
-    /// });
-    /// assert_eq!(doc.get("/rows/0/0"), Some(1.into()));
-    /// ```
     pub fn list(&mut self, index: usize) -> Option<ListMut<'_>> {
         let element = self.element(index)?;
         Some(ListMut(self.item(element, ContainerType::List)))

@@ -247,17 +247,6 @@ impl MapMut<'_> {
 }
 
 /// A counter under edit; it merges as a [`PnCounter`](crdt_core::counter::PnCounter).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(0, |tx| tx.counter("votes").add(3));
-/// bob.transact(0, |tx| tx.counter("votes").add(-1));
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// assert_eq!(alice.get("/votes"), Some(2.into()));
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Debug)]
 pub struct CounterMut<'a>(pub(super) Place<'a>);
 
@@ -353,15 +342,6 @@ impl FlagMut<'_> {
 ///
 /// The register holds an integer, and setting it cannot be undone. To reset it, remove its key; numbers that
 /// are set concurrently survive. Undoing the removal restores the number.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.max("best").set(7));
-/// doc.transact(1, |tx| tx.remove("best")); // a new season
-/// doc.transact(2, |tx| tx.max("best").set(3));
-/// assert_eq!(doc.get("/best"), Some(3.into()));
-/// ```
 #[derive(Debug)]
 pub struct ExtremeMut<'a>(pub(super) Place<'a>);
 

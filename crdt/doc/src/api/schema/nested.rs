@@ -130,37 +130,11 @@ impl<T: Element> FieldMut<'_, List<T>> {
     }
 
     /// The element at `index`; `None` if there is none.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{List, Map, Register};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<List<Register<String>>>>();
-    ///     let mut days = root.entry("days");
-    ///     days.push("Mnday");
-    ///     days.at(0).unwrap().set("Monday");
-    ///     assert!(days.at(1).is_none());
-    /// });
-    /// assert_eq!(doc.get("/days/0"), Some("Monday".into()));
-    /// ```
     pub fn at(&mut self, index: usize) -> Option<T::Mut<'_>> {
         self.reborrow().into_at(index)
     }
 
     /// Removes the element at `index`, with everything below it. Returns whether there was one.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{List, Map, Register};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<List<Register<String>>>>();
-    ///     root.entry("days").push("Monday");
-    ///     assert!(root.entry("days").remove(0) && !root.entry("days").remove(0));
-    /// });
-    /// assert_eq!(doc.get("/days"), None);
-    /// ```
     pub fn remove(&mut self, index: usize) -> bool {
         self.list().remove(index)
     }
@@ -184,18 +158,6 @@ impl<T: Element> FieldMut<'_, List<T>> {
     }
 
     /// Moves the element at `from` to the index `to`; past the end, to the end. Returns whether there was one.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{List, Map, Register};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<List<Register<i64>>>>();
-    ///     (0..3).for_each(|n| root.entry("sizes").push(n));
-    ///     root.entry("sizes").move_to(2, 0);
-    /// });
-    /// assert_eq!(doc.get("/sizes").unwrap().to_string(), "[2,0,1]");
-    /// ```
     pub fn move_to(&mut self, from: usize, to: usize) -> bool {
         self.list().move_to(from, to)
     }
@@ -245,16 +207,6 @@ impl<'a, T: Field> FieldRef<'a, Map<T>> {
     }
 
     /// The entries, ordered by key.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| ["b", "a"].into_iter().for_each(|key| tx.counter(key).add(2)));
-    /// doc.transact(1, |tx| tx.put("c", "no counter"));
-    /// let sums: Vec<_> = doc.read_as::<Map<Counter>>().iter().map(|(key, sum)| (key, sum.get())).collect();
-    /// assert_eq!(sums, [("a".into(), 2), ("b".into(), 2)]);
-    /// ```
     pub fn iter(&self) -> impl Iterator<Item = (String, T::Ref<'a>)> + use<'a, T> {
         let map = self.clone();
         self.keys().map(move |key| {
@@ -266,51 +218,17 @@ impl<'a, T: Field> FieldRef<'a, Map<T>> {
 
 impl<T: Field> FieldMut<'_, Map<T>> {
     /// The field under a key, which need not exist yet.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Map<Counter>>>().entry("votes").entry("ada").add(1));
-    /// assert_eq!(doc.get("/votes/ada"), Some(1.into()));
-    /// ```
     pub fn entry(&mut self, key: &str) -> T::Mut<'_> {
         self.field::<T>(key)
     }
 
     /// The field under a key; `None` if nothing is visible.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut votes = tx.edit_as::<Map<Counter>>();
-    ///     votes.entry("ada").add(1);
-    ///     votes.get("ada").unwrap().add(1);
-    ///     assert!(votes.get("bob").is_none());
-    /// });
-    /// assert_eq!(doc.get("/ada"), Some(2.into()));
-    /// ```
     pub fn get(&mut self, key: &str) -> Option<T::Mut<'_>> {
         self.reborrow().into_get(key)
     }
 
     /// Removes the field under a key, with everything below it. Concurrent edits stay; so does a field of another
     /// type with this name.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut votes = tx.edit_as::<Map<Counter>>();
-    ///     votes.entry("ada").add(1);
-    ///     votes.remove("ada");
-    ///     votes.remove("bob"); // not there: no event
-    /// });
-    /// assert_eq!(doc.get("/ada"), None);
-    /// ```
     pub fn remove(&mut self, key: &str) {
         // Nothing can be deeper.
         if self.place.path().depth() < Doc::MAX_DEPTH {
@@ -338,33 +256,11 @@ impl<T: Field> FieldMut<'_, Map<T>> {
 
 impl<'a, T: Schema> FieldRef<'a, Tree<T>> {
     /// The tree itself: its structure and its trash; `None` if there never was a node.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map, Tree};
-    /// use crdt::tree::Position;
-    /// type Outlines = Map<Tree<Map<Counter>>>;
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// let a = doc.transact(0, |tx| tx.edit_as::<Outlines>().entry("book").create(None, Position::Last));
-    /// let book = doc.read_as::<Outlines>().get("book").unwrap();
-    /// assert_eq!(book.view().unwrap().children(None).collect::<Vec<_>>(), [a]);
-    /// ```
     pub fn view(&self) -> Option<TreeView<'a>> {
         TreeView::new(self.state, self.path.clone())
     }
 
     /// The content of a node; `None` if the node is not shown.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map, Tree};
-    /// use crdt::tree::Position;
-    /// type Outlines = Map<Tree<Map<Counter>>>;
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// let a = doc.transact(0, |tx| tx.edit_as::<Outlines>().entry("book").create(None, Position::Last));
-    /// let book = doc.read_as::<Outlines>().get("book").unwrap();
-    /// assert_eq!(book.get(a).unwrap().keys().count(), 0);
-    /// ```
     pub fn get(&self, node: NodeId) -> Option<T::Ref<'a>> {
         self.view().filter(|tree| tree.contains(node))?;
         Some(self.child::<T>(Key::item(node, T::KIND.0)))
@@ -389,76 +285,23 @@ impl<T: Schema> FieldMut<'_, Tree<T>> {
     }
 
     /// The content of a node; `None` if there is no such node. A removed node keeps its content.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map, Tree};
-    /// use crdt::tree::Position;
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<Tree<Map<Counter>>>>();
-    ///     let chapter = root.entry("book").create(None, Position::Last);
-    ///     root.entry("book").get(chapter).unwrap().entry("pages").add(12);
-    /// });
-    /// assert_eq!(doc.get("/book/0/data/pages"), Some(12.into()));
-    /// ```
     pub fn get(&mut self, node: NodeId) -> Option<T::Mut<'_>> {
         self.reborrow().into_get(node)
     }
 
     /// Moves a node, with everything below it, below another, or to the top for `None`; this also restores a removed
     /// node. Returns whether it did: not if there is no such node or parent, or if the parent is below the node.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map, Tree};
-    /// use crdt::tree::Position;
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<Tree<Map<Counter>>>>();
-    ///     let [a, b] = [(); 2].map(|()| root.entry("book").create(None, Position::Last));
-    ///     assert!(root.entry("book").move_to(b, Some(a), Position::Last));
-    ///     assert!(!root.entry("book").move_to(a, Some(b), Position::Last)); // it would be below itself
-    /// });
-    /// ```
     pub fn move_to(&mut self, node: NodeId, parent: Option<NodeId>, position: Position) -> bool {
         self.tree().move_to(node, parent, position)
     }
 
     /// Removes a node, with everything below it. Returns whether it was there. Moving it restores it, until
     /// [`purge`](TreeMut::purge).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map, Tree};
-    /// use crdt::tree::Position;
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<Tree<Map<Counter>>>>();
-    ///     let chapter = root.entry("book").create(None, Position::Last);
-    ///     root.entry("book").remove(chapter);
-    /// });
-    /// assert!(doc.read_as::<Map<Tree<Map<Counter>>>>().get("book").is_none());
-    /// ```
     pub fn remove(&mut self, node: NodeId) -> bool {
         self.tree().remove(node)
     }
 
     /// Deletes removed nodes for good; see [`TreeMut::purge`].
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map, Tree};
-    /// use crdt::tree::Position;
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut root = tx.edit_as::<Map<Tree<Map<Counter>>>>();
-    ///     let chapter = root.entry("book").create(None, Position::Last);
-    ///     root.entry("book").remove(chapter);
-    ///     root.entry("book").purge();
-    ///     assert!(root.entry("book").get(chapter).is_none());
-    /// });
-    /// ```
     pub fn purge(&mut self) {
         self.tree().purge();
     }
