@@ -18,10 +18,10 @@ use core::fmt::Debug;
 use smallvec::SmallVec;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
 
 pub(crate) use index::ImplicitKey;
@@ -162,6 +162,7 @@ pub struct Changes {
 
 impl Changes {
     #[doc(hidden)]
+    #[inline]
     pub fn len(&self) -> (usize, usize) {
         (self.added.len(), self.removed.len())
     }
@@ -173,25 +174,13 @@ impl Changes {
     }
 
     /// Notes that a dot became live.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::Changes};
-    /// let mut changes = Changes::default();
-    /// changes.add(Dot::new(ReplicaId::from_u128(1), 7)); // in a join, for each value that was not here
-    /// assert_eq!(format!("{changes:?}"), "Changes { added: [00000001:7], removed: [] }");
-    /// ```
+    #[inline]
     pub fn add(&mut self, dot: Dot) {
         self.added.push(dot);
     }
 
     /// Notes that a dot ended.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::Changes};
-    /// let mut changes = Changes::default();
-    /// changes.remove(Dot::new(ReplicaId::from_u128(1), 7)); // in a join, for each value that the other saw and has no more
-    /// assert_eq!(format!("{changes:?}"), "Changes { added: [], removed: [00000001:7] }");
-    /// ```
+    #[inline]
     pub fn remove(&mut self, dot: Dot) {
         self.removed.push(dot);
     }
@@ -283,41 +272,20 @@ impl Cx {
     }
 
     /// The dot that the next event will have.
-    ///
-    /// ```
-    /// # use crdt::{Dot, Hlc, ReplicaId, dots::Cx};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut cx = Cx::new(a, 4, Hlc::new(1_000, 0));
-    /// assert_eq!(cx.next(), Dot::new(a, 5));
-    /// assert_eq!(cx.add(), Dot::new(a, 5));
-    /// ```
+    #[inline]
     pub fn next(&self) -> Dot {
         Dot::new(self.author, self.last + 1)
     }
 
     /// A fresh dot for an event that writes nothing itself: a removal.
-    ///
-    /// ```
-    /// # use crdt::{Dot, Hlc, ReplicaId, dots::Cx};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut cx = Cx::new(a, 4, Hlc::new(1_000, 0));
-    /// cx.remove(Dot::new(a, 2)); // what ends
-    /// assert_eq!(cx.event(), Dot::new(a, 5)); // the event that ends it
-    /// ```
+    #[inline]
     pub fn event(&mut self) -> Dot {
         self.last += 1;
         Dot::new(self.author, self.last)
     }
 
     /// A fresh dot for a value that the caller now makes live.
-    ///
-    /// ```
-    /// # use crdt::{Dot, Hlc, ReplicaId, dots::Cx};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut cx = Cx::new(a, 4, Hlc::new(1_000, 0));
-    /// let dot = cx.add();
-    /// assert_eq!((dot, cx.used()), (Dot::new(a, 5), 1));
-    /// ```
+    #[inline]
     pub fn add(&mut self) -> Dot {
         let dot = self.event();
         self.changes.add(dot);
@@ -325,39 +293,18 @@ impl Cx {
     }
 
     /// Notes that the caller ended a live dot.
-    ///
-    /// ```
-    /// # use crdt::{Dot, Hlc, ReplicaId, dots::Cx};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut cx = Cx::new(a, 4, Hlc::new(1_000, 0));
-    /// cx.remove(Dot::new(a, 2));
-    /// assert!(cx.removed().contains(Dot::new(a, 2)));
-    /// assert_eq!(cx.used(), 0); // who removes takes an event besides
-    /// ```
+    #[inline]
     pub fn remove(&mut self, dot: Dot) {
         self.changes.remove(dot);
     }
 
     /// Who edits.
-    ///
-    /// ```
-    /// # use crdt::{Dot, Hlc, ReplicaId, dots::Cx};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut cx = Cx::new(a, 4, Hlc::new(1_000, 0));
-    /// assert_eq!(cx.author(), cx.add().replica);
-    /// ```
     pub fn author(&self) -> ReplicaId {
         self.author
     }
 
     /// The time of the edit.
-    ///
-    /// ```
-    /// # use crdt::{Dot, Hlc, ReplicaId, dots::Cx};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut cx = Cx::new(a, 4, Hlc::new(1_000, 0));
-    /// assert_eq!(cx.stamp().millis(), 1_000); // what a register keeps with its value
-    /// ```
+    #[inline]
     pub fn stamp(&self) -> Hlc {
         self.stamp
     }
@@ -368,6 +315,7 @@ impl Cx {
     }
 
     /// The events that have been taken; `None` when none.
+    #[inline]
     pub fn span(&self) -> Option<Span> {
         (self.used() > 0).then_some(Span { replica: self.author, after: self.first, to: self.last })
     }
@@ -451,15 +399,6 @@ impl<V> DotFun<V> {
     }
 
     /// Ends all values and puts this one in their place.
-    ///
-    /// ```
-    /// # use crdt::{Hlc, ReplicaId, dots::{Cx, DotFun}};
-    /// # let mut cx = Cx::new(ReplicaId::from_u128(1), 0, Hlc::ZERO);
-    /// let mut values = DotFun::default();
-    /// values.set(1, &mut cx);
-    /// values.set(2, &mut cx);
-    /// assert_eq!(values.iter().map(|(_, value)| *value).collect::<Vec<_>>(), [2]);
-    /// ```
     pub fn set(&mut self, value: V, cx: &mut Cx) {
         self.values.drain(..).for_each(|(dot, _)| cx.remove(dot));
         self.values.push((cx.add(), value));

@@ -7,8 +7,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
+use crate::hlc::Hlc;
+use crate::id::Dot;
 
 /// The values that were last written or read, against which the next ones are coded.
 #[derive(Clone, Debug, Default)]
@@ -74,10 +74,12 @@ impl Previous {
     }
 }
 
+#[inline]
 fn zigzag(n: i64) -> u64 {
     ((n << 1) ^ (n >> 63)) as u64
 }
 
+#[inline]
 fn unzigzag(n: u64) -> i64 {
     (n >> 1) as i64 ^ -((n & 1) as i64)
 }
@@ -107,6 +109,7 @@ macro_rules! forms {
             self
         }
 
+        #[inline]
         pub(crate) fn is_compact(&self) -> bool {
             self.compact.is_some()
         }
@@ -313,7 +316,7 @@ impl Reader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::id::ReplicaId;
+    use crate::id::ReplicaId;
     use alloc::string::String;
     use proptest::prelude::*;
 

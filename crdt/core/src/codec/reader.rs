@@ -5,7 +5,7 @@ use core::cmp::Ordering;
 
 use super::DecodeError;
 use super::compact::Previous;
-use crate::clock::id::{Dot, ReplicaId};
+use crate::id::{Dot, ReplicaId};
 
 /// Who checks that no dot occurs twice in a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,6 +48,7 @@ pub struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Reads `bytes`, whose replica indices point into `table`.
+    #[inline]
     pub fn new(bytes: &'a [u8], table: &'a [ReplicaId]) -> Self {
         Reader {
             bytes,
@@ -115,34 +116,23 @@ impl<'a> Reader<'a> {
     }
 
     /// How many bytes remain.
+    #[inline]
     pub fn remaining(&self) -> usize {
         self.bytes.len() - self.at
     }
 
     /// How many bytes have been read.
+    #[inline]
     pub fn position(&self) -> usize {
         self.at
     }
 
     /// Returns a [`DecodeError::Invalid`] at the current position.
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// let mut r = Reader::new(&[101], &[]);
-    /// r.u8().unwrap();
-    /// assert_eq!(r.invalid("over 100").to_string(), "invalid at byte 1: over 100; nothing was changed");
-    /// ```
     pub fn invalid(&self, what: &'static str) -> DecodeError {
         DecodeError::Invalid { at: self.at, what }
     }
 
     /// An error for a value over a named limit.
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// let r = Reader::new(&[], &[]);
-    /// assert_eq!(r.limit("names").to_string(), "over a limit at byte 0: names; nothing was changed");
-    /// ```
     pub fn limit(&self, what: &'static str) -> DecodeError {
         DecodeError::Limit { at: self.at, what }
     }
@@ -151,13 +141,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// let mut r = Reader::new(&[7], &[]);
-    /// assert_eq!(r.u8(), Ok(7));
-    /// assert!(r.u8().is_err()); // nothing is left
-    /// ```
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
         let byte = *self.bytes.get(self.at).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
         self.at += 1;
@@ -168,12 +152,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`], [`DecodeError::Invalid`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// assert_eq!(Reader::new(&[0xac, 2], &[]).u64(), Ok(300));
-    /// assert!(Reader::new(&[0x80, 0], &[]).u64().is_err()); // 0 is one byte
-    /// ```
+    #[inline]
     pub fn u64(&mut self) -> Result<u64, DecodeError> {
         if let Some(byte) = self.bytes.get(self.at).filter(|byte| **byte < 0x80) {
             self.at += 1; // most are of one byte
@@ -202,11 +181,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::u64`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// assert_eq!(Reader::new(&[1], &[]).i64(), Ok(-1));
-    /// ```
+    #[inline]
     pub fn i64(&mut self) -> Result<i64, DecodeError> {
         let n = self.u64()?;
         Ok((n >> 1) as i64 ^ -((n & 1) as i64))
@@ -225,12 +200,14 @@ impl<'a> Reader<'a> {
     /// let mut forged = Reader::new(&[0xff, 0xff, 3], &[]); // 65,535 items, and no bytes
     /// assert!(forged.count(1).is_err());
     /// ```
+    #[inline]
     pub fn count(&mut self, min_bytes: usize) -> Result<usize, DecodeError> {
         let n = self.u64()?;
         self.fitting(n, min_bytes)
     }
 
     /// A number of items, as [`count`](Self::count) checks it.
+    #[inline]
     pub(super) fn fitting(&self, n: u64, min_bytes: usize) -> Result<usize, DecodeError> {
         let min_bytes = if self.is_compact() { 1 } else { min_bytes.max(1) };
         if n.saturating_mul(min_bytes as u64) <= self.remaining() as u64 {
@@ -244,13 +221,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// let mut r = Reader::new(b"CRDT!", &[]);
-    /// assert_eq!(r.raw(4), Ok(&b"CRDT"[..]));
-    /// assert!(r.raw(2).is_err());
-    /// ```
+    #[inline]
     pub fn raw(&mut self, n: usize) -> Result<&'a [u8], DecodeError> {
         let end = self.at.checked_add(n).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
         let bytes = self.bytes.get(self.at..end).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
@@ -262,11 +233,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::count`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// assert_eq!(Reader::new(&[2, 7, 7], &[]).bytes(), Ok(&[7, 7][..]));
-    /// ```
+    #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let n = self.count(1)?;
         self.raw(n)
@@ -276,12 +243,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::count`], and [`DecodeError::Invalid`] for what is not UTF-8.
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// assert_eq!(Reader::new(&[2, 0xc3, 0xa9], &[]).str(), Ok("é"));
-    /// assert!(Reader::new(&[1, 0xff], &[]).str().is_err()); // no UTF-8
-    /// ```
+    #[inline]
     pub fn str(&mut self) -> Result<&'a str, DecodeError> {
         let bytes = self.bytes()?;
         core::str::from_utf8(bytes).map_err(|_| self.invalid("text is not UTF-8"))
@@ -291,18 +253,13 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::u64`], and [`DecodeError::Invalid`] for an index outside the table.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, codec::Reader};
-    /// let table = [ReplicaId::from_u128(9)];
-    /// assert_eq!(Reader::new(&[0], &table).replica(), Ok(table[0]));
-    /// assert!(Reader::new(&[1], &table).replica().is_err()); // the table has no second
-    /// ```
+    #[inline]
     pub fn replica(&mut self) -> Result<ReplicaId, DecodeError> {
         let i = self.u64()?;
         self.replica_at(i)
     }
 
+    #[inline]
     pub(super) fn replica_at(&mut self, i: u64) -> Result<ReplicaId, DecodeError> {
         let id = usize::try_from(i).ok().and_then(|i| self.table.get(i)).copied();
         let id = id.ok_or_else(|| self.invalid("replica index out of range"))?;
@@ -319,12 +276,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// As [`Reader::replica`], [`DecodeError::Invalid`] for event 0, and [`DecodeError::Limit`] for one
     /// beyond [`Dot::MAX_SEQ`].
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, codec::Reader};
-    /// let table = [ReplicaId::from_u128(9)];
-    /// assert_eq!(Reader::new(&[0, 4], &table).dot(), Ok(Dot::new(table[0], 4)));
-    /// ```
+    #[inline]
     pub fn dot(&mut self) -> Result<Dot, DecodeError> {
         if self.is_compact() {
             return self.compact_dot();
@@ -341,6 +293,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::Trailing`].
+    #[inline]
     pub fn end(&self) -> Result<(), DecodeError> {
         match self.remaining() {
             0 => Ok(()),

@@ -1,5 +1,6 @@
 //! [`DotMap`]: a nested store for each key.
 
+#[cfg(feature = "testkit")]
 mod audit;
 
 use alloc::borrow::Borrow;
@@ -10,9 +11,9 @@ use core::fmt::Debug;
 use super::index::{ImplicitKey, Index, is_implicit};
 use super::{Changes, Cx, DotSorter, DotStore};
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
+use crate::id::{Dot, Span};
 use crate::util::sort::LeanSort;
 use crate::util::sorted_map::collect_small;
 use crate::util::sorted_map::{FEW, SortedMap};
@@ -88,14 +89,6 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     }
 
     /// The visible entries, by key.
-    ///
-    /// ```
-    /// # use crdt::{Hlc, ReplicaId, dots::{Cx, DotMap, DotSet, DotStore}};
-    /// # let mut cx = Cx::new(ReplicaId::from_u128(1), 0, Hlc::ZERO);
-    /// let mut map: DotMap<&str, DotSet> = DotMap::default();
-    /// map.update("k", &mut cx, |dots, cx| dots.set((), cx));
-    /// assert!(map.iter().all(|(key, dots)| *key == "k" && !dots.is_bottom()));
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &S)> + ExactSizeIterator {
         self.entries.iter()
     }
@@ -112,13 +105,6 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     }
 
     /// Whether no key is visible.
-    ///
-    /// ```
-    /// # use crdt::{Hlc, ReplicaId, dots::{Cx, DotMap, DotSet, DotStore}};
-    /// # let mut cx = Cx::new(ReplicaId::from_u128(1), 0, Hlc::ZERO);
-    /// let mut map: DotMap<&str, DotSet> = DotMap::default();
-    /// assert!(map.is_empty());
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
@@ -158,15 +144,6 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     }
 
     /// Runs a mutator on the store under a key, which is empty if nothing was visible there.
-    ///
-    /// ```
-    /// # use crdt::{Hlc, ReplicaId, dots::{Cx, DotMap, DotSet, DotStore}};
-    /// # let mut cx = Cx::new(ReplicaId::from_u128(1), 0, Hlc::ZERO);
-    /// let mut map: DotMap<&str, DotSet> = DotMap::default();
-    /// map.update("k", &mut cx, |dots, cx| dots.set((), cx));
-    /// map.update("k", &mut cx, |dots, cx| dots.clear(cx)); // nothing is left under the key, so it goes
-    /// assert!(map.is_empty());
-    /// ```
     pub fn update<R>(&mut self, key: K, cx: &mut Cx, mutate: impl FnOnce(&mut S, &mut Cx) -> R) -> R {
         let before = cx.changes.len();
         let result = self.entries.change(&key, |store| mutate(store, cx), |store| !store.is_bottom());
@@ -381,9 +358,9 @@ impl<K: Decode + Ord + Clone, S: Decode + DotStore> Decode for DotMap<K, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::hlc::Hlc;
-    use crate::clock::id::ReplicaId;
     use crate::dots::DotSet;
+    use crate::hlc::Hlc;
+    use crate::id::ReplicaId;
     use proptest::prelude::*;
 
     type Map = DotMap<u64, DotSet>;

@@ -4,8 +4,8 @@
 //! the log is kept empty, and a snapshot holds only the live values. Tombstones inside the value stay.
 
 use super::{Change, Replica};
-use crate::clock::id::ReplicaId;
 use crate::dots::{Cx, DotStore, RemovalLog};
+use crate::id::ReplicaId;
 
 impl<T: DotStore> Replica<T> {
     /// Edits the value as `author`.
@@ -30,8 +30,7 @@ impl<T: DotStore> Replica<T> {
     }
 
     /// Joins a whole state. Unlike `merge`, this does not need the removal log of `other`.
-    #[doc(hidden)]
-    pub fn join_state(&mut self, other: &Self) {
+    pub(crate) fn join_state(&mut self, other: &Self) {
         self.join(&other.value, &other.seen, &RemovalLog::default(), other.clock);
     }
 }

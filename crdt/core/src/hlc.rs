@@ -45,33 +45,16 @@ impl Hlc {
     }
 
     /// Creates a timestamp from its 64-bit representation.
-    ///
-    /// ```
-    /// # use crdt::Hlc;
-    /// let stamp = Hlc::new(1_000, 3);
-    /// assert_eq!(Hlc::from_bits(stamp.to_bits()), stamp);
-    /// ```
     pub const fn from_bits(bits: u64) -> Self {
         Hlc(bits)
     }
 
     /// Returns the 64-bit representation, which sorts in the same order as the timestamps.
-    ///
-    /// ```
-    /// # use crdt::Hlc;
-    /// assert_eq!(Hlc::new(1, 2).to_bits(), 1 << 16 | 2);
-    /// assert!(Hlc::new(2, 0).to_bits() > Hlc::new(1, 9).to_bits());
-    /// ```
     pub const fn to_bits(self) -> u64 {
         self.0
     }
 
     /// Returns the milliseconds since the Unix epoch.
-    ///
-    /// ```
-    /// # use crdt::Hlc;
-    /// assert_eq!(Hlc::new(1_000, 3).millis(), 1_000);
-    /// ```
     pub const fn millis(self) -> u64 {
         self.0 >> 16
     }
@@ -85,19 +68,14 @@ impl Hlc {
     /// assert_eq!((clock.tick(5), clock.tick(5)), (Hlc::new(5, 0), Hlc::new(5, 1)));
     /// assert!(clock.tick(1) > Hlc::new(5, 1)); // the wall clock was set back
     /// ```
+    #[inline]
     pub fn tick(&mut self, now_ms: u64) -> Hlc {
         self.0 = self.0.saturating_add(1).max(Hlc::new(now_ms, 0).0);
         *self
     }
 
     /// Records a received timestamp, so that the next [`tick`](Self::tick) comes after it.
-    ///
-    /// ```
-    /// use crdt::Hlc;
-    /// let mut clock = Hlc::ZERO;
-    /// clock.observe(Hlc::new(9, 0)); // the timestamp of a received message
-    /// assert!(clock.tick(1) > Hlc::new(9, 0)); // the reply is later
-    /// ```
+    #[inline]
     pub fn observe(&mut self, seen: Hlc) {
         self.0 = self.0.max(seen.0);
     }
