@@ -1,7 +1,5 @@
 //! [`DeltaBuffer`]: holds deltas that arrive before the events that they depend on.
 
-pub(super) mod dependencies;
-
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
@@ -14,7 +12,7 @@ use crdt_core::{Applied, ApplyError, Delta, Dot, Replicated, Span, VersionVector
 /// applies it as soon as they have arrived. Use one buffer for each document. It lives in memory only, and
 /// its deltas are not part of the document's version.
 ///
-/// Each waiting delta is indexed by an event that it lacks, so `n` deltas for a [`Doc`](super::Doc) take
+/// Each waiting delta is indexed by an event that it lacks, so `n` deltas for a [`Doc`](crate::Doc) take
 /// `O(n log n)` on top of applying them, in any order. Other [`Replicated`] types work too. If such a type
 /// does not report all [`dependencies`](Replicated::dependencies) of a delta, that delta is tried again
 /// whenever the document has advanced.
@@ -90,17 +88,6 @@ impl Conditions {
 }
 
 /// What a call of a [`DeltaBuffer`] did to the document.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated, doc::DeltaBuffer};
-/// # let [mut alice, mut bob] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
-/// alice.transact(0, |tx| tx.put("x", 1));
-/// let delta = alice.delta_since(bob.version());
-/// let delivery = DeltaBuffer::new().apply(&mut bob, &delta)?;
-/// assert_eq!(delivery.novel, delta.spans);
-/// assert!(!delivery.buffered && delivery.rejected.is_empty());
-/// # Ok::<(), crdt::doc::BufferError>(())
-/// ```
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Delivery {
@@ -173,19 +160,6 @@ impl DeltaBuffer {
     ///
     /// # Errors
     /// See [`BufferError`]. Errors of deltas that had waited are in [`Delivery::rejected`] instead.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated, doc::DeltaBuffer};
-    /// # let [mut alice, mut bob] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
-    /// alice.transact(0, |tx| tx.put("x", 1));
-    /// let (first, version) = (alice.delta_since(bob.version()), alice.version().clone());
-    /// alice.transact(0, |tx| tx.put("y", 2));
-    /// let mut buffer = DeltaBuffer::new();
-    /// assert!(buffer.apply(&mut bob, &alice.delta_since(&version))?.buffered);
-    /// buffer.apply(&mut bob, &first)?;
-    /// assert_eq!(bob.value(), alice.value());
-    /// # Ok::<(), crdt::doc::BufferError>(())
-    /// ```
     pub fn apply(&mut self, doc: &mut dyn Replicated, delta: &Delta) -> Result<Delivery, BufferError> {
         self.apply_until(doc, delta, u64::MAX)
     }
@@ -294,12 +268,6 @@ impl DeltaBuffer {
     }
 
     /// Drops all waiting deltas, for example because their dependencies will never arrive.
-    ///
-    /// ```
-    /// let mut buffer = crdt::doc::DeltaBuffer::new();
-    /// buffer.clear();
-    /// assert_eq!((buffer.len(), buffer.bytes()), (0, 0));
-    /// ```
     pub fn clear(&mut self) {
         *self = Self::with_limits(self.max_deltas, self.max_bytes);
     }

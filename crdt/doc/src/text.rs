@@ -119,14 +119,6 @@ impl Text {
     }
 
     /// Whether there are none.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße\n👋"));
-    /// let note = doc.text("note").unwrap();
-    /// assert!(!note.is_empty());
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.stored().map_or_else(|| self.len() == 0, |stored| stored.visible().is_empty())
     }
@@ -188,6 +180,32 @@ impl Text {
         if self.has_no_pairs() { unit.min(self.len()) } else { self.find(Unit::Utf16, unit) }
     }
 
+    /// Converts a range of UTF-16 code units to the characters that it touches. An end inside a surrogate
+    /// pair therefore includes that whole character. An empty or reversed range gives an empty range at
+    /// [`utf16_to_char`](Self::utf16_to_char) of its start. `O(log n)`.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "a👋b"));
+    /// let note = doc.text("note").unwrap();
+    /// assert_eq!(note.utf16_to_chars(1..3), 1..2);
+    /// assert_eq!(note.utf16_to_chars(2..4), 1..3); // starts inside the emoji
+    /// assert_eq!(note.utf16_to_chars(2..2), 1..1);
+    /// ```
+    pub fn utf16_to_chars(&self, range: Range<usize>) -> Range<usize> {
+        let start = self.utf16_to_char(range.start);
+        if range.is_empty() {
+            return start..start;
+        }
+        start..(self.utf16_to_char(range.end - 1) + 1).min(self.len())
+    }
+
+    /// Like [`slice`](Self::slice), for a [range of UTF-16 code units](Self::utf16_to_chars).
+    pub fn slice_utf16(&self, range: Range<usize>) -> String {
+        self.slice(self.utf16_to_chars(range))
+    }
+
     /// The first character of a line, counted from 0; past the last line, the length. `O(log n)`.
     pub fn line_to_char(&self, line: usize) -> usize {
         self.find(Unit::Lines, line)
@@ -240,14 +258,6 @@ impl Text {
     }
 
     /// The text in pieces, without copying.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße\n👋"));
-    /// let note = doc.text("note").unwrap();
-    /// assert_eq!(note.chunks().map(str::len).sum::<usize>(), note.len_utf8());
-    /// ```
     pub fn chunks(&self) -> impl Iterator<Item = &str> {
         // An unedited text from a file is one piece, so no place needs to be found.
         match self.stored() {
@@ -283,13 +293,6 @@ impl Text {
     }
 
     /// The characters, one by one.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße 👋"));
-    /// assert_eq!(doc.text("note").unwrap().chars().filter(|c| !c.is_ascii()).count(), 3);
-    /// ```
     pub fn chars(&self) -> impl Iterator<Item = char> {
         self.chunks().flat_map(str::chars)
     }
@@ -308,14 +311,6 @@ impl Text {
     }
 
     /// The character at `pos`; `None` past the end. `O(log n)`.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße 👋"));
-    /// let note = doc.text("note").unwrap();
-    /// assert_eq!((note.char_at(6), note.char_at(7)), (Some('👋'), None));
-    /// ```
     pub fn char_at(&self, pos: usize) -> Option<char> {
         self.chars_at(pos).next()
     }

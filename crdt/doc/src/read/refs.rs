@@ -2,19 +2,15 @@
 
 use crdt_core::log::Log;
 
+use super::tree::TreeView;
+use crate::pointer::point;
+use crate::state::State;
+use crate::state::path::ContainerType;
+use crate::state::pointers::Found;
 use crate::text::Text;
-
-use super::Found;
-use crate::path::{ContainerType, point};
-use crate::{Doc, Scalar, TreeView, Value};
+use crate::value::{Scalar, Value};
 
 /// A step of a path: a name in a map, or an index in a list.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// # let doc = Doc::new(ReplicaId::from_u128(1));
-/// assert_eq!(doc.root("a/b").at(3).pointer(), "/a~1b/3"); // a name and an index
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Segment<'a> {
     /// The name of an entry of a map.
@@ -55,44 +51,16 @@ impl From<usize> for Segment<'_> {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Ref<'a> {
-    doc: &'a Doc,
+    state: &'a State,
     pointer: String,
 }
 
-impl Doc {
-    /// Refers to whatever is at a JSON pointer.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("trip").list("todo").push("tickets"));
-    /// assert_eq!(doc.at_pointer("/trip/todo").list_len(), Some(1));
-    /// ```
-    pub fn at_pointer(&self, pointer: &str) -> Ref<'_> {
-        Ref { doc: self, pointer: pointer.to_owned() }
-    }
-
-    /// The root with this name, as the start of a path.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.map("form").put("name", "Ada"));
-    /// assert_eq!(doc.root("form").at("name").read::<String>(), Some("Ada".into()));
-    /// ```
-    pub fn root(&self, name: &str) -> Ref<'_> {
-        Ref { doc: self, pointer: String::new() }.at(name)
-    }
-}
-
 impl<'a> Ref<'a> {
+    pub(crate) fn new(state: &'a State, pointer: &str) -> Self {
+        Ref { state, pointer: pointer.to_owned() }
+    }
+
     /// The place one step below.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let doc = Doc::new(ReplicaId::from_u128(1));
-    /// assert_eq!(doc.root("items").at(0).at("done").pointer(), "/items/0/done");
-    /// ```
     #[must_use]
     pub fn at<'s>(&self, step: impl Into<Segment<'s>>) -> Ref<'a> {
         let mut pointer = self.pointer.clone();
@@ -100,30 +68,17 @@ impl<'a> Ref<'a> {
             Segment::Name(name) => point(&mut pointer, name),
             Segment::Index(index) => point(&mut pointer, &index.to_string()),
         }
-        Ref { doc: self.doc, pointer }
+        Ref { state: self.state, pointer }
     }
 
-    /// The path as a JSON pointer, as in [`Doc::get`], patches and conflicts.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let doc = Doc::new(ReplicaId::from_u128(1));
-    /// assert_eq!(doc.root("form").at("name").pointer(), "/form/name");
-    /// ```
+    /// The path as a JSON pointer, as in [`Doc::get`](crate::Doc::get), patches and conflicts.
     pub fn pointer(&self) -> &str {
         &self.pointer
     }
 
     /// The value there, as plain data.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.flag("done").enable());
-    /// assert_eq!(doc.root("done").value(), Some(true.into()));
-    /// ```
     pub fn value(&self) -> Option<Value> {
-        self.doc.get(&self.pointer)
+        self.state.get(&self.pointer)
     }
 
     /// Whether there is a value. Unlike [`value`](Self::value), this does not copy it.
@@ -135,7 +90,7 @@ impl<'a> Ref<'a> {
     /// assert!(doc.root("form").exists() && !doc.root("form").at("age").exists());
     /// ```
     pub fn exists(&self) -> bool {
-        self.doc.resolve(&self.pointer).is_some()
+        self.state.resolve(&self.pointer).is_some()
     }
 
     /// Whether the value there is a map. Unlike [`value`](Self::value), this does not copy its entries.
@@ -147,7 +102,7 @@ impl<'a> Ref<'a> {
     /// assert!(doc.root("form").is_map() && !doc.root("form").at("name").is_map());
     /// ```
     pub fn is_map(&self) -> bool {
-        match self.doc.resolve(&self.pointer) {
+        match self.state.resolve(&self.pointer) {
             Some(Found::Whole | Found::Below(Value::Map(_))) => true,
             Some(Found::At(path)) => path.parent().is_some_and(|(_, key)| key.ty == ContainerType::Map),
             Some(Found::Below(_)) | None => false,
@@ -163,58 +118,55 @@ impl<'a> Ref<'a> {
     /// assert_eq!((doc.root("items").list_len(), doc.root("items").at(0).list_len()), (Some(1), None));
     /// ```
     pub fn list_len(&self) -> Option<usize> {
-        match self.doc.resolve(&self.pointer)? {
-            Found::At(path) if path.is_list() => Some(self.doc.list_len(&path)),
+        match self.state.resolve(&self.pointer)? {
+            Found::At(path) if path.is_list() => Some(self.state.list_len(&path)),
             _ => None,
         }
     }
 
     /// The value there, as a `bool`, `i64`, `f64`, `String`, `Vec<u8>`, `Vec<Value>`, map, or a type of yours that
     /// can be made from a [`Value`]; `None` if there is nothing, or a value of another type.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.put("size", 7));
-    /// assert_eq!(doc.root("size").read::<f64>(), Some(7.0));
-    /// ```
     pub fn read<T: TryFrom<Value>>(&self) -> Option<T> {
         self.value()?.try_into().ok()
     }
 
     /// The text there.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "hello"));
-    /// assert_eq!(doc.root("note").text().unwrap().len(), 5);
-    /// ```
     pub fn text(&self) -> Option<&'a Text> {
-        self.doc.text(&self.pointer)
+        self.state.text(&self.pointer)
     }
 
     /// The log there.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.log("events").append("opened"));
-    /// assert_eq!(doc.root("events").log().unwrap().len(), 1);
-    /// ```
     pub fn log(&self) -> Option<&'a Log<Scalar>> {
-        self.doc.log(&self.pointer)
+        self.state.log(&self.pointer)
     }
 
     /// The tree there.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, tree::Position};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| drop(Some(tx.tree("outline").create(None, Position::Last))));
-    /// assert_eq!(doc.root("outline").tree().unwrap().walk().count(), 1);
-    /// ```
     pub fn tree(&self) -> Option<TreeView<'a>> {
-        self.doc.tree(&self.pointer)
+        TreeView::at_pointer(self.state, &self.pointer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdt_core::ReplicaId;
+    use crdt_core::tree::Position;
+
+    use crate::Doc;
+
+    #[test]
+    fn a_path_leads_to_texts_logs_and_trees() {
+        let mut doc = Doc::new(ReplicaId::from_u128(1));
+        let (top, below) = doc.transact(0, |tx| {
+            let mut map = tx.map("a/b");
+            map.text("note").insert(0, "hi");
+            map.log("chat").append("hello");
+            let top = map.tree("outline").create(None, Position::Last);
+            (top, map.tree("outline").create(Some(top), Position::Last))
+        });
+        let map = doc.root("a/b");
+        assert_eq!(map.at("note").pointer(), "/a~1b/note");
+        assert_eq!(map.at("note").text().unwrap().to_string(), "hi");
+        assert_eq!(map.at("chat").log().unwrap().len(), 1);
+        assert_eq!(map.at("outline").tree().unwrap().parent(below), Some(top));
     }
 }
