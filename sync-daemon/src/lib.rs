@@ -50,11 +50,13 @@
 //! | feature | default | enables |
 //! |---|---|---|
 //! | `cli` | yes | the `sync-daemon` program; implies `fleet` and `gateways` |
+//! | `fault-tests` | yes | the program's commands `soak` and `chaos`; implies `cli` |
 //! | `fleet` | yes | the PostgreSQL store and the Redis bus |
 //! | `gateways` | yes | Yjs and Automerge documents, and the endpoints for their clients |
 //! | `simulation` | no | simulated sockets, clocks and disks, for testing this crate |
 //!
-//! An app that only embeds a [`Peer`] can set `default-features = false`. Such a peer answers the gateway
+//! An app that only syncs can use the crate `sync-daemon-client`, which has no server. One that embeds a [`Peer`] can
+//! set `default-features = false`. Such a peer answers the gateway
 //! endpoints with status 501. It does not store, relay or acknowledge Yjs and Automerge documents, and
 //! reports each one that it is offered as [`Event::Refused`]. If its data directory already contains one,
 //! [`Peer::start`] fails and leaves the directory unchanged.

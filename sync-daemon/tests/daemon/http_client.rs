@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-use crate::common::PATIENCE;
+use crate::support::PATIENCE;
 
 /// Reports each request with the number of its connection. It answers with the status in the path, or hangs up.
 async fn serve(stream: TcpStream, number: usize, seen: mpsc::UnboundedSender<(usize, String)>) {

@@ -31,7 +31,9 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::{Parser, Subcommand};
 
-use crate::harness::{chaos, demo, soak};
+use crate::harness::demo;
+#[cfg(feature = "fault-tests")]
+use crate::harness::{chaos, soak};
 use crate::input;
 use crate::output::{self, WriteError};
 use crate::signal;
@@ -123,8 +125,10 @@ enum Command {
     /// Run a local cluster and watch it sync edits and recover from faults
     Demo(demo::DemoArgs),
     /// Test a local cluster under sustained load and random faults
+    #[cfg(feature = "fault-tests")]
     Soak(soak::SoakArgs),
     /// Test crash safety by injecting disk, network and clock faults
+    #[cfg(feature = "fault-tests")]
     Chaos(chaos::ChaosArgs),
     /// Create an editing trace for `demo` from the revisions of a file
     #[command(hide = true)]
@@ -170,7 +174,9 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Authors(command) => authors::run(command).await,
         Command::Manual(command) => manual::run(command).await,
         Command::Demo(args) => until_interrupted(demo::run(args)).await,
+        #[cfg(feature = "fault-tests")]
         Command::Soak(args) => until_interrupted(soak::run(args)).await,
+        #[cfg(feature = "fault-tests")]
         Command::Chaos(args) => until_interrupted(chaos::run(args)).await,
         Command::MakeTrace(args) => demo::make(&args),
     };
