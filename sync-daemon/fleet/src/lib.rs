@@ -24,8 +24,4 @@ mod writer;
 pub use bus::BusUrl;
 pub use database::{ImportError, Importer, StoreUrl};
 pub use member::{Member, Settings};
-
-/// The text is not a valid URL of a database or a bus. The message does not quote it, because it may contain a password.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct BadUrl(String);
+pub use url::BadUrl;

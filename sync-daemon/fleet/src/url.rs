@@ -7,8 +7,6 @@ use std::fmt;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
-use super::BadUrl;
-
 /// What is printed in the place of a password.
 const HIDDEN: &str = "***";
 /// The characters that are escaped when a part of a URL is printed.
@@ -126,3 +124,8 @@ impl fmt::Display for Url {
         Ok(())
     }
 }
+
+/// The text is not a valid URL of a database or a bus. The message does not quote it, because it may contain a password.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct BadUrl(pub(crate) String);

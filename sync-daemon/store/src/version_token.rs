@@ -21,7 +21,7 @@ pub const MAX_LISTED: usize = 16;
 ///
 /// ```
 /// use crdt::{ReplicaId, VersionVector};
-/// use sync_daemon::Token;
+/// # use sync_daemon_store::version_token::Token;
 /// let version: VersionVector = [(ReplicaId::from_u128(7), 3)].into_iter().collect();
 /// let token = Token::from(version);
 /// assert_eq!(token.to_string(), "00000000-0000-0000-0000-000000000007:3");
@@ -44,16 +44,19 @@ pub struct BadToken;
 impl Token {
     /// A token whose text is under 1 KiB. If the heads of the version do not fit, the text is a summary of it.
     /// That takes a document's whole version, since earlier events would satisfy the summary of a part.
+    #[doc(hidden)]
     pub fn short(version: VersionVector) -> Self {
         let summary = (version.heads().len() > MAX_LISTED).then(|| Summary::of(&version));
         Token { version, summary }
     }
 
     /// Whether a copy of the document with this version is recent enough for the token.
+    #[doc(hidden)]
     pub fn is_reached_by(&self, version: &VersionVector) -> bool {
         version.covers(&self.version) && self.summary.as_ref().is_none_or(|sums| sums.is_reached_by(version))
     }
 
+    #[doc(hidden)]
     pub fn is_summary(&self) -> bool {
         self.summary.is_some()
     }

@@ -23,6 +23,7 @@ mod identity;
 mod json;
 mod keys;
 mod kill;
+mod light_client;
 mod limits;
 mod maintenance;
 mod metrics;

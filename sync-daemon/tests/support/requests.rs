@@ -67,7 +67,7 @@ pub(crate) async fn try_send(
     for (name, value) in headers.iter().map(|header| header.split_once(':').unwrap()) {
         request = request.header(name, value.trim());
     }
-    let mut connection = http::Connection::new(&Default::default(), &to.to_string())?;
+    let connection = http::Connection::new(&Default::default(), &to.to_string())?;
     let answer = connection.send(request.body(Bytes::copy_from_slice(body.as_ref()))?, PATIENCE).await?;
     Ok(Reply {
         status: answer.status().as_u16(),

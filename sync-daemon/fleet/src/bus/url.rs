@@ -8,8 +8,7 @@ use sync_daemon_engine::net::tls::{self, Certificate, client_certificate};
 use sync_daemon_store::error::StartError;
 use tokio_rustls::rustls::ClientConfig;
 
-use crate::BadUrl;
-use crate::url::{self, Url};
+use crate::url::{self, BadUrl, Url};
 
 const SCHEMES: [&str; 12] = [
     "redis",
@@ -40,7 +39,7 @@ pub(super) type Login<'a> = (Option<&'a str>, &'a [u8]);
 /// to no database.
 ///
 /// ```
-/// use sync_daemon::fleet::BusUrl;
+/// # use sync_daemon_fleet::BusUrl;
 /// let url: BusUrl = "rediss://sync:secret@one.example,two.example:6380".parse()?;
 /// assert_eq!(url.to_string(), "rediss://sync:***@one.example,two.example:6380");
 /// let url: BusUrl = "redis+sentinel://one.example,two.example/mymaster?sentinel_password=secret".parse()?;

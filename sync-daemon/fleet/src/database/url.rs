@@ -12,8 +12,7 @@ use std::str::FromStr;
 
 use sync_daemon_store::error::StartError;
 
-use crate::BadUrl;
-use crate::url::Url;
+use crate::url::{BadUrl, Url};
 pub(super) use endpoint::Endpoint;
 pub(super) use settings::Settings;
 
@@ -47,6 +46,7 @@ impl StoreUrl {
     }
 
     /// How many sockets a daemon may have open to the database: its pool, a cancellation for each, and a probe.
+    #[doc(hidden)]
     pub fn max_sockets(&self) -> usize {
         self.settings().map_or(0, |settings| 2 * settings.pool_size + 1)
     }

@@ -31,28 +31,34 @@ pub struct BadCursor;
 
 impl Cursor {
     /// The cursor of a reader that has seen everything up to the change `end` of a timeline.
+    #[doc(hidden)]
     pub fn at_end(timeline: u64, end: u64) -> Self {
         Cursor { position: end, horizon: end, caught_up: end, timeline }
     }
 
     /// The cursor of a reader at `position` that came from `earlier`, when `self` was the end of the feed.
+    #[doc(hidden)]
     pub fn rewound(&self, position: u64, earlier: &Cursor) -> Self {
         let caught_up = if position == self.horizon { position } else { earlier.caught_up };
         Cursor { position, caught_up, ..*self }
     }
 
+    #[doc(hidden)]
     pub fn position(&self) -> u64 {
         self.position
     }
 
+    #[doc(hidden)]
     pub fn horizon(&self) -> u64 {
         self.horizon
     }
 
+    #[doc(hidden)]
     pub fn caught_up(&self) -> u64 {
         self.caught_up
     }
 
+    #[doc(hidden)]
     pub fn timeline(&self) -> u64 {
         self.timeline
     }
