@@ -1,4 +1,4 @@
-// The rules for the web console. Run ESLint in sync-daemon/src/api/console, with this file as its --config.
+// The rules for the web console. Run ESLint in sync-daemon/server/src/api/console, with this file as its --config.
 import js from '@eslint/js'
 import globals from 'globals'
 

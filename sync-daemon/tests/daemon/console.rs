@@ -29,7 +29,7 @@ async fn json(peer: &Peer, credentials: &Credentials, path: &str) -> Value {
 async fn every_file_of_the_console_is_served_without_a_token() {
     let peer =
         Peer::start(sync_daemon::PeerConfig { keys: Some(keys()), ..daemon("n1", &[]) }).await.unwrap();
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/api/console");
+    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("server/src/api/console");
     for file in folder.read_dir().unwrap().map(Result::unwrap) {
         let path = match file.file_name().to_str().unwrap() {
             "tsconfig.json" => continue,

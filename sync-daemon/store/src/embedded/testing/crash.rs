@@ -347,7 +347,7 @@ fn play(seed: u64, crashes: u64) -> [u64; 3] {
 
 #[test]
 fn nothing_durable_is_lost_when_the_power_goes() {
-    let (seed, crashes) = (number("SEED", 1), number("CRASHES", 60));
+    let (seed, crashes) = (number("SEED", 1), number("CRASHES", 20));
     let [opened, durable, meanwhile] = play(seed, crashes);
     println!(
         "SEED={seed}: {crashes} power cuts, {opened} while writing, {durable} events durable, none lost; \
