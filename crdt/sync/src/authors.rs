@@ -14,7 +14,7 @@ mod users;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crdt_core::authors::section;
+use crdt_core::authors::{Authors, section};
 use crdt_core::{ApplyError, Delta, ReplicaId, Span};
 
 use crate::authors::doubts::Doubts;
@@ -23,7 +23,6 @@ use crate::link::{Fault, Links};
 use crate::presence::{Presences, Update};
 use crate::{DocId, Document, Interest, LinkId, Millis, Role};
 
-pub use crdt_core::authors::{Attribution, Authors, Basis};
 pub use sender::Sender;
 pub use users::{IdUser, IdUsers};
 

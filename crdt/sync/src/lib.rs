@@ -109,8 +109,9 @@ mod test_doc;
 
 pub use access::Access;
 pub use ack_query::QueryTarget;
-pub use authors::{Attribution, Authors, Basis, Forgery, IdUser, IdUsers, Sender};
+pub use authors::{Forgery, IdUser, IdUsers, Sender};
 pub use config::{Config, Lane, Role};
+pub use crdt_core::authors::{Attribution, Authors, Basis};
 pub use doc_id::{BadDocId, DocId};
 pub use docs::offload::Offloaded;
 #[doc(hidden)]
