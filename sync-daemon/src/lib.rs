@@ -55,11 +55,10 @@
 //! | `gateways` | yes | Yjs and Automerge documents, and the endpoints for their clients |
 //! | `simulation` | no | simulated sockets, clocks and disks, for testing this crate |
 //!
-//! An app that only syncs can use the crate `sync-daemon-client`, which has no server. One that embeds a [`Peer`] can
-//! set `default-features = false`. Such a peer answers the gateway
-//! endpoints with status 501. It does not store, relay or acknowledge Yjs and Automerge documents, and
-//! reports each one that it is offered as [`Event::Refused`]. If its data directory already contains one,
-//! [`Peer::start`] fails and leaves the directory unchanged.
+//! An app that only syncs can use the crate `sync-daemon-client`, which has no server. One that embeds a [`Peer`]
+//! can set `default-features = false`. Such a peer answers the gateway endpoints with status 501. It does not store,
+//! relay or acknowledge Yjs and Automerge documents, and reports each one that it is offered as [`Event::Refused`].
+//! If its data directory already contains one, [`Peer::start`] fails and leaves the directory unchanged.
 
 mod config;
 pub mod feed;

@@ -21,7 +21,7 @@
 //! 6. Test convergence: implement `Edited` in `testkit.rs`, write the specification in
 //!    `crdt/testkit/src/own/meaning.rs`, and list the type in `crdt/kit/src/own.rs`. `crdt-fuzz fuzz NAME`
 //!    then checks every law.
-//! 7. List it in `sync-daemon/src/builtin/store.rs`, so that `get` can show it.
+//! 7. List it in `sync-daemon/services/src/builtin/store.rs`, so that `get` can show it.
 //! 8. Specify the encoding in `docs/formats.md`, and add a case to the golden tests.
 //!
 //! These steps make the type usable in a `Replica`, in a typed document and inside the maps. To offer it in a

@@ -8,7 +8,7 @@ use crdt::{ReplicaId, Span, VersionVector};
 /// How many events a receiver may fall behind before it misses some.
 pub(crate) const EVENT_BUFFER: usize = 4096;
 
-/// A notification from [`Peer::events`](sync_daemon::Peer::events).
+/// A notification from `Peer::events`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Event {
@@ -21,8 +21,8 @@ pub enum Event {
         /// The link over which they arrived, or `None` for a local edit.
         from: Option<LinkId>,
     },
-    /// A document was [deleted](sync_daemon::Peer::delete), locally or by another peer.
-    /// [`Peer::take_deleted`](sync_daemon::Peer::take_deleted) returns its last local state.
+    /// A document was deleted, locally or by another peer.
+    /// `Peer::take_deleted` returns its last local state.
     Deleted {
         /// The document.
         doc: DocId,
@@ -41,7 +41,7 @@ pub enum Event {
     },
     /// Connection rejected: a daemon denied access to this peer, its URL is wrong, or its certificate is not
     /// trusted. This peer keeps retrying, but will usually need a new token
-    /// ([`Peer::set_access_token`](sync_daemon::Peer::set_access_token)).
+    /// (`Peer::set_access_token`).
     #[doc(alias = "Rejected", alias = "Unauthorized")]
     TurnedAway {
         /// The daemon's address.
@@ -58,7 +58,7 @@ pub enum Event {
         doc: DocId,
     },
     /// A delta from a peer was rejected, and the document is unchanged. Other documents are not affected. If
-    /// the cause is that this peer was offline for too long, [`Peer::rescue`](sync_daemon::Peer::rescue) recovers
+    /// the cause is that this peer was offline for too long, `Peer::rescue` recovers
     /// its edits. Reported once for each link and document.
     ///
     /// It is also reported when a daemon does not accept this peer's edits, because of a quota, their authors or
@@ -72,7 +72,7 @@ pub enum Event {
         reason: String,
     },
     /// Clock skew: a peer sent edits whose timestamps are more than
-    /// [`PeerConfig::max_drift`](sync_daemon::PeerConfig::max_drift) ahead of this machine's clock, so one of the
+    /// `PeerConfig::max_drift` ahead of this machine's clock, so one of the
     /// two clocks is wrong. These edits, and those that depend on them, are held back until the clock catches
     /// up. Reported once for each author and document.
     #[doc(alias = "ClockSkew")]
@@ -112,7 +112,7 @@ pub enum Event {
         value: Option<Vec<u8>>,
     },
     /// A document's old history and deleted content were dropped from this peer, because their
-    /// [retention period](sync_daemon::PeerOptions::retention) has ended. Its content and version are unchanged.
+    /// retention period has ended. Its content and version are unchanged.
     Trimmed {
         /// The document.
         doc: DocId,

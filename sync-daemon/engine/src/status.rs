@@ -136,7 +136,7 @@ pub enum Phase {
 
 /// The sync state of a peer, for an app to show to its user.
 ///
-/// The numbers count edits: one for each call of [`Peer::transact`](sync_daemon::Peer::transact) or [`Peer::edit`](sync_daemon::Peer::edit),
+/// The numbers count edits: one for each call of `Peer::transact` or `Peer::edit`,
 /// however much it wrote, unless that was nothing. An app with a store counts the same after a restart; if it was killed, its edits
 /// of a document during the last second count as one. A daemon does not know where edits end: it counts one for each document and
 /// author.
@@ -165,7 +165,7 @@ pub struct Progress {
     /// the number is also right after a restart offline.
     pub unsynced: u64,
     /// How many of the unsynced edits cannot be sent, because no linked daemon carries their documents. They
-    /// stay on this peer until one does. The error of [`Peer::wait_synced`](sync_daemon::Peer::wait_synced) says
+    /// stay on this peer until one does. The error of `Peer::wait_synced` says
     /// what the daemons carry.
     pub stranded: u64,
     /// Edits here that are not known to be on any disk, neither this peer's own nor that of a linked peer. A client does not

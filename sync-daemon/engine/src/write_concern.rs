@@ -10,7 +10,7 @@ use crdt::ReplicaId;
 /// which errs on the safe side.
 ///
 /// [`N`](Self::N) counts daemons anywhere in the network. The others count the daemons that this peer is linked to, unless it knows how
-/// many the whole network has: [`PeerConfig::cluster_size`](sync_daemon::PeerConfig::cluster_size).
+/// many the whole network has: `PeerConfig::cluster_size`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum WriteConcern {
     /// In this peer's memory.

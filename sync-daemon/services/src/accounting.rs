@@ -77,7 +77,7 @@ impl Accountant {
         self.0.documents.store()
     }
 
-    /// Replaces the [quotas](sync_daemon::PeerOptions::quotas), and counts the documents that they limit. Nothing is
+    /// Replaces the quotas, and counts the documents that they limit. Nothing is
     /// removed from an account that is above its new quota, and open connections stay.
     pub async fn set_quotas(&self, quotas: Vec<Quota>) -> Result<(), PeerError> {
         self.apply_quotas(&quotas, true).await

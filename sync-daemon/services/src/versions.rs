@@ -106,7 +106,7 @@ pub enum Reason {
     BeforeRestore,
 }
 
-/// Which versions [`Peer::list_versions`](sync_daemon::Peer::list_versions) lists. The default asks for the newest
+/// Which versions `Peer::list_versions` lists. The default asks for the newest
 /// hundred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

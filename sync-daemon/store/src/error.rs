@@ -89,7 +89,7 @@ pub enum StartError {
         /// What is wrong. It never contains a password.
         reason: String,
     },
-    /// The [decider](sync_daemon::PeerOptions::decider) is not valid, or does not fit the other settings.
+    /// The decider is not valid, or does not fit the other settings.
     #[error("{reason}")]
     Decider {
         /// What is wrong.
@@ -114,13 +114,13 @@ pub enum PeerError {
     #[error(transparent)]
     Edit(#[from] crdt::doc::EditError),
     /// No daemon that this peer is linked to carries the document. Edits stay here and count as
-    /// [unsynced](sync_daemon::Progress::unsynced) until one does.
+    /// unsynced until one does.
     #[error("no linked daemon carries this document (they carry {carried}); edits to it stay on this peer")]
     NotCarried {
         /// What these daemons carry.
         carried: String,
     },
-    /// This peer may read the document but not write to it. Edits stay here and count as [unsynced](sync_daemon::Progress::unsynced)
+    /// This peer may read the document but not write to it. Edits stay here and count as unsynced
     /// until it may.
     #[error(
         "this peer may not write to this document (it may write to {writable}), because its access token does not allow it or the daemon is read-only; its edits stay on this peer"
@@ -154,7 +154,7 @@ pub enum PeerError {
     #[error(transparent)]
     Type(#[from] crdt::typed::TypeError),
     /// The linked daemons have a document of this name with another kind or type, which
-    /// [`Event::Refused`](sync_daemon::Event::Refused) names. The local document and its edits stay here.
+    /// `Event::Refused` names. The local document and its edits stay here.
     #[error("the daemon has a document of this name with another type; the local edits stay on this peer")]
     Incompatible,
     /// The linked daemons do not accept this app's edits, because of a quota, their authors or their timestamps.
@@ -173,10 +173,10 @@ pub enum PeerError {
     /// An edit was refused, because its lease is not held under its fencing number.
     #[error("the lease has expired or has another fencing number; nothing was written")]
     Fenced,
-    /// An edit was refused, because the document does not have the version in its [`Condition`](sync_daemon::Condition).
+    /// An edit was refused, because the document does not have the version in its `Condition`.
     #[error("the document does not have the required version; nothing was written")]
     OtherVersion,
-    /// The call needs a peer that [decides](sync_daemon::Peer::decides); nothing was done.
+    /// The call needs a peer that decides; nothing was done.
     #[error(
         "this peer does not decide conditional writes and linearizable reads: use the HTTP API of a member of a fleet, \
          of a single daemon, or of the decider of a mesh"

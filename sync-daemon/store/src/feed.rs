@@ -11,7 +11,7 @@ use crate::version_token::Token as VersionToken;
 
 pub use cursor::{BadCursor, Cursor};
 
-/// Which changes [`Peer::changes`] returns. The default asks for the first hundred.
+/// Which changes `Peer::changes` returns. The default asks for the first hundred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChangeQuery {
@@ -70,7 +70,7 @@ pub struct Change {
     /// What happened to the document.
     pub change: ChangeKind,
     /// The version that is on disk. A read at any daemon can [wait for it](Peer::wait_for_token). Its text is
-    /// under 1 KiB, but [`Peer::changes`] returns it with the whole [`version`](VersionToken::version).
+    /// under 1 KiB, but `Peer::changes` returns it with the whole [`version`](VersionToken::version).
     #[serde(with = "as_text")]
     pub version: VersionToken,
     /// Where to continue after this change.

@@ -7,7 +7,7 @@ pub const LANES: usize = Lane::COUNT as usize;
 
 /// The lane of a document: the last byte of each message about it.
 ///
-/// Only a program that implements the protocol itself needs this; a [`Peer`](sync_daemon::Peer) handles lanes on its own. It is
+/// Only a program that implements the protocol itself needs this; a `Peer` handles lanes on its own. It is
 /// [`Lane::of`] with eight lanes.
 ///
 /// ```

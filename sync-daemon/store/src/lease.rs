@@ -1,7 +1,7 @@
 //! A lease as a side record, which changes by compare-and-set and expires by the store's clock.
 //!
 //! The value is the fencing number and the time of expiry in milliseconds, each as eight big-endian bytes, and then the
-//! holder. `fleet/database/schema.sql` reads the first two. A record is never removed, so that its number only grows.
+//! holder. The fleet's `schema.sql` reads the first two. A record is never removed, so that its number only grows.
 
 pub mod floor;
 

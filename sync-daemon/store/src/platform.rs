@@ -1,7 +1,7 @@
 //! What a peer needs from its machine: sockets, directories, time and unique ids.
 //!
 //! With the `simulation` feature these belong to a simulated machine, and so does the disk
-//! (`store/testing/sim_disk.rs`).
+//! (`embedded/testing/sim_disk.rs`).
 
 pub mod fs;
 #[cfg(feature = "simulation")]
@@ -101,7 +101,7 @@ pub fn new_daemon(store: u64) -> ReplicaId {
     ReplicaId::from_u128(u128::from(store) << 64 | u128::from(new_number()))
 }
 
-/// The site id of a peer with this store: see [`Peer::site`](sync_daemon::Peer::site).
+/// The site id of a peer with this store: see `Peer::site`.
 pub fn site(store: u64) -> ReplicaId {
     ReplicaId::from_u128(u128::from(store) << 64)
 }

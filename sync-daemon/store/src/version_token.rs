@@ -15,8 +15,8 @@ pub const MAX_LISTED: usize = 16;
 
 /// A version token: the version of a document as text, for read-your-writes consistency.
 ///
-/// A writer gets one from [`Written::token`](sync_daemon::Written::token) and passes it to a reader, which can then
-/// wait until its own copy includes that write. It is not an [`AccessToken`](sync_daemon::AccessToken), and is also
+/// A writer gets one from `Written::token` and passes it to a reader, which can then
+/// wait until its own copy includes that write. It is not an `AccessToken`, and is also
 /// exported as `VersionToken`.
 ///
 /// ```
@@ -66,7 +66,7 @@ impl Token {
     ///
     /// For a document with many writers, the HTTP API and webhooks send a summary, which starts with `sum.`. A token
     /// that was parsed from one has an empty version, so wait for it with
-    /// [`Peer::wait_for_token`](sync_daemon::Peer::wait_for_token).
+    /// `Peer::wait_for_token`.
     pub fn version(&self) -> &VersionVector {
         &self.version
     }

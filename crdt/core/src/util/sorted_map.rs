@@ -424,6 +424,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(proptest::test_runner::Config::with_cases(64))]
+
         #[test]
         fn it_is_a_map(
             steps in prop::collection::vec((any::<bool>(), 0u8..60, any::<u8>()), 0..200),

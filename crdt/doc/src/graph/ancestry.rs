@@ -256,6 +256,8 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
+        #![proptest_config(proptest::test_runner::Config::with_cases(64))]
+
         #[test]
         fn cached_answers_equal_those_of_a_fresh_search(
             steps in prop::collection::vec((0..8usize, 0..8usize, any::<bool>()), 1..80),

@@ -14,7 +14,7 @@ use crate::documents::Documents;
 use crate::lane::driver::Driver;
 use crate::status;
 
-/// Which documents [`Peer::list_docs`] lists. The default asks for the first hundred.
+/// Which documents `Peer::list_docs` lists. The default asks for the first hundred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DocQuery {

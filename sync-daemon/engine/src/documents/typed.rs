@@ -160,7 +160,8 @@ impl Documents {
     }
 }
 
-/// Follows the value of a typed document; see [`Peer::observe`]. It keeps its peer running, like a clone of it.
+/// Follows the value of a typed document; see `observe`. One from a `Peer` or a `Client` keeps that running, like a
+/// clone of it.
 pub struct Observer<R> {
     documents: Documents,
     /// What keeps the peer running.
@@ -185,7 +186,7 @@ impl<R: Send + 'static> Observer<R> {
     /// arrive while the caller is busy are reported together. This method is cancel safe.
     ///
     /// # Errors
-    /// Those of [`Peer::view`], and [`OpenError::Deleted`] once the document is deleted.
+    /// Those of `Peer::view`, and [`OpenError::Deleted`] once the document is deleted.
     pub async fn next(&mut self) -> Result<R, PeerError> {
         loop {
             // The document is read after this point, so earlier events need no attention.

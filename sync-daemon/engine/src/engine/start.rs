@@ -201,8 +201,8 @@ impl Engine {
         launch.start(backend, String::new()).await
     }
 
-    /// Applies [`PeerOptions::strict_authors`](sync_daemon::PeerOptions::strict_authors) and
-    /// [`PeerOptions::allow_relay`](sync_daemon::PeerOptions::allow_relay) to all lanes.
+    /// Applies `PeerOptions::strict_authors` and
+    /// `PeerOptions::allow_relay` to all lanes.
     async fn set_author_rules(&self, settings: &Settings) {
         let docs = |prefixes: &[String]| Interest { prefixes: prefixes.to_vec(), names: Vec::new() };
         let (strict, relayable) = (docs(&settings.strict_authors), docs(&settings.allow_relay));

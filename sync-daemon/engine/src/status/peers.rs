@@ -8,7 +8,7 @@ use sync_daemon_store::platform;
 
 use crate::metrics::backlog::Lag;
 
-/// One of the [peers to stay connected to](sync_daemon::PeerConfig::peers).
+/// One of the peers to stay connected to.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PeerStatus {

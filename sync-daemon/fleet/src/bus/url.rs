@@ -51,7 +51,7 @@ pub struct BusUrl(Url);
 
 impl BusUrl {
     /// Checks the certificates that a connection would use, without connecting.
-    /// `authority` is [`Credentials::authority`](sync_daemon::Credentials::authority).
+    /// `authority` is `Credentials::authority`.
     ///
     /// # Errors
     /// One of them cannot be used.

@@ -34,7 +34,7 @@ pub struct StoreUrl(Url);
 
 impl StoreUrl {
     /// Checks the environment variables and the certificates that a connection would use, without connecting.
-    /// `authority` is [`Credentials::authority`](sync_daemon::Credentials::authority).
+    /// `authority` is `Credentials::authority`.
     ///
     /// # Errors
     /// One of them cannot be used.

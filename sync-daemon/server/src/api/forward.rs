@@ -1,4 +1,4 @@
-//! Takes strong requests to the daemon that [decides](sync_daemon::Peer::decides) them. So the handlers see a request for a
+//! Takes strong requests to the daemon that decides them. So the handlers see a request for a
 //! lease, a conditional or fenced write, or a linearizable read only at that daemon.
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `GET /v1/status`: the peer's [`Status`](sync_daemon::Status) as JSON.
+//! `GET /v1/status`: the peer's `Status` as JSON.
 
 use sync_daemon_engine::net::budget::Budget;
 use sync_daemon_engine::status::{DEFAULT_LISTED, MAX_LISTED};

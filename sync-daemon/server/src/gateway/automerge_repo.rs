@@ -439,13 +439,10 @@ impl Client {
 
     /// Tells the app why its changes to a document are refused, or that they no longer are.
     async fn notify(&mut self, session: &Session, doc: &DocId, reason: Option<&str>) {
-        let notice = Some(self.notices.next(self.documents.id(), doc, reason));
+        let notice = self.notices.next(self.documents.id(), doc, reason);
         // The session does not know a document beyond the limit of open ones.
-        if let Some(message) =
-            notice.map(|notice| session.pass_on(&notice).unwrap_or_else(|| notice.encode()))
-        {
-            self.tell(message, None).await;
-        }
+        let message = session.pass_on(&notice).unwrap_or_else(|| notice.encode());
+        self.tell(message, None).await;
     }
 
     /// After an exchange: protects the client's actor, and sees to the changes that wait.

@@ -6,7 +6,7 @@ use std::time::Duration;
 /// The longest [clock leeway](AuthOptions::clock_leeway).
 pub(super) const MAX_LEEWAY: Duration = Duration::from_secs(3_600);
 
-/// Settings for authentication besides [`PeerConfig::keys`](sync_daemon::PeerConfig::keys), with which they can be combined.
+/// Settings for authentication besides `PeerConfig::keys`, with which they can be combined.
 ///
 /// ```
 /// use sync_daemon::{Jwks, PeerOptions};

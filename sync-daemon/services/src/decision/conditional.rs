@@ -18,7 +18,7 @@ use crate::decision::linearizable::read_stored;
 /// How long a call waits for the database of a fleet.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What [`Peer::transact_if`] requires. The default requires nothing.
+/// What `Peer::transact_if` requires. The default requires nothing.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct Condition {

@@ -16,7 +16,7 @@ const IN_MESH: &str = "leases, conditional writes and linearizable reads need on
      with `--decider URL`";
 const WITHOUT_DAEMON: &str = "this app has no daemon that could decide";
 
-/// The daemon that decides strong operations in a mesh, for [`PeerOptions::decider`].
+/// The daemon that decides strong operations in a mesh, for `PeerOptions::decider`.
 ///
 /// ```
 /// use sync_daemon::lease::Decider;

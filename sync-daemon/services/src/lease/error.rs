@@ -18,7 +18,7 @@ pub enum LeaseError {
     /// The name, the holder or the time limit is not valid.
     #[error("{0}")]
     Invalid(String),
-    /// No daemon [decides](sync_daemon::Peer::decides).
+    /// No daemon decides.
     #[error("{0}")]
     NoDecider(String),
     /// The deciding daemon keeps nothing on disk, so its fencing numbers would repeat after a restart.

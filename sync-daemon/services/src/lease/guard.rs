@@ -17,7 +17,7 @@ use crate::http_client::daemon::DaemonClient;
 /// The part of a lease that its holder relies on. The rest allows for a store whose clock runs faster.
 const TRUSTED_SHARE: f64 = 0.99;
 
-/// A lease that is renewed whenever a third of its time has passed. [`Peer::hold_lease`](sync_daemon::Peer::hold_lease)
+/// A lease that is renewed whenever a third of its time has passed. `Peer::hold_lease`
 /// returns it.
 ///
 /// Dropping the guard releases the lease in the background. The guard does not keep its peer running.
@@ -120,7 +120,7 @@ impl LeaseGuard {
     /// Releases the lease, and waits for the result.
     ///
     /// # Errors
-    /// As [`Peer::release_lease`](sync_daemon::Peer::release_lease). The lease then expires by itself.
+    /// As `Peer::release_lease`. The lease then expires by itself.
     pub async fn release(mut self) -> Result<(), LeaseError> {
         match self.begin_release() {
             Some(release) => release.await,

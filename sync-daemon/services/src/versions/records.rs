@@ -8,7 +8,7 @@
 //! | `r DOC 0` | in a shared store, a random number that changes with the other records of the document |
 //!
 //! Quotas scan only the first section, retention only the second, and no scan reads a snapshot.
-//! `fleet/database/services.sql` reads the state and the size in the first section.
+//! The fleet's `services.sql` reads the state and the size in the first section.
 
 use std::collections::BTreeSet;
 

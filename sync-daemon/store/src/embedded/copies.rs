@@ -1,5 +1,5 @@
 //! [`Copies`]: the other running daemons whose data directory is a copy of this one's, so that they have the same
-//! store id. This is the logic; `peer/copies.rs` drives it.
+//! store id. This is the logic; `engine/copies.rs` of the engine drives it.
 //!
 //! A linked daemon with this store id is a copy. To find those further away, daemons broadcast *beacons*. A beacon
 //! with this store id might also be a late one from before a restart. So a daemon answers it with the sender's

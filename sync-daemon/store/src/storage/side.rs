@@ -9,7 +9,7 @@ pub enum Space {
     Idempotency = 1,
     /// Saved versions of documents.
     Versions = 2,
-    /// The [leases](sync_daemon::lease) of users.
+    /// The leases of users.
     Leases = 3,
     /// The leases with which daemons on one store decide who does a job.
     Roles = 4,
@@ -17,7 +17,7 @@ pub enum Space {
     Auth = 5,
     /// What the daemons on a shared store tell each other for quotas.
     Quotas = 6,
-    /// The clock, the time marks and the notices of [retention](sync_daemon::retention), in a shared store.
+    /// The clock, the time marks and the notices of retention, in a shared store.
     Retention = 7,
     /// The [uptime](crate::uptime) of the store.
     Clock = 8,

@@ -1,4 +1,4 @@
-//! [`Trimming`]: what [retention](sync_daemon::retention) and the erasing of deleted Yjs content need from a shared store.
+//! [`Trimming`]: what retention and the erasing of deleted Yjs content need from a shared store.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

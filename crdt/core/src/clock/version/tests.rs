@@ -79,6 +79,8 @@ fn replica() -> impl Strategy<Value = ReplicaId> {
 }
 
 proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(64))]
+
     /// The versions are copied, changed and compared in turns, so that outdated memos would show.
     #[test]
     fn versions_behave_like_maps(

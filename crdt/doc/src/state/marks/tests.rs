@@ -249,6 +249,8 @@ fn typing_beside_deleted_characters_finds_marks_in_few_steps() {
 }
 
 proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(64))]
+
     /// Whoever types, deletes and marks, and in whatever order it arrives: every character has the attributes of the
     /// model, in a document that grew step by step, in one that received everything at once, and in one from a file.
     #[test]

@@ -163,7 +163,7 @@ impl Lag {
         }
     }
 
-    /// Takes note of an output of the node. Apps do not measure lag, because [`Progress`](sync_daemon::Progress) tells them more.
+    /// Takes note of an output of the node. Apps do not measure lag, because `Progress` tells them more.
     pub(super) fn track(&mut self, node: &Node, connections: &Connections, output: &Output) {
         if let Output::Hello { link, peer } = output
             && let Some(wire) = connections.wire(*link)
