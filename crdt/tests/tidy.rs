@@ -84,8 +84,10 @@ fn error_types_are_open() {
     let mut count = 0;
     each_source(&top().join("crdt"), &mut |path, text| {
         for error in text.lines().filter_map(|line| line.strip_prefix("messages! { ")?.split(' ').next()) {
-            let is_it =
-                |line: &&str| line.starts_with("pub ") && line.split([' ', ';', '(']).nth(2) == Some(error);
+            let is_it = |line: &&str| {
+                let words: Vec<&str> = line.split([' ', ';', '(']).take(3).collect();
+                words == ["pub", "enum", error] || words == ["pub", "struct", error]
+            };
             let mut upwards = text.lines().rev().skip_while(|line| !is_it(line));
             if upwards.next().is_some() {
                 let mut attributes = upwards.take_while(|line| line.starts_with("#["));
