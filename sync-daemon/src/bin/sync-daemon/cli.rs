@@ -1,4 +1,4 @@
-//! The command line: subcommands, exit codes, and dispatch to the module that implements each command.
+//! The command line: subcommands, and dispatch to the module that implements each command.
 
 mod access;
 mod authors;
@@ -26,35 +26,19 @@ mod versions;
 mod watch;
 mod write;
 
-use std::time::Duration;
-
 use anyhow::bail;
 use clap::{Parser, Subcommand};
 
+use crate::exit_code::{
+    CLOSED_PIPE, FAILED, INTERRUPTED, NOT_CONVERGED, SUCCESS, UNREACHABLE, USAGE, WRITE_NOT_RECEIVED,
+};
 use crate::harness::demo;
 #[cfg(feature = "fault-tests")]
 use crate::harness::{chaos, soak};
-use crate::input;
+use crate::input::{self, duration};
 use crate::output::{self, WriteError};
 use crate::signal;
 use client::Unreachable;
-
-/// The command succeeded.
-pub(crate) const SUCCESS: u8 = 0;
-/// The command failed and printed an error.
-pub(crate) const FAILED: u8 = 1;
-/// The command line is invalid.
-const USAGE: u8 = 2;
-/// The daemons have not converged, or not all of them could be compared.
-pub(crate) const NOT_CONVERGED: u8 = 3;
-/// The daemon cannot be reached.
-const UNREACHABLE: u8 = 4;
-/// A write was not confirmed in time: not on enough disks, or not where `get --covers` waited for it.
-const WRITE_NOT_RECEIVED: u8 = 5;
-/// A second signal cut the daemon's shutdown short. Shells report the same code for SIGINT.
-const INTERRUPTED: u8 = 130;
-/// Standard output is a pipe that was closed. Shells report the same code for SIGPIPE.
-const CLOSED_PIPE: u8 = 141;
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -133,21 +117,6 @@ enum Command {
     /// Create an editing trace for `demo` from the revisions of a file
     #[command(hide = true)]
     MakeTrace(demo::MakeArgs),
-}
-
-/// Parses a duration such as 500ms, 30s or 10m.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let units = [("ms", 0.001), ("s", 1.0), ("m", 60.0), ("h", 3_600.0), ("d", 86_400.0)];
-    let seconds = units.into_iter().find_map(|(unit, seconds)| {
-        let n: f64 = text.strip_suffix(unit)?.parse().ok()?;
-        Some(n * seconds)
-    });
-    let duration = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    duration.ok_or_else(|| {
-        format!(
-            "{text:?} is not a duration: expected a number and a unit, such as 500ms, 30s, 10m, 2h or 30d"
-        )
-    })
 }
 
 /// Runs a command and returns its exit code.

@@ -6,6 +6,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod cli;
+mod exit_code;
 mod harness;
 mod input;
 mod output;
@@ -31,7 +32,7 @@ fn main() -> ExitCode {
         Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
         Err(error) => {
             output::errln!("error: cannot start the main thread: {error}");
-            ExitCode::from(cli::FAILED)
+            ExitCode::from(exit_code::FAILED)
         }
     }
 }
@@ -45,7 +46,7 @@ fn run() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => {
             output::errln!("error: cannot start the async runtime: {error}");
-            return ExitCode::from(cli::FAILED);
+            return ExitCode::from(exit_code::FAILED);
         }
     };
     let code = runtime.block_on(cli::run(args));

@@ -155,7 +155,7 @@ pub(crate) async fn run(args: ChaosArgs) -> anyhow::Result<u8> {
         output::json(&rows)?;
     }
     let good = rows.iter().all(|row| row.tally.failures.is_empty());
-    Ok(if good { crate::cli::SUCCESS } else { crate::cli::FAILED })
+    Ok(if good { crate::exit_code::SUCCESS } else { crate::exit_code::FAILED })
 }
 
 fn print_row(row: &Row) -> Result<(), WriteError> {

@@ -176,7 +176,7 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
     } else {
         summary.print()?;
     }
-    Ok(if summary.converged { crate::cli::SUCCESS } else { crate::cli::NOT_CONVERGED })
+    Ok(if summary.converged { crate::exit_code::SUCCESS } else { crate::exit_code::NOT_CONVERGED })
 }
 
 /// The default script cuts the link between n1 and n2; in a graph without that link, the first one.

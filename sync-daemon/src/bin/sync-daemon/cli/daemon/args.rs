@@ -229,7 +229,7 @@ fn listen_address(text: &str) -> Result<SocketAddr, String> {
 
 /// Parses a duration, where zero needs no unit.
 pub(super) fn pause(text: &str) -> Result<Duration, String> {
-    if text == "0" { Ok(Duration::ZERO) } else { crate::cli::duration(text) }
+    if text == "0" { Ok(Duration::ZERO) } else { crate::input::duration(text) }
 }
 
 /// Parses a prefix and its retention period, such as `notes/=30d`.
@@ -237,7 +237,7 @@ fn retention(text: &str) -> Result<(String, Duration), String> {
     let (names, period) = text.rsplit_once('=').ok_or("expected PREFIX=PERIOD, such as notes/=30d")?;
     let names = prefix_or_all(names)?;
     let period =
-        if period.trim() == "forever" { Duration::MAX } else { crate::cli::duration(period.trim())? };
+        if period.trim() == "forever" { Duration::MAX } else { crate::input::duration(period.trim())? };
     Ok((names, period))
 }
 

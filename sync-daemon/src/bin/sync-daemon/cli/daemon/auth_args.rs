@@ -86,7 +86,7 @@ fn source(text: &str) -> anyhow::Result<Jwks> {
 
 /// A duration, or a number of seconds, as JWT libraries take it.
 fn leeway(text: &str) -> Result<Duration, String> {
-    text.parse().map(Duration::from_secs).or_else(|_| crate::cli::duration(text))
+    text.parse().map(Duration::from_secs).or_else(|_| crate::input::duration(text))
 }
 
 /// What a client needs to get in, for the startup banner. `None` if it needs nothing.

@@ -16,7 +16,7 @@ use rustix::process::{self, Pid, Signal};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{self, SignalKind};
 
-use crate::cli::SUCCESS;
+use crate::exit_code::SUCCESS;
 use crate::output::errln;
 
 /// How often a job that was told to stop is checked.

@@ -48,7 +48,7 @@ pub(crate) fn make(args: &MakeArgs) -> anyhow::Result<u8> {
     serde_json::to_writer(&mut gz, &trace)?;
     gz.finish()?;
     crate::output::outln!("wrote {count} transactions to {}", args.out.display())?;
-    Ok(crate::cli::SUCCESS)
+    Ok(crate::exit_code::SUCCESS)
 }
 
 fn type_over(before: &str, after: &str, txns: &mut Vec<(usize, usize, String)>) {

@@ -237,11 +237,11 @@ impl Report {
 
     pub(super) fn exit_code(&self) -> u8 {
         match self {
-            Report { settled_after_seconds: None, .. } => crate::cli::NOT_CONVERGED,
+            Report { settled_after_seconds: None, .. } => crate::exit_code::NOT_CONVERGED,
             Report { missing, memory_grew, .. } if !missing.is_empty() || *memory_grew == Some(true) => {
-                crate::cli::FAILED
+                crate::exit_code::FAILED
             }
-            _ => crate::cli::SUCCESS,
+            _ => crate::exit_code::SUCCESS,
         }
     }
 }
