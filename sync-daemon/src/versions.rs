@@ -13,21 +13,21 @@
 //! let peer = Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("daemon") }).await?;
 //! let note = "notes/a".parse()?;
 //! peer.transact(&note, |tx| tx.put("title", "Plan")).await?;
-//! peer.create(&note, "draft").await?;
+//! peer.create_version(&note, "draft").await?;
 //! peer.transact(&note, |tx| tx.put("title", "Oops")).await?;
 //!
-//! let patch = peer.compare(&note, "draft", None, View::Plain).await?;
+//! let patch = peer.compare_versions(&note, "draft", None, View::Plain).await?;
 //! assert_eq!(patch.to_string(), r#"[{"op":"replace","path":"/title","value":"Oops"}]"#);
 //!
-//! let restored = peer.restore(&note, "draft").await?;
+//! let restored = peer.restore_version(&note, "draft").await?;
 //! assert_eq!(peer.read(&note, |doc| doc.get("/title")).await?, Some(Some("Plan".into())));
 //!
 //! // The state before the restore was saved as a version too.
 //! let undo = restored.value.expect("the restore has changed the document");
-//! assert_eq!(peer.read(&note, &undo.id).await?.value().to_string(), r#"{"title":"Oops"}"#);
+//! assert_eq!(peer.read_version(&note, &undo.id).await?.value().to_string(), r#"{"title":"Oops"}"#);
 //!
-//! peer.delete(&note, "draft").await?;
-//! assert_eq!(peer.list(&note, &VersionQuery::default()).await?.versions, [undo]);
+//! peer.delete_version(&note, "draft").await?;
+//! assert_eq!(peer.list_versions(&note, &VersionQuery::default()).await?.versions, [undo]);
 //! # peer.shutdown().await;
 //! # Ok(())
 //! # }

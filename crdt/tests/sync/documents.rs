@@ -34,7 +34,7 @@ impl Host for Disks {
                 Output::Store { doc, kind, delta } => {
                     self.disks[n].stored.push((doc, kind, Delta::clone(&delta)))
                 }
-                Output::Acked { version, .. } => _ = self.acked.merge(&version),
+                Output::Acked { version, .. } => self.acked.merge(&version),
                 _ => {}
             }
         }

@@ -16,9 +16,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use crdt::sync::{DocId, Interest, Lane, LinkId, Millis};
+use crdt::sync::{Interest, Lane, LinkId, Millis};
 use sync_daemon_store::error::PeerError;
-use sync_daemon_store::lanes::{LANES, lane};
+use sync_daemon_store::lanes::LANES;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::lane::driver::{Command, Driver, Work};
@@ -86,10 +86,6 @@ impl Lanes {
     #[cfg(test)]
     pub(crate) fn room(&self, number: usize) -> usize {
         self.0.room.get(number).map_or(0, |room| room.available_permits())
-    }
-
-    pub(crate) fn of(&self, doc: &DocId) -> Option<&mpsc::Sender<Command>> {
-        self.get(usize::from(lane(doc)))
     }
 
     pub fn get(&self, number: usize) -> Option<&mpsc::Sender<Command>> {

@@ -6,20 +6,14 @@
 #![allow(missing_docs, missing_debug_implementations)] // most items are public only for the crates above
 
 mod bus;
-mod compactor;
 mod database;
-mod feed;
 mod health;
 #[cfg(feature = "local")]
 pub mod local;
 mod member;
 mod message;
 mod relay;
-mod services;
-mod standby;
-mod storage;
 mod url;
-mod writer;
 
 pub use bus::BusUrl;
 pub use database::{ImportError, Importer, StoreUrl};

@@ -1,5 +1,12 @@
 //! [`Member`]: one daemon's part in a fleet, from joining it to leaving it.
 
+mod compactor;
+mod feed;
+mod services;
+mod standby;
+mod storage;
+mod writer;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,14 +24,14 @@ use sync_daemon_store::storage::{Guard, Record};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::compactor::{self, Compactor};
 use super::database::{Database, Epoch};
-use super::feed::{self, FeedEnd};
 use super::health::Health;
 use super::relay::Relay;
-use super::standby::{self, Leadership};
-use super::writer::{self, Task};
 use super::{BusUrl, StoreUrl};
+use compactor::Compactor;
+use feed::FeedEnd;
+use standby::Leadership;
+use writer::Task;
 
 /// How many bytes of deltas may wait for the database in each lane. Beyond that, the lane stops taking edits.
 const QUEUE_BYTES: usize = 16 << 20;
@@ -49,19 +56,19 @@ pub struct Settings<'a> {
 
 /// What the tasks of a member share.
 #[derive(Debug)]
-pub(super) struct Parts {
+struct Parts {
     /// The id of this daemon as a writer and on the bus. It is new at each start.
-    pub(super) own: u64,
-    pub(super) database: Database,
-    pub(super) relay: Relay,
-    pub(super) health: Health,
-    pub(super) feed: FeedEnd,
-    pub(super) compactor: Compactor,
+    own: u64,
+    database: Database,
+    relay: Relay,
+    health: Health,
+    feed: FeedEnd,
+    compactor: Compactor,
     /// `None` with a bus.
-    pub(super) leadership: Option<Leadership>,
-    pub(super) metrics: Metrics,
+    leadership: Option<Leadership>,
+    metrics: Metrics,
     /// Whether the daemon has stopped with deltas that it could not commit.
-    pub(super) has_dropped_edits: AtomicBool,
+    has_dropped_edits: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -131,20 +138,20 @@ impl Member {
         self.parts.database.id()
     }
 
-    pub(super) fn parts(&self) -> &Parts {
+    fn parts(&self) -> &Parts {
         &self.parts
     }
 
-    pub(super) fn reconnect(&self) -> &watch::Sender<()> {
+    fn reconnect(&self) -> &watch::Sender<()> {
         &self.reconnect
     }
 
-    pub(super) fn read_failures(&self) -> MutexGuard<'_, BTreeMap<DocId, String>> {
+    fn read_failures(&self) -> MutexGuard<'_, BTreeMap<DocId, String>> {
         self.read_failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Queues a delta. Waits while the queue of its lane is full.
-    pub(super) async fn queue_delta(&self, record: Record, guard: Option<Box<Guard>>, after: Predecessor) {
+    async fn queue_delta(&self, record: Record, guard: Option<Box<Guard>>, after: Predecessor) {
         let bytes = (record.delta.body.len() + RECORD_OVERHEAD).min(QUEUE_BYTES) as u32;
         if let Ok(permit) = self.room_for(&record.doc).acquire_many_owned(bytes).await {
             // The writer ends only when the peer stops, and then nothing more is acknowledged.
@@ -156,16 +163,16 @@ impl Member {
         Arc::clone(&self.room[usize::from(lane(doc))])
     }
 
-    pub(super) fn queue(&self, task: Task) -> Result<(), PeerError> {
+    fn queue(&self, task: Task) -> Result<(), PeerError> {
         self.queue.send(task).map_err(|_| PeerError::Stopped)
     }
 
-    pub(super) fn mark_closing(&self) {
+    fn mark_closing(&self) {
         self.is_closing.send_replace(true);
     }
 
     /// Commits what is queued, hands over to a standby, and closes the connections.
-    pub(super) async fn leave(&self) {
+    async fn leave(&self) {
         let Some((writer, mut others)) = self.tasks.lock().unwrap_or_else(PoisonError::into_inner).take()
         else {
             return;

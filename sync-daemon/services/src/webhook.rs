@@ -44,7 +44,7 @@ use sender::Source;
 /// webhook.include_content = true;
 ///
 /// let mut options = PeerOptions::default();
-/// all.push(webhook);
+/// options.webhooks.push(webhook);
 /// # Ok::<(), sync_daemon::webhook::BadWebhook>(())
 /// ```
 #[derive(Clone, Debug)]

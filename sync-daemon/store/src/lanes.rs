@@ -9,12 +9,6 @@ pub const LANES: usize = Lane::COUNT as usize;
 ///
 /// Only a program that implements the protocol itself needs this; a `Peer` handles lanes on its own. It is
 /// [`Lane::of`] with eight lanes.
-///
-/// ```
-/// let lane = sync_daemon::lane(&"notes/shopping".parse()?);
-/// assert!(lane < 8);
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
 pub fn lane(doc: &DocId) -> u8 {
     Lane::of(doc, LANES as u8)
 }

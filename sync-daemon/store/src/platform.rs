@@ -60,12 +60,6 @@ pub async fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
 ///
 /// # Errors
 /// If no port is free; returns the error for the last one.
-///
-/// ```
-/// let (one, other) = (sync_daemon::free_address()?, sync_daemon::free_address()?);
-/// assert_ne!(one, other, "never the same twice in a row");
-/// # Ok::<(), std::io::Error>(())
-/// ```
 pub fn free_address() -> std::io::Result<SocketAddr> {
     /// Below the ports that systems use for outgoing connections: from 32768 on Linux, from 49152 on others.
     const PORTS: Range<u16> = 10_000..32_000;

@@ -21,6 +21,7 @@ macro_rules! warn_throttled {
 pub use warn_throttled;
 
 /// When the last warning was logged, and how many were suppressed since.
+#[derive(Default)]
 pub struct Throttle(Mutex<(Option<Instant>, u64)>);
 
 impl Throttle {

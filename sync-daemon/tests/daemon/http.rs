@@ -255,11 +255,20 @@ async fn proxy(upstream: SocketAddr, rules: &'static [(&str, &str)]) -> SocketAd
         let (Some((from, to)), Ok(mut server)) = (rule, TcpStream::connect(upstream).await) else {
             let status = if rule.is_some() { 502 } else { 404 };
             client
-                .write_all(format!("HTTP/1.1 {status} No\r\ncontent-length: 6\r\n\r\n<html>").as_bytes())
+                .write_all(
+                    format!("HTTP/1.1 {status} No\r\nconnection: close\r\ncontent-length: 6\r\n\r\n<html>")
+                        .as_bytes(),
+                )
                 .await?;
             return client.read_to_end(&mut Vec::new()).await.map(drop);
         };
-        server.write_all(line.replacen(from, to, 1).as_bytes()).await?;
+        let mut head = line.replacen(from, to, 1);
+        while !head.ends_with("\r\n\r\n") && client.read_line(&mut head).await? > 0 {}
+        // Only the first request of a connection is rewritten, so there must be no second one.
+        if !head.to_ascii_lowercase().contains("upgrade") {
+            head = head.replacen("\r\n", "\r\nconnection: close\r\n", 1);
+        }
+        server.write_all(head.as_bytes()).await?;
         copy_bidirectional(&mut client, &mut server).await.map(drop)
     };
     tokio::spawn(async move {

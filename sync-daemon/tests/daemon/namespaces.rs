@@ -19,10 +19,7 @@ async fn documents_pass_daemons_that_carry_them_and_no_others() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let [a, b, c] = [(); 3].map(|()| free_address());
     let peer = |address: SocketAddr| format!("--peer=ws://{address}");
-    let start = async |n: usize, address, more: &[&str]| {
-        let process = Process::start(dirs[n].path(), address, more).await;
-        process
-    };
+    let start = async |n: usize, address, more: &[&str]| Process::start(dirs[n].path(), address, more).await;
     let _a = start(0, a, &[]).await;
     let middle = start(1, b, &["--only", "notes/", &peer(a)]).await;
     let last = start(2, c, &[&peer(b)]).await;

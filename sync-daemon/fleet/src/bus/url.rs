@@ -44,7 +44,7 @@ pub(super) type Login<'a> = (Option<&'a str>, &'a [u8]);
 /// assert_eq!(url.to_string(), "rediss://sync:***@one.example,two.example:6380");
 /// let url: BusUrl = "redis+sentinel://one.example,two.example/mymaster?sentinel_password=secret".parse()?;
 /// assert_eq!(url.to_string(), "redis+sentinel://one.example,two.example/mymaster?sentinel_password=***");
-/// # Ok::<(), sync_daemon::fleet::BadUrl>(())
+/// # Ok::<(), sync_daemon_fleet::BadUrl>(())
 /// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct BusUrl(Url);

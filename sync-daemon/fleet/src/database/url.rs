@@ -25,9 +25,10 @@ const EXAMPLE: &str = "postgres://USER:PASSWORD@HOST:PORT/DATABASE";
 /// certificates in `~/.postgresql` supply what the URL leaves out.
 ///
 /// ```
-/// let url: sync_daemon::fleet::StoreUrl = "postgres://sync:secret@one,two/notes?sslmode=require".parse()?;
+/// # use sync_daemon_fleet::StoreUrl;
+/// let url: StoreUrl = "postgres://sync:secret@one,two/notes?sslmode=require".parse()?;
 /// assert_eq!(url.to_string(), "postgres://sync:***@one,two/notes?sslmode=require");
-/// # Ok::<(), sync_daemon::fleet::BadUrl>(())
+/// # Ok::<(), sync_daemon_fleet::BadUrl>(())
 /// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreUrl(Url);

@@ -77,7 +77,7 @@ async fn create(mut request: Request) -> Handled {
         let mut reservation = Reservation::new(documents.quotas().clone(), subject.cloned(), doc.clone());
         reservation
             .add(usize::try_from(bytes).unwrap_or(usize::MAX))
-            .map_err(|it| Refused(over_quota(&it).into()))?;
+            .map_err(|it| Refused(over_quota(&it)))?;
         reservation.keep();
         Ok::<_, Refused>(())
     };

@@ -77,8 +77,12 @@ impl LeaseGuard {
         let invalid = |error: sync_daemon_store::error::StartError| LeaseError::Invalid(error.to_string());
         let target = Target::parse(address).map_err(invalid)?;
         let dialer = Dialer::new(credentials, std::slice::from_ref(&target)).map_err(invalid)?;
-        Self::acquire(LeaseClient::Remote(Remote::new(DaemonClient::new(dialer), target)), name, options)
-            .await
+        Self::acquire(
+            LeaseClient::Remote(Box::new(Remote::new(DaemonClient::new(dialer), target))),
+            name,
+            options,
+        )
+        .await
     }
 
     /// The fencing number, to send with every write that the lease protects.

@@ -85,7 +85,7 @@ impl Leases {
 pub(super) enum LeaseClient {
     /// Through a peer, which is not kept running.
     Peer(Leases),
-    Remote(Remote),
+    Remote(Box<Remote>),
 }
 
 impl LeaseClient {

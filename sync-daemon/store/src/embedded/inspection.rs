@@ -14,7 +14,7 @@ pub const REBUILD: &str = files::REBUILD;
 /// How many deltas the tables of a stopped store hold.
 pub fn count_deltas(dir: &Path) -> Result<u64, Error> {
     let db = Database::create(dir.join(files::TABLES))?;
-    Ok(tables::DELTAS.read(&db.begin_read()?)?.len()?)
+    tables::DELTAS.read(&db.begin_read()?)?.len()
 }
 
 /// Puts a document of a stopped store into quarantine.

@@ -85,10 +85,7 @@ async fn retries_across_kills_apply_each_write_once() {
     const EACH: u64 = 30;
     let (dir, to, other) =
         (tempfile::tempdir().unwrap(), free_address(), Peer::start(daemon("other", &[])).await.unwrap());
-    let start = async || {
-        let process = Process::start(dir.path(), to, &["--peer", &url(&other)]).await;
-        process
-    };
+    let start = async || Process::start(dir.path(), to, &["--peer", &url(&other)]).await;
     let process = start().await;
     assert_eq!(try_send(to, "PUT notes/a", &[JSON], r#"{"l":[]}"#).await.unwrap().status, 201);
     let done = watch::Sender::new(0);

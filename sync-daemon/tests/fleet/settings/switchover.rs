@@ -27,9 +27,10 @@ async fn replica_of(primary: &Redis) -> Redis {
 /// Waits until both members listen for the document `a` on this server.
 async fn carries(server: &Redis) {
     until("both members have subscribed", async || {
-        let channels = server.command("PUBSUB CHANNELS *:doc:a").unwrap();
+        // A sentinel closes all connections of a server that it promotes.
+        let Ok(channels) = server.command("PUBSUB CHANNELS *:doc:a") else { return false };
         let Some(channel) = channels.lines().find(|line| line.ends_with(":doc:a")) else { return false };
-        server.command(&format!("PUBSUB NUMSUB {channel}")).unwrap().ends_with(":2")
+        server.command(&format!("PUBSUB NUMSUB {channel}")).is_ok_and(|count| count.ends_with(":2"))
     })
     .await;
 }

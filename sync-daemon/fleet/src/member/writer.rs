@@ -17,11 +17,11 @@ use sync_daemon_store::storage::{Guard, Record, SideWrite};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::database::{Batch, Entry, Epoch, Outcome, QueryError, encode_deltas, encode_version};
-use super::health::Check;
-use super::member::Parts;
-use super::message::Item;
+use super::Parts;
 use super::standby::Leadership;
+use crate::database::{Batch, Entry, Epoch, Outcome, QueryError, encode_deltas, encode_version};
+use crate::health::Check;
+use crate::message::Item;
 
 /// A batch ends once it has this many documents or bytes. The change feed has room for 65,535 documents.
 const MAX_DOCS: usize = 4096;

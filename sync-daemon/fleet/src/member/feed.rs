@@ -8,9 +8,9 @@ use sync_daemon_store::feed::{Cursor, FeedError};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
-use super::database::Epoch;
-use super::health::Check;
-use super::member::Parts;
+use super::Parts;
+use crate::database::Epoch;
+use crate::health::Check;
 
 /// The pause between polls while readers wait and documents change, while readers wait, and otherwise.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);

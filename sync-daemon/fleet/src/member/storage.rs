@@ -24,10 +24,10 @@ use sync_daemon_store::storage::{
 use tokio::sync::{oneshot, watch};
 
 use super::Member;
-use super::bus::Bus;
-use super::database::{Built, Rows};
-use super::message::Item;
 use super::writer::{self, Task};
+use crate::bus::Bus;
+use crate::database::{Built, Rows};
+use crate::message::Item;
 
 /// How often the lanes look for commits that they have not heard of, while the bus works and while it is down.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

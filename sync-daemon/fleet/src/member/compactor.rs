@@ -14,9 +14,8 @@ use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::Member;
-use super::database::{QueryError, Rows};
-use super::member::Parts;
+use super::{Member, Parts};
+use crate::database::{QueryError, Rows};
 
 /// How many documents may wait. The others come up again with their next commit.
 const MAX_WAITING: usize = 4096;
