@@ -127,7 +127,7 @@ impl Peer {
         self.documents().store().is_standby()
     }
 
-    /// What [retention](PeerOptions::retention) has trimmed since this peer started.
+    /// What [retention](crate::PeerOptions::retention) has trimmed since this peer started.
     pub fn trimmed(&self) -> Trimmed {
         self.documents().store().trimmed()
     }

@@ -155,6 +155,9 @@ pub(crate) fn answered<R: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
+    use crdt::sync::DocId;
+    use sync_daemon_store::lanes::lane;
+
     use super::*;
 
     /// Other implementations of the protocol must get the same numbers.

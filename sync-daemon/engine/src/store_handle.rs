@@ -144,7 +144,7 @@ impl StoreHandle {
         timeout(limit, work).await.unwrap_or_else(|_| Err(self.no_answer()))
     }
 
-    /// Waits for the end of a [`Decision`] with this patience. Returns `None` if the store has not decided in time, so
+    /// Waits for the end of a `Decision` with this patience. Returns `None` if the store has not decided in time, so
     /// that the write may still be made. Only a shared store can be away.
     pub async fn await_decision<F: Future>(&self, patience: Duration, end: F) -> Option<F::Output> {
         /// A decision that gives up by itself can tell that nothing was written, so it gets the chance to.

@@ -2,7 +2,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | [`recount`] | corrects the ledger from the store |
+//! | [`recount`](mod@recount) | corrects the ledger from the store |
 //! | [`owners`] | stores which subject each document is charged to |
 //! | [`member`] | in a fleet, keeps the ledger in step with the database and the other members |
 //! | [`reports`] | tracks the connections and edits of the other members, without I/O |

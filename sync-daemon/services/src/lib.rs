@@ -3,6 +3,7 @@
 //! Apps use `sync-daemon`. Whatever it does not re-export can change in any release.
 
 #![allow(missing_docs, missing_debug_implementations)] // most items are public only for the crates above
+#![allow(rustdoc::private_intra_doc_links)] // these pages are for contributors
 
 pub mod accounting;
 pub mod auth;

@@ -40,7 +40,7 @@ impl Peer {
     ///
     /// # Errors
     /// [`PeerError::Edit`] if an indivisible part of the edit, such as one value, is larger than
-    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged, except that
+    /// [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes. See [`PeerError`] for the other errors. The document is unchanged, except that
     /// a panic in `edit` keeps what was written before it.
     pub async fn transact<R: Send + 'static>(
         &self,
@@ -94,7 +94,7 @@ impl Peer {
     /// document's subscribers are called after `edit` has returned, and only if the edit is accepted.
     ///
     /// # Errors
-    /// [`PeerError::Edit`] if an indivisible part of the edit is larger than [`MAX_TRANSFER`] bytes, or if
+    /// [`PeerError::Edit`] if an indivisible part of the edit is larger than [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes, or if
     /// `edit` replaces the document with another one, such as a backup. See [`PeerError`] for the other
     /// errors. The document is unchanged, except that a panic in `edit` keeps what was written before it.
     pub async fn edit<R: Send + 'static>(
@@ -124,7 +124,7 @@ impl Peer {
     ///
     /// # Errors
     /// [`PeerError::Edit`] if the new part of the delta cannot be split into steps of at most
-    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged.
+    /// [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes. See [`PeerError`] for the other errors. The document is unchanged.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
         self.documents().apply(doc, kind, delta).await
     }
@@ -280,7 +280,7 @@ impl Peer {
     /// Subscribes an app to more documents. A daemon's interest is fixed while it runs.
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`] on a daemon that does not already carry all of these
+    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`](crdt::sync::OpenError::NotCarried) on a daemon that does not already carry all of these
     /// documents; [`PeerError::TooManyInterests`] if the limit on names and prefixes was reached, in which
     /// case only some were added.
     pub async fn subscribe(&self, interest: Interest) -> Result<(), PeerError> {
@@ -359,7 +359,7 @@ impl Peer {
         self.documents().doc_info(doc).await
     }
 
-    /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`]).
+    /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`](crate::Event::Deleted)).
     ///
     /// Concurrent edits are deleted too, and the name can never be used again. Returns the version to pass to
     /// [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
@@ -397,7 +397,7 @@ impl Peer {
     }
 
     /// Prepares to rebase local edits that can no longer be merged, because the other peers have
-    /// garbage-collected the history that the edits depend on ([`Event::Refused`]).
+    /// garbage-collected the history that the edits depend on ([`Event::Refused`](crate::Event::Refused)).
     ///
     /// Returns the local edits, for review, together with the other peer's snapshot of the document. Returns
     /// `None` if no peer has sent such a snapshot since this peer started, or if the snapshot did not fit in

@@ -235,7 +235,7 @@ impl Peer {
 
     /// Whether this peer's own store decides leases, conditional writes and linearizable reads.
     ///
-    /// That holds for a member of a fleet, for a daemon with [`Decider::ThisDaemon`], and for a daemon without a decider
+    /// That holds for a member of a fleet, for a daemon with [`Decider::ThisDaemon`](crate::lease::Decider::ThisDaemon), and for a daemon without a decider
     /// that has no peers and to which no daemon has linked since it started.
     pub fn decides(&self) -> bool {
         matches!(self.0.leases.authority(), Authority::Local)

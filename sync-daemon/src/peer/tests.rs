@@ -175,3 +175,22 @@ async fn the_storage_id_is_withdrawn_before_heads_that_cannot_be_saved() {
     assert!(withdrawal.contains("peerMetadata") && !withdrawal.contains("storageId"), "{withdrawal}");
     assert!(next().await.contains("sync"));
 }
+
+/// Apps spawn these futures, and no signature shows that they may.
+#[test]
+fn futures_can_move_between_threads() {
+    fn sendable(_: impl Send) {}
+    let _ = |peer: Peer, doc, config: PeerConfig| {
+        sendable(Peer::start(config.clone()));
+        sendable(peer.reconfigure(&config));
+        sendable(peer.add_peer(""));
+        sendable(peer.set_quotas(Vec::new()));
+        sendable(peer.status());
+        sendable(peer.transact_if(&doc, &Default::default(), |_| ()));
+        sendable(peer.read_linearizable(&doc, |_| ()));
+        sendable(peer.hold_lease("", &Default::default()));
+        sendable(peer.create_version(&doc, ""));
+        sendable(peer.restore_version(&doc, ""));
+        sendable(peer.shutdown_gracefully(PATIENCE));
+    };
+}

@@ -4,6 +4,7 @@
 //! Apps use `sync-daemon` or `sync-daemon-client`. Whatever these do not re-export can change in any release.
 
 #![allow(missing_docs, missing_debug_implementations)] // most items are public only for the crates above
+#![allow(rustdoc::private_intra_doc_links)] // these pages are for contributors
 
 pub mod backoff;
 pub mod embedded;

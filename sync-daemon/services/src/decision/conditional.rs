@@ -43,7 +43,7 @@ impl Condition {
     }
 }
 
-/// Like [`transact`](Self::transact), but only if a condition holds. `edit` sees all edits that the store has
+/// Like [`transact`](Documents::transact), but only if a condition holds. `edit` sees all edits that the store has
 /// committed before its own, and runs again if another member of the fleet commits first. Nobody sees the edit
 /// until it is durable, which it is when this returns.
 pub async fn transact_if<R: Send + 'static>(
@@ -100,9 +100,9 @@ pub async fn transact_if<R: Send + 'static>(
         .unwrap_or_else(|| Err(documents.store().no_answer()))
 }
 
-/// Like [`read`](Self::read), but `read` sees only durable edits, and all that were durable when this was called,
+/// Like [`read`](Documents::read), but `read` sees only durable edits, and all that were durable when this was called,
 /// whichever member of a fleet made them. Returns `None` if the document has no edits or was deleted.
-/// [`transact_if`](Self::transact_if) has an example.
+/// [`transact_if`] has an example.
 pub async fn read_linearizable<R: Send + 'static>(
     documents: &Documents,
     doc: &DocId,
