@@ -93,6 +93,9 @@ pub use reclaim::ReclaimError;
 pub use reclaim::{Reclaimed, compact_store};
 pub use state::StoreState;
 
+/// The file in a data directory that holds the revoked users and tokens.
+pub const REVOCATIONS: &str = "revocations.json";
+
 /// How many records may wait for the disk, and how many bytes of them. Each lane has an eighth of both, so that a busy document
 /// delays no other lane: when a lane has used its part, it has to wait.
 const QUEUE: usize = 4096;

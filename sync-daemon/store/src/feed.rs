@@ -69,7 +69,7 @@ pub struct Change {
     pub kind: String,
     /// What happened to the document.
     pub change: ChangeKind,
-    /// The version that is on disk. A read at any daemon can [wait for it](Peer::wait_for_token). Its text is
+    /// The version that is on disk. A read at any daemon can wait for it. Its text is
     /// under 1 KiB, but `Peer::changes` returns it with the whole [`version`](VersionToken::version).
     #[serde(with = "as_text")]
     pub version: VersionToken,

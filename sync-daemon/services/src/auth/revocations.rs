@@ -32,7 +32,7 @@ use shared::SharedList;
 pub use target::{Target, TokenFacts};
 
 /// The name of the file in the data directory.
-pub(crate) const FILE: &str = sync_daemon_store::embedded::verify::REVOCATIONS;
+pub(crate) const FILE: &str = sync_daemon_store::embedded::REVOCATIONS;
 /// The maximum length of a list as JSON.
 pub const MAX_BYTES: usize = 16 << 20;
 /// The version of the file's format.

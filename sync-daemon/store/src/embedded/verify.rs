@@ -35,11 +35,9 @@ use super::tables::redb_file::Backend;
 use super::tables::shared::SharedDatabase;
 use super::tables::{self, DELTAS, INDEX, META, PIECES, PLACES, WHOLE};
 use super::wal::{Header, replay};
-use super::{Error, StoreState, feed, guarded, reading, side};
+use super::{Error, REVOCATIONS, StoreState, feed, guarded, reading, side};
 use crate::storage::Record;
 
-/// The file in a data directory that holds the revoked users and tokens.
-pub const REVOCATIONS: &str = "revocations.json";
 /// The size of the page cache.
 const PAGE_CACHE_BYTES: usize = 16 << 20;
 

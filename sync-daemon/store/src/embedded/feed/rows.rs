@@ -130,6 +130,7 @@ impl Lookup {
 }
 
 /// Checks that the feed has one entry for each document with events, and nothing else.
+#[cfg(any(test, feature = "tools", feature = "simulation"))]
 pub(in crate::embedded) fn check(tx: &ReadTransaction) -> Result<(), Error> {
     let (lookup, changes, end) = (Lookup::open(tx)?, CHANGES.read(tx)?, end(tx)?);
     let mut entries = 0;

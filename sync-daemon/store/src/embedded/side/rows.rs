@@ -139,6 +139,7 @@ pub(in crate::embedded) fn salvage(old: &ReadTransaction, new: &Target<'_>) -> R
 }
 
 /// Checks that every value is complete, and that every chunk belongs to one.
+#[cfg(any(test, feature = "tools", feature = "simulation"))]
 pub(in crate::embedded) fn check(tx: &ReadTransaction) -> Result<(), Error> {
     let mut chunks = 0;
     for row in SIDE.read(tx)?.iter()? {

@@ -229,6 +229,7 @@ fn sketch_all(index: &Index<impl ByName>, sketches: &mut [Sketch]) -> Result<(),
 }
 
 /// How many sums differ from those of the documents.
+#[cfg(any(test, feature = "tools", feature = "simulation"))]
 pub(in crate::embedded) fn wrong(tx: &ReadTransaction) -> Result<usize, Error> {
     let (index, mut wrong) = (INDEX.read(tx)?, 0);
     for entry in FOLDERS.read(tx)?.iter()? {
