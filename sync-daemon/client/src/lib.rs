@@ -1,5 +1,5 @@
 //! A light client for [`sync-daemon`](https://docs.rs/sync-daemon): documents that an app edits offline, saves to
-//! disk, and syncs with daemons. It has no HTTP server, identity providers or metrics, and builds half as many crates.
+//! disk, and syncs with daemons. It has no HTTP server, identity providers or metrics.
 //!
 //! ```
 //! use crdt::sync::{DocId, Interest};
@@ -22,8 +22,8 @@
 //! ```
 //!
 //! A [`Client`] has all methods of [`Documents`]. They are those of `sync_daemon::Peer` with the same names, whose
-//! documentation has details and examples, and both open each other's data directories. An app needs `Peer` to
-//! listen, or for leases, saved versions and the change feed.
+//! documentation has examples. An app needs `Peer` to listen, for leases, saved versions and the change feed, and for
+//! Yjs and automerge documents. Each opens the other's data directory, unless that holds such a document.
 
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -45,6 +45,9 @@ pub use sync_daemon_engine::store_handle::DroppedEdits;
 pub use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
 pub use sync_daemon_store::error::{PeerError, StartError};
 pub use sync_daemon_store::version_token::{BadToken, Token};
+
+/// How long a client without a data directory waits for a daemon when it is shut down.
+const CONFIRM_WITHIN: Duration = Duration::from_secs(5);
 
 /// The settings of a [`Client`].
 #[derive(Clone, Debug)]
@@ -135,13 +138,17 @@ impl Client {
         self.0.documents().observe(doc, read).keeping(self.clone())
     }
 
-    /// Saves all edits and closes the connections. When this returns, the data directory is free for reuse.
+    /// Saves all edits and closes the connections. When this returns, the data directory is free for reuse, and the
+    /// next start sends the edits that no daemon has yet. A client without a data directory first waits up to five
+    /// seconds for a daemon to confirm them.
     ///
     /// # Errors
-    /// [`DroppedEdits`] if the disk was full or has failed, or if the data directory was removed or replaced.
+    /// [`DroppedEdits`] if edits are lost: the disk was full or has failed, the data directory was removed or replaced,
+    /// or there is none and no daemon has confirmed them.
     pub async fn shutdown(&self) -> Result<(), DroppedEdits> {
+        let unsent = self.0.wait_for_unstored_edits(CONFIRM_WITHIN).await;
         self.0.shutdown().await;
-        self.store().dropped_edits().map_or(Ok(()), Err)
+        unsent.or_else(|| self.store().dropped_edits()).map_or(Ok(()), Err)
     }
 }
 

@@ -129,6 +129,9 @@ impl Documents {
 
     /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`]).
     ///
+    /// Concurrent edits are deleted too, and the name can never be used again. Returns the version to pass to
+    /// [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
+    ///
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn delete(&self, doc: &DocId) -> Result<Option<VersionVector>, PeerError> {
@@ -141,6 +144,9 @@ impl Documents {
 
     /// Returns the last local state of a deleted document, so that an app can copy unsynced edits into
     /// another document.
+    ///
+    /// The state can be taken only once. Returns `None` on a daemon, if this peer deleted the document while
+    /// it was not in memory, and after sixteen further deletions.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
@@ -207,6 +213,9 @@ impl Documents {
     }
 
     /// Subscribes to this peer's [`Event`]s, from now on.
+    ///
+    /// A receiver that falls thousands of events behind gets
+    /// [`RecvError::Lagged`](broadcast::error::RecvError), and should then read its documents again.
     pub fn events(&self) -> broadcast::Receiver<Event> {
         self.0.events.subscribe()
     }

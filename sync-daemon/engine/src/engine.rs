@@ -15,6 +15,7 @@ use crate::documents::Documents;
 use crate::lane::driver::Command;
 use crate::monitor::Monitor;
 use crate::peers::Peers;
+use crate::store_handle::DroppedEdits;
 use crate::tasks::Tasks;
 use crate::wire::sockets::Sockets;
 pub use start::{Launch, Settings};
@@ -95,6 +96,20 @@ impl Engine {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// If there is no store, waits until a linked peer has all edits. Reports those that it lacks after `limit`.
+    pub async fn wait_for_unstored_edits(&self, limit: Duration) -> Option<DroppedEdits> {
+        let deadline = Instant::now() + limit;
+        while !self.documents.store().exists() && self.documents.progress().await.ok()?.unsynced > 0 {
+            if Instant::now() >= deadline {
+                return Some(DroppedEdits(
+                    "that no daemon has confirmed, and there is no data directory".to_owned(),
+                ));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        None
     }
 
     /// From here on a task that ends is no failure, and a shared store gives up on a database that is away.

@@ -96,7 +96,6 @@ impl Lanes {
         self.0.senders.iter()
     }
 
-    /// An id for a new connection, the same in all lanes.
     /// Sends a command to the lane with this number.
     pub(crate) async fn send(&self, number: usize, command: Command) -> Result<(), PeerError> {
         self.get(number).ok_or(PeerError::Stopped)?.send(command).await.map_err(|_| PeerError::Stopped)
@@ -126,6 +125,7 @@ impl Lanes {
         Ok(results)
     }
 
+    /// An id for a new connection, the same in all lanes.
     pub(crate) fn new_link(&self) -> LinkId {
         LinkId(self.0.next_link.fetch_add(1, Ordering::Relaxed))
     }

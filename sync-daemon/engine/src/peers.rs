@@ -4,10 +4,10 @@ mod connection;
 mod dialed;
 mod saved;
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fmt, io};
 
 use serde::Serialize;
 use sync_daemon_store::error::StartError;
@@ -114,10 +114,16 @@ fn dialer_for(members: &[Member], credentials: &Credentials) -> Result<Dialer, S
 }
 
 /// The daemons that a peer dials.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Peers(Arc<Inner>);
 
-#[derive(Debug)]
+/// An address may hold an access token.
+impl fmt::Debug for Peers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Peers").finish_non_exhaustive()
+    }
+}
+
 struct Inner {
     dialer: Dialer,
     dialed: Dialed,

@@ -1,5 +1,6 @@
 //! [`StoreHandle`]: how services reach the store of a running peer, whichever kind it has.
 
+use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -24,14 +25,20 @@ const SAVE_EVERY: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("stopped with edits {0}")]
 #[non_exhaustive]
-pub struct DroppedEdits(String);
+pub struct DroppedEdits(pub(crate) String);
 
 /// The store of a peer, which may have none: reads and writes then fail with [`PeerError::NoStore`]. The handle does
 /// not keep the store open.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct StoreHandle(Arc<Inner>);
 
-#[derive(Debug)]
+/// The store's state holds the content of documents.
+impl fmt::Debug for StoreHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreHandle").finish_non_exhaustive()
+    }
+}
+
 struct Inner {
     /// The store of either kind. The lanes keep it open.
     storage: Option<Weak<dyn Storage>>,
@@ -68,7 +75,7 @@ impl StoreHandle {
         self.0.storage.is_some()
     }
 
-    /// The store, which stays open while the handle exists.
+    /// The store, which stays open while the returned `Arc` exists.
     pub fn storage(&self) -> Result<Arc<dyn Storage>, PeerError> {
         let storage = self.0.storage.as_ref().ok_or(PeerError::NoStore)?;
         storage.upgrade().filter(|_| !self.is_stopped()).ok_or(PeerError::Stopped)

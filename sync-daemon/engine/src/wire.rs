@@ -30,7 +30,7 @@ use liveness::Probe;
 use meter::Meter;
 pub use refusal::{Code, Refusal};
 
-/// How often these limits are checked.
+/// How often a connection's time limits are checked.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a silent connection keeps its admission slot. Real clients send at once.

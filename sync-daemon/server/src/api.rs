@@ -46,6 +46,7 @@ mod sync;
 mod versions;
 mod write;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use futures_util::FutureExt;
@@ -202,6 +203,8 @@ pub(crate) struct Api {
     services: Services,
     tls: Option<Arc<Identity>>,
     draining: watch::Sender<bool>,
+    /// Whether the server has stopped. Connections that are still open get no more answers from the routes.
+    is_closed: AtomicBool,
     policy: RwLock<Arc<Policy>>,
     refusals: Arc<RefusalLog>,
     admission: Admission,
@@ -223,6 +226,7 @@ impl Api {
             policy: RwLock::new(Arc::new(policy)),
             tls,
             draining: watch::Sender::new(false),
+            is_closed: AtomicBool::new(false),
             refusals: Arc::default(),
             admission,
             recent_commands: RecentCommands::default(),
@@ -246,6 +250,10 @@ impl Api {
     pub(crate) async fn drain(&self) {
         self.draining.send_replace(true);
         self.draining.closed().await;
+    }
+
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn policy(&self) -> Arc<Policy> {

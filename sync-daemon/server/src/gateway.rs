@@ -6,8 +6,7 @@
 //! document open. A client that falls behind gets one delta with everything it missed, and nothing is read
 //! from a client that does not read.
 //!
-//! The rest of the crate uses only what this module re-exports from `routes`. Without the `gateways` feature,
-//! `gateway/disabled.rs` provides the same names.
+//! `api/gateways.rs` has their routes. Without the `gateways` feature, `api/no_gateways.rs` takes its place.
 
 pub(crate) mod admit;
 pub(crate) mod automerge_repo;

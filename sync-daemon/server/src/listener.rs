@@ -148,6 +148,7 @@ impl Server {
     }
 
     fn abort(&self) -> Option<JoinHandle<()>> {
+        self.api.close();
         self.accepting.lock().unwrap_or_else(PoisonError::into_inner).take().inspect(JoinHandle::abort)
     }
 }

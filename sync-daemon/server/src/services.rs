@@ -59,5 +59,5 @@ pub struct ReloadReport {
     pub needs_restart: Vec<String>,
 }
 
-/// What a client is told when a [read-only](PeerOptions::read_only) daemon refuses its write.
+/// What a client is told when a read-only daemon refuses its write.
 pub(crate) const READ_ONLY: &str = "this daemon is read-only; send writes to another one";

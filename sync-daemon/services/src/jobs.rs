@@ -27,13 +27,14 @@ const RELEASE_WITHIN: Duration = Duration::from_secs(1);
 /// Starts a job, which returns only when the peer has stopped.
 type Start = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// Whether the jobs of a peer should stop. Each task that contends for a lease holds a receiver.
+/// Starts and stops the jobs of a peer.
 #[derive(Debug)]
 pub struct Jobs {
     /// The name of this daemon.
     daemon: String,
     store: Option<Arc<dyn SharedStore>>,
     tasks: Tasks,
+    /// Each task that contends for a lease holds a receiver.
     should_stop: watch::Sender<bool>,
 }
 

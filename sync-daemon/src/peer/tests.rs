@@ -121,6 +121,31 @@ async fn a_shutdown_is_not_a_failure() {
     assert!(peer.0.engine.tasks().supervisor().death().is_none());
 }
 
+/// A request on such a connection could write into a data directory that another peer has opened since.
+#[tokio::test]
+async fn a_dropped_peer_refuses_requests_on_open_connections() {
+    let peer = start(None).await;
+    let mut stream = TcpStream::connect(peer.local_addr().unwrap()).await.unwrap();
+    let mut status = async || {
+        stream.write_all(b"HEAD /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            head.push(stream.read_u8().await.unwrap());
+        }
+        String::from_utf8_lossy(&head[9..12]).into_owned()
+    };
+    assert_eq!(status().await, "200");
+    drop(peer);
+    assert_eq!(status().await, "503");
+}
+
+#[tokio::test]
+async fn debug_output_shows_no_access_token() {
+    let peers = vec!["ws://127.0.0.1:1/sync?access_token=hunter2".to_owned()];
+    let peer = Peer::start(PeerConfig { peers, ..PeerConfig::new("daemon") }).await.unwrap();
+    assert!(!format!("{peer:?}").contains("hunter2"));
+}
+
 /// After DNS rebinding, a web page could read the names of these documents.
 #[tokio::test]
 async fn an_unknown_host_name_is_not_told_which_documents_are_in_quarantine() {

@@ -48,3 +48,14 @@ async fn an_observer_keeps_a_client_running_and_a_handle_to_its_documents_does_n
     drop(observer);
     assert!(matches!(documents.version(&note()).await, Err(PeerError::Stopped)));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_data_directory_a_shutdown_delivers_the_edits_or_fails() {
+    let hub = Peer::start(daemon("hub", &[])).await.unwrap();
+    for (address, is_reached) in [(url(&hub), true), ("ws://127.0.0.1:1".to_owned(), false)] {
+        let client = Client::start(ClientConfig::new("app", &address, Interest::one(note()))).await.unwrap();
+        let written = client.transact(&note(), |tx| tx.put("x", 1)).await.unwrap();
+        assert_eq!(client.shutdown().await.is_ok(), is_reached);
+        assert_eq!(hub.version(&note()).await.unwrap().covers(&written.version), is_reached);
+    }
+}

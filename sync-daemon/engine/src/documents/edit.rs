@@ -13,6 +13,9 @@ use crate::lane::driver::{Driver, Publish};
 impl Documents {
     /// Edits a document in one transaction, and creates the document if this peer does not have it.
     ///
+    /// When this returns, the edit is visible locally, and is being saved and replicated in the background.
+    /// Use [`wait_durable`](Self::wait_durable) to wait until it is on disk.
+    ///
     /// # Errors
     /// [`PeerError::Edit`] if an indivisible part of the edit, such as one value, is larger than
     /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged, except that

@@ -99,7 +99,7 @@ impl Documents {
     }
 
     /// Calls `read` with the value of a typed document, and returns its result. Returns `None` if this peer does
-    /// not have the document, or if it was deleted. [`update`](Self::update) has an example.
+    /// not have the document, or if it was deleted.
     ///
     /// # Errors
     /// [`PeerError::Type`] if the document has another type, [`PeerError::Open`] if it is not a typed document,

@@ -116,6 +116,9 @@ impl Documents {
 
     /// Waits until `version` of a document is durable.
     ///
+    /// For a daemon, that means on its own disk. For an app, it means on the disk of a daemon that the app is
+    /// connected to, or that acknowledged the app's edits earlier.
+    ///
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::Store`] when a daemon's store has failed or cannot read the document;
     /// [`PeerError::NoStore`] for a daemon without a store; the errors of [`wait_synced`](Self::wait_synced);
@@ -180,6 +183,10 @@ impl Documents {
     }
 
     /// Waits at most `timeout` until `version` of a document satisfies a write concern.
+    ///
+    /// After a timeout the result is [`Outcome::Pending`], and the edits continue to replicate. Daemons
+    /// beyond the linked ones are queried too if `concern` asks for more disks than this peer is linked to,
+    /// or if the linked daemons are slow to acknowledge.
     ///
     /// # Errors
     /// [`PeerError::Stopped`]. If the concern is not met and waiting cannot help: the errors of

@@ -81,56 +81,56 @@ impl Connector {
         let (mut logged, mut last_end) = (None, None);
         while self.running_lanes().is_some() {
             tokio::select! {
-                            biased; // deterministic, so that simulations are reproducible
-                            changed = orders.changed() => {
-                                if changed.is_err() || *orders.borrow() == Order::Leave {
-                                    break;
-                                }
-                                backoff.reset();
-            next_attempt = Some(Duration::ZERO);
-                            }
-                            Some(ended) = tasks.next() => {
-                                let Some((_, since)) = current.take_if(|(wire, _)| Arc::ptr_eq(wire, &ended)) else { continue };
-                                let (reason, was_stable) = (ended.meter().end(), since.elapsed() > STABLE_AFTER);
-                                let is_news = last_end.replace(reason.clone()).as_ref() != Some(&reason);
-                                if (is_news || was_stable) && self.running_lanes().is_some() {
-                                    tracing::warn!(peer = %url, %reason, "lost the link to a peer; will keep trying");
-                                }
-                                report(Some(reason));
-                                if was_stable {
-                                    backoff.reset();
-                                }
-                                next_attempt = Some(jitter(backoff.advance(), JITTER));
-                            }
-                            Some(result) = self.connect_after(next_attempt, &target) => match result {
-                                Ok(ws) => {
-                                    let Some(lanes) = self.running_lanes() else { break };
-                                    let wire = Arc::clone(ws.get_ref().wire());
-                                    wire.meter().set_url(url.clone());
-                                    if let Some((old, _)) = current.replace((wire, Instant::now())) {
-                                        tracing::info!(peer = %url, "connected to a peer with the new access token");
-                                        tasks.push(retire(old).boxed());
-                                    }
-                                    tasks.push(self.serve(ws, lanes).boxed());
-                                    report(None);
-                                    (logged, next_attempt) = (None, None);
-                                }
-                                Err(_) if self.running_lanes().is_none() => break,
-                                Err(Failure { reason, retry_after }) => {
-                                    let is_news = logged.replace(reason.clone()).as_ref() != Some(&reason);
-                                    if is_news && current.is_some() {
-                                        tracing::warn!(peer = %url, %reason, "cannot connect with the new access token; keeping the old link");
-                                    } else if is_news {
-                                        tracing::warn!(peer = %url, %reason, "cannot connect to a peer; will keep trying");
-                                    }
-                                    if current.is_none() {
-                                        report(Some(reason));
-                                    }
-                                    let asked = retry_after.map(|delay| delay.min(self.longest_pause));
-                                    next_attempt = Some(asked.unwrap_or_else(|| jitter(backoff.advance(), JITTER)));
-                                }
-                            },
+                biased; // deterministic, so that simulations are reproducible
+                changed = orders.changed() => {
+                    if changed.is_err() || *orders.borrow() == Order::Leave {
+                        break;
+                    }
+                    backoff.reset();
+                    next_attempt = Some(Duration::ZERO);
+                }
+                Some(ended) = tasks.next() => {
+                    let Some((_, since)) = current.take_if(|(wire, _)| Arc::ptr_eq(wire, &ended)) else { continue };
+                    let (reason, was_stable) = (ended.meter().end(), since.elapsed() > STABLE_AFTER);
+                    let is_news = last_end.replace(reason.clone()).as_ref() != Some(&reason);
+                    if (is_news || was_stable) && self.running_lanes().is_some() {
+                        tracing::warn!(peer = %url, %reason, "lost the link to a peer; will keep trying");
+                    }
+                    report(Some(reason));
+                    if was_stable {
+                        backoff.reset();
+                    }
+                    next_attempt = Some(jitter(backoff.advance(), JITTER));
+                }
+                Some(result) = self.connect_after(next_attempt, &target) => match result {
+                    Ok(ws) => {
+                        let Some(lanes) = self.running_lanes() else { break };
+                        let wire = Arc::clone(ws.get_ref().wire());
+                        wire.meter().set_url(url.clone());
+                        if let Some((old, _)) = current.replace((wire, Instant::now())) {
+                            tracing::info!(peer = %url, "connected to a peer with the new access token");
+                            tasks.push(retire(old).boxed());
                         }
+                        tasks.push(self.serve(ws, lanes).boxed());
+                        report(None);
+                        (logged, next_attempt) = (None, None);
+                    }
+                    Err(_) if self.running_lanes().is_none() => break,
+                    Err(Failure { reason, retry_after }) => {
+                        let is_news = logged.replace(reason.clone()).as_ref() != Some(&reason);
+                        if is_news && current.is_some() {
+                            tracing::warn!(peer = %url, %reason, "cannot connect with the new access token; keeping the old link");
+                        } else if is_news {
+                            tracing::warn!(peer = %url, %reason, "cannot connect to a peer; will keep trying");
+                        }
+                        if current.is_none() {
+                            report(Some(reason));
+                        }
+                        let asked = retry_after.map(|delay| delay.min(self.longest_pause));
+                        next_attempt = Some(asked.unwrap_or_else(|| jitter(backoff.advance(), JITTER)));
+                    }
+                },
+            }
         }
         // If this peer is stopping instead, its lanes close the link after their last edits.
         if let Some((wire, _)) = current.filter(|_| *orders.borrow() == Order::Leave) {

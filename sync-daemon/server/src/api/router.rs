@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -77,6 +78,9 @@ async fn route(
     address: SocketAddr,
     slot: Arc<ConnectionSlot>,
 ) -> Response {
+    if api.is_closed.load(Ordering::Relaxed) {
+        return response::stopping();
+    }
     let metrics = api.services.documents.metrics().clone();
     let caller = Caller::new(address, http.headers(), Arc::clone(&api.refusals), metrics.clone());
     let Some(page) = api.policy().page(http.headers()) else {

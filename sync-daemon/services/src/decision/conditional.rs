@@ -102,7 +102,6 @@ pub async fn transact_if<R: Send + 'static>(
 
 /// Like [`read`](Documents::read), but `read` sees only durable edits, and all that were durable when this was called,
 /// whichever member of a fleet made them. Returns `None` if the document has no edits or was deleted.
-/// [`transact_if`] has an example.
 pub async fn read_linearizable<R: Send + 'static>(
     documents: &Documents,
     doc: &DocId,

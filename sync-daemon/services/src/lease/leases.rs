@@ -1,6 +1,6 @@
 //! [`Leases`]: takes each operation on a lease to whoever decides it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crdt::sync::Role;
@@ -25,7 +25,7 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 pub struct Leases(Arc<Inner>);
 
 #[derive(Debug)]
-struct Inner {
+pub(super) struct Inner {
     choice: Choice,
     role: Role,
     peers: Peers,
@@ -70,13 +70,13 @@ impl Leases {
         self.client().run(name, Operation::Get).await
     }
 
-    /// Acquires a lease, and renews it until the returned guard is dropped. This elects a leader:
+    /// Acquires a lease, and renews it until the returned guard is dropped.
     pub async fn hold(&self, name: &str, options: &LeaseOptions) -> Result<LeaseGuard, LeaseError> {
         LeaseGuard::acquire(self.client(), name, options).await
     }
 
     fn client(&self) -> LeaseClient {
-        LeaseClient::Peer(self.clone())
+        LeaseClient::Peer(Arc::downgrade(&self.0))
     }
 }
 
@@ -84,7 +84,7 @@ impl Leases {
 #[derive(Clone, Debug)]
 pub(super) enum LeaseClient {
     /// Through a peer, which is not kept running.
-    Peer(Leases),
+    Peer(Weak<Inner>),
     Remote(Box<Remote>),
 }
 
@@ -92,8 +92,9 @@ impl LeaseClient {
     pub(super) async fn run(&self, name: &str, operation: Operation<'_>) -> Outcome {
         let leases = match self {
             LeaseClient::Remote(remote) => return remote.run(name, operation).await,
-            LeaseClient::Peer(leases) if leases.0.store.is_stopped() => return Err(LeaseError::Stopped),
-            LeaseClient::Peer(leases) => leases,
+            LeaseClient::Peer(leases) => Leases(
+                leases.upgrade().filter(|leases| !leases.store.is_stopped()).ok_or(LeaseError::Stopped)?,
+            ),
         };
         match leases.authority() {
             Authority::Local => leases.decide(name, operation).await,

@@ -73,7 +73,7 @@ impl Versions {
     }
 
     /// Loads a copy of the document as it was in the version with this id or name. The copy is for reading; to
-    /// return to its content, use [`restore_version`](Self::restore).
+    /// return to its content, use [`restore`](Self::restore).
     pub async fn read(&self, doc: &DocId, id_or_name: &str) -> Result<AnyDoc, VersionError> {
         self.with_version(doc, id_or_name, |old, _| old).await
     }
