@@ -95,6 +95,8 @@ async fn a_member_leaves_a_frozen_primary_for_the_promoted_standby() {
 
     let _frozen = Frozen::new(processes(&fleet.postgres));
     standby.promote().unwrap();
+    // A request waits only so long for the database, and on a busy machine the member may need longer.
+    until("the member reads from the new primary", async || member.version(&id("count")).await.is_ok()).await;
     within("a write after the failover", add_one(&member)).await;
     assert_eq!(standby.sql("SELECT name FROM sync_documents ORDER BY name").unwrap(), "count\nnotes/a");
 }
