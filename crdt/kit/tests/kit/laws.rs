@@ -18,7 +18,7 @@ use proptest::prelude::*;
 #[ignore = "slow"]
 fn own_types_hold_every_law() {
     use Law::{DeltaIsState, EqualBytes, NoPanic, OpIsState, RoundTrip, Spec};
-    let schedules = std::env::var("CRDT_FUZZ").map_or(60, |n| n.parse().expect("CRDT_FUZZ is a number"));
+    let schedules = std::env::var("CRDT_FUZZ").map_or(300, |n| n.parse().expect("CRDT_FUZZ is a number"));
     for subject in subjects().iter().filter(|subject| !subject.is_wrong()) {
         let report = subject.run_while(7, &mut |report| report.schedules < schedules);
         assert!(report.failure.is_none(), "{}: {report}", subject.name());
