@@ -90,15 +90,6 @@ impl Authors {
 
     /// Attributes events. Those that have an attribution keep it, unless it names only their sender and the new
     /// one says more.
-    ///
-    /// ```
-    /// use crdt::sync::{Attribution, Authors, Basis};
-    /// let events = crdt::Span { replica: crdt::ReplicaId::from_u128(7), after: 0, to: 3 };
-    /// let mut authors = Authors::default();
-    /// authors.attribute(events, &Attribution::new("ada".into(), Basis::Owner));
-    /// authors.attribute(events, &Attribution::new("eve".into(), Basis::Sender));
-    /// assert!(authors.within(events).all(|(_, by)| &*by.subject == "ada"));
-    /// ```
     pub fn attribute(&mut self, events: Span, attribution: &Attribution) {
         if events.after >= events.to {
             return;

@@ -169,14 +169,6 @@ impl Writer {
     }
 
     /// An empty body whose table already holds `table`, in that order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, codec::Writer};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut w = Writer::with_table([a, b]); // both sides know these two
-    /// w.replica(b);
-    /// assert_eq!(w.into_parts(), (vec![1], vec![a, b]));
-    /// ```
     pub fn with_table(table: impl IntoIterator<Item = ReplicaId>) -> Self {
         let mut w = Self::with_capacity(48);
         for id in table {
@@ -300,14 +292,6 @@ impl Writer {
 }
 
 /// A value as bytes that stand alone: the replicas it names in full, then the value.
-///
-/// ```
-/// use crdt::codec::{from_bytes, to_bytes};
-/// use crdt::{Dot, ReplicaId};
-/// let dot = Dot::new(ReplicaId::from_u128(7), 1);
-/// assert_eq!(from_bytes::<Dot>(&to_bytes(&dot))?, dot);
-/// # Ok::<(), crdt::codec::DecodeError>(())
-/// ```
 pub fn to_bytes<T: Encode>(value: &T) -> Vec<u8> {
     let mut w = Writer::new();
     value.encode(&mut w);

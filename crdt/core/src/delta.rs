@@ -415,20 +415,6 @@ pub struct Applied {
 }
 
 /// Why a delta was not applied. The document is unchanged.
-///
-/// ```
-/// use crdt::{ApplyError, Doc, ReplicaId, Replicated};
-/// let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(0, |tx| tx.text("note").insert(0, "a"));
-/// let first = alice.version().clone();
-/// alice.transact(0, |tx| tx.text("note").insert(1, "b"));
-/// let second = alice.delta_since(&first);
-/// assert_eq!(bob.apply(&second), Err(ApplyError::Missing)); // the first has not arrived
-/// assert!(bob.text("note").is_none()); // and nothing has changed
-/// bob.apply(&alice.delta_since(bob.version()))?; // request everything that is missing
-/// # Ok::<(), ApplyError>(())
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ApplyError {

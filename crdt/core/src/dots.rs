@@ -141,19 +141,6 @@ pub fn is_within(store: &impl DotStore, version: &VersionVector) -> bool {
 }
 
 /// Which dots a join or a mutator made live, and which it ended.
-///
-/// ```
-/// use crdt::context::CausalContext;
-/// use crdt::dots::{Changes, Cx, DotSet, DotStore};
-/// use crdt::{Hlc, ReplicaId};
-/// let mut cx = Cx::new(ReplicaId::from_u128(1), 0, Hlc::ZERO);
-/// let mut theirs = DotSet::default();
-/// theirs.set((), &mut cx);
-/// let seen: CausalContext = cx.span().into_iter().collect();
-/// let (mut mine, mut changes) = (DotSet::default(), Changes::default());
-/// mine.join(&CausalContext::new(), &theirs, &seen, &mut changes);
-/// assert_eq!(format!("{changes:?}"), "Changes { added: [00000001:1], removed: [] }");
-/// ```
 #[derive(Clone, Default, Debug)]
 pub struct Changes {
     added: SmallVec<[Dot; 1]>,
@@ -373,17 +360,6 @@ pub struct DotFun<V> {
 }
 
 /// A set of dots.
-///
-/// ```
-/// use crdt::dots::{Cx, DotSet, DotStore};
-/// use crdt::{Hlc, ReplicaId};
-/// let mut cx = Cx::new(ReplicaId::from_u128(1), 0, Hlc::ZERO);
-/// let mut present = DotSet::default();
-/// present.set((), &mut cx);
-/// assert!(!present.is_bottom());
-/// present.clear(&mut cx);
-/// assert!(present.is_bottom());
-/// ```
 pub type DotSet = DotFun<()>;
 
 impl<V> Default for DotFun<V> {

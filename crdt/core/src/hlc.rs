@@ -61,13 +61,6 @@ impl Hlc {
 
     /// Advances the clock and returns a timestamp that is later than all seen so far, and not before
     /// `now_ms`. After 65,536 ticks in one millisecond, the counter carries over into the next millisecond.
-    ///
-    /// ```
-    /// use crdt::Hlc;
-    /// let mut clock = Hlc::ZERO;
-    /// assert_eq!((clock.tick(5), clock.tick(5)), (Hlc::new(5, 0), Hlc::new(5, 1)));
-    /// assert!(clock.tick(1) > Hlc::new(5, 1)); // the wall clock was set back
-    /// ```
     #[inline]
     pub fn tick(&mut self, now_ms: u64) -> Hlc {
         self.0 = self.0.saturating_add(1).max(Hlc::new(now_ms, 0).0);

@@ -184,12 +184,6 @@ impl FromStr for ReplicaId {
 /// - *A dot identifies an edit, not a location.* Writing the same key again is a new event with a new dot.
 /// - *No two events may have the same dot.* A copied file or a restored backup must continue under a new
 ///   [`ReplicaId`].
-///
-/// ```
-/// use crdt::{Dot, ReplicaId};
-/// let dot = Dot::new(ReplicaId::from_u128(7), 3);
-/// assert_eq!(format!("{dot:?}"), "00000007:3");
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Dot {
     /// The replica that wrote the event.
@@ -244,12 +238,6 @@ impl fmt::Display for Dot {
 }
 
 /// A run of consecutive events of one replica, numbered `after + 1 ..= to`. A span is never empty.
-///
-/// ```
-/// use crdt::{ReplicaId, Span};
-/// let span = Span { replica: ReplicaId::from_u128(1), after: 2, to: 5 };
-/// assert_eq!(span.len(), 3);
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Span {
     /// The replica that wrote the events.

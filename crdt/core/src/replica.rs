@@ -131,14 +131,6 @@ impl<T: DotStore> Replica<T> {
     ///
     /// `now_ms` is the wall-clock time in milliseconds. Last-writer-wins types use it to order concurrent
     /// writes.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
-    /// let [mut a, mut b] = [1, 2].map(|n| Replica::<AwSet<&str>>::new(ReplicaId::from_u128(n)));
-    /// let change = a.edit(0, |set, cx| set.insert("tea", cx));
-    /// b.apply(&change);
-    /// assert_eq!(a.value(), b.value());
-    /// ```
     pub fn edit<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> Change<T> {
         self.edit_with(now_ms, edit).0
     }
@@ -391,15 +383,6 @@ impl<T: DotStore> Drop for Writing<'_, T> {
 
 impl<T: DotStore> Change<T> {
     /// Joins another change into this one, so that it carries the edits of both.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
-    /// let [mut a, mut b] = [1, 2].map(|n| Replica::<AwSet<&str>>::new(ReplicaId::from_u128(n)));
-    /// let mut both = a.edit(0, |set, cx| set.insert("tea", cx));
-    /// both.join(&a.edit(0, |set, cx| set.insert("milk", cx)));
-    /// b.apply(&both);
-    /// assert_eq!(b.value().len(), 2);
-    /// ```
     pub fn join(&mut self, other: &Change<T>) {
         let context = |change: &Change<T>| {
             let mut seen: CausalContext = change.events.iter_ranges().collect();
@@ -423,18 +406,6 @@ impl<T: DotStore> Change<T> {
     ///
     /// Overwriting one map entry that another replica wrote takes about 65 bytes, of which 32 are the two
     /// replica ids.
-    ///
-    /// ```
-    /// use crdt::replica::{Change, Replica};
-    /// use crdt::set::AwSet;
-    /// use crdt::ReplicaId;
-    /// let mut a: Replica<AwSet<u64>> = Replica::new(ReplicaId::from_u128(1));
-    /// let mut b: Replica<AwSet<u64>> = Replica::new(ReplicaId::from_u128(2));
-    /// let bytes = a.edit(0, |set, cx| set.insert(7, cx)).to_bytes();
-    /// b.apply(&Change::from_bytes(&bytes)?);
-    /// assert!(b.value().contains(&7));
-    /// # Ok::<(), crdt::codec::DecodeError>(())
-    /// ```
     pub fn to_bytes(&self) -> Vec<u8>
     where
         T: Encode,

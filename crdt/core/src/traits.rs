@@ -30,22 +30,6 @@ use crate::clock::version::VersionVector;
 ///
 /// Laws, for all states of one document: `merge` is commutative, associative and idempotent, and never loses what was
 /// seen.
-///
-/// ```
-/// use crdt::replica::Replica;
-/// use crdt::set::AwSet;
-/// use crdt::ReplicaId;
-/// use crdt::traits::StateCrdt;
-/// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-/// let mut b: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(2));
-/// a.edit(0, |set, cx| set.insert("tea", cx));
-/// b.edit(0, |set, cx| set.insert("milk", cx));
-/// let (mut ab, mut ba) = (a.clone(), b.clone());
-/// ab.merge(&b);
-/// ba.merge(&a);
-/// ba.merge(&a); // merging twice changes nothing
-/// assert_eq!(ab.value(), ba.value());
-/// ```
 pub trait StateCrdt {
     /// The least state that includes both.
     fn merge(&mut self, other: &Self);

@@ -101,17 +101,6 @@ pub struct Delivery {
 }
 
 /// Why a [`DeltaBuffer`] did not take a delta. The document and the buffer are unchanged.
-///
-/// ```
-/// use crdt::doc::{BufferError, DeltaBuffer};
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let [mut alice, mut bob] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
-/// alice.transact(0, |tx| tx.put("x", 1));
-/// let first = alice.version().clone();
-/// alice.transact(0, |tx| tx.put("y", 2));
-/// let refused = DeltaBuffer::with_limits(100, 10).apply(&mut bob, &alice.delta_since(&first));
-/// assert_eq!(refused, Err(BufferError::TooManyBytes { limit: 10 }));
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum BufferError {

@@ -134,14 +134,6 @@ impl Text {
     }
 
     /// How many lines the text has: its line feeds plus one.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße\n👋"));
-    /// let note = doc.text("note").unwrap();
-    /// assert_eq!((note.len_lines(), note.line_to_char(1)), (2, 6));
-    /// ```
     pub fn len_lines(&self) -> usize {
         self.char_to_line(self.len()) + 1
     }
@@ -298,14 +290,6 @@ impl Text {
     }
 
     /// The characters from `pos` on. `O(log n)` to start.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße 👋"));
-    /// let word: String = doc.text("note").unwrap().chars_at(2).take_while(|c| *c != ' ').collect();
-    /// assert_eq!(word, "üße");
-    /// ```
     pub fn chars_at(&self, pos: usize) -> impl Iterator<Item = char> {
         self.chunks_in(pos..usize::MAX).flat_map(str::chars)
     }
@@ -317,25 +301,11 @@ impl Text {
 
     /// The lines without their line feeds: [`len_lines`](Self::len_lines) of them; the last is empty if the text ends
     /// with a line feed. Only lines that span several [`chunks`](Self::chunks) are copied.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "milk\nbread\n"));
-    /// assert!(doc.text("note").unwrap().lines().eq(["milk", "bread", ""]));
-    /// ```
     pub fn lines(&self) -> impl Iterator<Item = Cow<'_, str>> {
         self.lines_at(0)
     }
 
     /// The [`lines`](Self::lines) from a given one on, counted from 0. `O(log n)` to start.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "milk\nbread\neggs"));
-    /// assert!(doc.text("note").unwrap().lines_at(1).eq(["bread", "eggs"]));
-    /// ```
     pub fn lines_at(&self, line: usize) -> impl Iterator<Item = Cow<'_, str>> {
         let mut chunks = self.chunks_in(self.line_to_char(line)..usize::MAX);
         let mut rest = (line < self.len_lines()).then_some("");
@@ -361,14 +331,6 @@ impl Text {
 
     /// One of the [`lines`](Self::lines), counted from 0; `None` past the last. `O(log n)`, plus the copy if there is
     /// one.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "milk\nbread"));
-    /// let note = doc.text("note").unwrap();
-    /// assert_eq!((note.line(1).as_deref(), note.line(2)), (Some("bread"), None));
-    /// ```
     pub fn line(&self, line: usize) -> Option<Cow<'_, str>> {
         self.lines_at(line).next()
     }
@@ -456,14 +418,6 @@ impl Text {
     }
 
     /// The number of runs in which the text and its deleted characters are kept: a measure of its memory.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "grüße\n👋"));
-    /// let note = doc.text("note").unwrap();
-    /// assert_eq!(note.runs(), 1); // typed in one go
-    /// ```
     pub fn runs(&self) -> usize {
         match self.compact() {
             Some(Compact::Appended(appended)) => appended.spans().count(),

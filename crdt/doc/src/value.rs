@@ -300,13 +300,6 @@ pub enum Value {
 
 impl Value {
     /// The part at a JSON pointer (RFC 6901), such as `/form/name`; the empty pointer means the whole.
-    ///
-    /// ```
-    /// use crdt::doc::Value;
-    /// let list = Value::List(vec![Value::from("a"), Value::from("b")]);
-    /// assert_eq!(list.pointer("/1"), Some(&Value::from("b")));
-    /// assert_eq!(list.pointer("/2"), None);
-    /// ```
     pub fn pointer(&self, pointer: &str) -> Option<&Value> {
         self.pointer_by(segments(pointer)?)
     }

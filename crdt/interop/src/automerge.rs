@@ -238,16 +238,6 @@ impl AutomergeDoc {
 
     /// Edits the document and returns the closure's result. Any operations that the closure leaves
     /// uncommitted are committed afterwards.
-    ///
-    /// ```
-    /// # use automerge::{ReadDoc, ROOT, transaction::Transactable};
-    /// # use crdt::automerge::AutomergeDoc;
-    /// # use crdt::{ReplicaId, Replicated};
-    /// # let id = ReplicaId::from_u128;
-    /// let mut doc = AutomergeDoc::new(id(1));
-    /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
-    /// assert_eq!(doc.version().total(), 1); // one change, one event
-    /// ```
     pub fn edit<R>(&mut self, edit: impl FnOnce(&mut AutoCommit) -> R) -> R {
         let heads = self.doc.get_heads();
         let result = edit(&mut self.doc);

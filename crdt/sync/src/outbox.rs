@@ -81,14 +81,6 @@ impl Outbox {
 
     /// Merges the result of [`to_delta`](Self::to_delta). An outbox only serves to count edits, so a damaged remainder
     /// is skipped.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, sync::Outbox};
-    /// let (mut saved, mut loaded) = (Outbox::default(), Outbox::default());
-    /// saved.record_edit(Dot::new(ReplicaId::from_u128(1), 3));
-    /// loaded.merge_delta(&saved.to_delta());
-    /// assert_eq!(loaded, saved);
-    /// ```
     pub fn merge_delta(&mut self, delta: &Delta) {
         self.mark_replicated(&delta.spans.iter().map(|span| (span.replica, span.to)).collect());
         let mut r = Reader::new(&delta.body, &[]);

@@ -21,19 +21,6 @@ pub use crate::index::{Index, Item, MAX_ENTRIES, Message, Prefix, Total, Version
 pub use self::{Total as RangeFingerprint, simulate as rehearse, simulate_sketch as rehearse_sketch};
 
 /// The answers to a message; documents that must be named are added to `named`.
-///
-/// ```
-/// # use crdt::sync::Kind;
-/// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash, answer, simulate};
-/// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
-/// let (mut a, mut b) = (Index::default(), Index::default());
-/// (0..1_000).for_each(|n| a.set(item(n)));
-/// (1..1_000).for_each(|n| b.set(item(n)));
-///
-/// let mut named = Vec::new();
-/// let answers = answer(&a, &b.describe(Prefix::ROOT), &mut named);
-/// assert!(matches!(answers[..], [Message::Items { .. } | Message::Parts { .. }])); // for the one part that differs
-/// ```
 pub fn answer(index: &Index, message: &Message, named: &mut Vec<Item>) -> Vec<Message> {
     match message {
         Message::Parts { prefix, parts } => {

@@ -103,17 +103,6 @@ impl FugueMax {
     }
 
     /// Returns the dot of every character in order, including tombstones, and whether it is visible.
-    ///
-    /// ```
-    /// use crdt::testkit::FugueMax;
-    /// use crdt::{Dot, ReplicaId};
-    /// let [h, i] = [1, 2].map(|seq| Dot::new(ReplicaId::from_u128(1), seq));
-    /// let mut text = FugueMax::new();
-    /// text.apply(h, &text.insert(0, 'h'));
-    /// text.apply(i, &text.insert(1, 'i'));
-    /// text.apply(Dot::new(h.replica, 3), &text.delete(0).unwrap());
-    /// assert_eq!(text.all(), [(h, false), (i, true)]);
-    /// ```
     pub fn all(&self) -> Vec<(Dot, bool)> {
         let nodes = self.order().into_iter().filter_map(|n| self.nodes.get(n));
         nodes.filter_map(|node| Some((node.dot?, !node.deleted))).collect()

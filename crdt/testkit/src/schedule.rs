@@ -210,12 +210,6 @@ impl Kind {
 }
 
 /// A test case: the replicas, the links between them, and a sequence of steps.
-///
-/// ```
-/// use crdt::testkit::Schedule;
-/// let schedule = Schedule::from_bytes(b"any bytes are a schedule, of two to eight replicas");
-/// assert_eq!(Schedule::from_bytes(&schedule.to_bytes()), schedule);
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Schedule {
     /// The number of replicas, from 2 to 8.

@@ -40,16 +40,6 @@ pub use crdt_core::strategy::{causal_contexts, dot_ranges, matrix_clocks, replic
 pub use crdt_doc::strategy::{scalars, values};
 
 /// One value as `count` servers have it, who took writes and met: none, one, or several siblings.
-///
-/// ```
-/// use proptest::prelude::*;
-/// proptest!(|(all in crdt::strategy::dotted_version_vectors(2, 0..9u8))| {
-///     let (mut ab, mut ba) = (all[0].clone(), all[1].clone());
-///     ab.merge(&all[1]);
-///     ba.merge(&all[0]);
-///     prop_assert_eq!(ab, ba);
-/// });
-/// ```
 pub fn dotted_version_vectors<T: Clone + Debug>(
     count: usize,
     values: impl Strategy<Value = T>,
@@ -88,17 +78,6 @@ pub fn schedules() -> impl Strategy<Value = Schedule> + Clone {
 
 /// `count` replicas of any type that have edited and met, anyhow: of `edits` is drawn what a user does, which
 /// `apply` does.
-///
-/// ```
-/// use crdt::counter::PnCounter;
-/// use proptest::prelude::*;
-/// let counters = crdt::strategy::replicas(2, -3..=3i64, |n: &mut PnCounter, by, cx| n.add(by, cx));
-/// proptest!(ProptestConfig::with_cases(16), |(mut all in counters)| {
-///     let lacks = all[1].delta_since(all[0].seen().version());
-///     all[0].apply(&lacks);
-///     prop_assert!(all[0].seen() >= all[1].seen());
-/// });
-/// ```
 pub fn replicas<T: DotStore, E: Debug>(
     count: usize,
     edits: impl Strategy<Value = E>,

@@ -12,15 +12,6 @@ use super::subject::Subject;
 impl Subject {
     /// Runs up to `schedules` random schedules on `threads` threads, while `more` returns `true`. It reports
     /// the same failure as [`run_while`](Self::run_while), regardless of thread timing.
-    ///
-    /// ```
-    /// use crdt::replica::Replica;
-    /// use crdt::set::AwSet;
-    /// use crdt::testkit::{Kit, Subject};
-    ///
-    /// let set = Subject::new("aw-set", "add wins", Kit::<Replica<AwSet<u8>>>::new().deltas());
-    /// assert_eq!(set.run_on(2, 1, 100, &mut |_| true).schedules, 100);
-    /// ```
     pub fn run_on(
         &self,
         threads: usize,

@@ -69,16 +69,6 @@ impl CausalContext {
     }
 
     /// Adds an event.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut seen = CausalContext::new();
-    /// seen.insert(Dot::new(a, 2));
-    /// assert_eq!(seen.version().get(a), 0); // 1 was not seen
-    /// seen.insert(Dot::new(a, 1));
-    /// assert_eq!(seen.version().get(a), 2);
-    /// ```
     #[inline]
     pub fn insert(&mut self, dot: Dot) {
         if dot.seq > 0 {

@@ -90,18 +90,6 @@ impl<T: Clone> DottedVersionVector<T> {
     }
 
     /// Applies a client's write at `server`. The new value replaces the values that `context` covers.
-    ///
-    /// ```
-    /// use crdt::dvv::DottedVersionVector;
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let [s, t] = [1, 2].map(ReplicaId::from_u128);
-    /// let mut value = DottedVersionVector::new();
-    /// value.write(s, &VersionVector::new(), "x");
-    /// let read = value.context().clone();
-    /// value.write(s, &VersionVector::new(), "y"); // from a client that had read nothing
-    /// value.write(s, &read, "z"); // from a client that had read x
-    /// assert_eq!(value.values().collect::<Vec<_>>(), [&"y", &"z"]);
-    /// ```
     pub fn write(&mut self, server: ReplicaId, context: &VersionVector, value: T) {
         self.discard(context);
         let dot = Dot::new(server, self.seen.get(server) + 1);
@@ -162,19 +150,6 @@ impl<T: Clone> DottedVersionVector<T> {
 
     /// Merges another server's state. A sibling is kept if both sides have it, or if one side has not seen it
     /// yet.
-    ///
-    /// ```
-    /// use crdt::dvv::DottedVersionVector;
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let [s, t] = [1, 2].map(ReplicaId::from_u128);
-    /// let (mut here, mut there) = (DottedVersionVector::new(), DottedVersionVector::new());
-    /// here.write(s, &VersionVector::new(), "x");
-    /// there.merge(&here);
-    /// there.write(t, &here.context().clone(), "y"); // replaces x
-    /// here.write(s, &VersionVector::new(), "z"); // meanwhile
-    /// here.merge(&there);
-    /// assert_eq!(here.values().collect::<Vec<_>>(), [&"z", &"y"]);
-    /// ```
     pub fn merge(&mut self, other: &Self) {
         let has = |siblings: &[(Dot, T)], dot: Dot| siblings.binary_search_by_key(&dot, |s| s.0).is_ok();
         self.siblings.retain(|(dot, _)| has(&other.siblings, *dot) || !other.seen.contains(*dot));

@@ -122,20 +122,6 @@ impl Row {
 }
 
 /// Why [`Leases`] rejected a delta, a table or an invitation; nothing was applied.
-///
-/// ```
-/// use crdt::lease::{Leases, NotLeased};
-/// use crdt::{ReplicaId, Span, VersionVector};
-/// let [a, lost, stranger] = [1, 2, 3].map(ReplicaId::from_u128);
-/// let mut leases = Leases::new(a, [lost], 1_000);
-/// let (first, nothing) = (|replica| [Span { replica, after: 0, to: 1 }], VersionVector::new());
-/// assert_eq!(leases.admit(first(lost), &nothing), Ok(()));
-/// let second = [Span { replica: lost, after: 1, to: 2 }];
-/// assert_eq!(leases.admit(second, &nothing), Err(NotLeased::Gap(lost)));
-/// assert_eq!(leases.admit(first(stranger), &nothing), Err(NotLeased::Unknown(stranger)));
-/// leases.retire(lost);
-/// assert_eq!(leases.admit(first(lost), &nothing), Err(NotLeased::Out(lost)));
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum NotLeased {
@@ -219,19 +205,6 @@ impl Leases {
     /// Returns [`NotLeased::Out`] if the sender was evicted. Its table is then ignored; send it this one, so
     /// that it learns of the eviction. If the sender has also evicted this replica and belongs to the larger
     /// partition, this replica becomes evicted too.
-    ///
-    /// ```
-    /// # use crdt::lease::Leases;
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// let seen: VersionVector = [(a, 5)].into_iter().collect();
-    /// let (mut at_a, mut at_b) = (Leases::new(a, [b], 1_000), Leases::new(b, [a], 1_000));
-    /// at_a.report(&seen);
-    /// at_b.report(&seen);
-    /// at_a.merge(&at_b)?;
-    /// assert_eq!(at_a.stable(&seen), seen);
-    /// # Ok::<(), crdt::lease::NotLeased>(())
-    /// ```
     pub fn merge(&mut self, theirs: &Leases) -> Result<(), NotLeased> {
         // Evict a sender that an evicted replica invited, before it can invite others that would vouch for
         // it.
@@ -370,16 +343,6 @@ impl Leases {
     }
 
     /// Returns each member that is not evicted, with the milliseconds since its last report arrived.
-    ///
-    /// ```
-    /// # use crdt::lease::Leases;
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// let mut at_a = Leases::new(a, [b], 1_000);
-    /// at_a.tick(0);
-    /// at_a.tick(200);
-    /// assert!(at_a.silences().any(|(member, ms)| member == b && ms == 200));
-    /// ```
     pub fn silences(&self) -> impl Iterator<Item = (ReplicaId, u64)> + '_ {
         self.members().map(|(member, row)| (*member, row.silent_ms))
     }

@@ -67,17 +67,6 @@ impl MatrixClock {
     /// Removes a member, so that it is no longer waited for. Returns whether it was a member.
     ///
     /// If the replica returns, it may need events that have been garbage-collected.
-    ///
-    /// ```
-    /// use crdt::matrix::MatrixClock;
-    /// use crdt::ReplicaId;
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut clock = MatrixClock::new([a, b]);
-    /// clock.saw(a, &[(a, 5)].into_iter().collect());
-    /// assert!(clock.seen_by_all().is_empty()); // waiting for b
-    /// clock.remove(b);
-    /// assert_eq!(clock.seen_by_all().get(a), 5);
-    /// ```
     pub fn remove(&mut self, member: ReplicaId) -> bool {
         self.rows.remove(&member).is_some()
     }

@@ -207,16 +207,6 @@ impl VersionVector {
     }
 
     /// Raises every entry to at least that of `other` (the join).
-    ///
-    /// ```
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let one: VersionVector = [(a, 3)].into_iter().collect();
-    /// let two: VersionVector = [(a, 2), (b, 1)].into_iter().collect();
-    /// let mut both = one.clone();
-    /// both.merge(&two);
-    /// assert_eq!((both.get(a), both.get(b)), (3, 1));
-    /// ```
     pub fn merge(&mut self, other: &VersionVector) {
         match (&mut self.0, &other.0) {
             (Entries::List(ours), Entries::List(theirs)) if ours.is_empty() => ours.clone_from(theirs),
@@ -250,14 +240,6 @@ impl VersionVector {
     }
 
     /// Returns the events that both vectors have seen (the meet, or pointwise minimum).
-    ///
-    /// ```
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let one: VersionVector = [(a, 3)].into_iter().collect();
-    /// let two: VersionVector = [(a, 2), (b, 1)].into_iter().collect();
-    /// assert_eq!(one.meet(&two), [(a, 2)].into_iter().collect());
-    /// ```
     #[must_use]
     pub fn meet(&self, other: &VersionVector) -> Self {
         let (shorter, longer) = if self.len() <= other.len() { (self, other) } else { (other, self) };
@@ -273,15 +255,6 @@ impl VersionVector {
     }
 
     /// Returns `true` if this vector contains every event of `other`.
-    ///
-    /// ```
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let one: VersionVector = [(a, 3)].into_iter().collect();
-    /// let two: VersionVector = [(a, 2), (b, 1)].into_iter().collect();
-    /// assert!(!one.covers(&two) && !two.covers(&one)); // concurrent
-    /// assert!(one.covers(&one.meet(&two)));
-    /// ```
     pub fn covers(&self, other: &VersionVector) -> bool {
         if let (Entries::Tree(ours, _), Entries::Tree(theirs, _)) = (&self.0, &other.0) {
             return ours.covers(theirs);

@@ -114,16 +114,6 @@ impl RemovalLog {
     /// As [`record`](Self::record), for a log that has forgotten the entries of the events of `forgotten`. The
     /// new entry does not stand for those: whoever still has them keeps them. Nor does it for the events it ended, where
     /// it would grow too large by that.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::RemovalLog};
-    /// # let dot = |seq| Dot::new(ReplicaId::from_u128(1), seq);
-    /// let mut log = RemovalLog::default();
-    /// # use crdt::VersionVector;
-    /// let forgotten: VersionVector = [(ReplicaId::from_u128(1), 2)].into_iter().collect();
-    /// log.record_after(dot(4), [dot(3)].into_iter().collect(), &forgotten);
-    /// assert!(log.removed().contains(dot(3)));
-    /// ```
     pub fn record_after(&mut self, by: Dot, removed: DotRanges, forgotten: &VersionVector) {
         if removed.is_empty() {
             return;

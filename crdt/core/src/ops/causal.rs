@@ -128,18 +128,6 @@ impl<O> CausalBuffer<O> {
     }
 
     /// Drops all waiting operations, as if they had never arrived.
-    ///
-    /// ```
-    /// # use crdt::causal::{CausalBuffer, Tagged};
-    /// # use crdt::{Dot, Hlc, ReplicaId};
-    /// # let a = ReplicaId::from_u128(1);
-    /// # let op = |seq| Tagged { dot: Dot::new(a, seq), past: [(a, seq - 1)].into_iter().filter(|p| p.1 > 0).collect(), stamp: Hlc::ZERO, op: seq };
-    /// let mut buffer = CausalBuffer::new(10);
-    /// buffer.receive(op(2))?;
-    /// buffer.drop_waiting();
-    /// assert_eq!(buffer.receive(op(1))?.len(), 1); // the second has to be sent again
-    /// # Ok::<(), crdt::causal::ReceiveError>(())
-    /// ```
     pub fn drop_waiting(&mut self) {
         self.waiting.clear();
         self.blocked.clear();

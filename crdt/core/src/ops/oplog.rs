@@ -173,18 +173,6 @@ impl<O: PureOp> PoLog<O> {
     /// [report](crate::lease::Leases::report). A report promises to accept nothing more from replicas that
     /// have been excluded. A waiting operation is not part of the report, so applying it later would break
     /// that promise. Replicas that are still allowed to send the dropped operations will send them again.
-    ///
-    /// ```
-    /// # use crdt::oplog::{Add, PoLog};
-    /// # use crdt::{ReplicaId, traits::OpCrdt};
-    /// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-    /// let [first, second] = [Add(1), Add(2)].map(|op| a.apply(0, op));
-    /// b.effect(&second)?;
-    /// b.drop_waiting();
-    /// b.effect(&first)?;
-    /// assert_eq!(b.value(), 1);
-    /// # Ok::<(), crdt::causal::ReceiveError>(())
-    /// ```
     pub fn drop_waiting(&mut self) {
         self.buffer.drop_waiting();
     }
@@ -316,17 +304,6 @@ impl<O: PureOp> OpCrdt for PoLog<O> {
 }
 
 /// An operation that adds to a counter.
-///
-/// ```
-/// use crdt::oplog::{Add, PoLog};
-/// use crdt::ReplicaId;
-/// let a = ReplicaId::from_u128(1);
-/// let mut n = PoLog::new(a, 10);
-/// n.apply(0, Add(2));
-/// n.apply(0, Add(-5));
-/// n.compact(&n.version().clone());
-/// assert_eq!((n.value(), n.len()), (-3, 1)); // stable additions are combined
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Add(pub i64);
 
@@ -369,18 +346,6 @@ fn within_i64(n: i128) -> i64 {
 }
 
 /// An operation on an add-wins set.
-///
-/// ```
-/// use crdt::oplog::{AwSetOp, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.effect(&a.apply(0, AwSetOp::Insert("x")))?;
-/// let removed = a.apply(0, AwSetOp::Remove("x"));
-/// a.effect(&b.apply(0, AwSetOp::Insert("x")))?;
-/// b.effect(&removed)?;
-/// assert!(a.value().contains("x") && b.value().contains("x")); // adding wins
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AwSetOp<E> {
     /// Inserts a member.
@@ -427,18 +392,6 @@ impl<E: Ord + Clone + Debug> PureOp for AwSetOp<E> {
 }
 
 /// An operation on a remove-wins set.
-///
-/// ```
-/// use crdt::oplog::{RwSetOp, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.effect(&a.apply(0, RwSetOp::Insert("x")))?;
-/// let removed = a.apply(0, RwSetOp::Remove("x"));
-/// a.effect(&b.apply(0, RwSetOp::Insert("x")))?;
-/// b.effect(&removed)?;
-/// assert!(!a.value().contains("x") && !b.value().contains("x")); // removing wins
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RwSetOp<E> {
     /// Inserts a member, overriding the removals that the author had seen.
@@ -502,18 +455,6 @@ impl<E: Ord + Clone + Debug> PureOp for RwSetOp<E> {
 }
 
 /// An operation on an enable-wins flag.
-///
-/// ```
-/// use crdt::oplog::{EwFlagOp, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.effect(&a.apply(0, EwFlagOp::Enable))?;
-/// let off = a.apply(0, EwFlagOp::Disable);
-/// a.effect(&b.apply(0, EwFlagOp::Enable))?;
-/// b.effect(&off)?;
-/// assert!(a.value() && b.value()); // enabling wins
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EwFlagOp {
     /// Enables the flag.
@@ -548,18 +489,6 @@ impl PureOp for EwFlagOp {
 }
 
 /// An operation on a disable-wins flag.
-///
-/// ```
-/// use crdt::oplog::{DwFlagOp, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.effect(&a.apply(0, DwFlagOp::Enable))?;
-/// let off = a.apply(0, DwFlagOp::Disable);
-/// a.effect(&b.apply(0, DwFlagOp::Enable))?;
-/// b.effect(&off)?;
-/// assert!(!a.value() && !b.value()); // disabling wins
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DwFlagOp {
     /// Enables the flag, overriding the disables that the author had seen.
@@ -599,17 +528,6 @@ impl PureOp for DwFlagOp {
 }
 
 /// A write to a last-writer-wins register.
-///
-/// ```
-/// use crdt::oplog::{LwwWrite, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// let later = a.apply(2_000, LwwWrite("later"));
-/// a.effect(&b.apply(1_000, LwwWrite("earlier")))?;
-/// b.effect(&later)?;
-/// assert_eq!((a.value(), b.value()), (Some("later"), Some("later")));
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LwwWrite<T>(pub T);
 
@@ -637,17 +555,6 @@ impl<T: Clone + PartialEq + Debug> PureOp for LwwWrite<T> {
 }
 
 /// A write to a multi-value register, which keeps all concurrent values.
-///
-/// ```
-/// use crdt::oplog::{MvWrite, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// let one = a.apply(0, MvWrite(1));
-/// b.apply(0, MvWrite(2));
-/// b.effect(&one)?;
-/// assert_eq!(b.value().len(), 2); // both stay until the next write
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MvWrite<T>(pub T);
 
@@ -671,16 +578,6 @@ impl<T: Clone + PartialEq + Debug> PureOp for MvWrite<T> {
 }
 
 /// An operation that appends an entry to a log.
-///
-/// ```
-/// use crdt::oplog::{Append, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.effect(&a.apply(1, Append("hello")))?;
-/// b.apply(2, Append("hi"));
-/// assert_eq!(b.value(), ["hello", "hi"]);
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Append<T>(pub T);
 

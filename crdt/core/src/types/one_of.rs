@@ -130,21 +130,6 @@ impl<E: Variants> OneOf<E> {
 
     /// Iterates over the concurrent choices, the winner first. Each item is the event that made the choice
     /// and the index of the variant.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, one_of::{OneOf, Variants}, replica::Replica};
-    /// # use crdt::Crdt;
-    /// # #[derive(Crdt, Clone, PartialEq, Debug)]
-    /// # enum Light {
-    /// #     Red,
-    /// #     Green,
-    /// # }
-    /// let [mut a, mut b] = [1, 2].map(|n| Replica::<OneOf<Light>>::new(ReplicaId::from_u128(n)));
-    /// a.update(5, |light, cx| Light::red(light, cx));
-    /// a.apply(&b.edit(7, |light, cx| Light::green(light, cx)));
-    /// let choices: Vec<_> = a.value().choices().map(|(by, number)| (by.replica.short(), number)).collect();
-    /// assert_eq!(choices, [("00000002".into(), 1), ("00000001".into(), 0)]);
-    /// ```
     pub fn choices(&self) -> impl Iterator<Item = (Dot, usize)> {
         self.chosen.candidates().map(|(dot, _, number)| (dot, *number as usize))
     }

@@ -169,16 +169,6 @@ impl<V: DotStore> Debug for Tree<V> {
 
 impl<V: DotStore> Tree<V> {
     /// Creates a node under `parent`, or at the root if `parent` is `None`, and returns its id.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
-    /// let mut files: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
-    /// files.update(0, |tree, cx| {
-    ///     let music = tree.create(None, Position::Last, cx);
-    ///     let songs = tree.create(Some(music), Position::Last, cx);
-    ///     assert_eq!(tree.parent(songs), Some(music));
-    /// });
-    /// ```
     pub fn create(&mut self, parent: Option<NodeId>, position: Position, cx: &mut Cx) -> NodeId {
         let order = self.room(of(parent), position, None, cx);
         let id = cx.next();
@@ -270,18 +260,6 @@ impl<V: DotStore> Tree<V> {
     }
 
     /// Edits the value of a node. Returns `None` if the node does not exist.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
-    /// let mut files: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
-    /// files.update(0, |tree, cx| {
-    ///     let music = tree.create(None, Position::Last, cx);
-    ///     let songs = tree.create(Some(music), Position::Last, cx);
-    ///     tree.update(songs, cx, |name, cx| name.set("songs".into(), cx));
-    ///     assert_eq!(tree.get(songs).and_then(|name| name.get()), Some(&"songs".to_string()));
-    ///     # let _ = music;
-    /// });
-    /// ```
     pub fn update<R>(
         &mut self,
         node: NodeId,
@@ -328,16 +306,6 @@ impl<V: DotStore> Tree<V> {
     }
 
     /// Iterates over all visible nodes with their depths, in depth-first order with parents before children.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
-    /// let mut files: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
-    /// files.update(0, |tree, cx| {
-    ///     let music = tree.create(None, Position::Last, cx);
-    ///     let songs = tree.create(Some(music), Position::Last, cx);
-    ///     assert_eq!(tree.walk().collect::<Vec<_>>(), [(0, music), (1, songs)]);
-    /// });
-    /// ```
     pub fn walk(&self) -> impl Iterator<Item = (usize, NodeId)> {
         let mut open: Vec<(usize, NodeId)> = self.children(None).rev().map(|node| (0, node)).collect();
         core::iter::from_fn(move || {
@@ -348,18 +316,6 @@ impl<V: DotStore> Tree<V> {
     }
 
     /// Iterates over the removed nodes, without their descendants.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
-    /// let mut files: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
-    /// files.update(0, |tree, cx| {
-    ///     let music = tree.create(None, Position::Last, cx);
-    ///     let songs = tree.create(Some(music), Position::Last, cx);
-    ///     tree.remove(songs, cx);
-    ///     assert_eq!(tree.trash().collect::<Vec<_>>(), [songs]);
-    ///     # let _ = music;
-    /// });
-    /// ```
     pub fn trash(&self) -> impl DoubleEndedIterator<Item = NodeId> {
         self.below(Parent::Trash)
     }

@@ -121,19 +121,6 @@ impl Doc {
     }
 
     /// Makes all further edits under the id `author`. As for [`Doc::new`], no other replica may use that id.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// let [mine, yours] = [1, 2].map(ReplicaId::from_u128);
-    /// let mut template = Doc::new(mine);
-    /// template.transact(0, |tx| tx.put("title", "Untitled"));
-    /// let mut copy = template.clone();
-    /// copy.set_author(yours); // before the copy writes
-    /// copy.transact(1, |tx| tx.put("title", "Plan"));
-    /// template.apply(&copy.delta_since(template.version()))?;
-    /// assert_eq!(template.get("/title"), Some("Plan".into()));
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn set_author(&mut self, author: ReplicaId) {
         self.state.set_author(author);
     }

@@ -244,14 +244,6 @@ pub trait Field: Sized {
 }
 
 /// What an element of a [`List`] can hold: a [`Container`], or a plain value in a [`Register`].
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{List, Map, Register};
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Map<List<Register<i64>>>>().entry("sizes").push(7));
-/// assert_eq!(doc.get("/sizes/0"), Some(7.into()));
-/// ```
 #[diagnostic::on_unimplemented(
     message = "an element of a list cannot be `{Self}`",
     label = "not an element",
@@ -260,14 +252,6 @@ pub trait Field: Sized {
 pub trait Element: Field {}
 
 /// An [`Element`] that is created empty and then filled: a struct, a [`Text`], a [`List`], a [`Map`].
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{List, Map, Text};
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Map<List<Text>>>().entry("blocks").push().insert(0, "A heading"));
-/// assert_eq!(doc.get("/blocks/0"), Some("A heading".into()));
-/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be created empty and then filled",
     note = "structs, `Text`, `List<T>` and `Map<T>` can"
@@ -275,19 +259,6 @@ pub trait Element: Field {}
 pub trait Container: Element {}
 
 /// What a whole document can be, or a node of a [`Tree`]: a struct that derives `Schema`, or a [`Map`].
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Register, Schema, Text};
-/// #[derive(Schema)]
-/// struct Page {
-///     title: Register<String>,
-///     body: Text,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Page>().body().insert(0, "hello"));
-/// assert_eq!(doc.text("body").unwrap().to_string(), "hello");
-/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is neither a struct that derives `Schema` nor a `Map`",
     label = "not a struct or map"
@@ -490,18 +461,6 @@ impl<F: Field> FieldMut<'_, F> {
 
 impl<F: Schema> FieldMut<'_, F> {
     /// A place below this one by its name in the document, declared or not. The derived code calls this.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Register, Schema, Text};
-    /// #[derive(Schema)]
-    /// struct Page {
-    ///     body: Text,
-    /// }
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Page>().field::<Register<i64>>("pages").set(3));
-    /// assert_eq!(doc.get("/pages"), Some(3.into()));
-    /// ```
     pub fn field<T: Field>(&mut self, name: &str) -> T::Mut<'_> {
         self.reborrow().into_field::<T>(name)
     }

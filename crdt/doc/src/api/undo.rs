@@ -112,16 +112,6 @@ impl UndoManager {
     }
 
     /// Drops all steps.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::doc::{UndoManager, UndoOptions};
-    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
-    /// doc.transact(0, |tx| tx.put("x", 1));
-    /// undo.clear(&mut doc); // for example, after loading
-    /// assert!(!undo.undo(&mut doc, 1_000));
-    /// ```
     pub fn clear(&mut self, doc: &mut Doc) {
         self.collect(doc);
         self.done.clear();

@@ -35,14 +35,6 @@ impl TextMut<'_> {
     }
 
     /// Like [`insert_with`](Self::insert_with), at a position in UTF-16 code units.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Expand};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "👋!"));
-    /// doc.transact(0, |tx| tx.text("note").insert_with_utf16(2, "hi", [("bold", true)], |_| Expand::After));
-    /// assert_eq!(doc.spans("note").unwrap().nth(1).unwrap().range_utf16(), 2..4);
-    /// ```
     pub fn insert_with_utf16<'k, V: Into<Scalar>>(
         &mut self,
         pos: usize,

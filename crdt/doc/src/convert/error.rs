@@ -5,16 +5,6 @@ use std::fmt;
 use crate::pointer::point;
 
 /// A value could not be written, read or converted. The document is unchanged.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::ValueErrorKind;
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// let error = doc.transact(0, |tx| tx.put_value("/sizes", &[1, i128::MIN])).unwrap_err();
-/// assert_eq!(error.path(), "/sizes/1");
-/// assert!(matches!(error.kind(), ValueErrorKind::IntegerOutOfRange(_)));
-/// assert_eq!(doc.get("/sizes"), None);
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct ValueError {

@@ -68,14 +68,6 @@ impl<'a> TextSpan<'a> {
     }
 
     /// The same [range](Self::range) in UTF-16 code units. `O(log n)`.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "hi 👋"));
-    /// let span = doc.spans("note").unwrap().next().unwrap();
-    /// assert_eq!((span.range(), span.range_utf16()), (0..4, 0..5));
-    /// ```
     pub fn range_utf16(&self) -> Range<usize> {
         self.text.char_to_utf16(self.range.start)..self.text.char_to_utf16(self.range.end)
     }

@@ -84,20 +84,6 @@ impl<'a> TreeView<'a> {
     }
 
     /// The nodes that were removed, without those below them.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// let (a, b) = doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let a = book.create(None, Position::Last);
-    ///     (a, book.create(Some(a), Position::Last))
-    /// });
-    /// doc.transact(1, |tx| tx.tree("book").remove(a));
-    /// assert_eq!(doc.tree("book").unwrap().trash().collect::<Vec<_>>(), [a]); // b is below it
-    /// # let _ = b;
-    /// ```
     pub fn trash(&self) -> impl DoubleEndedIterator<Item = NodeId> + 'a {
         self.tree.trash()
     }

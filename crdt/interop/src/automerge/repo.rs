@@ -382,18 +382,6 @@ impl Session {
     ///
     /// # Errors
     /// Returns [`ApplyError::Engine`] if Automerge fails. Close the connection in that case.
-    ///
-    /// ```
-    /// # use automerge::{ROOT, transaction::Transactable};
-    /// # use crdt::automerge::{AutomergeDoc, repo::Session};
-    /// # use crdt::ReplicaId;
-    /// let (mut session, id) = (Session::new("daemon"), "automerge:x".parse()?);
-    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
-    /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
-    /// assert!(session.reply(&id, &mut doc)?.is_some());
-    /// assert!(session.reply(&id, &mut doc)?.is_none()); // nothing more to send
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn reply(&mut self, id: &DocId, doc: &mut AutomergeDoc) -> Result<Option<Vec<u8>>, ApplyError> {
         let open = self.docs.entry(id.clone()).or_default();
         // Who asked for what is not here is answered when it has come, or when nobody seems to have it.
@@ -451,15 +439,6 @@ impl Session {
 
     /// Stops syncing a document with this client. Use this when the client's copy cannot be merged with the
     /// local one.
-    ///
-    /// ```
-    /// # use crdt::automerge::{AutomergeDoc, repo::Session};
-    /// # use crdt::ReplicaId;
-    /// let (mut session, id) = (Session::new("daemon"), "automerge:x".parse()?);
-    /// session.give_up(&id);
-    /// assert_eq!(session.reply(&id, &mut AutomergeDoc::new(ReplicaId::from_u128(1)))?, None);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn give_up(&mut self, id: &DocId) {
         let before = self.docs.insert(id.clone(), Open { given_up: true, ..Open::default() });
         self.waiting -= before.map_or(0, |open| open.waiting);

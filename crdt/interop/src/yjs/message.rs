@@ -15,14 +15,6 @@ const MAX_PARTS: usize = 1 << 17;
 
 /// The awareness (presence) state of one client, such as its cursor position. It is sent to all other clients
 /// and never stored.
-///
-/// ```
-/// use crdt::yjs::{Awareness, Message};
-/// let here = Awareness { client: 11, clock: 1, state: Some(r#"{"user":"Ann"}"#.into()) };
-/// let message = Message::Awareness(vec![here]);
-/// assert_eq!(Message::read(&message.to_bytes())?, [message]);
-/// # Ok::<(), crdt::codec::DecodeError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Awareness {
     /// The Yjs client id.

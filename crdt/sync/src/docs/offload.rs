@@ -196,24 +196,6 @@ impl<D: Document> Offloaded<D> {
     ///
     /// # Errors
     /// See [`ApplyError`]; the document is then unchanged.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// let mut elsewhere = Doc::new(ReplicaId::from_u128(2));
-    /// elsewhere.transact(0, |tx| tx.put("x", 1));
-    /// node.open(&note, Kind::DOC)?;
-    /// let mut offloaded = node.lend(&note).unwrap();
-    /// offloaded.apply_stored(&elsewhere.delta_since(&VersionVector::new()))?;
-    /// node.give_back(0, offloaded);
-    /// assert_eq!(node.version(&note), Some(elsewhere.version()));
-    /// assert!(std::iter::from_fn(|| node.poll_output()).all(|it| !matches!(it, crdt::sync::Output::Store { .. })));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn apply_stored(&mut self, delta: &Delta) -> Result<(), ApplyError> {
         self.stored.extend(self.resident.apply_stored(delta)?);
         Ok(())

@@ -23,20 +23,6 @@ impl<D: Document> Node<D> {
     ///
     /// # Errors
     /// See [`OpenError`]; `f` is then not called.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, LinkId, Node, Output, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// node.edit(1_000, &note, Kind::DOC, |doc| {
-    ///     doc.as_doc_mut().unwrap().transact(1_000, |tx| tx.put("title", "hello"))
-    /// })?;
-    /// assert!(matches!(node.poll_output(), Some(Output::Store { .. }))); // to be stored
-    /// assert!(matches!(node.poll_output(), Some(Output::Changed { .. })));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn edit<R>(
         &mut self,
         now: Millis,

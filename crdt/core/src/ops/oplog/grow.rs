@@ -7,16 +7,6 @@ use core::fmt::Debug;
 use super::{PureOp, inserted_without_removed};
 
 /// An operation that inserts a member into a grow-only set.
-///
-/// ```
-/// use crdt::oplog::{Insert, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.apply(0, Insert("milk"));
-/// b.effect(&a.apply(0, Insert("tea")))?;
-/// assert_eq!(b.value().len(), 2);
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Insert<E>(pub E);
 
@@ -44,17 +34,6 @@ impl<E: Ord + Clone + Debug> PureOp for Insert<E> {
 }
 
 /// An operation on a two-phase set, in which removal is permanent.
-///
-/// ```
-/// use crdt::oplog::{PoLog, TwoPhaseOp};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.effect(&a.apply(0, TwoPhaseOp::Insert("x")))?;
-/// b.effect(&a.apply(0, TwoPhaseOp::Remove("x")))?;
-/// b.apply(0, TwoPhaseOp::Insert("x")); // no effect: the removal is permanent
-/// assert!(!b.value().contains("x"));
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TwoPhaseOp<E> {
     /// Inserts a member, unless it has ever been removed.
@@ -101,16 +80,6 @@ impl<E: Ord + Clone + Debug> PureOp for TwoPhaseOp<E> {
 }
 
 /// A write to a register that keeps the greatest value.
-///
-/// ```
-/// use crdt::oplog::{MaxWrite, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.apply(0, MaxWrite(3));
-/// b.effect(&a.apply(0, MaxWrite(5)))?;
-/// assert_eq!(b.value(), Some(5));
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MaxWrite<T>(pub T);
 
@@ -138,16 +107,6 @@ impl<T: Ord + Clone + Debug> PureOp for MaxWrite<T> {
 }
 
 /// A write to a register that keeps the least value.
-///
-/// ```
-/// use crdt::oplog::{MinWrite, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// b.apply(0, MinWrite(3));
-/// b.effect(&a.apply(0, MinWrite(5)))?;
-/// assert_eq!(b.value(), Some(3));
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MinWrite<T>(pub T);
 

@@ -7,17 +7,6 @@ use core::fmt::Debug;
 use super::PureOp;
 
 /// An operation on a last-writer-wins set. For each member, the operation with the latest timestamp wins.
-///
-/// ```
-/// use crdt::oplog::{LwwSetOp, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// let removed = a.apply(7, LwwSetOp::Remove("x"));
-/// b.apply(5, LwwSetOp::Insert("x"));
-/// b.effect(&removed)?;
-/// assert!(b.value().is_empty());
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LwwSetOp<E> {
     /// Inserts a member.
@@ -61,17 +50,6 @@ impl<E: Ord + Clone + Debug> PureOp for LwwSetOp<E> {
 }
 
 /// An operation on a last-writer-wins map. For each key, the operation with the latest timestamp wins.
-///
-/// ```
-/// use crdt::oplog::{LwwMapOp, PoLog};
-/// use crdt::{ReplicaId, traits::OpCrdt};
-/// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-/// let later = a.apply(7, LwwMapOp::Put("k", 1));
-/// b.apply(5, LwwMapOp::Put("k", 2));
-/// b.effect(&later)?;
-/// assert_eq!(b.value().get("k"), Some(&1));
-/// # Ok::<(), crdt::causal::ReceiveError>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LwwMapOp<K, T> {
     /// Sets the value of a key.

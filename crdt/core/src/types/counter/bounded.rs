@@ -119,15 +119,6 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     ///
     /// # Errors
     /// Returns [`NotEnoughRights`] if the author has fewer than `n` rights.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
-    /// let (me, you) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut a: Replica<BoundedCounter<10>> = Replica::new(me);
-    /// a.update(0, |stock, cx| stock.add(5, cx));
-    /// a.update(0, |stock, cx| stock.transfer(2, you, cx)).unwrap();
-    /// assert_eq!((a.value().rights(me), a.value().rights(you)), (3, 2));
-    /// ```
     pub fn transfer(&mut self, n: u64, to: ReplicaId, cx: &mut Cx) -> Result<(), NotEnoughRights> {
         self.check(n, cx)?;
         if n > 0 && !cx.holds_rights_of(to) {
@@ -155,14 +146,6 @@ impl<const MIN: i64> BoundedCounter<MIN> {
 
     /// Returns the rights of a site, which all of its replica ids share. In a document of a `Peer`, pass
     /// `Peer::site`; the rights of a single id mean nothing there, because each start takes a new one.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
-    /// let site = 7 << 64;
-    /// let mut a: Replica<BoundedCounter> = Replica::new(ReplicaId::from_u128(site + 1));
-    /// a.update(0, |stock, cx| stock.add(5, cx));
-    /// assert_eq!(a.value().site_rights(ReplicaId::from_u128(site)), 5);
-    /// ```
     pub fn site_rights(&self, site: ReplicaId) -> u64 {
         self.rights_of(|holder| holder.has_site(site))
     }

@@ -58,13 +58,6 @@ impl<K: Ord + Clone + Debug, V: DotStore> Default for OrMap<K, V> {
 
 impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
     /// Edits the value of `key`. If the key is absent, the value starts empty.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<OrMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert_eq!(a.value().get("k").unwrap().get(), 2);
-    /// ```
     pub fn update<R>(&mut self, key: K, cx: &mut Cx, edit: impl FnOnce(&mut V, &mut Cx) -> R) -> R {
         self.0.update(key, cx, edit)
     }

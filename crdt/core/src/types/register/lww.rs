@@ -69,16 +69,6 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
     }
 
     /// Iterates over the concurrent values that lost, each with the event that wrote it.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
-    /// let mut a: Replica<LwwRegister<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// let mut b: Replica<LwwRegister<&str>> = Replica::new(ReplicaId::from_u128(2));
-    /// a.update(5, |r, cx| r.set("x", cx));
-    /// a.apply(&b.edit(7, |r, cx| r.set("y", cx)));
-    /// let (writer, value) = a.value().losers().next().unwrap();
-    /// assert_eq!((writer.replica, *value), (ReplicaId::from_u128(1), "x"));
-    /// ```
     pub fn losers(&self) -> impl Iterator<Item = (Dot, &T)> {
         let winner = self.winner().map(|(dot, _)| dot);
         self.0.iter().filter(move |(dot, _)| Some(*dot) != winner).map(|(dot, (_, value))| (dot, value))

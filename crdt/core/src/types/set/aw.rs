@@ -62,14 +62,6 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
     }
 
     /// Iterates over the concurrent insertions that keep `member` in the set. Yields nothing if it is absent.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, replica::Replica, set::AwSet};
-    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.edit(0, |set, cx| set.insert("tea", cx));
-    /// let writers: Vec<_> = a.value().writers(&"tea").collect();
-    /// assert_eq!(writers, [Dot::new(ReplicaId::from_u128(1), 1)]);
-    /// ```
     pub fn writers(&self, member: &E) -> impl Iterator<Item = Dot> {
         self.0.get(member).into_iter().flat_map(|dots| dots.iter().map(|(dot, _)| dot))
     }

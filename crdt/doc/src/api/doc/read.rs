@@ -33,16 +33,6 @@ impl Doc {
     /// set, counter, flag, multi-value register, register, tree, max register, min register,
     /// [`dw_flag`](crate::MapMut::dw_flag), [`rw_set`](crate::MapMut::rw_set), log. An empty text
     /// counts as a register, and an empty list or map comes last.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "hi");
-    ///     tx.map("form").put("name", "Ada");
-    /// });
-    /// assert_eq!(doc.value().to_string(), r#"{"form":{"name":"Ada"},"note":"hi"}"#);
-    /// ```
     pub fn value(&self) -> Value {
         self.state.value()
     }

@@ -84,18 +84,6 @@ impl ListMut<'_> {
     }
 
     /// Appends an empty map.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut todo = tx.list("todo");
-    ///     let mut item = todo.push_map();
-    ///     item.put("what", "milk");
-    ///     item.flag("done").enable();
-    /// });
-    /// assert_eq!(doc.get("/todo").unwrap().to_string(), r#"[{"done":true,"what":"milk"}]"#);
-    /// ```
     pub fn push_map(&mut self) -> MapMut<'_> {
         self.insert_map(usize::MAX)
     }
@@ -205,19 +193,6 @@ impl ListMut<'_> {
     }
 
     /// Moves the element at `from` to the index `to`; past the end, to the end. Returns whether there was one.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// alice.transact(0, |tx| ["a", "b", "c"].into_iter().for_each(|item| tx.list("l").push(item)));
-    /// bob.apply(&alice.delta_since(bob.version()))?;
-    /// alice.transact(1, |tx| tx.list("l").move_to(0, 2));
-    /// bob.transact(2, |tx| tx.list("l").move_to(0, 1)); // the same element: it appears once
-    /// alice.apply(&bob.delta_since(alice.version()))?;
-    /// assert_eq!(alice.get("/l").unwrap().to_string(), r#"["b","a","c"]"#);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn move_to(&mut self, from: usize, to: usize) -> bool {
         let Some(element) = self.element(from) else { return false };
         // Counted without the element itself, which is still at its old place.

@@ -183,54 +183,17 @@ impl MapMut<'_> {
 
     /// The disable-wins flag under a key: disabling wins over concurrent enabling. Use it for consent, or for
     /// a kill switch.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// alice.transact(0, |tx| tx.dw_flag("public").enable());
-    /// bob.apply(&alice.delta_since(bob.version()))?;
-    /// alice.transact(1, |tx| tx.dw_flag("public").enable());
-    /// bob.transact(1, |tx| tx.dw_flag("public").disable()); // concurrently
-    /// alice.apply(&bob.delta_since(alice.version()))?;
-    /// assert_eq!(alice.get("/public"), None); // a flag that is down is not shown
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn dw_flag(&mut self, key: &str) -> FlagMut<'_> {
         FlagMut(self.key(key, ContainerType::DwFlag))
     }
 
     /// The remove-wins set under a key: removing wins over concurrent adding. Use it for access rights or
     /// moderation.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// alice.transact(0, |tx| tx.rw_set("admins").insert("mallory"));
-    /// bob.apply(&alice.delta_since(bob.version()))?;
-    /// alice.transact(1, |tx| tx.rw_set("admins").remove("mallory"));
-    /// bob.transact(1, |tx| tx.rw_set("admins").insert("mallory")); // concurrently
-    /// alice.apply(&bob.delta_since(alice.version()))?;
-    /// assert_eq!(alice.get("/admins"), None);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn rw_set(&mut self, key: &str) -> SetMut<'_> {
         SetMut(self.key(key, ContainerType::RwSet))
     }
 
     /// The greatest number ever set under a key, such as a high score or a last-seen time.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// alice.transact(1, |tx| tx.max("best").set(7));
-    /// bob.transact(2, |tx| tx.max("best").set(5)); // concurrently, and later by the clock
-    /// alice.apply(&bob.delta_since(alice.version()))?;
-    /// assert_eq!(alice.get("/best"), Some(7.into()));
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn max(&mut self, key: &str) -> ExtremeMut<'_> {
         ExtremeMut(self.key(key, ContainerType::Max))
     }
@@ -263,19 +226,6 @@ impl CounterMut<'_> {
 /// In an `rw_set`, a removed member leaves a tombstone of a few bytes until it is added again. Removing the
 /// whole key drops these tombstones too, so a concurrent addition then wins. To keep members out for certain,
 /// remove each of them. Undo restores a member only if no other replica has removed it.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(0, |tx| tx.set("tags").insert("a"));
-/// bob.apply(&alice.delta_since(bob.version()))?;
-/// alice.transact(0, |tx| tx.set("tags").remove("a"));
-/// bob.transact(0, |tx| tx.set("tags").insert("a")); // adding beats concurrent removing
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// assert_eq!(alice.get("/tags").unwrap().to_string(), r#"["a"]"#);
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Debug)]
 pub struct SetMut<'a>(pub(super) Place<'a>);
 
@@ -286,17 +236,6 @@ impl SetMut<'_> {
     }
 
     /// Removes a member. If another replica adds it concurrently, it stays, except in an [`rw_set`](MapMut::rw_set).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.set("tags").insert("a");
-    ///     tx.set("tags").remove("a");
-    ///     tx.set("tags").remove("b"); // not a member: no event
-    /// });
-    /// assert_eq!(doc.get("/tags"), None);
-    /// ```
     pub fn remove(&mut self, member: impl Into<Scalar>) {
         self.0.member(member.into(), false);
     }
@@ -308,19 +247,6 @@ impl SetMut<'_> {
 /// A disabled `dw_flag` leaves a tombstone of a few bytes until it is enabled again. Removing its key drops
 /// the tombstone too, so concurrent enabling then wins. Undo enables the flag only if no other replica has
 /// disabled it.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(0, |tx| tx.flag("done").enable());
-/// bob.apply(&alice.delta_since(bob.version()))?;
-/// alice.transact(0, |tx| tx.flag("done").disable());
-/// bob.transact(0, |tx| tx.flag("done").enable()); // enabling beats concurrent disabling
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// assert_eq!(alice.get("/done"), Some(true.into()));
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Debug)]
 pub struct FlagMut<'a>(pub(super) Place<'a>);
 

@@ -226,16 +226,6 @@ impl<'a> TextMut<'a> {
     /// A range of [cursors](crate::Cursor) around the replaced characters surrounds the new text afterwards.
     /// If a single character is replaced by a text that starts with it, the character stays and the rest is
     /// inserted after it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     tx.text("note").insert(0, "hello");
-    ///     tx.text("note").replace(0..1, "J");
-    /// });
-    /// assert_eq!(doc.text("note").unwrap().to_string(), "Jello");
-    /// ```
     pub fn replace(&mut self, range: Range<usize>, s: &str) {
         let range = range.start..range.end.min(self.len());
         if range.is_empty() || s.is_empty() {

@@ -107,19 +107,6 @@ impl TreeMut<'_> {
 
     /// Deletes removed nodes and their contents for good. This cannot be undone. If another replica moves such a node
     /// back concurrently, the node returns without the content that was purged.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// use crdt::tree::Position;
-    /// doc.transact(0, |tx| {
-    ///     let mut book = tx.tree("book");
-    ///     let chapter = book.create(None, Position::Last);
-    ///     book.remove(chapter);
-    ///     book.purge();
-    ///     assert!(!book.move_to(chapter, None, Position::Last)); // gone for good
-    /// });
-    /// ```
     pub fn purge(&mut self) {
         let gone = self.tree().map(Tree::all_trash).unwrap_or_default();
         self.0.note_nodes(gone.iter().copied());

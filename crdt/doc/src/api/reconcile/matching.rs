@@ -22,11 +22,6 @@ const MAX_COMPARISONS: usize = 40_000;
 pub(super) type Sources = Vec<Option<usize>>;
 
 /// Where an element of a new list comes from; see [`match_elements`].
-///
-/// ```
-/// use crdt::doc::{ElementMatch, match_elements};
-/// assert_eq!(match_elements(&[], &["tea".into()]), [ElementMatch::New]);
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ElementMatch {

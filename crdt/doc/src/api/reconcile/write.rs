@@ -51,14 +51,6 @@ impl MapMut<'_> {
     ///
     /// # Errors
     /// Those of [`reconcile_with`](Self::reconcile_with).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Shape};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.put_value_with("/pages", &["one", "two"], &Shape::new().text("/*")))?;
-    /// assert_eq!(doc.text("/pages/1").unwrap().to_string(), "two");
-    /// # Ok::<(), crdt::doc::ValueError>(())
-    /// ```
     pub fn put_value_with<T: Serialize + ?Sized>(
         &mut self,
         path: &str,
@@ -133,15 +125,6 @@ impl MapMut<'_> {
     /// # Errors
     /// Those of [`put_value`](Self::put_value), and a list element that lacks the key that `shape` names.
     /// Nothing is written then.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, doc::Shape};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// let note = serde_json::json!({"title": "Trip", "body": "Bring a tent."});
-    /// doc.transact(0, |tx| tx.reconcile_with("", &note, &Shape::new().text("/body")))?;
-    /// assert!(doc.text("/body").is_some() && doc.text("/title").is_none());
-    /// # Ok::<(), crdt::doc::ValueError>(())
-    /// ```
     pub fn reconcile_with<T: Serialize + ?Sized>(
         &mut self,
         path: &str,

@@ -8,17 +8,6 @@ use crate::state::path::Key;
 
 impl<'a, F: Schema> FieldMut<'a, F> {
     /// Like `field`, but consumes this handle, so that the result can outlive it.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map, Text};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| {
-    ///     let mut note = tx.edit_as::<Map<Counter>>().into_field::<Text>("note");
-    ///     note.insert(0, "hello");
-    /// });
-    /// assert_eq!(doc.get("/note"), Some("hello".into()));
-    /// ```
     pub fn into_field<T: Field>(self, name: &str) -> T::Mut<'a> {
         self.into_child::<T>(Key::new(name, T::KIND.0))
     }

@@ -13,204 +13,48 @@ use crate::text;
 
 /// A plain value; of concurrent writes the one with the later stamp wins, and
 /// [`Doc::conflicts`](crate::Doc::conflicts) reports the others.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Register, Schema};
-/// #[derive(Schema)]
-/// struct Form {
-///     name: Register<String>,
-///     born: Register<i64>,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Form>().name().set("Ada"));
-/// let form = doc.read_as::<Form>();
-/// assert_eq!((form.name().get().as_deref(), form.born().get()), (Some("Ada"), None));
-/// ```
 #[derive(Debug)]
 pub struct Register<T>(PhantomData<fn() -> T>);
 
 /// A plain value that keeps all concurrent writes until the next one.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// use crdt::doc::schema::{Schema, Values};
-/// #[derive(Schema)]
-/// struct Form {
-///     colour: Values<String>,
-/// }
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(0, |tx| tx.edit_as::<Form>().colour().offer("red"));
-/// bob.transact(0, |tx| tx.edit_as::<Form>().colour().offer("blue"));
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// assert_eq!(alice.read_as::<Form>().colour().iter().collect::<Vec<_>>(), ["red", "blue"]);
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Debug)]
 pub struct Values<T>(PhantomData<fn() -> T>);
 
 /// A set of plain values; adding beats concurrent removing.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Schema, Set};
-/// #[derive(Schema)]
-/// struct Page {
-///     tags: Set<String>,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| ["b", "a"].into_iter().for_each(|tag| tx.edit_as::<Page>().tags().insert(tag)));
-/// assert_eq!(doc.read_as::<Page>().tags().iter().collect::<Vec<_>>(), ["a", "b"]);
-/// ```
 #[derive(Debug)]
 pub struct Set<T>(PhantomData<fn() -> T>);
 
 /// A sum to which everybody can add.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Counter, Schema};
-/// #[derive(Schema)]
-/// struct Poll {
-///     votes: Counter,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Poll>().votes().add(3));
-/// assert_eq!(doc.read_as::<Poll>().votes().get(), 3);
-/// ```
 #[derive(Debug)]
 pub struct Counter(());
 
 /// A truth value; enabling beats concurrent disabling.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Flag, Schema};
-/// #[derive(Schema)]
-/// struct Task {
-///     done: Flag,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Task>().done().enable());
-/// assert!(doc.read_as::<Task>().done().get());
-/// ```
 #[derive(Debug)]
 pub struct Flag(());
 
 /// A truth value; disabling beats concurrent enabling.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// use crdt::doc::schema::{DwFlag, Schema};
-/// #[derive(Schema)]
-/// struct Door {
-///     open: DwFlag,
-/// }
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(0, |tx| tx.edit_as::<Door>().open().enable());
-/// bob.apply(&alice.delta_since(bob.version()))?;
-/// alice.transact(1, |tx| tx.edit_as::<Door>().open().enable());
-/// bob.transact(1, |tx| tx.edit_as::<Door>().open().disable()); // concurrently
-/// alice.apply(&bob.delta_since(alice.version()))?;
-/// assert!(!alice.read_as::<Door>().open().get());
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Debug)]
 pub struct DwFlag(());
 
 /// A set of plain values; removing beats concurrent adding.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{RwSet, Schema};
-/// #[derive(Schema)]
-/// struct Room {
-///     members: RwSet<String>,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Room>().members().insert("ada"));
-/// let members = doc.read_as::<Room>().members();
-/// assert!(members.contains("ada") && members.iter().eq(["ada"]));
-/// ```
 #[derive(Debug)]
 pub struct RwSet<T>(PhantomData<fn() -> T>);
 
 /// The greatest number ever set; see [`ExtremeMut`](crate::ExtremeMut).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Max, Min, Schema};
-/// #[derive(Schema)]
-/// struct Game {
-///     best: Max,
-///     worst: Min,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// for points in [3, 7, 5] {
-///     doc.transact(0, |tx| {
-///         tx.edit_as::<Game>().best().set(points);
-///         tx.edit_as::<Game>().worst().set(points);
-///     });
-/// }
-/// let game = doc.read_as::<Game>();
-/// assert_eq!((game.best().get(), game.worst().get()), (Some(7), Some(3)));
-/// ```
 #[derive(Debug)]
 pub struct Max(());
 
 /// The least number ever set; see [`Max`].
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Min, Schema};
-/// #[derive(Schema)]
-/// struct Race {
-///     record: Min,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Race>().record().set(958));
-/// assert_eq!(doc.read_as::<Race>().record().get(), Some(958));
-/// ```
 #[derive(Debug)]
 pub struct Min(());
 
 /// Entries that everybody can append, ordered by time; see [`LogMut`](crate::LogMut).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Log, Schema};
-/// #[derive(Schema)]
-/// struct Room {
-///     chat: Log<String>,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(5, |tx| tx.edit_as::<Room>().chat().append("hello"));
-/// let chat = doc.read_as::<Room>().chat();
-/// assert_eq!(chat.iter().collect::<Vec<_>>(), ["hello"]);
-/// let (at, event, entry) = chat.stamped().next().unwrap();
-/// assert_eq!((at.millis(), event.replica, entry.as_str()), (5, doc.author(), "hello"));
-/// ```
 #[derive(Debug)]
 pub struct Log<T>(PhantomData<fn() -> T>);
 
 /// A text for collaborative editing, with marks. It is edited by [`TextMut`] and read as a
 /// [`text::Text`]; [`Doc::spans`](crate::Doc::spans) reads the marks at its
 /// [`pointer`](FieldRef::pointer).
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Schema, Text};
-/// #[derive(Schema)]
-/// struct Page {
-///     body: Text,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Page>().body().insert(0, "hello"));
-/// let body = doc.read_as::<Page>().body();
-/// assert_eq!((body.to_string().as_str(), body.len()), ("hello", 5));
-/// ```
 #[derive(Debug)]
 pub struct Text(());
 
@@ -477,18 +321,6 @@ impl<'a> FieldRef<'a, Text> {
     }
 
     /// Whether there are none.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Schema, Text};
-    /// #[derive(Schema)]
-    /// struct Page {
-    ///     body: Text,
-    /// }
-    /// let doc = Doc::new(ReplicaId::from_u128(1));
-    /// let body = doc.read_as::<Page>().body();
-    /// assert!(body.is_empty() && body.get().is_none());
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

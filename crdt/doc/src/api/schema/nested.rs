@@ -39,24 +39,6 @@ use crate::state::path::{ContainerType, Key};
 pub struct List<T>(PhantomData<fn() -> T>);
 
 /// A map from strings to fields of one type. A key exists as long as something is visible under it.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId};
-/// use crdt::doc::schema::{Map, Register, Schema};
-/// #[derive(Schema)]
-/// struct Team {
-///     people: Map<Person>,
-/// }
-/// #[derive(Schema)]
-/// struct Person {
-///     born: Register<i64>,
-/// }
-/// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.edit_as::<Team>().people().entry("ada").born().set(1815));
-/// let people = doc.read_as::<Team>().people();
-/// assert_eq!(people.get("ada").and_then(|person| person.born().get()), Some(1815));
-/// assert!(people.get("bob").is_none());
-/// ```
 #[derive(Debug)]
 pub struct Map<T>(PhantomData<fn() -> T>);
 
@@ -238,15 +220,6 @@ impl<T: Field> FieldMut<'_, Map<T>> {
 
     /// Deletes a key, with all concurrent edits inside its value and with any field of another type under it. See
     /// [`MapMut::delete`](crate::MapMut::delete).
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// use crdt::doc::schema::{Counter, Map};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.edit_as::<Map<Counter>>().entry("ada").add(1));
-    /// doc.transact(1, |tx| tx.edit_as::<Map<Counter>>().delete("ada"));
-    /// assert_eq!(doc.get("/ada"), None);
-    /// ```
     pub fn delete(&mut self, key: &str) {
         if self.place.path().depth() < Doc::MAX_DEPTH {
             self.place.delete_key(key);

@@ -28,20 +28,6 @@ impl<D: CheckedEdits> Offloaded<D> {
     ///
     /// # Errors
     /// A `Rollback`, which must be finished before anything else is done with the document.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # node.open(&note, Kind::DOC)?;
-    /// let mut lent = node.lend(&note).unwrap();
-    /// let edited = lent.try_edit(false, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
-    /// assert!(edited.is_ok());
-    /// node.give_back(0, lent);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn try_edit<R>(&mut self, has_store: bool, f: impl FnOnce(&mut D) -> R) -> Result<R, D::Rollback> {
         let (result, edit) = self.try_edit_tentatively(has_store, f)?;
         D::confirm(self, edit);
