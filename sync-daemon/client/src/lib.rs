@@ -46,8 +46,8 @@ pub use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
 pub use sync_daemon_store::error::{PeerError, StartError};
 pub use sync_daemon_store::version_token::{BadToken, Token};
 
-/// How long a client without a data directory waits for a daemon when it is shut down.
-const CONFIRM_WITHIN: Duration = Duration::from_secs(5);
+/// How long a client waits for a daemon when it is shut down.
+const DELIVER_WITHIN: Duration = Duration::from_secs(5);
 
 /// The settings of a [`Client`].
 #[derive(Clone, Debug)]
@@ -138,17 +138,18 @@ impl Client {
         self.0.documents().observe(doc, read).keeping(self.clone())
     }
 
-    /// Saves all edits and closes the connections. When this returns, the data directory is free for reuse, and the
-    /// next start sends the edits that no daemon has yet. A client without a data directory first waits up to five
-    /// seconds for a daemon to confirm them.
+    /// Saves all edits and closes the connections. It first waits up to five seconds for a daemon to take the edits,
+    /// unless there is a data directory and no daemon can be reached. The next start sends those that are left.
+    ///
+    /// When this returns, the data directory is free for reuse. Later calls return the same result.
     ///
     /// # Errors
     /// [`DroppedEdits`] if edits are lost: the disk was full or has failed, the data directory was removed or replaced,
-    /// or there is none and no daemon has confirmed them.
+    /// or there is none and no daemon has confirmed that they are on its disk.
     pub async fn shutdown(&self) -> Result<(), DroppedEdits> {
-        let unsent = self.0.wait_for_unstored_edits(CONFIRM_WITHIN).await;
+        self.0.deliver(DELIVER_WITHIN).await;
         self.0.shutdown().await;
-        unsent.or_else(|| self.store().dropped_edits()).map_or(Ok(()), Err)
+        self.0.dropped_edits().map_or(Ok(()), Err)
     }
 }
 

@@ -6,6 +6,8 @@ mod start;
 #[cfg(all(test, not(feature = "simulation")))]
 mod store_tests;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -15,6 +17,7 @@ use crate::documents::Documents;
 use crate::lane::driver::Command;
 use crate::monitor::Monitor;
 use crate::peers::Peers;
+use crate::status::Progress;
 use crate::store_handle::DroppedEdits;
 use crate::tasks::Tasks;
 use crate::wire::sockets::Sockets;
@@ -35,6 +38,8 @@ pub struct Engine {
     peers: Peers,
     sockets: Sockets,
     tasks: Tasks,
+    /// The lanes of an app without a store set this when they stop.
+    has_dropped_edits: Arc<AtomicBool>,
 }
 
 impl Engine {
@@ -98,18 +103,36 @@ impl Engine {
         }
     }
 
-    /// If there is no store, waits until a linked peer has all edits. Reports those that it lacks after `limit`.
-    pub async fn wait_for_unstored_edits(&self, limit: Duration) -> Option<DroppedEdits> {
-        let deadline = Instant::now() + limit;
-        while !self.documents.store().exists() && self.documents.progress().await.ok()?.unsynced > 0 {
-            if Instant::now() >= deadline {
-                return Some(DroppedEdits(
-                    "that no daemon has confirmed, and there is no data directory".to_owned(),
-                ));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+    /// Waits at most `limit` until a daemon has all edits of an app on its disk. With a store, the app waits only for
+    /// a daemon that is connected or being dialed for the first time, and only until that has received them.
+    pub async fn deliver(&self, limit: Duration) {
+        let has_store = self.documents.store().exists();
+        if !has_store {
+            self.peers.redial_unconnected();
         }
-        None
+        let is_waiting = |progress: Progress| {
+            if has_store {
+                let is_reachable = self.peers.statuses().iter().any(|peer| peer.error.is_none());
+                is_reachable && progress.unsynced > progress.stranded
+            } else {
+                progress.undurable > 0
+            }
+        };
+        let wait = async {
+            while self.documents.progress().await.is_ok_and(is_waiting) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        _ = timeout(limit, wait).await;
+    }
+
+    /// The edits that were lost when the engine stopped.
+    pub fn dropped_edits(&self) -> Option<DroppedEdits> {
+        let unconfirmed = "that no daemon has confirmed to be on its disk, and there is no data directory";
+        let is_unconfirmed = self.has_dropped_edits.load(Ordering::SeqCst);
+        is_unconfirmed
+            .then(|| DroppedEdits(unconfirmed.to_owned()))
+            .or_else(|| self.documents.store().dropped_edits())
     }
 
     /// From here on a task that ends is no failure, and a shared store gives up on a database that is away.

@@ -175,6 +175,11 @@ impl Peers {
         self.0.dialed.statuses()
     }
 
+    /// Dials each peer without a link at once, however long its pause has grown.
+    pub(crate) fn redial_unconnected(&self) {
+        self.0.dialed.redial_unconnected();
+    }
+
     /// Whether this peer dials nobody, and no daemon has linked to it since it started.
     pub fn is_alone(&self) -> bool {
         !self.0.has_met_daemon.load(Ordering::SeqCst) && self.targets().is_empty()

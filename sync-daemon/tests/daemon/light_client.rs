@@ -1,11 +1,15 @@
 //! The crate `sync-daemon-client` with a real daemon.
 
+use std::time::Duration;
+
 use crdt::counter::PnCounter;
 use crdt::sync::Interest;
 use sync_daemon::{Peer, PeerConfig};
 use sync_daemon_client::{Client, ClientConfig, PeerError};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpListener;
 
-use crate::support::{daemon, has, note, url, within};
+use crate::support::{daemon, has, note, start_in, url, within};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn offline_edits_survive_a_restart_and_reach_a_daemon() {
@@ -49,13 +53,66 @@ async fn an_observer_keeps_a_client_running_and_a_handle_to_its_documents_does_n
     assert!(matches!(documents.version(&note()).await, Err(PeerError::Stopped)));
 }
 
+async fn client_of(address: &str) -> Client {
+    Client::start(ClientConfig::new("app", address, Interest::one(note()))).await.unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_data_directory_a_shutdown_delivers_the_edits_or_fails() {
-    let hub = Peer::start(daemon("hub", &[])).await.unwrap();
-    for (address, is_reached) in [(url(&hub), true), ("ws://127.0.0.1:1".to_owned(), false)] {
-        let client = Client::start(ClientConfig::new("app", &address, Interest::one(note()))).await.unwrap();
-        let written = client.transact(&note(), |tx| tx.put("x", 1)).await.unwrap();
-        assert_eq!(client.shutdown().await.is_ok(), is_reached);
-        assert_eq!(hub.version(&note()).await.unwrap().covers(&written.version), is_reached);
+async fn a_shutdown_delivers_the_edits_to_a_daemon() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let hub = start_in(&dirs[0], daemon("hub", &[])).await;
+    for data_dir in [None, Some(dirs[1].path().into())] {
+        let mut config = ClientConfig::new("app", &url(&hub), Interest::one(note()));
+        config.data_dir = data_dir;
+        let client = Client::start(config).await.unwrap();
+        let written = client.transact(&note(), |tx| tx.counter("n").add(1)).await.unwrap();
+        client.shutdown().await.unwrap();
+        has(&hub, &written.version).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_shutdown_fails_if_the_edits_are_on_no_disk() {
+    let in_memory = Peer::start(daemon("hub", &[])).await.unwrap();
+    let stop = async |address: String| {
+        let client = client_of(&address).await;
+        client.transact(&note(), |tx| tx.put("x", 1)).await.unwrap();
+        let (first, concurrent) = tokio::join!(client.shutdown(), client.shutdown());
+        assert!(first.as_ref().is_err_and(|error| error.to_string().contains("on its disk")), "{first:?}");
+        assert_eq!([&concurrent, &client.shutdown().await], [&first; 2]);
+    };
+    tokio::join!(stop(url(&in_memory)), stop("ws://127.0.0.1:1".to_owned()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edit_during_a_shutdown_is_delivered_or_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let hub = start_in(&dir, daemon("hub", &[])).await;
+    let client = client_of(&url(&hub)).await;
+    let name = note();
+    let (stopped, written) = tokio::join!(client.shutdown(), client.transact(&name, |tx| tx.put("x", 1)));
+    if let (Ok(()), Ok(written)) = (stopped, written) {
+        assert!(hub.version(&note()).await.unwrap().covers(&written.version));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_dials_a_daemon_that_has_come_back() {
+    let (dir, busy) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let address = busy.local_addr().unwrap();
+    let client = client_of(&format!("ws://{address}")).await;
+    let written = client.transact(&note(), |tx| tx.put("x", 1)).await.unwrap();
+    // This answer makes the client pause for longer than a shutdown waits.
+    let (mut socket, _) = busy.accept().await.unwrap();
+    socket.write_all(b"HTTP/1.1 503 Busy\r\nretry-after: 10\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+    within("a failed attempt", async {
+        while client.peers()[0].error.is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    })
+    .await;
+    drop((socket, busy));
+    let hub = start_in(&dir, PeerConfig { listen: Some(address), ..daemon("hub", &[]) }).await;
+    client.shutdown().await.unwrap();
+    assert!(hub.version(&note()).await.unwrap().covers(&written.version));
 }

@@ -21,12 +21,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use crdt::doc::AnyDoc;
-use crdt::sync::{Broadcast, DocId, Input, LinkId, Millis};
+use crdt::sync::{Broadcast, DocId, Input, LinkId, Millis, Role};
 use sync_daemon_store::embedded::Store;
 use sync_daemon_store::platform;
 use sync_daemon_store::storage::policy::Policy;
@@ -171,6 +171,8 @@ pub(crate) struct Setup {
     pub(crate) configured_peers: usize,
     /// The driver sets this flag when a daemon links to its peer.
     pub(crate) has_met_daemon: Arc<AtomicBool>,
+    /// The driver of an app without a store sets this flag if it stops with edits that no daemon has on its disk.
+    pub(crate) has_dropped_edits: Arc<AtomicBool>,
     /// Whether no client may write here.
     pub(crate) is_read_only: bool,
     pub(crate) retention: Policy,
@@ -205,6 +207,7 @@ pub struct Driver {
     write_ahead: WriteAhead,
     repair: Repair,
     trimmer: Trimmer,
+    has_dropped_edits: Arc<AtomicBool>,
     clock: Clock,
     quotas: Quotas,
     pub metrics: Metrics,
@@ -238,6 +241,7 @@ impl Driver {
             outbox: setup.outbox.saved_to(store.clone()),
             offloader: Offloader::new(commands.clone()),
             batch: WriteBatch::default(),
+            has_dropped_edits: setup.has_dropped_edits,
             write_ahead: WriteAhead::default(),
             repair: Repair::new(lane, store.clone()),
             trimmer: Trimmer::new(setup.retention, store.clone(), shared, quotas.clone(), events.clone()),
@@ -392,6 +396,9 @@ impl Driver {
         self.flush().await;
         self.finish_storing().await;
         self.outbox.flush().await;
+        if !self.has_store() && self.node.config().role == Role::Client && self.progress().undurable > 0 {
+            self.has_dropped_edits.store(true, Ordering::SeqCst);
+        }
         for link in self.connections.links() {
             self.close(link, CloseCode::Away, "the peer is shutting down");
         }

@@ -78,6 +78,13 @@ impl Dialed {
         }
     }
 
+    /// Ends the pause of each peer whose last attempt has failed.
+    pub(super) fn redial_unconnected(&self) {
+        for entry in self.entries().iter().filter(|entry| entry.status.borrow().error.is_some()) {
+            entry.orders.send_replace(Order::Connect);
+        }
+    }
+
     fn dial(&self, member: Member) -> Entry {
         let (report, status) = watch::channel(member.target.status());
         let (orders, receiver) = watch::channel(Order::Connect);

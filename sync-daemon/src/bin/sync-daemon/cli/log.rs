@@ -40,7 +40,7 @@ pub(super) enum LogFormat {
 /// Parses a log level, or a filter in the syntax of [`EnvFilter`].
 pub(super) fn filter(text: &str) -> Result<String, String> {
     const EXPECTED: &str =
-        "expected error, warn, info, debug, trace or off, or a filter such as warn,sync_daemon_server=debug";
+        "expected error, warn, info, debug, trace or off, or a filter such as warn,sync_daemon_engine=debug";
     let directives = text.split(',').map(str::trim).filter(|directive| !directive.is_empty());
     let directives = directives.map(|text| if text.eq_ignore_ascii_case("warning") { "warn" } else { text });
     let directives = Vec::from_iter(directives);

@@ -66,7 +66,7 @@ pub(super) struct Settings {
     /// Read settings from a TOML file
     #[arg(long, value_name = "FILE", env = "SYNC_CONFIG")]
     pub(super) config: Option<PathBuf>,
-    /// Log level: error, warn, info, debug or trace, or a filter such as warn,sync_daemon_server=debug
+    /// Log level: error, warn, info, debug or trace, or a filter such as warn,sync_daemon_engine=debug
     #[arg(long, value_name = "LEVEL", env = "SYNC_LOG", default_value = "info", value_parser = log::filter)]
     pub(super) log_level: String,
     /// Log format
