@@ -145,7 +145,8 @@ impl Client {
     ///
     /// # Errors
     /// [`DroppedEdits`] if edits are lost: the disk was full or has failed, the data directory was removed or replaced,
-    /// or there is none and no daemon has confirmed that they are on its disk.
+    /// or there is none and no linked daemon has confirmed that they are on its disk. It also fails if it learns that an
+    /// edited document has been deleted.
     pub async fn shutdown(&self) -> Result<(), DroppedEdits> {
         self.0.deliver(DELIVER_WITHIN).await;
         self.0.shutdown().await;

@@ -6,14 +6,16 @@ mod start;
 #[cfg(all(test, not(feature = "simulation")))]
 mod store_tests;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crdt::Replicated;
+use crdt::sync::DocId;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::documents::Documents;
+use crate::event::Event;
 use crate::lane::driver::Command;
 use crate::monitor::Monitor;
 use crate::peers::Peers;
@@ -38,8 +40,8 @@ pub struct Engine {
     peers: Peers,
     sockets: Sockets,
     tasks: Tasks,
-    /// The lanes of an app without a store set this when they stop.
-    has_dropped_edits: Arc<AtomicBool>,
+    /// Describes the edits that an app has lost while it stopped, other than by a failure of its store.
+    dropped_edits: Arc<OnceLock<String>>,
 }
 
 impl Engine {
@@ -103,10 +105,10 @@ impl Engine {
         }
     }
 
-    /// Waits at most `limit` until a daemon has all edits of an app on its disk. With a store, the app waits only for
-    /// a daemon that is connected or being dialed for the first time, and only until that has received them.
+    /// Waits at most `limit` until a daemon has all edits of an app on its disk. With a store, the app waits only while
+    /// a daemon is connected or being dialed for the first time, and only until that has received them.
     pub async fn deliver(&self, limit: Duration) {
-        let has_store = self.documents.store().exists();
+        let (has_store, mut events) = (self.documents.store().exists(), self.documents.events());
         if !has_store {
             self.peers.redial_unconnected();
         }
@@ -124,15 +126,24 @@ impl Engine {
             }
         };
         _ = timeout(limit, wait).await;
+        while !events.is_empty() {
+            if let Ok(Event::Deleted { doc }) = events.try_recv() {
+                self.note_deleted_edits(&doc).await;
+            }
+        }
+    }
+
+    /// An app that is stopping cannot rescue its edits from a document that turns out to be deleted.
+    async fn note_deleted_edits(&self, doc: &DocId) {
+        let last_state = self.documents.take_deleted(doc).await.ok().flatten();
+        if last_state.is_some_and(|state| state.version().get(self.documents.id()) > 0) {
+            _ = self.dropped_edits.set(format!("of {doc}, which someone else has deleted"));
+        }
     }
 
     /// The edits that were lost when the engine stopped.
     pub fn dropped_edits(&self) -> Option<DroppedEdits> {
-        let unconfirmed = "that no daemon has confirmed to be on its disk, and there is no data directory";
-        let is_unconfirmed = self.has_dropped_edits.load(Ordering::SeqCst);
-        is_unconfirmed
-            .then(|| DroppedEdits(unconfirmed.to_owned()))
-            .or_else(|| self.documents.store().dropped_edits())
+        self.dropped_edits.get().cloned().map(DroppedEdits).or_else(|| self.documents.store().dropped_edits())
     }
 
     /// From here on a task that ends is no failure, and a shared store gives up on a database that is away.

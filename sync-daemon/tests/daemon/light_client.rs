@@ -7,9 +7,9 @@ use crdt::sync::Interest;
 use sync_daemon::{Peer, PeerConfig};
 use sync_daemon_client::{Client, ClientConfig, PeerError};
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{daemon, has, note, start_in, url, within};
+use crate::support::{address, daemon, has, note, put, start_in, url, within};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn offline_edits_survive_a_restart_and_reach_a_daemon() {
@@ -115,4 +115,25 @@ async fn a_shutdown_dials_a_daemon_that_has_come_back() {
     let hub = start_in(&dir, PeerConfig { listen: Some(address), ..daemon("hub", &[]) }).await;
     client.shutdown().await.unwrap();
     assert!(hub.version(&note()).await.unwrap().covers(&written.version));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_fails_if_it_learns_that_an_edited_document_was_deleted() {
+    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let hub = start_in(&dir, daemon("hub", &[])).await;
+    put(&hub, "x", 1).await;
+    hub.delete(&note()).await.unwrap();
+    let client = client_of(&format!("ws://{}", listener.local_addr().unwrap())).await;
+    client.transact(&note(), |tx| tx.put("x", 2)).await.unwrap();
+    // The connection reaches the daemon only once the shutdown has begun.
+    let relay = async {
+        let (mut near, mut far) =
+            (listener.accept().await.unwrap().0, TcpStream::connect(address(&hub)).await.unwrap());
+        tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
+    };
+    let (stopped, ()) = tokio::join!(client.shutdown(), relay);
+    assert_eq!(
+        stopped.unwrap_err().to_string(),
+        format!("stopped with edits of {}, which someone else has deleted", note())
+    );
 }

@@ -118,7 +118,7 @@ impl Launch {
         let Launch { settings, peers } = self;
         let metrics = settings.metrics.clone();
         let has_met_daemon = Arc::new(AtomicBool::new(false));
-        let has_dropped_edits = Arc::new(AtomicBool::new(false));
+        let dropped_edits = Arc::default();
         let node_config = node_config(&settings, url, backend.id());
         let (store, shared) = (backend.embedded().map(|store| Arc::clone(&store.state)), backend.shared());
         let site = platform::site(backend.id().unwrap_or_else(platform::new_number));
@@ -150,7 +150,7 @@ impl Launch {
                 shared: shared.clone(),
                 configured_peers: peers.members.len(),
                 has_met_daemon: Arc::clone(&has_met_daemon),
-                has_dropped_edits: Arc::clone(&has_dropped_edits),
+                dropped_edits: Arc::clone(&dropped_edits),
                 is_read_only: settings.read_only,
                 retention: settings.retention.clone(),
                 quotas: quotas.clone(),
@@ -183,7 +183,7 @@ impl Launch {
             events,
             tasks: tasks.clone(),
         });
-        let engine = Engine { documents, peers, sockets, tasks, has_dropped_edits };
+        let engine = Engine { documents, peers, sockets, tasks, dropped_edits };
         engine.set_author_rules(&settings).await;
         if let Some(state) = store.embedded().filter(|_| settings.role == Role::Daemon) {
             engine.tasks.spawn(copies::check(engine.documents.clone(), Arc::clone(state)).map(drop));

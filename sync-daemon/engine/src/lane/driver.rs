@@ -20,8 +20,8 @@
 //! | [`replication_status`] | queries about who has what |
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -171,8 +171,8 @@ pub(crate) struct Setup {
     pub(crate) configured_peers: usize,
     /// The driver sets this flag when a daemon links to its peer.
     pub(crate) has_met_daemon: Arc<AtomicBool>,
-    /// The driver of an app without a store sets this flag if it stops with edits that no daemon has on its disk.
-    pub(crate) has_dropped_edits: Arc<AtomicBool>,
+    /// The driver of an app without a store describes here the edits that no daemon has on its disk when it stops.
+    pub(crate) dropped_edits: Arc<OnceLock<String>>,
     /// Whether no client may write here.
     pub(crate) is_read_only: bool,
     pub(crate) retention: Policy,
@@ -207,7 +207,7 @@ pub struct Driver {
     write_ahead: WriteAhead,
     repair: Repair,
     trimmer: Trimmer,
-    has_dropped_edits: Arc<AtomicBool>,
+    dropped_edits: Arc<OnceLock<String>>,
     clock: Clock,
     quotas: Quotas,
     pub metrics: Metrics,
@@ -241,7 +241,7 @@ impl Driver {
             outbox: setup.outbox.saved_to(store.clone()),
             offloader: Offloader::new(commands.clone()),
             batch: WriteBatch::default(),
-            has_dropped_edits: setup.has_dropped_edits,
+            dropped_edits: setup.dropped_edits,
             write_ahead: WriteAhead::default(),
             repair: Repair::new(lane, store.clone()),
             trimmer: Trimmer::new(setup.retention, store.clone(), shared, quotas.clone(), events.clone()),
@@ -397,7 +397,9 @@ impl Driver {
         self.finish_storing().await;
         self.outbox.flush().await;
         if !self.has_store() && self.node.config().role == Role::Client && self.progress().undurable > 0 {
-            self.has_dropped_edits.store(true, Ordering::SeqCst);
+            let reason =
+                "that no linked daemon has confirmed to be on its disk, and there is no data directory";
+            _ = self.dropped_edits.set(reason.to_owned());
         }
         for link in self.connections.links() {
             self.close(link, CloseCode::Away, "the peer is shutting down");
