@@ -42,7 +42,9 @@ pub use crdt_doc::{
 };
 #[cfg(feature = "serde")]
 #[doc(inline)]
-pub use crdt_doc::{ElementMatch, Excerpt, Shape, ValueError, ValueErrorKind, match_elements};
+pub use crdt_doc::{
+    ElementMatch, Excerpt, Shape, ValueError, ValueErrorKind, match_elements, match_elements_by,
+};
 #[cfg(feature = "sync")]
 #[doc(inline)]
 pub use crdt_interop::{AnyDoc, EditError, Rollback, TentativeEdit};

@@ -5,6 +5,7 @@
 //! | `serialize.rs` | turns a `Serialize` type into a `Node` |
 //! | `node.rs` | a value that is about to be written |
 //! | `hydrate.rs` | reads a `Deserialize` type from a value |
+//! | `retry.rs` | reads it again in another way, where serde hides what the type expects |
 //! | `json.rs` | the lossless JSON form of a value |
 //! | `error.rs` | the error of all these conversions |
 
@@ -16,6 +17,8 @@ pub(crate) mod hydrate;
 mod json;
 #[cfg(feature = "serde")]
 pub(crate) mod node;
+#[cfg(feature = "serde")]
+mod retry;
 #[cfg(feature = "serde")]
 pub(crate) mod serialize;
 

@@ -63,7 +63,7 @@ pub use api::edit::{
 pub use api::rebase::{Rescue, Rescue as Rebase};
 pub use api::reconcile::diff_text;
 #[cfg(feature = "serde")]
-pub use api::reconcile::{ElementMatch, Excerpt, Shape, match_elements};
+pub use api::reconcile::{ElementMatch, Excerpt, Shape, match_elements, match_elements_by};
 pub use api::schema;
 pub use api::undo::UndoManager;
 pub use api::utf16::patches_to_delta_utf16;

@@ -41,7 +41,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::api::doc::Doc;
 use crate::change::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, TreePatch};
-use crate::convert::ValueErrorKind;
+use crate::convert::{ValueError, ValueErrorKind};
 use crate::hex::{hex, unhex};
 use crate::read::cursor::Cursor;
 use crate::text::{Extent, Text, TextPatch};
@@ -204,6 +204,14 @@ impl<'de> Visitor<'de> for AnyValue {
 
     fn visit_i64<E>(self, n: i64) -> Result<Value, E> {
         Ok(n.into())
+    }
+
+    /// `hydrate` presents a `u8` only where it lists bytes for a `Vec<u8>`. The error makes it present bytes instead.
+    fn visit_u8<E: de::Error>(self, n: u8) -> Result<Value, E> {
+        if std::any::type_name::<E>() == std::any::type_name::<ValueError>() {
+            return Err(E::custom("bytes would be read as a list"));
+        }
+        integer(n)
     }
 
     fn visit_u64<E: de::Error>(self, n: u64) -> Result<Value, E> {

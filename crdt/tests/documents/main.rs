@@ -1,6 +1,7 @@
 //! Tests of `Doc`: merging, text, events, history, garbage collection and files.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
+mod aliases;
 mod buffer;
 mod conflicts;
 mod containers;
@@ -14,12 +15,14 @@ mod garbage_collection;
 mod history;
 mod incremental;
 mod known_bugs;
+mod matching;
 mod patches;
 mod reconcile;
 mod removal;
 mod replacement;
 mod rich_text;
 mod schema;
+mod shapes;
 #[path = "../support/mod.rs"]
 mod support;
 mod text;
@@ -27,6 +30,7 @@ mod text_model;
 mod tombstones;
 mod transactions;
 mod trees;
+mod update;
 mod utf16;
 mod values;
 mod wrong_clocks;

@@ -93,6 +93,18 @@ proptest! {
     }
 
     #[test]
+    fn an_update_gives_the_document_the_changed_value(
+        steps in prop::collection::vec((prop_oneof![values(), records()], shapes()), 1..7),
+    ) {
+        let mut a = doc(1);
+        for (value, shape) in steps {
+            let new = Value::Map([("k".into(), value)].into());
+            a.transact(1, |tx| tx.update_with("/x", &shape, |old: &mut Value| *old = new.clone())).unwrap();
+            prop_assert_eq!(a.get("/x"), Some(new));
+        }
+    }
+
+    #[test]
     fn a_permutation_takes_the_fewest_moves(order in Just(Vec::from_iter(0..12_usize)).prop_shuffle()) {
         let mut longest = vec![1; order.len()];
         for i in 0..order.len() {

@@ -135,6 +135,12 @@ impl<'a> Place<'a> {
         Place { doc: self.doc, stamp: self.stamp, path: self.path.clone() }
     }
 
+    /// This place, for writes that lose against every concurrent one.
+    #[cfg(feature = "serde")]
+    pub(crate) fn yielding(&mut self) -> Place<'_> {
+        Place { stamp: Hlc::ZERO, ..self.here() }
+    }
+
     /// The child `key` of this place. Panics beyond [`Doc::MAX_DEPTH`].
     pub(crate) fn child(&mut self, key: Key) -> Place<'_> {
         self.here().into_child(key)

@@ -5,17 +5,25 @@
 //! | file | contents |
 //! |---|---|
 //! | `write.rs` | `put_value` and `reconcile`, and how they follow a path |
+//! | `update.rs`, `changes.rs` | `update`, and how it separates the user's changes from what reading has added |
 //! | `pointer.rs` | `delete_value`, `move_element` and `hydrate`, and how to reach the map or list that holds a path |
 //! | `excerpt.rs`, `restore.rs` | a copy of a part of a document with its types and marks, and how it is written back |
 //! | `shape.rs` | `Shape`, which names the texts, counters, flags, sets and list keys in a value |
 //! | `map.rs`, `list.rs`, `tree.rs` | the edits of each kind of container |
 //! | `matching.rs` | which new list element continues which old one |
+//! | `identity.rs`, `likeness.rs` | the id and the hash of a list element, and what two elements have in common |
 //! | `text.rs` | `TextMut::set` and `diff_text` |
 //! | `diff.rs` | the diff of two sequences |
 
+#[cfg(feature = "serde")]
+mod changes;
 mod diff;
 #[cfg(feature = "serde")]
 mod excerpt;
+#[cfg(feature = "serde")]
+mod identity;
+#[cfg(feature = "serde")]
+mod likeness;
 #[cfg(feature = "serde")]
 mod list;
 #[cfg(feature = "serde")]
@@ -32,12 +40,14 @@ mod text;
 #[cfg(feature = "serde")]
 mod tree;
 #[cfg(feature = "serde")]
+mod update;
+#[cfg(feature = "serde")]
 mod write;
 
 #[cfg(feature = "serde")]
 pub use excerpt::Excerpt;
 #[cfg(feature = "serde")]
-pub use matching::{ElementMatch, match_elements};
+pub use matching::{ElementMatch, match_elements, match_elements_by};
 #[cfg(feature = "serde")]
 pub use shape::Shape;
 pub use text::diff_text;

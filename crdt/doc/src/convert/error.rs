@@ -36,6 +36,8 @@ pub enum ValueErrorKind {
     },
     /// A list element lacks this field, which the [`Shape`](crate::Shape) names as its key.
     MissingKey(String),
+    /// A rule of the [`Shape`](crate::Shape) cannot apply to a part that it selects, for this reason.
+    UnfitRule(&'static str),
     /// Serde or the JSON parser refused the data, for this reason.
     Invalid(String),
 }
@@ -91,8 +93,9 @@ impl fmt::Display for ValueErrorKind {
             }
             Self::TooDeep { limit } => write!(f, "nested more than {limit} levels deep"),
             Self::MissingKey(field) => {
-                write!(f, "the list element needs a plain value in its key field `{field}`")
+                write!(f, "the list element needs a value in its key field `{field}`")
             }
+            Self::UnfitRule(reason) => write!(f, "the rule for this value cannot apply: {reason}"),
             Self::Invalid(reason) => f.write_str(reason),
         }
     }

@@ -1,11 +1,16 @@
 //! Reads a `Deserialize` type from a [`Value`].
 
+use std::any::type_name;
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+
 use serde::de::value::{BorrowedStrDeserializer, SeqDeserializer};
 use serde::de::{
     self, Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, Error as _, Unexpected, Visitor,
 };
 use serde::forward_to_deserialize_any;
 
+use super::retry::{self, Reading};
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
 use crate::pointer::keys_of;
 use crate::value::{Scalar, Value};
@@ -22,7 +27,12 @@ impl Value {
     /// assert_eq!(pair.hydrate::<(&str, u8)>(), Ok(("tea", 2)));
     /// ```
     pub fn hydrate<'de, T: Deserialize<'de>>(&'de self) -> Result<T, ValueError> {
-        T::deserialize(Reader { value: self, depth: 0 })
+        let mut read = None;
+        retry::until_read(self, &mut |reading| {
+            read = Some(Reader { value: self, depth: 0, reading, ty: "" }.read(PhantomData)?);
+            Ok(())
+        })?;
+        read.ok_or_else(|| ValueErrorKind::NotFound.into())
     }
 }
 
@@ -55,23 +65,37 @@ impl<'de> Deserializer<'de> for Nothing {
 }
 
 #[derive(Clone, Copy)]
-struct Reader<'de> {
+struct Reader<'de, 'a> {
     value: &'de Value,
     depth: usize,
+    reading: &'a Reading,
+    /// The name of the innermost type that is being read and is no buffer.
+    ty: &'static str,
 }
 
-impl<'de> Reader<'de> {
+impl<'de> Reader<'de, '_> {
+    fn read<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, ValueError> {
+        let ty = if is_buffer::<S::Value>() { self.ty } else { type_name::<S::Value>() };
+        seed.deserialize(Reader { ty, ..self }).inspect_err(|_| self.reading.fails_in(ty))
+    }
+
     fn child(self, value: &'de Value) -> Result<Self, ValueError> {
         if self.depth == MAX_DEPTH {
             return Err(ValueErrorKind::TooDeep { limit: MAX_DEPTH }.into());
         }
-        Ok(Reader { value, depth: self.depth + 1 })
+        Ok(Reader { value, depth: self.depth + 1, ..self })
     }
 }
 
 /// Whether `T` is a `serde_json::Value`, which has no bytes and would silently turn NaN into null.
 fn is_json<T>() -> bool {
-    std::any::type_name::<T>().starts_with("serde_json::")
+    type_name::<T>().starts_with("serde_json::")
+}
+
+/// Whether `T` is the buffer into which serde reads a tagged, untagged or flattened value before it knows the type.
+fn is_buffer<T>() -> bool {
+    let path = type_name::<T>().split('<').next().unwrap_or_default();
+    path.starts_with("serde") && path.ends_with("::Content")
 }
 
 fn not_json(what: &str) -> ValueError {
@@ -87,7 +111,7 @@ macro_rules! same_as {
     };
 }
 
-impl<'de> Deserializer<'de> for Reader<'de> {
+impl<'de> Deserializer<'de> for Reader<'de, '_> {
     type Error = ValueError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
@@ -101,6 +125,9 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             Value::Scalar(Scalar::Float(x)) => visitor.visit_f64(*x),
             Value::Scalar(Scalar::Str(s)) => visitor.visit_borrowed_str(s),
             Value::Scalar(Scalar::Bytes(_)) if is_json::<V::Value>() => Err(not_json("bytes")),
+            Value::Scalar(Scalar::Bytes(_)) if is_buffer::<V::Value>() && self.reading.lists_bytes() => {
+                self.deserialize_seq(visitor)
+            }
             Value::Scalar(Scalar::Bytes(bytes)) => visitor.visit_borrowed_bytes(bytes),
             Value::List(items) => {
                 let mut elements = Elements { parent: self, rest: items.iter().enumerate() };
@@ -112,7 +139,9 @@ impl<'de> Deserializer<'de> for Reader<'de> {
                     None => Ok(read),
                 }
             }
-            Value::Map(map) => visitor.visit_map(Entries { parent: self, rest: map.iter(), current: None }),
+            Value::Map(map) => {
+                visitor.visit_map(Entries { parent: self, map, rest: map.iter(), current: None })
+            }
         }
     }
 
@@ -199,12 +228,12 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     }
 }
 
-struct Elements<'de> {
-    parent: Reader<'de>,
+struct Elements<'de, 'a> {
+    parent: Reader<'de, 'a>,
     rest: std::iter::Enumerate<std::slice::Iter<'de, Value>>,
 }
 
-impl<'de> de::SeqAccess<'de> for Elements<'de> {
+impl<'de> de::SeqAccess<'de> for Elements<'de, '_> {
     type Error = ValueError;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(
@@ -212,7 +241,7 @@ impl<'de> de::SeqAccess<'de> for Elements<'de> {
         seed: S,
     ) -> Result<Option<S::Value>, ValueError> {
         let Some((index, value)) = self.rest.next() else { return Ok(None) };
-        seed.deserialize(self.parent.child(value)?).map(Some).map_err(|error| error.under(index))
+        self.parent.child(value)?.read(seed).map(Some).map_err(|error| error.under(index))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -220,24 +249,25 @@ impl<'de> de::SeqAccess<'de> for Elements<'de> {
     }
 }
 
-struct Entries<'de> {
-    parent: Reader<'de>,
+struct Entries<'de, 'a> {
+    parent: Reader<'de, 'a>,
+    map: &'de BTreeMap<String, Value>,
     rest: std::collections::btree_map::Iter<'de, String, Value>,
     current: Option<(&'de String, &'de Value)>,
 }
 
-impl<'de> de::MapAccess<'de> for Entries<'de> {
+impl<'de> de::MapAccess<'de> for Entries<'de, '_> {
     type Error = ValueError;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, ValueError> {
-        self.current = self.rest.next();
+        self.current = self.rest.find(|(key, _)| !self.parent.reading.hides(self.parent.ty, self.map, key));
         let Some((key, _)) = self.current else { return Ok(None) };
         seed.deserialize(KeyReader(key)).map(Some).map_err(|error| error.under(key))
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, ValueError> {
         let (key, value) = self.current.take().ok_or(ValueErrorKind::NotFound)?;
-        seed.deserialize(self.parent.child(value)?).map_err(|error| error.under(key))
+        self.parent.child(value)?.read(seed).map_err(|error| error.under(key))
     }
 }
 
@@ -297,12 +327,12 @@ impl<'de> Deserializer<'de> for KeyReader<'de> {
     }
 }
 
-struct Variant<'de> {
+struct Variant<'de, 'a> {
     name: &'de str,
-    content: Reader<'de>,
+    content: Reader<'de, 'a>,
 }
 
-impl<'de> de::EnumAccess<'de> for Variant<'de> {
+impl<'de> de::EnumAccess<'de> for Variant<'de, '_> {
     type Error = ValueError;
     type Variant = Self;
 
@@ -311,7 +341,7 @@ impl<'de> de::EnumAccess<'de> for Variant<'de> {
     }
 }
 
-impl<'de> de::VariantAccess<'de> for Variant<'de> {
+impl<'de> de::VariantAccess<'de> for Variant<'de, '_> {
     type Error = ValueError;
 
     fn unit_variant(self) -> Result<(), ValueError> {
@@ -319,7 +349,7 @@ impl<'de> de::VariantAccess<'de> for Variant<'de> {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, ValueError> {
-        seed.deserialize(self.content).map_err(|error| error.under(self.name))
+        self.content.read(seed).map_err(|error| error.under(self.name))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, ValueError> {

@@ -1,13 +1,13 @@
 //! [`Node`]: a value that is about to be written, with what its Rust type and its shape say about each part.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdt_core::codec::Reader;
 
 use super::{ValueError, ValueErrorKind};
 use crate::value::{Scalar, Value};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Node {
     Scalar(Scalar, ScalarKind),
     List(Vec<Node>, ListKind),
@@ -30,12 +30,16 @@ pub(crate) enum ScalarKind {
 }
 
 /// How the elements of a list are matched with those in the document.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum ListKind {
-    /// By their field `id` if all have one, and otherwise by a diff.
+    /// By a usual id field, and otherwise by their content.
     Sequence,
     /// By this field.
     Keyed(String),
+    /// By this field or a usual id field, or else by equality. Their order means nothing, as in a `HashSet`.
+    Unordered(Option<String>),
+    /// As `update` has found: each element continues the old one with this index.
+    Matched(Vec<Option<usize>>),
     /// By position, because the length is fixed.
     Tuple,
     /// The elements are the members of a set.
@@ -45,7 +49,7 @@ pub(crate) enum ListKind {
 }
 
 /// When a map continues the one in the document. If it does not, it replaces that one as a whole.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum MapKind {
     /// Always, because it is a struct or a map.
     Record,
@@ -58,20 +62,78 @@ pub(crate) enum MapKind {
 }
 
 /// What happens to the keys that a map has in the document, but not in the new value.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Absent {
     Delete,
-    /// The value is a struct, which leaves unknown keys alone. The fields that it skipped are deleted.
+    /// The value is a struct, which leaves unknown keys alone. The fields that it skipped are removed.
     Keep {
         skipped: Vec<&'static str>,
     },
+    /// The value is a struct that deletes unknown keys.
+    Exact {
+        skipped: Vec<&'static str>,
+    },
+    /// The value is a struct with `#[serde(flatten)]`, which does not tell skipped fields from unknown keys.
+    Flattened,
+    /// All are removed, and `update` has found out what the user did.
+    Known(Box<Intent>),
+}
+
+/// What comparing a map before and after the user's change says about its keys.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Intent {
+    /// The fields that held a collection, and are skipped now.
+    pub(crate) emptied: BTreeSet<String>,
+    /// The untouched fields that are written only to keep the value readable.
+    pub(crate) defaults: BTreeSet<String>,
 }
 
 impl Absent {
     pub(crate) fn deletes(&self, key: &str) -> bool {
         match self {
-            Absent::Delete => true,
             Absent::Keep { skipped } => skipped.contains(&key),
+            _ => true,
+        }
+    }
+
+    /// Whether a key that goes is a field whose collection was emptied, so that concurrent additions stay.
+    /// A skipped map may have been an optional struct, of which a concurrent edit must not bring back a part.
+    pub(crate) fn empties(&self, key: &str, old: &Value) -> bool {
+        match self {
+            Absent::Known(intent) => intent.emptied.contains(key),
+            _ => self.skips(key) && old.as_map().is_none(),
+        }
+    }
+
+    /// Whether a key that the value lacks may be a field with `skip_serializing_if`.
+    pub(crate) fn skips(&self, key: &str) -> bool {
+        match self {
+            Absent::Keep { skipped } | Absent::Exact { skipped } => skipped.contains(&key),
+            Absent::Flattened => true,
+            Absent::Delete | Absent::Known(_) => false,
+        }
+    }
+
+    /// Whether an entry that the document lacks is a default, which must not win over a concurrent write.
+    pub(crate) fn is_default(&self, key: &str, new: &Node) -> bool {
+        match self {
+            Absent::Delete => false,
+            Absent::Known(intent) => intent.defaults.contains(key),
+            _ => new.is_blank(),
+        }
+    }
+}
+
+impl Scalar {
+    /// Whether this is null, false, zero or empty.
+    pub(crate) fn is_blank(&self) -> bool {
+        match self {
+            Scalar::Null => true,
+            Scalar::Bool(b) => !b,
+            Scalar::Int(n) => *n == 0,
+            Scalar::Float(x) => *x == 0.0,
+            Scalar::Str(string) => string.is_empty(),
+            Scalar::Bytes(bytes) => bytes.is_empty(),
         }
     }
 }
@@ -96,8 +158,46 @@ impl Node {
         if let Node::Scalar(scalar, _) = self { Some(scalar) } else { None }
     }
 
-    pub(crate) fn field(&self, name: &str) -> Option<&Node> {
-        if let Node::Map(entries, ..) = self { entries.get(name) } else { None }
+    pub(crate) fn to_value(&self) -> Value {
+        match self {
+            Node::Scalar(scalar, _) => Value::Scalar(scalar.clone()),
+            Node::List(items, _) => Value::List(items.iter().map(Node::to_value).collect()),
+            Node::Map(entries, ..) => {
+                Value::Map(entries.iter().map(|(key, entry)| (key.clone(), entry.to_value())).collect())
+            }
+        }
+    }
+
+    /// Whether both hold the same data.
+    pub(crate) fn equals(&self, other: &Node) -> bool {
+        match (self, other) {
+            (Node::Scalar(a, _), Node::Scalar(b, _)) => a == b,
+            (Node::List(a, _), Node::List(b, _)) => {
+                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.equals(b))
+            }
+            (Node::Map(a, ..), Node::Map(b, ..)) => {
+                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.0 == b.0 && a.1.equals(b.1))
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether this is null, false, zero or empty, or a tuple or struct of such values.
+    fn is_blank(&self) -> bool {
+        match self {
+            Node::Scalar(scalar, _) => scalar.is_blank(),
+            Node::List(items, ListKind::Tuple) => items.iter().all(Node::is_blank),
+            Node::List(items, _) => items.is_empty(),
+            Node::Map(entries, Absent::Delete | Absent::Known(_), _) => entries.is_empty(),
+            Node::Map(entries, ..) => entries.values().all(Node::is_blank),
+        }
+    }
+
+    /// The field that holds the content, if this is an enum with `#[serde(tag = "..", content = "..")]`.
+    pub(crate) fn content_field(&self) -> Option<&str> {
+        let Node::Map(entries, _, MapKind::Tagged(tag)) = self else { return None };
+        let is_adjacent = matches!(entries.get(tag), Some(Node::Scalar(_, ScalarKind::Tag)));
+        entries.keys().find(|key| is_adjacent && *key != tag).map(String::as_str)
     }
 
     /// The members, if this is a list of plain values.

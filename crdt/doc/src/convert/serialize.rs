@@ -89,6 +89,20 @@ fn in_variant(variant: Option<&str>, content: Node) -> Node {
     }
 }
 
+fn collection(mut items: Vec<Node>, type_name: &str) -> Node {
+    match type_name.split('<').next().and_then(|path| path.rsplit("::").next()) {
+        Some("HashSet") => {
+            // Equal sets give equal nodes, whatever their hashers.
+            let sorted: BTreeMap<String, Node> =
+                items.into_iter().map(|item| (format!("{:?}", item.to_value()), item)).collect();
+            items = sorted.into_values().collect();
+        }
+        Some("BTreeSet") => {}
+        _ => return Node::List(items, ListKind::Sequence),
+    }
+    Node::List(items, ListKind::Unordered(None))
+}
+
 fn under_variant(variant: Option<&str>, error: ValueError) -> ValueError {
     match variant {
         Some(name) => error.under(name),
@@ -201,6 +215,13 @@ impl ser::Serializer for Serializer {
 
     fn serialize_seq(self, _: Option<usize>) -> Result<ListBuilder, ValueError> {
         self.list(ListKind::Sequence, None)
+    }
+
+    /// Serde presents a set as a list, so only the name of its type tells that the order means nothing.
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<Node, ValueError> {
+        let mut list = self.list(ListKind::Sequence, None)?;
+        items.into_iter().try_for_each(|item| list.push(list.inner.node(&item)))?;
+        Ok(collection(list.items, std::any::type_name::<I>()))
     }
 
     fn serialize_tuple(self, _: usize) -> Result<ListBuilder, ValueError> {
@@ -337,7 +358,8 @@ impl ser::SerializeMap for MapBuilder {
     }
 
     fn end(self) -> Result<Node, ValueError> {
-        let node = Node::Map(self.entries, Absent::Delete, MapKind::Record);
+        let absent = if self.is_flattened { Absent::Flattened } else { Absent::Delete };
+        let node = Node::Map(self.entries, absent, MapKind::Record);
         if self.is_flattened {
             node.refuse_digits()?;
         }

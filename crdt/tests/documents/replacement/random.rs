@@ -1,4 +1,4 @@
-//! A struct with every form that serde has stays readable, whatever three replicas reconcile concurrently.
+//! A struct with every form that serde has stays readable, whatever three replicas reconcile or update concurrently.
 
 use std::collections::BTreeMap;
 
@@ -130,7 +130,11 @@ fn reconcile(Replica { doc, .. }: &mut Replica, now: u64, choices: &mut Choices)
     // The clocks of the replicas differ by a few steps.
     let now = now + 1_000 * choices.below(6) as u64;
     record.change(choices);
-    doc.transact(now, |tx| tx.reconcile_with("/k", &record, &shape())).unwrap();
+    let written = doc.transact(now, |tx| match choices.below(2) {
+        0 => tx.reconcile_with("/k", &record, &shape()),
+        _ => tx.update_with("/k", &shape(), |old| *old = Some(record.clone())),
+    });
+    written.unwrap();
     assert_eq!(doc.hydrate::<Record>("/k").unwrap(), record);
 }
 

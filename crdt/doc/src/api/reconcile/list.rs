@@ -1,7 +1,11 @@
 //! Writes and reconciles the elements of a list.
 
-use crdt_core::Dot;
+use std::collections::BTreeSet;
 
+use crdt_core::Dot;
+use crdt_core::util::sort::LeanCollect;
+
+use super::identity::Identity;
 use super::{map, matching};
 use crate::api::edit::ListMut;
 use crate::convert::node::{ListKind, Node, ScalarKind};
@@ -97,30 +101,69 @@ pub(super) struct Plan<'a> {
     /// The ids of the old elements.
     elements: Vec<Dot>,
     sources: matching::Sources,
+    /// For a set, whose elements never move, the old elements that are deleted.
+    dropped_members: Option<Vec<usize>>,
 }
 
 impl<'a> Plan<'a> {
     pub(super) fn new(list: &ListMut<'_>, old: &'a [Value], new: &'a [Node], kind: &ListKind) -> Self {
-        let elements = list.0.state().elements(list.0.path());
+        let (state, path) = (list.0.state(), list.0.path());
+        let elements = state.elements(path);
         let mut sources = matching::sources(old, new, kind);
         for (source, new) in sources.iter_mut().zip(new) {
-            source
-                .take_if(|from| !can_hold(list.0.state(), list.0.path(), elements[*from], &old[*from], new));
+            source.take_if(|from| {
+                let (element, old) = (elements[*from], &old[*from]);
+                // A plain string is nothing but its value. If it were overwritten, a concurrent removal of the
+                // old string would take the new one with it.
+                let is_other_string = old.as_str().is_some()
+                    && !matches!(kind, ListKind::Tuple)
+                    && !new.matches(old)
+                    && element_type(list, element) != Some(ContainerType::Text);
+                is_other_string || !can_hold(state, path, element, old, new)
+            });
         }
-        Plan { old, new, elements, sources }
+        let dropped_members =
+            matches!(kind, ListKind::Unordered(_)).then(|| dropped_members(old, new, &sources));
+        Plan { old, new, elements, sources, dropped_members }
     }
 
     pub(super) fn deletes_elements(&self) -> bool {
-        self.sources.iter().flatten().count() < self.old.len()
+        match &self.dropped_members {
+            Some(dropped) => !dropped.is_empty(),
+            None => self.sources.iter().flatten().count() < self.old.len(),
+        }
     }
 
     pub(super) fn apply(self, list: &mut ListMut<'_>) {
-        arrange(list, &self.elements, &self.sources, &mut |list, index, nth| match self.sources[nth] {
+        let mut write = |list: &mut ListMut<'_>, index: usize, nth: usize| match self.sources[nth] {
             None => insert(list, index, &self.new[nth]),
             Some(from) if self.new[nth].matches(&self.old[from]) => {}
             Some(from) => update(list, index, &self.old[from], &self.new[nth]),
-        });
+        };
+        let Some(dropped) = &self.dropped_members else {
+            return arrange(list, &self.elements, &self.sources, &mut write);
+        };
+        for (nth, source) in self.sources.iter().enumerate() {
+            source.iter().for_each(|from| write(list, *from, nth));
+        }
+        dropped.iter().rev().for_each(|index| _ = list.delete(*index));
+        for nth in (0..self.new.len()).filter(|nth| self.sources[*nth].is_none()) {
+            write(list, nth, nth);
+        }
     }
+}
+
+/// The old elements that a set no longer has. Copies of a member, which concurrent insertions leave, stay as long
+/// as that member is unchanged.
+fn dropped_members(old: &[Value], new: &[Node], sources: &[Option<usize>]) -> Vec<usize> {
+    let identity = Identity::new(new);
+    let members: BTreeSet<u64> = new.iter().map(|member| identity.hash(&member.to_value())).lean_collect();
+    let kept: BTreeSet<usize> = sources.iter().flatten().copied().lean_collect();
+    let unchanged = kept.iter().map(|from| identity.hash(&old[*from])).filter(|hash| members.contains(hash));
+    let unchanged: BTreeSet<u64> = unchanged.lean_collect();
+    let is_dropped =
+        |index: &usize| !kept.contains(index) && !unchanged.contains(&identity.hash(&old[*index]));
+    (0..old.len()).filter(is_dropped).collect()
 }
 
 /// Deletes and moves `elements`, the ids of all elements, as `sources` says.

@@ -7,7 +7,8 @@
 //!
 //! A value that takes the place of another one starts a generation of its key, so that it never merges with a
 //! concurrent replacement. So does a tuple or enum under a new key, unless its map is new and belongs to this write
-//! alone. Other values under a new key merge with those that are created there concurrently.
+//! alone. Other values under a new key merge with those that are created there concurrently. A field's default is
+//! written with the zero timestamp, so that it loses against whatever another replica writes there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,11 +55,17 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct:
             }
             let mut inner = map.map(key);
             for (key, new) in entries {
+                let mut inner = writer(&mut inner, absent.is_default(key, new));
                 create_shared_part(&mut inner, key, new, is_in_struct || is_struct);
             }
         }
         _ => create(map, key, new),
     }
+}
+
+/// The handle through which an entry is written.
+fn writer<'a>(map: &'a mut MapMut<'_>, is_default: bool) -> MapMut<'a> {
+    MapMut(if is_default { map.0.yielding() } else { map.0.here() })
 }
 
 /// Writes a value under a key that shows nothing.
@@ -106,10 +113,32 @@ pub(super) fn stale_keys<'a>(
 
 pub(super) fn reconcile(map: &mut MapMut<'_>, old: &BTreeMap<String, Value>, new: &Entries, absent: &Absent) {
     for key in stale_keys(old, new, absent) {
-        map.delete(key);
+        if absent.empties(key, &old[key]) { empty(map, key, &old[key]) } else { map.delete(key) }
     }
     for (key, new) in new {
-        reconcile_entry(map, key, old.get(key), new);
+        let old = old.get(key);
+        reconcile_entry(&mut writer(map, old.is_none() && absent.is_default(key, new)), key, old, new);
+    }
+}
+
+/// Deletes the content under a key, so that the key shows only what others add concurrently.
+fn empty(map: &mut MapMut<'_>, key: &str, old: &Value) {
+    let ty = shown_type(map, key);
+    match (ty, old) {
+        (Some(ContainerType::List), Value::List(items)) => {
+            let mut list = map.list(key);
+            (0..items.len()).rev().for_each(|index| _ = list.delete(index));
+        }
+        (Some(ContainerType::Map), Value::Map(entries)) => {
+            let mut inner = map.map(key);
+            entries.keys().for_each(|key| inner.delete(key));
+        }
+        _ => return map.remove(key),
+    }
+    // The container keeps the tombstones of its content. Its marker goes, and so does whatever it has hidden.
+    let name = map.0.state().current_name(map.0.path(), key);
+    for other in Key::all_named(&name).filter(|other| Some(other.ty) != ty) {
+        map.0.child(other).clear();
     }
 }
 

@@ -1,22 +1,27 @@
 //! Decides which element of a new list continues which element of the old one, and which of them have to move.
 //!
-//! A wrong match costs extra edits but never gives a wrong result, because each matched pair is reconciled.
+//! Each matched pair is reconciled, so the list gets its new value with any matching. But concurrent edits follow
+//! the matches, so an element that has nothing in common with an old one stays unmatched. The steps go from strong
+//! evidence to weak, and each matches only what the earlier ones have left:
+//!
+//! 1. Elements with the same id.
+//! 2. Equal elements.
+//! 3. Elements that share a value which no other element has.
+//! 4. Elements that resemble each other and lie between the same neighbours.
+//!
+//! No step compares all pairs of elements, so lists of every size take the same steps.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
 use std::mem::discriminant;
 
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sort::LeanSort;
 
-use super::diff::{Hunk, hunks};
+use super::diff::hunks;
+use super::identity::{Identity, Ids};
+use super::likeness::{Clue, Profile, Rank};
 use crate::convert::node::{ListKind, Node};
-use crate::value::{Scalar, Value};
-
-/// The field that identifies an element if the shape names none.
-const DEFAULT_KEY: &str = "id";
-
-/// The most pairs of changed elements that are compared in one hunk. Larger hunks are matched by position.
-const MAX_COMPARISONS: usize = 40_000;
+use crate::value::Value;
 
 /// For each new element, the index of the old element that it continues.
 pub(super) type Sources = Vec<Option<usize>>;
@@ -33,9 +38,9 @@ pub enum ElementMatch {
     Moved(usize),
 }
 
-/// Matches each element of `new` with one of `old`, as [`reconcile`](crate::MapMut::reconcile) does: by
-/// their field `id` if all have one, and otherwise by a diff. Matched elements need not be equal, but both are
-/// maps, lists or plain values.
+/// Matches each element of `new` with one of `old`, as [`reconcile`](crate::MapMut::reconcile) does: by a field
+/// such as `id`, `_id`, `uuid` or `key`, and otherwise by their content. Matched elements need not be equal, but
+/// both are maps, lists or plain values. Strings are matched like texts, so similar ones continue each other.
 ///
 /// ```
 /// use crdt::doc::ElementMatch::{Kept, Moved, New};
@@ -44,8 +49,25 @@ pub enum ElementMatch {
 /// assert_eq!(match_elements(&old, &new), [Moved(2), Kept(0), Kept(1), New]);
 /// ```
 pub fn match_elements(old: &[Value], new: &[Value]) -> Vec<ElementMatch> {
+    element_matches(old, new, None)
+}
+
+/// Like [`match_elements`], but the field `key` identifies the elements, as with [`Shape::key`](crate::Shape::key).
+/// Elements that lack it are matched by their content.
+///
+/// ```
+/// use crdt::doc::ElementMatch::{Kept, New};
+/// use crdt::doc::{Value, match_elements_by};
+/// let row = |sku: &str| Value::Map([("sku".into(), sku.into()), ("name".into(), "tea".into())].into());
+/// assert_eq!(match_elements_by(&[row("a"), row("b")], &[row("c"), row("b")], "sku"), [New, Kept(1)]);
+/// ```
+pub fn match_elements_by(old: &[Value], new: &[Value], key: &str) -> Vec<ElementMatch> {
+    element_matches(old, new, Some(key))
+}
+
+fn element_matches(old: &[Value], new: &[Value], key: Option<&str>) -> Vec<ElementMatch> {
     let nodes: Vec<Node> = new.iter().map(Node::of_value).collect();
-    let mut sources = sources(old, &nodes, &ListKind::Sequence);
+    let mut sources = Matcher::run(&Identity::new(&nodes), [old, new], key, true);
     for (source, new) in sources.iter_mut().zip(new) {
         source.take_if(|from| discriminant(&old[*from]) != discriminant(new));
     }
@@ -58,203 +80,270 @@ pub fn match_elements(old: &[Value], new: &[Value]) -> Vec<ElementMatch> {
 }
 
 pub(super) fn sources(old: &[Value], new: &[Node], kind: &ListKind) -> Sources {
-    let all_have_ids = || {
-        new.iter().all(|item| new_key(item, DEFAULT_KEY).is_some())
-            && old.iter().any(|item| old_key(item, DEFAULT_KEY).is_some())
+    let key = match kind {
+        ListKind::Matched(sources) => return sources.clone(),
+        ListKind::Tuple => return (0..new.len()).map(|index| (index < old.len()).then_some(index)).collect(),
+        _ if old.is_empty() => return vec![None; new.len()],
+        ListKind::Keyed(field) => Some(field.as_str()),
+        ListKind::Unordered(key) => key.as_deref(),
+        ListKind::Sequence | ListKind::Set | ListKind::Atomic => None,
     };
-    match kind {
-        ListKind::Tuple => (0..new.len()).map(|index| (index < old.len()).then_some(index)).collect(),
-        ListKind::Keyed(field) => by_key(old, new, field),
-        _ if all_have_ids() => by_key(old, new, DEFAULT_KEY),
-        _ => by_content(&Vec::from_iter(old), &Vec::from_iter(new)),
-    }
+    let values: Vec<Value> = new.iter().map(Node::to_value).collect();
+    Matcher::run(&Identity::new(new), [old, &values], key, !matches!(kind, ListKind::Unordered(_)))
 }
 
-fn old_key<'a>(item: &'a Value, field: &str) -> Option<&'a Scalar> {
-    item.as_map()?.get(field)?.as_scalar()
+/// The sides of the arrays that hold something for both lists.
+const OLD: usize = 0;
+const NEW: usize = 1;
+
+/// The indices of unmatched old and new elements, in order.
+type Unmatched = [Vec<usize>; 2];
+
+/// How many clues of each [`Rank`] two elements share.
+type Votes = [u32; 4];
+
+struct Matcher<'a> {
+    identity: &'a Identity<'a>,
+    lists: [&'a [Value]; 2],
+    ids: [Ids; 2],
+    sources: Sources,
+    is_continued: Vec<bool>,
 }
 
-fn new_key<'a>(item: &'a Node, field: &str) -> Option<&'a Scalar> {
-    item.field(field)?.as_scalar()
-}
+impl<'a> Matcher<'a> {
+    /// Unless `is_ordered`, the elements are the members of a set, which only an id or equality can match.
+    fn run(
+        identity: &'a Identity<'a>,
+        lists: [&'a [Value]; 2],
+        key: Option<&str>,
+        is_ordered: bool,
+    ) -> Sources {
+        let (sources, is_continued) = (vec![None; lists[NEW].len()], vec![false; lists[OLD].len()]);
+        let mut matcher = Matcher { identity, lists, ids: identity.ids(lists, key), sources, is_continued };
+        let steps = [Self::by_unique_id, Self::by_equality, Self::by_content, Self::by_repeated_id];
+        for step in &steps[..if is_ordered { steps.len() } else { 2 }] {
+            if matcher.may_match_more() {
+                step(&mut matcher);
+            }
+        }
+        matcher.sources
+    }
 
-/// Concurrent insertions can give several elements the same key. Those are told apart by their content.
-fn by_key(old: &[Value], new: &[Node], field: &str) -> Sources {
-    let mut groups: BTreeMap<Option<&Scalar>, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
-    for (index, item) in old.iter().enumerate() {
-        groups.entry(old_key(item, field)).or_default().0.push(index);
+    fn pair(&mut self, from: usize, to: usize) {
+        (self.sources[to], self.is_continued[from]) = (Some(from), true);
     }
-    for (index, item) in new.iter().enumerate() {
-        groups.entry(new_key(item, field)).or_default().1.push(index);
+
+    fn unmatched(&self) -> Unmatched {
+        let old = (0..self.is_continued.len()).filter(|from| !self.is_continued[*from]);
+        [old.collect(), (0..self.sources.len()).filter(|to| self.sources[*to].is_none()).collect()]
     }
-    let mut sources = vec![None; new.len()];
-    for (from, to) in groups.values() {
-        match (&from[..], &to[..]) {
-            ([], _) | (_, []) => {}
-            ([from], [to]) => sources[*to] = Some(*from),
-            _ => {
-                let within = by_content(&select(old, from), &select(new, to));
-                for (to, source) in to.iter().zip(within) {
-                    sources[*to] = source.map(|source| from[source]);
+
+    /// The unmatched elements by their ids.
+    fn groups(&self) -> BTreeMap<Option<u64>, Unmatched> {
+        let mut groups: BTreeMap<_, Unmatched> = BTreeMap::new();
+        for (side, indices) in self.unmatched().into_iter().enumerate() {
+            for index in indices {
+                groups.entry(self.ids[side][index]).or_default()[side].push(index);
+            }
+        }
+        groups
+    }
+
+    fn may_match_more(&self) -> bool {
+        let on_both_sides = |indices: &Unmatched| indices.iter().all(|side| !side.is_empty());
+        on_both_sides(&self.unmatched())
+            && self.groups().iter().any(|(id, group)| id.is_none() || on_both_sides(group))
+    }
+
+    /// Whether both elements are unmatched, and their ids do not tell them apart.
+    fn may_pair(&self, from: usize, to: usize) -> bool {
+        let is_free = !self.is_continued[from] && self.sources[to].is_none();
+        is_free && self.ids[OLD][from].zip(self.ids[NEW][to]).is_none_or(|(old, new)| old == new)
+    }
+
+    fn by_unique_id(&mut self) {
+        for (id, [old, new]) in self.groups() {
+            if let (Some(_), [from], [to]) = (id, &old[..], &new[..]) {
+                self.pair(*from, *to);
+            }
+        }
+    }
+
+    /// Concurrent insertions can give several elements the same id. Their content has not told these apart.
+    fn by_repeated_id(&mut self) {
+        for (_, [old, new]) in self.groups().into_iter().filter(|(id, _)| id.is_some()) {
+            old.into_iter().zip(new).for_each(|(from, to)| self.pair(from, to));
+        }
+    }
+
+    /// Matches equal elements by a diff, and then those that have moved.
+    fn by_equality(&mut self) {
+        let unmatched = self.unmatched();
+        let [old, new] = [OLD, NEW].map(|side| {
+            let mut hashes: Vec<u64> = self.ids[side].iter().map(|id| id.unwrap_or_default()).collect();
+            for index in &unmatched[side] {
+                hashes[*index] = self.identity.hash(&self.lists[side][*index]);
+            }
+            hashes
+        });
+        for (from, to) in common_subsequence(&old, &new) {
+            if self.may_pair(from, to) {
+                self.pair(from, to);
+            }
+        }
+        let [unmatched_old, unmatched_new] = self.unmatched();
+        let mut equal: BTreeMap<u64, VecDeque<usize>> = BTreeMap::new();
+        for from in unmatched_old {
+            equal.entry(old[from]).or_default().push_back(from);
+        }
+        for to in unmatched_new {
+            let from = equal.get_mut(&new[to]).and_then(VecDeque::pop_front);
+            if let Some(from) = from.filter(|from| self.may_pair(*from, to)) {
+                self.pair(from, to);
+            }
+        }
+    }
+
+    fn profile(&self, side: usize, index: usize) -> Profile<'a> {
+        Profile::new(self.identity, self.lists[side], index)
+    }
+
+    fn by_content(&mut self) {
+        let counts = self.counts();
+        self.by_unique_values(&|hash| counts.get(&hash) == Some(&[1, 1]));
+
+        let is_common = |hash| counts.get(&hash).is_some_and(|count| count[OLD] > 1);
+        for gap in self.gaps().into_iter().filter(|[old, new]| old.len() + new.len() > 2) {
+            for (from, to, _) in candidates(&gap, &|side, index| self.profile(side, index).details()) {
+                self.pair_if_alike(from, to, &is_common);
+            }
+        }
+        for [old, new] in self.gaps() {
+            let is_one_to_one = old.len() == new.len();
+            for (from, to) in old.iter().zip(&new) {
+                if !self.pair_if_alike(*from, *to, &is_common) && !is_one_to_one {
+                    break;
+                }
+            }
+            for (from, to) in old.iter().rev().zip(new.iter().rev()) {
+                if is_one_to_one || !self.pair_if_alike(*from, *to, &is_common) {
+                    break;
                 }
             }
         }
     }
-    sources
-}
 
-fn select<'a, T>(items: &'a [T], indices: &[usize]) -> Vec<&'a T> {
-    indices.iter().map(|index| &items[*index]).collect()
-}
-
-/// Matches equal elements by a diff, then equal elements that have moved, and then the changed elements within
-/// each hunk.
-fn by_content(old: &[&Value], new: &[&Node]) -> Sources {
-    let hashes = Hashes::for_nodes(new);
-    let old_hashes: Vec<u64> = old.iter().map(|item| hashes.of_value(item)).collect();
-    let new_hashes: Vec<u64> = new.iter().map(|item| Hashes::of_node(item)).collect();
-    let hunks = hunks(&old_hashes, &new_hashes);
-
-    let mut sources = Vec::with_capacity(new.len());
-    let mut next_old = 0;
-    for hunk in &hunks {
-        sources.extend((next_old..hunk.old.start).map(Some));
-        sources.resize(hunk.new.end, None);
-        next_old = hunk.old.end;
-    }
-    sources.extend((next_old..old.len()).map(Some));
-
-    let mut unmatched: BTreeMap<u64, VecDeque<usize>> = BTreeMap::new();
-    for index in hunks.iter().flat_map(|hunk| hunk.old.clone()) {
-        unmatched.entry(old_hashes[index]).or_default().push_back(index);
-    }
-    for index in hunks.iter().flat_map(|hunk| hunk.new.clone()) {
-        sources[index] = unmatched.get_mut(&new_hashes[index]).and_then(VecDeque::pop_front);
+    /// How often the old and the new list have each value of the unmatched old elements.
+    fn counts(&self) -> BTreeMap<u64, [usize; 2]> {
+        let mut counts = BTreeMap::new();
+        for from in &self.unmatched()[OLD] {
+            counts.extend(self.profile(OLD, *from).parts.iter().map(|part| (part.hash, [0, 0])));
+        }
+        for side in [OLD, NEW] {
+            for part in (0..self.lists[side].len()).flat_map(|index| self.profile(side, index).parts) {
+                if let Some(count) = counts.get_mut(&part.hash) {
+                    count[side] += 1;
+                }
+            }
+        }
+        counts
     }
 
-    let unmatched: BTreeSet<usize> = unmatched.into_values().flatten().lean_collect();
-    for Hunk { old: old_range, new: new_range } in hunks {
-        let from: Vec<usize> = unmatched.range(old_range).copied().collect();
-        let to: Vec<usize> = new_range.filter(|index| sources[*index].is_none()).collect();
-        let old_parts: Vec<_> = from.iter().map(|index| hashes.parts_of_value(old[*index])).collect();
-        let new_parts: Vec<_> = to.iter().map(|index| Hashes::parts_of_node(new[*index])).collect();
-        for (i, j) in most_similar(&old_parts, &new_parts) {
-            sources[to[j]] = Some(from[i]);
+    fn by_unique_values(&mut self, is_unique: &dyn Fn(u64) -> bool) {
+        let mut gap_of = self.lists.map(|list| vec![None; list.len()]);
+        for (nth, gap) in self.gaps().iter().enumerate() {
+            for side in [OLD, NEW] {
+                gap[side].iter().for_each(|index| gap_of[side][*index] = Some(nth));
+            }
+        }
+        let clues = |side, index| {
+            let unique = self.profile(side, index).parts.into_iter().filter(|part| is_unique(part.hash));
+            unique.filter_map(|part| Some((part.hash, part.rank?))).collect()
+        };
+        for (from, to, votes) in candidates(&self.unmatched(), &clues) {
+            let is_in_place = gap_of[OLD][from].is_some() && gap_of[OLD][from] == gap_of[NEW][to];
+            // An element that turns up elsewhere has to keep more names than it loses.
+            let keeps_names = || {
+                let rewritten = self.profile(OLD, from).compare(&self.profile(NEW, to)).rewritten.len();
+                rewritten == 0 || rewritten < votes[Rank::Name as usize] as usize
+            };
+            if self.may_pair(from, to) && (is_in_place || keeps_names()) {
+                self.pair(from, to);
+            }
         }
     }
-    sources
+
+    fn pair_if_alike(&mut self, from: usize, to: usize, is_common: &dyn Fn(u64) -> bool) -> bool {
+        let is_alike =
+            self.may_pair(from, to) && self.profile(OLD, from).resembles(&self.profile(NEW, to), is_common);
+        if is_alike {
+            self.pair(from, to);
+        }
+        is_alike
+    }
+
+    /// The unmatched elements between each two neighbours that stay in place, where both lists have some.
+    fn gaps(&self) -> Vec<Unmatched> {
+        let stays = staying(&self.sources);
+        let neighbours =
+            (0..stays.len()).filter_map(|to| Some([self.sources[to].filter(|_| stays[to])?, to]));
+        let (mut gaps, mut start) = (Vec::new(), [0, 0]);
+        for end in neighbours.chain([self.lists.map(<[Value]>::len)]) {
+            let old: Vec<usize> = (start[OLD]..end[OLD]).filter(|from| !self.is_continued[*from]).collect();
+            let new: Vec<usize> = (start[NEW]..end[NEW]).filter(|to| self.sources[*to].is_none()).collect();
+            if !old.is_empty() && !new.is_empty() {
+                gaps.push([old, new]);
+            }
+            start = end;
+        }
+        gaps
+    }
 }
 
-/// Pairs old and new elements in order, so that the pairs share as many parts as possible.
-fn most_similar(old: &[BTreeSet<u64>], new: &[BTreeSet<u64>]) -> Vec<(usize, usize)> {
-    if old.len().saturating_mul(new.len()) > MAX_COMPARISONS {
-        return (0..old.len()).zip(0..new.len()).collect();
+/// The pairs of indices that a diff keeps. Equal indices are preferred if that keeps as many.
+fn common_subsequence(old: &[u64], new: &[u64]) -> Vec<(usize, usize)> {
+    let (mut pairs, mut next) = (Vec::new(), (0, 0));
+    for hunk in hunks(old, new) {
+        pairs.extend((next.0..hunk.old.start).zip(next.1..));
+        next = (hunk.old.end, hunk.new.end);
     }
-    let score = |i: usize, j: usize| 1 + 2 * old[i].intersection(&new[j]).count();
-    // `best[i][j]` is the highest total score for `old[i..]` and `new[j..]`.
-    let mut best = vec![vec![0; new.len() + 1]; old.len() + 1];
-    for i in (0..old.len()).rev() {
-        for j in (0..new.len()).rev() {
-            best[i][j] = (score(i, j) + best[i + 1][j + 1]).max(best[i + 1][j]).max(best[i][j + 1]);
-        }
-    }
-    let (mut pairs, mut i, mut j) = (Vec::new(), 0, 0);
-    while i < old.len() && j < new.len() {
-        if best[i][j] == score(i, j) + best[i + 1][j + 1] {
-            pairs.push((i, j));
-            (i, j) = (i + 1, j + 1);
-        } else if best[i][j] == best[i + 1][j] {
-            i += 1;
-        } else {
-            j += 1;
-        }
+    pairs.extend((next.0..old.len()).zip(next.1..));
+    let in_place = (0..old.len()).filter(|index| new.get(*index) == Some(&old[*index]));
+    if old.len() == new.len() && in_place.clone().count() >= pairs.len() {
+        return in_place.map(|index| (index, index)).collect();
     }
     pairs
 }
 
-/// Hashes that are equal for an old element and a new one with the same content. They leave out the keys that
-/// no new element has, so that fields which a struct does not know make no difference.
-struct Hashes<'a> {
-    known_keys: BTreeSet<&'a str>,
-}
-
-impl<'a> Hashes<'a> {
-    fn for_nodes(nodes: &[&'a Node]) -> Self {
-        let (mut known_keys, mut pending) = (BTreeSet::new(), nodes.to_vec());
-        while let Some(node) = pending.pop() {
-            match node {
-                Node::Scalar(..) => {}
-                Node::List(items, _) => pending.extend(items),
-                Node::Map(entries, ..) => {
-                    known_keys.extend(entries.keys().map(String::as_str));
-                    pending.extend(entries.values());
-                }
-            }
-        }
-        Hashes { known_keys }
-    }
-
-    fn of_value(&self, value: &Value) -> u64 {
-        match value {
-            Value::Scalar(scalar) => hash_scalar(scalar),
-            Value::List(items) => hash(items.iter().map(|item| self.of_value(item)).collect::<Vec<_>>()),
-            Value::Map(_) => hash(("map", self.parts_of_value(value))),
+/// Pairs the old and new elements that share the strongest clues which no other of the `elements` has. Each
+/// element is in at most one pair.
+fn candidates(elements: &Unmatched, clues: &dyn Fn(usize, usize) -> Vec<Clue>) -> Vec<(usize, usize, Votes)> {
+    let mut all: Vec<(u64, usize, usize, usize)> = Vec::new();
+    for side in [OLD, NEW] {
+        for (nth, index) in elements[side].iter().enumerate() {
+            all.extend(clues(side, *index).into_iter().map(|(hash, rank)| (hash, side, nth, rank as usize)));
         }
     }
-
-    fn of_node(node: &Node) -> u64 {
-        match node {
-            Node::Scalar(scalar, _) => hash_scalar(scalar),
-            Node::List(items, _) => hash(items.iter().map(Self::of_node).collect::<Vec<_>>()),
-            Node::Map(..) => hash(("map", Self::parts_of_node(node))),
+    all.lean_sort_unstable();
+    all.dedup();
+    let mut votes: BTreeMap<(usize, usize), Votes> = BTreeMap::new();
+    for owners in all.chunk_by(|a, b| a.0 == b.0) {
+        if let [(_, OLD, old, old_rank), (_, NEW, new, new_rank)] = *owners {
+            votes.entry((old, new)).or_default()[old_rank.min(new_rank)] += 1;
         }
     }
-
-    /// The hashes of the entries of a map, the elements of a list, or the words of a string.
-    fn parts_of_value(&self, value: &Value) -> BTreeSet<u64> {
-        match value {
-            Value::Scalar(scalar) => words(scalar),
-            Value::List(items) => items.iter().map(|item| self.of_value(item)).collect(),
-            Value::Map(entries) => {
-                let known = entries.iter().filter(|(key, _)| self.known_keys.contains(key.as_str()));
-                known.map(|(key, entry)| hash((key, self.of_value(entry)))).collect()
-            }
+    let mut ranked: Vec<_> =
+        votes.into_iter().map(|((old, new), votes)| (Reverse(votes), old.abs_diff(new), old, new)).collect();
+    ranked.lean_sort_unstable();
+    let mut is_taken = elements.each_ref().map(|side| vec![false; side.len()]);
+    let mut pairs = Vec::new();
+    for (Reverse(votes), _, old, new) in ranked {
+        if !is_taken[OLD][old] && !is_taken[NEW][new] {
+            (is_taken[OLD][old], is_taken[NEW][new]) = (true, true);
+            pairs.push((elements[OLD][old], elements[NEW][new], votes));
         }
     }
-
-    fn parts_of_node(node: &Node) -> BTreeSet<u64> {
-        match node {
-            Node::Scalar(scalar, _) => words(scalar),
-            Node::List(items, _) => items.iter().map(Self::of_node).collect(),
-            Node::Map(entries, ..) => {
-                entries.iter().map(|(key, entry)| hash((key, Self::of_node(entry)))).collect()
-            }
-        }
-    }
-}
-
-fn words(scalar: &Scalar) -> BTreeSet<u64> {
-    match scalar {
-        Scalar::Str(text) => text.split_whitespace().map(hash).collect(),
-        _ => BTreeSet::new(),
-    }
-}
-
-fn hash_scalar(scalar: &Scalar) -> u64 {
-    match scalar {
-        Scalar::Null => hash(0_u8),
-        Scalar::Bool(b) => hash((1_u8, b)),
-        Scalar::Int(n) => hash((2_u8, n)),
-        Scalar::Float(x) => hash((3_u8, (!x.is_nan()).then(|| x.to_bits()))),
-        Scalar::Str(s) => hash((4_u8, s)),
-        Scalar::Bytes(bytes) => hash((5_u8, bytes)),
-    }
-}
-
-fn hash(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
+    pairs
 }
 
 /// For each new element, whether it can stay where it is. These elements form a longest increasing subsequence

@@ -149,7 +149,7 @@ impl MapMut<'_> {
         hydrate_found(self.find(path).as_ref(), path)
     }
 
-    fn find(&self, path: &str) -> Option<Value> {
+    pub(super) fn find(&self, path: &str) -> Option<Value> {
         let state = self.0.state();
         let mut pointer = state.pointer(self.0.path())?;
         for key in keys_of(path) {

@@ -1,17 +1,19 @@
 //! [`Shape`]: says which parts of a value are texts, counters, flags or sets, and how list elements are matched.
 
+use super::identity::Identity;
 use crate::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use crate::convert::{ValueError, ValueErrorKind};
 use crate::pointer::keys_of;
-use crate::value::Scalar;
+use crate::value::{Scalar, Value};
 
-/// Says how the parts of a value are stored and merged, for
+/// Says how the parts of a value are stored and merged, for [`update_with`](crate::MapMut::update_with),
 /// [`reconcile_with`](crate::MapMut::reconcile_with) and
 /// [`put_value_with`](crate::MapMut::put_value_with).
 ///
 /// Each rule has a pattern: a JSON pointer that starts at the written value, in which `*` stands for any one
-/// key or index, and `**` for any number of them. A rule has no effect on a part of another type, such as a
-/// `None` in place of a text. A list element cannot itself be a counter, a flag or a set, but its fields can.
+/// key or index, and `**` for any number of them. It is an error if a rule selects a part that it cannot
+/// apply to, such as a number in place of a text. A list element cannot itself be a counter, a flag or a set, but
+/// its fields can. A rule passes over null, and a pattern with `**` passes over every part that does not fit.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};
@@ -28,7 +30,23 @@ use crate::value::Scalar;
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Shape {
-    rules: Vec<(Vec<String>, Rule)>,
+    rules: Vec<Selection>,
+}
+
+#[derive(Clone, Debug)]
+struct Selection {
+    pattern: Vec<String>,
+    rule: Rule,
+    /// Whether the pattern was given without `**`, so that the rule has to apply to each part that it selects.
+    is_strict: bool,
+}
+
+/// What holds a part of a value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Holder {
+    Map,
+    List,
+    Set,
 }
 
 #[derive(Clone, Debug)]
@@ -81,8 +99,8 @@ impl Shape {
         self.rule(pattern, Rule::Bytes)
     }
 
-    /// Matches the elements of these lists by their field `field`. Without this rule, elements are matched by
-    /// a field named `id` if all of them have one.
+    /// Matches the elements of these lists by their field `field`, which may hold any value but null, and may be
+    /// inside an enum variant. Without this rule, elements are matched by a field such as `id`, or by their content.
     #[must_use]
     pub fn key(self, pattern: &str, field: &str) -> Self {
         self.rule(pattern, Rule::Key(field.to_owned()))
@@ -108,46 +126,118 @@ impl Shape {
         self.rule(pattern, Rule::Atomic)
     }
 
+    /// The rules for the part at a path, with patterns that start there. With it, one shape can describe a whole
+    /// document while you write only parts of it.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, doc::Shape};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let (shape, path) = (Shape::new().text("/cards/*/notes"), "/cards/tea");
+    /// doc.transact(0, |tx| tx.reconcile_with(path, &serde_json::json!({"notes": "green"}), &shape.at(path)))?;
+    /// assert!(doc.text("/cards/tea/notes").is_some());
+    /// # Ok::<(), crdt::doc::ValueError>(())
+    /// ```
+    #[must_use]
+    pub fn at(&self, path: &str) -> Shape {
+        let (keys, mut rules) = (keys_of(path), Vec::new());
+        for selection in &self.rules {
+            let rests = keys.iter().fold(vec![&selection.pattern[..]], |patterns, key| below(&patterns, key));
+            rules.extend(
+                rests.into_iter().map(|rest| Selection { pattern: rest.to_vec(), ..selection.clone() }),
+            );
+        }
+        Shape { rules }
+    }
+
+    /// The error that writing `value` with this shape gives, under a key or as an element of a list.
+    #[doc(hidden)]
+    pub fn check(&self, value: &Value, is_element: bool) -> Result<(), ValueError> {
+        let node = &mut Node::of_value(value);
+        self.apply(node)?;
+        if is_element { self.check_element(node) } else { Ok(()) }
+    }
+
+    /// The same rules, which pass over the parts that they cannot apply to.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lenient(mut self) -> Shape {
+        self.rules.iter_mut().for_each(|selection| selection.is_strict = false);
+        self
+    }
+
     fn rule(mut self, pattern: &str, rule: Rule) -> Self {
         let mut pattern = keys_of(pattern);
         pattern.dedup_by(|a, b| a == "**" && b == "**");
-        self.rules.push((pattern, rule));
+        // The other rules have to know which lists are sets.
+        let index = if matches!(rule, Rule::Set) { 0 } else { self.rules.len() };
+        self.rules
+            .insert(index, Selection { is_strict: pattern.iter().all(|key| key != "**"), pattern, rule });
         self
     }
 
     /// Records the rules in the parts of a value that they select.
     pub(super) fn apply(&self, node: &mut Node) -> Result<(), ValueError> {
-        self.rules.iter().try_for_each(|(pattern, rule)| rule.apply_below(node, pattern))
+        self.rules
+            .iter()
+            .try_for_each(|selection| selection.apply_below(node, &selection.pattern, Holder::Map))
+    }
+
+    /// Checks that the rules for a value itself also apply if it becomes an element of a list.
+    pub(super) fn check_element(&self, node: &Node) -> Result<(), ValueError> {
+        let mut own = self.rules.iter().filter(|selection| selection.pattern.is_empty());
+        own.try_for_each(|selection| {
+            selection.rule.obstacle(Holder::List).map_or(Ok(()), |reason| selection.refuse(node, reason))
+        })
     }
 }
 
-impl Rule {
-    fn apply_below(&self, node: &mut Node, pattern: &[String]) -> Result<(), ValueError> {
-        let Some((first, mut rest)) = pattern.split_first() else { return self.apply(node) };
+/// What is left of patterns after one key of a path.
+fn below<'a>(patterns: &[&'a [String]], key: &str) -> Vec<&'a [String]> {
+    let mut rests: Vec<&[String]> = Vec::new();
+    for pattern in patterns {
+        let skips = pattern.first().is_some_and(|first| first == "**");
+        let next = pattern[usize::from(skips)..].split_first();
+        let rest = next.filter(|(first, _)| *first == "*" || *first == key).map(|(_, rest)| rest);
+        for rest in skips.then_some(*pattern).into_iter().chain(rest) {
+            if !rests.contains(&rest) {
+                rests.push(rest);
+            }
+        }
+    }
+    rests
+}
+
+impl Selection {
+    fn apply_below(&self, node: &mut Node, pattern: &[String], holder: Holder) -> Result<(), ValueError> {
+        let Some((first, mut rest)) = pattern.split_first() else { return self.apply(node, holder) };
         if first == "**" {
-            self.apply_below(node, rest)?;
+            self.apply_below(node, rest, holder)?;
             rest = pattern;
         }
         let any = first == "*" || first == "**";
         match node {
             Node::Scalar(..) => {}
-            Node::List(items, _) => {
+            Node::List(items, kind) => {
+                let holder = if matches!(kind, ListKind::Set) { Holder::Set } else { Holder::List };
                 let wanted = first.parse().ok();
                 for (index, item) in items.iter_mut().enumerate().filter(|(i, _)| any || wanted == Some(*i)) {
-                    self.apply_below(item, rest).map_err(|error| error.under(index))?;
+                    self.apply_below(item, rest, holder).map_err(|error| error.under(index))?;
                 }
             }
             Node::Map(entries, ..) => {
                 for (key, entry) in entries.iter_mut().filter(|(key, _)| any || *key == first) {
-                    self.apply_below(entry, rest).map_err(|error| error.under(key))?;
+                    self.apply_below(entry, rest, Holder::Map).map_err(|error| error.under(key))?;
                 }
             }
         }
         Ok(())
     }
 
-    fn apply(&self, node: &mut Node) -> Result<(), ValueError> {
-        match (self, &mut *node) {
+    fn apply(&self, node: &mut Node, holder: Holder) -> Result<(), ValueError> {
+        if let Some(reason) = self.rule.obstacle(holder) {
+            return self.refuse(node, reason);
+        }
+        match (&self.rule, &mut *node) {
             (Rule::Text, Node::Scalar(Scalar::Str(_), kind)) if *kind != ScalarKind::Digits => {
                 *kind = ScalarKind::Text
             }
@@ -156,21 +246,20 @@ impl Rule {
             (Rule::Set, Node::List(items, kind)) if items.iter().all(|item| item.as_scalar().is_some()) => {
                 *kind = ListKind::Set;
             }
-            (Rule::Bytes, _) => {
-                if let Some(bytes) = node.as_bytes() {
-                    *node = Node::plain(bytes);
-                }
+            (Rule::Bytes, Node::Scalar(Scalar::Bytes(_), _)) => {}
+            (Rule::Bytes, _) => match node.as_bytes() {
+                Some(bytes) => *node = Node::plain(bytes),
+                None => return self.refuse(node, self.rule.need()),
+            },
+            (Rule::Key(field), Node::List(items, kind)) => return self.apply_key(field, items, kind),
+            (Rule::Exact, Node::Map(_, Absent::Delete, _)) => {}
+            (Rule::Exact, Node::Map(_, absent, _)) => {
+                let skipped = match absent {
+                    Absent::Keep { skipped } | Absent::Exact { skipped } => std::mem::take(skipped),
+                    _ => Vec::new(),
+                };
+                *absent = Absent::Exact { skipped };
             }
-            (Rule::Key(field), Node::List(items, kind)) => {
-                let lacks_key = |item: &Node| item.field(field).and_then(Node::as_scalar).is_none();
-                if let Some(index) = items.iter().position(lacks_key) {
-                    return Err(ValueError::from(ValueErrorKind::MissingKey(field.clone())).under(index));
-                }
-                if !matches!(kind, ListKind::Atomic) {
-                    *kind = ListKind::Keyed(field.clone());
-                }
-            }
-            (Rule::Exact, Node::Map(_, absent, _)) => *absent = Absent::Delete,
             (Rule::Tag(field), Node::Map(entries, _, kind)) if entries.contains_key(field) => {
                 if !matches!(kind, MapKind::Atomic) {
                     *kind = MapKind::Tagged(field.clone());
@@ -181,10 +270,62 @@ impl Rule {
                 node.refuse_digits()?;
                 make_atomic(node);
             }
-            _ => {}
+            _ => return self.refuse(node, self.rule.need()),
         }
         Ok(())
     }
+
+    fn apply_key(&self, field: &str, items: &[Node], kind: &mut ListKind) -> Result<(), ValueError> {
+        let identity = Identity::new(items);
+        let has_key: Vec<bool> =
+            items.iter().map(|item| identity.id(&item.to_value(), field).is_some()).collect();
+        if !self.is_strict && !has_key.contains(&true) {
+            return Ok(());
+        }
+        if let Some(index) = (0..items.len()).find(|index| !has_key[*index] && !is_null(&items[*index])) {
+            return Err(ValueError::from(ValueErrorKind::MissingKey(field.to_owned())).under(index));
+        }
+        match kind {
+            ListKind::Atomic | ListKind::Set => {}
+            ListKind::Unordered(key) => *key = Some(field.to_owned()),
+            _ => *kind = ListKind::Keyed(field.to_owned()),
+        }
+        Ok(())
+    }
+
+    fn refuse(&self, node: &Node, reason: &'static str) -> Result<(), ValueError> {
+        if self.is_strict && !is_null(node) { Err(ValueErrorKind::UnfitRule(reason).into()) } else { Ok(()) }
+    }
+}
+
+impl Rule {
+    /// Why the rule cannot apply to any part with this holder.
+    fn obstacle(&self, holder: Holder) -> Option<&'static str> {
+        match (self, holder) {
+            (Rule::Counter | Rule::Flag | Rule::Set, Holder::List | Holder::Set) => Some(
+                "a list element cannot be a counter, a flag or a set; put it into a field of the element",
+            ),
+            (Rule::Text, Holder::Set) => Some("a member of a set cannot be a text"),
+            _ => None,
+        }
+    }
+
+    fn need(&self) -> &'static str {
+        match self {
+            Rule::Text => "a text needs a string",
+            Rule::Counter => "a counter needs an integer that fits into an i64",
+            Rule::Flag => "a flag needs a boolean",
+            Rule::Set => "a set needs a list of plain values",
+            Rule::Bytes => "bytes need a list of integers from 0 to 255",
+            Rule::Key(_) => "a key needs a list",
+            Rule::Tag(_) => "a tag needs a struct or a map that has this field",
+            Rule::Exact | Rule::Atomic => "it needs a struct or a map",
+        }
+    }
+}
+
+fn is_null(node: &Node) -> bool {
+    matches!(node, Node::Scalar(Scalar::Null, _))
 }
 
 /// The structs inside become exact, so that a variant with fewer fields counts as a change.

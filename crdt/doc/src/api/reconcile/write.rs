@@ -88,15 +88,17 @@ impl MapMut<'_> {
     ///
     /// - A text, counter, flag, set or other container stays what it is if the new value fits it. Texts are
     ///   diffed, and a counter gets the difference.
-    /// - List elements are matched by their field `id` if all have one, and otherwise by a diff. As few as
-    ///   possible are moved.
+    /// - List elements are matched by a field such as `id`, and otherwise by their content. As few as possible are
+    ///   moved. An element that is unrelated to the old ones is inserted, and never overwrites one.
     /// - Missing map keys and list elements are [deleted](Self::delete), which wins over concurrent edits inside
     ///   them. A struct keeps the keys that it does not know.
+    /// - A field that the document lacks loses against concurrent writes if it is null, false, zero or empty.
     /// - Another variant of an enum, or a value of another type, replaces the old value as `put_value` does. Enums
     ///   with `#[serde(tag = "..")]` need [`Shape::tag`] for this, and untagged ones need [`Shape::atomic`].
     ///
     /// The value is compared with the document as it is now. If the document has merged remote edits since you
-    /// read the value, this call reverts them. [Read](Self::hydrate), change and reconcile in one transaction.
+    /// read the value, this call reverts them. It also cannot tell other defaults from your changes. To change a
+    /// value that is in the document, use [`update`](Self::update).
     ///
     /// The call reads everything at the path, so its time grows with the size of the value.
     ///
@@ -123,8 +125,8 @@ impl MapMut<'_> {
     /// keys of lists.
     ///
     /// # Errors
-    /// Those of [`put_value`](Self::put_value), and a list element that lacks the key that `shape` names.
-    /// Nothing is written then.
+    /// Those of [`put_value`](Self::put_value), a list element that lacks the key that `shape` names, and a rule
+    /// that cannot apply. Nothing is written then.
     pub fn reconcile_with<T: Serialize + ?Sized>(
         &mut self,
         path: &str,
@@ -153,16 +155,27 @@ fn write(
 ) -> Result<(), ValueError> {
     let keys = keys_of(path);
     let shaped = node.and_then(|mut node| shape.apply(&mut node).map(|()| node));
-    Write { node: shaped.map_err(|error| error.under_all(&keys))?, mode }.in_map(map, &keys)
+    Write { node: shaped.map_err(|error| error.under_all(&keys))?, shape, mode }.in_map(map, &keys)
+}
+
+/// Reconciles a node to which `shape` has been applied.
+pub(super) fn reconcile_node(
+    map: &mut MapMut<'_>,
+    keys: &[String],
+    node: Node,
+    shape: &Shape,
+) -> Result<(), ValueError> {
+    Write { node, shape, mode: Mode::Reconcile }.in_map(map, keys)
 }
 
 /// A write on the way to its path. Following the path changes nothing, and all checks precede the first edit.
-struct Write {
+struct Write<'a> {
     node: Node,
+    shape: &'a Shape,
     mode: Mode,
 }
 
-impl Write {
+impl Write<'_> {
     fn in_map(self, map: &mut MapMut<'_>, keys: &[String]) -> Result<(), ValueError> {
         let Some((key, rest)) = keys.split_first() else { return self.whole_map(map) };
         let result = match map::shown_type(map, key).filter(|_| !rest.is_empty()) {
@@ -201,6 +214,9 @@ impl Write {
         self.node
             .check_depth(depth)
             .map_err(|error| error.under_all(&missing[..missing.len().min(Doc::MAX_DEPTH)]))?;
+        if missing.last().is_some_and(|last| last == APPEND) {
+            self.shape.check_element(&self.node).map_err(|error| error.under_all(missing))?;
+        }
         self.checked_entry(map, key, missing);
         Ok(())
     }
@@ -246,6 +262,7 @@ impl Write {
     fn element(self, list: &mut ListMut<'_>, index: usize) -> Result<(), ValueError> {
         let new = &self.node;
         new.check_depth(list.0.path().depth() + 1)?;
+        self.shape.check_element(new)?;
         if let Some(element) = list.element(index).filter(|_| self.mode != Mode::Insert) {
             let (old, ty) =
                 (list.0.state().element_value(list.0.path(), element), list::element_type(list, element));

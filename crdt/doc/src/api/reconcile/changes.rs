@@ -1,0 +1,240 @@
+//! Carries the changes that a user has made to a value over to what the document has stored.
+//!
+//! Reading adds defaults, drops unknown keys and resolves aliases, so there are three values: `stored` is in the
+//! document, `before` is what was read from it, and `after` is what the user has made of that. The result is `stored`
+//! with the differences between the other two, and reconciling it writes only those.
+//!
+//! Serde does not tell which fields have a default or an alias. Where that matters, the result is a guess, which
+//! counts only if it reads back as `after`.
+
+use std::collections::BTreeMap;
+
+use super::identity::hash_scalar;
+use super::map::Entries;
+use super::matching::{self, Sources};
+use crate::convert::node::{Absent, Intent, ListKind, MapKind, Node, ScalarKind};
+use crate::value::Value;
+
+/// The most unknown keys of one map that are considered as aliases.
+const MAX_UNKNOWN_KEYS: usize = 64;
+
+/// The most keys with the same value that are tried as the alias of one field.
+const MAX_ALIASES: usize = 8;
+
+/// Which untouched fields are written in a changed map that lacks them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Defaults {
+    None,
+    /// Those of a new map, except lists with elements, which two replicas would write twice.
+    Harmless,
+    /// Those of a new map. The default of a struct can differ from the defaults of its fields.
+    OfNewMaps,
+    /// All, as another variant of an enum may need.
+    All,
+}
+
+pub(super) fn apply(
+    stored: Option<&Value>,
+    before: &Node,
+    after: &Node,
+    reads_back: &dyn Fn(&Value) -> bool,
+) -> Node {
+    for defaults in [Defaults::None, Defaults::Harmless, Defaults::OfNewMaps, Defaults::All] {
+        for alias in 0..=MAX_ALIASES {
+            let mut attempt = Attempt::new(defaults, alias);
+            let node = attempt.changed(stored, before, after);
+            if !attempt.omits_defaults && !attempt.uses_aliases || reads_back(&node.to_value()) {
+                return node;
+            }
+            if !attempt.uses_aliases {
+                break;
+            }
+        }
+    }
+    Attempt::new(Defaults::All, MAX_ALIASES).changed(stored, before, after)
+}
+
+struct Attempt {
+    defaults: Defaults,
+    /// Which of its possible aliases a field is stored under. [`MAX_ALIASES`] stands for none.
+    alias: usize,
+    omits_defaults: bool,
+    uses_aliases: bool,
+}
+
+impl Attempt {
+    fn new(defaults: Defaults, alias: usize) -> Self {
+        Attempt { defaults, alias, omits_defaults: false, uses_aliases: false }
+    }
+
+    fn merged(&mut self, stored: &Value, before: &Node, after: &Node) -> Node {
+        if !before.equals(after) {
+            return self.changed(Some(stored), before, after);
+        }
+        // `after` knows the types of its containers, which matters if a tuple around it is replaced.
+        if after.to_value() == *stored { after.clone() } else { Node::of_value(stored) }
+    }
+
+    fn changed(&mut self, stored: Option<&Value>, before: &Node, after: &Node) -> Node {
+        if stored.map_or(after.is_indivisible(), |stored| after.replaces(stored)) {
+            return after.clone();
+        }
+        let merged = match (stored, before, after) {
+            (None, Node::Map(before, ..), Node::Map(after, absent, kind)) => {
+                Some(self.map(None, before, after, absent, kind))
+            }
+            (Some(Value::Map(stored)), Node::Map(before, ..), Node::Map(after, absent, kind)) => {
+                Some(self.map(Some(stored), before, after, absent, kind))
+            }
+            (Some(Value::List(stored)), Node::List(before, _), Node::List(after, kind)) => {
+                self.list(stored, before, after, kind)
+            }
+            _ => None,
+        };
+        merged.unwrap_or_else(|| after.clone())
+    }
+
+    fn map(
+        &mut self,
+        stored: Option<&BTreeMap<String, Value>>,
+        before: &Entries,
+        after: &Entries,
+        absent: &Absent,
+        kind: &MapKind,
+    ) -> Node {
+        let (is_new, empty) = (stored.is_none(), BTreeMap::new());
+        let stored = stored.unwrap_or(&empty);
+        let unknown: Vec<_> = stored.iter().filter(|(key, _)| !before.contains_key(*key)).collect();
+        let mut entries = Entries::new();
+        if !matches!(absent, Absent::Exact { .. }) {
+            entries.extend(unknown.iter().map(|(key, value)| ((*key).clone(), Node::of_value(value))));
+        }
+        let mut intent = Intent::default();
+        for (key, before) in before {
+            let found = stored.get_key_value(key).or_else(|| self.under_alias(&unknown, before));
+            match (found, after.get(key)) {
+                (Some((name, _)), None) => {
+                    entries.remove(name);
+                    if absent.skips(key) && is_collection(before) {
+                        intent.emptied.insert(name.clone());
+                    }
+                }
+                (Some((name, _)), Some(after)) if before.equals(after) && entries.contains_key(name) => {}
+                (Some((name, stored)), Some(after)) => {
+                    entries.insert(name.clone(), self.merged(stored, before, after));
+                }
+                (None, Some(after)) if !before.equals(after) => {
+                    entries.insert(key.clone(), self.changed(None, before, after));
+                }
+                (None, Some(default)) if self.writes_default(default, is_new) => {
+                    entries.insert(key.clone(), as_plain(default));
+                    intent.defaults.insert(key.clone());
+                }
+                (None, Some(_)) => self.omits_defaults = true,
+                (None, None) => {}
+            }
+        }
+        let added = after.iter().filter(|(key, _)| !before.contains_key(*key));
+        entries.extend(added.map(|(key, after)| (key.clone(), after.clone())));
+        Node::Map(entries, Absent::Known(Box::new(intent)), kind.clone())
+    }
+
+    /// The entry from which a field may have been read, although the document has nothing under its name.
+    fn under_alias<'a>(
+        &mut self,
+        unknown: &[(&'a String, &'a Value)],
+        before: &Node,
+    ) -> Option<(&'a String, &'a Value)> {
+        let possible =
+            unknown.iter().take(MAX_UNKNOWN_KEYS).filter(|(_, stored)| is_read_from(before, stored));
+        let found = possible.take(MAX_ALIASES).nth(self.alias).copied();
+        self.uses_aliases |= found.is_some();
+        found
+    }
+
+    fn writes_default(&self, default: &Node, is_in_new_map: bool) -> bool {
+        match self.defaults {
+            Defaults::None => false,
+            Defaults::Harmless => is_in_new_map && !has_elements(default),
+            Defaults::OfNewMaps => is_in_new_map,
+            Defaults::All => true,
+        }
+    }
+
+    /// `None` if it is unclear from which stored elements the list was read.
+    fn list(&mut self, stored: &[Value], before: &[Node], after: &[Node], kind: &ListKind) -> Option<Node> {
+        let origins = origins(stored, before, kind)?;
+        let values: Vec<Value> = before.iter().map(Node::to_value).collect();
+        let mut sources: Sources = matching::sources(&values, after, kind);
+        let mut items = Vec::with_capacity(after.len());
+        for (source, after) in sources.iter_mut().zip(after) {
+            items.push(source.map_or_else(
+                || after.clone(),
+                |from| self.merged(&stored[origins[from]], &before[from], after),
+            ));
+            *source = source.map(|from| origins[from]);
+        }
+        let is_ordered = matches!(kind, ListKind::Sequence | ListKind::Keyed(_));
+        Some(Node::List(items, if is_ordered { ListKind::Matched(sources) } else { kind.clone() }))
+    }
+}
+
+/// For each element that was read, the index of the stored one. They differ if the type sorts, as a set does.
+fn origins(stored: &[Value], before: &[Node], kind: &ListKind) -> Option<Vec<usize>> {
+    let has_same_len = stored.len() == before.len();
+    if has_same_len && before.iter().zip(stored).all(|(before, stored)| is_read_from(before, stored)) {
+        return Some((0..stored.len()).collect());
+    }
+    // A member of a set that has gained defaults is still the stored one.
+    let kind = if let ListKind::Unordered(None) = kind { &ListKind::Sequence } else { kind };
+    let sources = matching::sources(stored, before, kind);
+    let mut is_free = vec![has_same_len; stored.len()];
+    sources.iter().flatten().for_each(|from| is_free[*from] = false);
+    let mut free = (0..stored.len()).filter(|index| is_free[*index]);
+    sources.into_iter().map(|source| source.or_else(|| free.next())).collect()
+}
+
+/// Whether reading `stored` can have given `read`, with defaults added and unknown keys dropped.
+fn is_read_from(read: &Node, stored: &Value) -> bool {
+    match (read, stored) {
+        (Node::Scalar(read, _), Value::Scalar(stored)) => {
+            read == stored || hash_scalar(read) == hash_scalar(stored)
+        }
+        (Node::Map(read, ..), Value::Map(stored)) => {
+            read.iter().all(|(key, read)| stored.get(key).is_none_or(|stored| is_read_from(read, stored)))
+        }
+        (Node::List(_, ListKind::Unordered(_) | ListKind::Set), Value::List(_)) => true,
+        (Node::List(read, _), Value::List(stored)) => {
+            read.len() == stored.len()
+                && read.iter().zip(stored).all(|(read, stored)| is_read_from(read, stored))
+        }
+        _ => read.matches(stored),
+    }
+}
+
+/// Whether any part of the value is a value of the same type, unlike a part of a struct or a tuple.
+fn is_collection(node: &Node) -> bool {
+    !node.is_indivisible()
+        && matches!(node, Node::Scalar(..) | Node::List(..) | Node::Map(_, Absent::Delete, _))
+}
+
+fn has_elements(node: &Node) -> bool {
+    match node {
+        Node::List(items, _) if !node.is_indivisible() => !items.is_empty(),
+        Node::Map(entries, _, MapKind::Record) => entries.values().any(has_elements),
+        _ => false,
+    }
+}
+
+/// A default with plain values in place of its texts, counters and flags. Those would merge with the ones that
+/// other replicas write, instead of losing against them.
+fn as_plain(default: &Node) -> Node {
+    match default {
+        Node::Scalar(scalar, _) if !scalar.is_blank() => Node::Scalar(scalar.clone(), ScalarKind::Register),
+        Node::Map(entries, absent, MapKind::Record) => {
+            let entries = entries.iter().map(|(key, entry)| (key.clone(), as_plain(entry)));
+            Node::Map(entries.collect(), absent.clone(), MapKind::Record)
+        }
+        _ => default.clone(),
+    }
+}

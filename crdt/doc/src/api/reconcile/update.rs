@@ -1,0 +1,140 @@
+//! [`MapMut::update`]: reads a value, lets the user change it, and writes back only those changes.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{Shape, changes, write};
+use crate::api::edit::MapMut;
+use crate::convert::ValueError;
+use crate::convert::hydrate::hydrate_found;
+use crate::convert::node::Node;
+use crate::convert::serialize::to_node;
+use crate::pointer::keys_of;
+use crate::value::Value;
+
+impl MapMut<'_> {
+    /// Reads the value at a path, calls `change` with it, and writes what `change` has changed. Returns the result
+    /// of `change`. The path is as for [`put_value`](Self::put_value), and the edits are those of
+    /// [`reconcile`](Self::reconcile).
+    ///
+    /// Whatever `change` leaves alone stays as the document has it. That includes the defaults of fields that the
+    /// document lacks, keys that the type does not know, and fields that are stored under an alias. If a change
+    /// inside a defaulted struct needs the other fields to be readable, they are written so that they lose against
+    /// concurrent writes.
+    ///
+    /// If there is no value at the path, `change` gets `None`, an empty collection, or a struct of defaults.
+    ///
+    /// # Errors
+    /// Those of [`hydrate`](Self::hydrate) and [`reconcile`](Self::reconcile). Nothing is written then. The changes
+    /// are written whatever `change` returns, even if that is an error.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// #[derive(serde::Serialize, serde::Deserialize, Default)]
+    /// #[serde(default)]
+    /// struct Settings {
+    ///     theme: String,
+    ///     zoom: u32,
+    /// }
+    /// let (mut laptop, mut phone) = (Doc::new(ReplicaId::from_u128(1)), Doc::new(ReplicaId::from_u128(2)));
+    /// laptop.transact(1, |tx| tx.update("/settings", |it: &mut Settings| it.theme = "dark".into()))?;
+    /// phone.transact(2, |tx| tx.update("/settings", |it: &mut Settings| it.zoom = 2))?;
+    /// laptop.merge(&phone)?;
+    /// assert_eq!(laptop.to_string(), r#"{"settings":{"theme":"dark","zoom":2}}"#);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn update<T: Serialize + DeserializeOwned, R>(
+        &mut self,
+        path: &str,
+        change: impl FnOnce(&mut T) -> R,
+    ) -> Result<R, ValueError> {
+        self.update_with(path, &Shape::new(), change)
+    }
+
+    /// Like [`update`](Self::update), with a [`Shape`] that names texts, counters, flags, sets and the keys of
+    /// lists.
+    ///
+    /// # Errors
+    /// Those of [`hydrate`](Self::hydrate) and [`reconcile_with`](Self::reconcile_with). Nothing is written then.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, doc::Shape};
+    /// # use std::collections::BTreeMap;
+    /// let shape = Shape::new().counter("/*");
+    /// let vote = |votes: &mut BTreeMap<String, i64>| *votes.entry("tea".into()).or_default() += 1;
+    /// let (mut alice, mut bob) = (Doc::new(ReplicaId::from_u128(1)), Doc::new(ReplicaId::from_u128(2)));
+    /// alice.transact(1, |tx| tx.update_with("/votes", &shape, vote))?;
+    /// bob.transact(2, |tx| tx.update_with("/votes", &shape, vote))?;
+    /// alice.merge(&bob)?;
+    /// assert_eq!(alice.get("/votes/tea"), Some(2.into()));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn update_with<T: Serialize + DeserializeOwned, R>(
+        &mut self,
+        path: &str,
+        shape: &Shape,
+        change: impl FnOnce(&mut T) -> R,
+    ) -> Result<R, ValueError> {
+        let stored = self.find(path);
+        let mut value: T = hydrate_or_empty(stored.as_ref(), path)?;
+        let before = to_node(&value);
+        let result = change(&mut value);
+        let update = Update { path, shape, stored, read: reread::<T> };
+        update.write(self, before, to_node(&value)).map(|()| result)
+    }
+}
+
+fn hydrate_or_empty<T: DeserializeOwned>(stored: Option<&Value>, path: &str) -> Result<T, ValueError> {
+    hydrate_found(stored, path).or_else(|error| {
+        let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
+        empty.iter().filter(|_| stored.is_none()).find_map(|empty| empty.hydrate().ok()).ok_or(error)
+    })
+}
+
+fn reread<T: Serialize + DeserializeOwned>(value: &Value) -> Result<Node, ValueError> {
+    to_node(&value.hydrate::<T>()?)
+}
+
+/// The part of an update that does not depend on the type of the value.
+struct Update<'a> {
+    path: &'a str,
+    shape: &'a Shape,
+    stored: Option<Value>,
+    /// Reads a value into the user's type, and serializes that again.
+    read: fn(&Value) -> Result<Node, ValueError>,
+}
+
+impl Update<'_> {
+    fn write(
+        self,
+        map: &mut MapMut<'_>,
+        before: Result<Node, ValueError>,
+        after: Result<Node, ValueError>,
+    ) -> Result<(), ValueError> {
+        let keys = keys_of(self.path);
+        match self.changed(before, after).map_err(|error| error.under_all(&keys))? {
+            Some(node) => write::reconcile_node(map, &keys, node, self.shape),
+            None => Ok(()),
+        }
+    }
+
+    /// The stored value with the user's changes, if there are any.
+    fn changed(
+        &self,
+        before: Result<Node, ValueError>,
+        after: Result<Node, ValueError>,
+    ) -> Result<Option<Node>, ValueError> {
+        let (mut before, mut after) = (before?, after?);
+        self.shape.apply(&mut after)?;
+        // The change may be what makes the value fit its shape.
+        _ = self.shape.apply(&mut before);
+        let reads_back = |value: &Value| {
+            (self.read)(value)
+                .is_ok_and(|mut read| self.shape.apply(&mut read).is_ok() && read.equals(&after))
+        };
+        Ok((!before.equals(&after))
+            .then(|| changes::apply(self.stored.as_ref(), &before, &after, &reads_back)))
+    }
+}
