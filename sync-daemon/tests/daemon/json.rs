@@ -4,6 +4,7 @@
 mod edits;
 mod random;
 mod restore;
+mod rules;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{Document, Kind};

@@ -85,6 +85,30 @@ async fn only_a_write_that_succeeds_creates_a_document() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_write_names_sets_and_the_keys_of_lists() {
+    let server = Server::start().await;
+    let put = "PUT notes/a?set=/tags&key=/rows/*/sku";
+    server.send(put, &[JSON], r#"{"tags":["b","a"],"rows":[{"sku":1,"name":"tea"}]}"#).await;
+    let saved = server.get("notes/a?format=native").await.body;
+    let mut offline = Doc::load(&saved, ReplicaId::from_u128(7)).unwrap();
+    offline.transact(1, |tx| {
+        tx.set("tags").insert("c");
+        tx.put_value("/rows/0/done", &true).unwrap();
+    });
+    server.send(put, &[JSON], r#"{"tags":["a"],"rows":[{"sku":2,"name":"tea"}]}"#).await;
+    server.send("POST notes/a", &[BINARY], offline.save()).await;
+    let merged = Doc::load(&server.get("notes/a?format=native").await.body, ReplicaId::from_u128(8)).unwrap();
+    assert_eq!(merged.to_string(), r#"{"rows":[{"name":"tea","sku":2}],"tags":["a","c"]}"#);
+
+    for (query, status) in
+        [("key=/rows", 400), ("set=tags", 400), ("key=/rows/*/code", 422), ("set=/rows", 422)]
+    {
+        let answer = server.send(&format!("PUT notes/a?{query}"), &[JSON], r#"{"rows":[{"sku":3}]}"#).await;
+        assert_eq!(answer.status, status, "{query}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_write_merges_with_the_offline_edits_of_an_app() {
     let server = Server::start().await;
     server.send("PUT notes/a?text=/body&counter=/likes", &[JSON], r#"{"body":"milk","likes":1}"#).await;

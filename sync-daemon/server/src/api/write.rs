@@ -42,9 +42,9 @@ pub(super) use pipeline::{Write, over_quota, writable_doc};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed())
-        .taking(&["kind", "text", "counter", "disks", "wait", "lease", "fence"]),
+        .taking(&["kind", "text", "counter", "set", "key", "disks", "wait", "lease", "fence"]),
     route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed())
-        .taking(&["text", "counter", "disks", "wait", "lease", "fence"]),
+        .taking(&["text", "counter", "set", "key", "disks", "wait", "lease", "fence"]),
     route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
         .taking(&["kind", "disks", "wait", "lease", "fence"]),
     route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed())
@@ -120,10 +120,13 @@ async fn write_json(
     Ok(write.run(edit.creating(creates).holding(permit)).await?.respond())
 }
 
-/// Reads `?text=` and `?counter=`.
+/// Reads `?text=`, `?counter=`, `?set=` and `?key=`.
 fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     let mut options = JsonOptions::default();
-    for name in ["text", "counter"] {
+    type Rule = fn(JsonOptions, &str) -> JsonOptions;
+    let rules: [(_, Rule); 3] =
+        [("text", JsonOptions::text), ("counter", JsonOptions::counter), ("set", JsonOptions::set)];
+    for (name, rule) in rules {
         for pattern in request.query_all(name) {
             if !pattern.starts_with('/') {
                 return Err(Problem::parameter(
@@ -131,8 +134,19 @@ fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
                     "a JSON pointer that starts with a slash, such as /body",
                 ));
             }
-            options = if name == "text" { options.text(&pattern) } else { options.counter(&pattern) };
+            options = rule(options, &pattern);
         }
+    }
+    for pattern in request.query_all("key") {
+        let parts = pattern.rsplit_once("/*/");
+        let Some((list, field)) = parts.filter(|(list, field)| list.starts_with('/') && !field.contains('/'))
+        else {
+            return Err(Problem::parameter(
+                "key",
+                "a JSON pointer to a field of all elements of a list, such as /rows/*/sku",
+            ));
+        };
+        options = options.key(list, &field.replace("~1", "/").replace("~0", "~"));
     }
     options.check()?;
     Ok(options)

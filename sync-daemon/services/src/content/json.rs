@@ -9,7 +9,7 @@
 //! | `patch.rs` | what PUT, a merge patch and a JSON patch do to a draft |
 //! | `draft.rs`, `commit.rs` | the draft, and how it is written |
 //! | `convert.rs` | JSON to a document's values and back |
-//! | `options.rs` | which new values become texts and counters |
+//! | `options.rs` | which new values become texts, counters and sets, and the keys of lists |
 //! | `target.rs`, `automerge.rs` | the edits of a `Doc` and of an automerge document |
 
 #[cfg(feature = "gateways")]
@@ -107,7 +107,7 @@ pub fn write_if(
     options.check()?;
     let is_new = doc.version().is_empty();
     let mut apply = |target: &mut dyn Target| {
-        let (draft, copied) = patch::draft(target, edit)?;
+        let (draft, copied) = patch::draft(target, edit, options)?;
         if !admit(copied) {
             return Ok(());
         }

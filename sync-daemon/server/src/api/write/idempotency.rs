@@ -162,8 +162,13 @@ impl KeyedRequest {
         }
         let subject = request.granted().ok().and_then(Granted::subject).map_or("", |subject| subject);
         let header = |name| request.headers().get(name).map_or(&[][..], |value| value.as_bytes());
-        let parameters =
-            ["text", "counter", "kind"].map(|name| Vec::from_iter(request.query_all(name)).join("&"));
+        let values = |name| Vec::from_iter(request.query_all(name)).join("&");
+        let mut parameters = Vec::from(["text", "counter", "kind"].map(values));
+        // A request without these has the digest that earlier versions have stored for it.
+        let later = ["set", "key"].map(values);
+        if later.iter().any(|values| !values.is_empty()) {
+            parameters.extend(later);
+        }
         let media_type = request.media_type();
         let head = [
             request.method().as_str().as_bytes(),

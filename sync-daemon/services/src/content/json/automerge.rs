@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, HashMap};
 
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, TextEncoding, hydrate};
-use crdt::doc::{ElementMatch, Scalar, Value, match_elements};
+use crdt::doc::{ElementMatch, Scalar, Value, match_elements, match_elements_by};
 use json_patch::jsonptr::{Pointer, PointerBuf};
 
 use super::options::Rule;
-use super::target::{Outline, Source, Target, not_found};
+use super::target::{Outline, Source, Target, check_shape, not_found};
 use super::{JsonError, JsonErrorKind, JsonOptions};
 use crate::content::automerge::node::{Content, Node};
 use crate::content::automerge::{Error, Slot, insert, paste, retain, set_text};
@@ -73,8 +73,21 @@ impl Source for AutomergeTarget<'_> {
 }
 
 impl Target for AutomergeTarget<'_> {
+    /// Unlike a `Doc`, an automerge document has no sets, but has counters in lists.
+    fn check(&self, path: &Pointer, value: &Value, _: bool, options: &JsonOptions) -> Result<(), JsonError> {
+        if options.only(|rule, _| *rule == Rule::Set).is_some() {
+            return Err(JsonError::new(JsonErrorKind::InvalidValue, "an automerge document has no sets"));
+        }
+        if let Some(others) = options.only(|rule, _| *rule != Rule::Counter) {
+            check_shape(path, value, false, &others)?;
+        }
+        let counters =
+            options.only(|rule, pattern| *rule == Rule::Counter && pattern.split('/').all(|key| key != "**"));
+        counters.map_or(Ok(()), |counters| check_counters(path, value, &counters.at(path)))
+    }
+
     fn set(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError> {
-        let old = self.node(path)?;
+        let (old, options) = (self.node(path)?, &options.at(path));
         if !path.is_root() {
             let slot = self.slot(path)?;
             return Ok(update(self.doc, &slot, old.as_ref(), value, options)?);
@@ -89,7 +102,7 @@ impl Target for AutomergeTarget<'_> {
 
     fn insert(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError> {
         let (list, index) = self.element(path)?;
-        Ok(insert(self.doc, &list, index, vec![create(value, options)])?)
+        Ok(insert(self.doc, &list, index, vec![create(value, &options.at(path))])?)
     }
 
     fn remove(&mut self, path: &Pointer) -> Result<(), JsonError> {
@@ -134,6 +147,24 @@ impl From<Error> for JsonError {
             JsonErrorKind::InvalidValue
         };
         JsonError::new(kind, error.to_string())
+    }
+}
+
+/// The patterns of `counters` start at the value.
+fn check_counters(path: &Pointer, value: &Value, counters: &JsonOptions) -> Result<(), JsonError> {
+    let below =
+        |key: &str, value| check_counters(&path.with_trailing_token(key), value, &counters.below(key));
+    match value {
+        Value::Scalar(Scalar::Null | Scalar::Int(_)) => Ok(()),
+        _ if counters.is_empty() => Ok(()),
+        _ if counters.selects(Rule::Counter) => {
+            Err(JsonError::new(JsonErrorKind::InvalidValue, "a counter needs an integer").at(path))
+        }
+        Value::Scalar(_) => Ok(()),
+        Value::List(items) => {
+            items.iter().zip(0_usize..).try_for_each(|(item, index)| below(&index.to_string(), item))
+        }
+        Value::Map(entries) => entries.iter().try_for_each(|(key, entry)| below(key, entry)),
     }
 }
 
@@ -200,7 +231,10 @@ fn update_list(
     if old_values == new {
         return Ok(());
     }
-    let matches = match_elements(&old_values, new);
+    let matches = match options.key_field() {
+        Some(key) => match_elements_by(&old_values, new, key),
+        None => match_elements(&old_values, new),
+    };
     let kept =
         |matched: &ElementMatch| if let ElementMatch::Kept(from) = matched { Some(*from) } else { None };
     retain(doc, id, old.len(), matches.iter().filter_map(kept))?;

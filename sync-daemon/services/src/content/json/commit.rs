@@ -12,7 +12,7 @@ use super::{JsonError, JsonOptions, convert};
 
 pub(super) fn commit(root: &Draft, target: &mut dyn Target, options: &JsonOptions) -> Result<(), JsonError> {
     let mut writer = Writer { target, options, new_values: BTreeMap::new() };
-    writer.prepare(root, Pointer::root(), false)?;
+    writer.prepare(root, Pointer::root(), None)?;
     writer.write(root, Pointer::root())
 }
 
@@ -25,21 +25,24 @@ struct Writer<'a> {
 
 impl Writer<'_> {
     /// Reads everything that has an origin, because the paths of origins are valid only until the first edit.
-    fn prepare(&mut self, draft: &Draft, path: &Pointer, is_in_new: bool) -> Result<(), JsonError> {
+    /// It also checks the new values, so that no rule refuses one after that edit.
+    fn prepare(&mut self, draft: &Draft, path: &Pointer, parent: Option<&Draft>) -> Result<(), JsonError> {
         match draft.origin() {
             Some(origin) if origin.is_copy => self.target.copy(&origin.path)?,
-            None if !is_in_new => {
+            None if parent.is_none_or(|parent| parent.origin().is_some()) => {
                 let value = match draft.to_json(self.target)? {
                     Json::Object(entries) if path.is_root() => convert::to_map(&entries),
                     json => convert::to_value(&json),
                 };
+                if !self.options.is_empty() {
+                    self.target.check(path, &value, matches!(parent, Some(Draft::List(_))), self.options)?;
+                }
                 self.new_values.insert(path.to_buf(), value);
             }
             _ => {}
         }
-        let is_new = draft.origin().is_none();
         let mut children = draft.children().into_iter();
-        children.try_for_each(|(key, child)| self.prepare(child, &path.with_trailing_token(key), is_new))
+        children.try_for_each(|(key, child)| self.prepare(child, &path.with_trailing_token(key), Some(draft)))
     }
 
     fn take_new_value(&mut self, path: &Pointer) -> Result<Value, JsonError> {
@@ -71,7 +74,7 @@ impl Writer<'_> {
         let old = self.target.value(path)?;
         old.iter().for_each(|old| convert::keep_equivalent(&mut value, old));
         if old.as_ref() != Some(&value) {
-            self.target.set(path, &value, &self.options.at(path))?;
+            self.target.set(path, &value, self.options)?;
         }
         self.fill_in_copies(draft, path)
     }
@@ -94,7 +97,7 @@ impl Writer<'_> {
                 }
                 (None, None) => {
                     let value = self.take_new_value(&path)?;
-                    self.target.insert(&path, &value, &self.options.at(&path))?;
+                    self.target.insert(&path, &value, self.options)?;
                     self.fill_in_copies(draft, &path)?;
                 }
             }

@@ -1,4 +1,4 @@
-//! [`JsonOptions`]: which new values become texts and counters.
+//! [`JsonOptions`]: which new values become texts, counters and sets, and how list elements are matched.
 
 use std::collections::BTreeSet;
 
@@ -10,18 +10,22 @@ use super::{JsonError, JsonErrorKind};
 /// The most patterns of one edit. Each is matched against the whole value.
 const MAX_PATTERNS: usize = 64;
 
-/// Says which new or changed values become collaborative texts and counters.
+/// Says which new or changed values become collaborative texts, counters and sets, and which field identifies the
+/// elements of a list.
 ///
 /// A pattern is a JSON pointer from the root, in which `*` stands for one key or index and `**` for any number.
+/// An edit is refused if a pattern without `**` selects a value of another type, unless that is null.
 #[derive(Clone, Debug, Default)]
 pub struct JsonOptions {
     rules: BTreeSet<(Rule, String)>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Rule {
     Text,
     Counter,
+    Set,
+    Key(String),
 }
 
 impl JsonOptions {
@@ -37,6 +41,28 @@ impl JsonOptions {
         self.rule(Rule::Counter, pattern)
     }
 
+    /// Stores the arrays of plain values at `pattern` as add-wins sets. An automerge document has none.
+    ///
+    /// ```
+    /// # use sync_daemon_services::content::json::JsonOptions;
+    /// assert!(JsonOptions::default().set("/cards/*/tags").check().is_ok());
+    /// ```
+    #[must_use]
+    pub fn set(self, pattern: &str) -> Self {
+        self.rule(Rule::Set, pattern)
+    }
+
+    /// Matches the elements of the arrays at `pattern` by their field `field`.
+    ///
+    /// ```
+    /// # use sync_daemon_services::content::json::JsonOptions;
+    /// assert!(JsonOptions::default().key("/rows", "sku").check().is_ok());
+    /// ```
+    #[must_use]
+    pub fn key(self, pattern: &str, field: &str) -> Self {
+        self.rule(Rule::Key(field.to_owned()), pattern)
+    }
+
     fn rule(mut self, rule: Rule, pattern: &str) -> Self {
         // The paths of the command line have no leading slash.
         let slash = if pattern.starts_with('/') { "" } else { "/" };
@@ -50,7 +76,9 @@ impl JsonOptions {
         let reason = match self.rules.iter().map(|(_, pattern)| pattern).find(has_two_wildcards) {
             Some(pattern) => format!("the pattern {pattern:?} has more than one **"),
             None if self.rules.len() > MAX_PATTERNS => {
-                format!("an edit can have at most {MAX_PATTERNS} patterns for texts and counters together")
+                format!(
+                    "an edit can have at most {MAX_PATTERNS} patterns for texts, counters, sets and keys together"
+                )
             }
             None => return Ok(()),
         };
@@ -68,25 +96,51 @@ impl JsonOptions {
         for (rule, pattern) in &self.rules {
             let mut next = split_first(pattern);
             if let Some(("**", rest)) = next {
-                rules.insert((*rule, pattern.clone()));
+                rules.insert((rule.clone(), pattern.clone()));
                 next = split_first(rest);
             }
             if let Some((_, rest)) = next.filter(|(first, _)| *first == "*" || *first == key.encoded()) {
-                rules.insert((*rule, rest.to_owned()));
+                rules.insert((rule.clone(), rest.to_owned()));
             }
         }
         JsonOptions { rules }
     }
 
+    /// The rules for the value at which the patterns start.
+    fn own_rules(&self) -> impl Iterator<Item = &Rule> {
+        self.rules.iter().filter(|(_, pattern)| matches!(pattern.as_str(), "" | "/**")).map(|(rule, _)| rule)
+    }
+
     /// Whether a rule applies to the value at which the patterns start.
+    #[cfg(feature = "gateways")]
     pub(super) fn selects(&self, wanted: Rule) -> bool {
-        self.rules.iter().any(|(rule, pattern)| *rule == wanted && matches!(pattern.as_str(), "" | "/**"))
+        self.own_rules().any(|rule| *rule == wanted)
+    }
+
+    /// The field that identifies the elements of the list at which the patterns start.
+    pub(super) fn key_field(&self) -> Option<&str> {
+        self.own_rules()
+            .find_map(|rule| if let Rule::Key(field) = rule { Some(field.as_str()) } else { None })
+    }
+
+    /// The rules that `keep` accepts together with their patterns. `None` if there are none.
+    #[cfg(feature = "gateways")]
+    pub(super) fn only(&self, keep: fn(&Rule, &str) -> bool) -> Option<Self> {
+        let rules: BTreeSet<_> =
+            self.rules.iter().filter(|(rule, pattern)| keep(rule, pattern)).cloned().collect();
+        (!rules.is_empty()).then_some(JsonOptions { rules })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.rules.is_empty()
     }
 
     pub(super) fn shape(&self) -> Shape {
         self.rules.iter().fold(Shape::new(), |shape, (rule, pattern)| match rule {
             Rule::Text => shape.text(pattern),
             Rule::Counter => shape.counter(pattern),
+            Rule::Set => shape.set(pattern),
+            Rule::Key(field) => shape.key(pattern, field),
         })
     }
 }

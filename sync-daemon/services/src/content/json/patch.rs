@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use super::draft::{Draft, Element, not_a_container};
 use super::parse::check;
 use super::target::{Outline, Source, not_found};
-use super::{JsonEdit, JsonError, JsonErrorKind, convert};
+use super::{JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert};
 
 /// The most bytes that one patch may copy or move out of their arrays and objects. Each `copy` can double a
 /// document.
@@ -22,10 +22,17 @@ const MAX_READ: usize = 256 << 20;
 /// What a value counts for, in addition to its key and its string.
 const BYTES_PER_VALUE: usize = 32;
 
+/// The fields that identify a record which a patch replaces, unless the key of its list is named.
+const ID_FIELDS: [&str; 3] = ["id", "_id", "uuid"];
+
 /// The document as `edit` leaves it, and the length of the JSON text of the values that it copies.
-pub(super) fn draft(doc: &dyn Source, edit: &JsonEdit) -> Result<(Draft, usize), JsonError> {
+pub(super) fn draft(
+    doc: &dyn Source,
+    edit: &JsonEdit,
+    options: &JsonOptions,
+) -> Result<(Draft, usize), JsonError> {
     let doc = &Metered { doc, read: Cell::new(0) };
-    let mut patcher = Patcher { root: Draft::of_document(), doc, copied: 0, copied_text: 0 };
+    let mut patcher = Patcher { root: Draft::of_document(), doc, options, copied: 0, copied_text: 0 };
     match edit {
         JsonEdit::Put(json) | JsonEdit::MergePatch(json) if is_json_patch(json) => {
             let reason = "a document must be a JSON object, not an array; a list of operations needs PATCH with \
@@ -75,6 +82,7 @@ fn merged_into_nothing(patch: &Json) -> Draft {
 struct Patcher<'a> {
     root: Draft,
     doc: &'a dyn Source,
+    options: &'a JsonOptions,
     /// The bytes that count towards [`MAX_COPIED`].
     copied: usize,
     /// The length of the same values as JSON text.
@@ -178,8 +186,12 @@ impl Patcher<'_> {
     }
 
     fn has_other_id(&mut self, path: &Pointer, json: &Json) -> bool {
-        let Some(new) = json.get("id") else { return false };
-        let old = self.root.find(self.doc, &path.with_trailing_token("id"));
+        let list = self.options.at(path.parent().unwrap_or(Pointer::root()));
+        let mut fields = list.key_field().into_iter().chain(ID_FIELDS);
+        let Some((field, new)) = fields.find_map(|field| Some((field, json.get(field)?))) else {
+            return false;
+        };
+        let old = self.root.find(self.doc, &path.with_trailing_token(field));
         old.and_then(|old| old.to_json(self.doc)).is_ok_and(|old| old != *new)
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crdt::Replicated;
-use crdt::doc::{Excerpt, Scalar, Tx, Value, ValueError};
+use crdt::doc::{Excerpt, Scalar, Shape, Tx, Value, ValueError};
 use json_patch::jsonptr::{Pointer, PointerBuf};
 
 use super::{JsonError, JsonErrorKind, JsonOptions};
@@ -27,8 +27,17 @@ pub(super) trait Source {
     fn value(&self, path: &Pointer) -> Result<Option<Value>, JsonError>;
 }
 
-/// A document in a transaction. The patterns of `options` start at the path.
+/// A document in a transaction. The patterns of `options` start at its root.
 pub(super) trait Target: Source {
+    /// Refuses a new value to which a rule cannot apply. The other methods pass over such a rule.
+    fn check(
+        &self,
+        path: &Pointer,
+        value: &Value,
+        is_element: bool,
+        options: &JsonOptions,
+    ) -> Result<(), JsonError>;
+
     /// Makes the fewest edits that give a key or an existing element this value.
     fn set(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError>;
 
@@ -83,12 +92,22 @@ impl Source for DocTarget<'_, '_> {
 }
 
 impl Target for DocTarget<'_, '_> {
+    fn check(
+        &self,
+        path: &Pointer,
+        value: &Value,
+        is_element: bool,
+        options: &JsonOptions,
+    ) -> Result<(), JsonError> {
+        check_shape(path, value, is_element, options)
+    }
+
     fn set(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError> {
-        self.tx.reconcile_with(path.as_str(), value, &options.shape()).map_err(invalid)
+        self.tx.reconcile_with(path.as_str(), value, &shape_at(path, options)).map_err(invalid)
     }
 
     fn insert(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError> {
-        self.tx.insert_value_with(path.as_str(), value, &options.shape()).map_err(invalid)
+        self.tx.insert_value_with(path.as_str(), value, &shape_at(path, options)).map_err(invalid)
     }
 
     fn remove(&mut self, path: &Pointer) -> Result<(), JsonError> {
@@ -119,6 +138,22 @@ impl Target for DocTarget<'_, '_> {
             self.tx.remove("");
         }
     }
+}
+
+pub(super) fn check_shape(
+    path: &Pointer,
+    value: &Value,
+    is_element: bool,
+    options: &JsonOptions,
+) -> Result<(), JsonError> {
+    options.shape().at(path.as_str()).check(value, is_element).map_err(|error| {
+        let inner = Pointer::parse(error.path()).unwrap_or(Pointer::root());
+        JsonError::new(JsonErrorKind::InvalidValue, error.kind().to_string()).at(&path.concat(inner))
+    })
+}
+
+fn shape_at(path: &Pointer, options: &JsonOptions) -> Shape {
+    options.shape().at(path.as_str()).lenient()
 }
 
 fn invalid(error: ValueError) -> JsonError {

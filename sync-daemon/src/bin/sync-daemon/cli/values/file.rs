@@ -32,6 +32,12 @@ pub(super) struct FileArgs {
     /// Store the file's integers at this JSON pointer as counters
     #[arg(long, requires = "file", value_name = "POINTER")]
     counter: Vec<String>,
+    /// Store the file's arrays at this JSON pointer as sets
+    #[arg(long, requires = "file", value_name = "POINTER")]
+    set: Vec<String>,
+    /// Match the elements of an array by this field, as in /rows/*/sku
+    #[arg(long, requires = "file", value_name = "POINTER")]
+    key: Vec<String>,
 }
 
 pub(super) async fn put(doc: &str, args: FileArgs, write: WriteArgs) -> anyhow::Result<u8> {
@@ -56,8 +62,12 @@ pub(super) async fn put(doc: &str, args: FileArgs, write: WriteArgs) -> anyhow::
 
 impl FileArgs {
     fn query(&self) -> String {
-        let texts = self.text.iter().map(|pointer| ("text", pointer));
-        let parameters = texts.chain(self.counter.iter().map(|pointer| ("counter", pointer))).enumerate();
+        let rules =
+            [("text", &self.text), ("counter", &self.counter), ("set", &self.set), ("key", &self.key)];
+        let parameters = rules
+            .into_iter()
+            .flat_map(|(name, pointers)| pointers.iter().map(move |pointer| (name, pointer)))
+            .enumerate();
         let parameter = |(index, (name, pointer)): (usize, (&str, &String))| {
             // The other paths of the command line have no leading slash.
             let pointer = encode_percent(pointer.strip_prefix('/').unwrap_or(pointer));
