@@ -144,6 +144,19 @@ export class BoundedCounter extends ReplicatedCounter {
     return this.raw.rights(checkString(id, 'id'))
   }
 
+  /**
+   * How much more was taken than added, which `value` does not show. It is positive after rights were spent twice, and while a
+   * delta has overtaken the one that brought its rights. Later additions pay it off.
+   */
+  get overspent(): number {
+    return this.raw.overspent()
+  }
+
+  /** How many more rights a replica has spent than it had. This shows the excess even while other replicas hold rights. */
+  debtOf(id: string): number {
+    return this.raw.debt(checkString(id, 'id'))
+  }
+
   /** Adds to the count, and gives this replica as many rights. */
   add(amount = 1): void {
     this.raw.add(checkAmount(amount))

@@ -71,3 +71,22 @@ test('a copy of a bounded counter has no rights, unless it is given the id', () 
   assert.deepEqual([copy.value, copy.rights, copy.rightsOf(shop.id)], [3, 0, 3])
   assert.throws(() => copy.take(), /has 0 and needs 1/)
 })
+
+test('a bounded counter shows that rights were spent twice after a restore', () => {
+  const [shop, web] = [new BoundedCounter(), new BoundedCounter()]
+  shop.add(5)
+  const backup = shop.save()
+  shop.transfer(4, web.id)
+  web.merge(shop)
+  web.take(4)
+  assert.deepEqual([web.value, web.overspent, web.debtOf(web.id)], [1, 0, 0])
+
+  // The restored shop does not know of the transfer, and its next edits take the place of it.
+  const restored = BoundedCounter.load(backup, { id: shop.id })
+  restored.take(2)
+  restored.take(3)
+  web.apply(restored.deltaSince())
+  assert.deepEqual([web.value, web.overspent, web.debtOf(web.id)], [0, 4, 4])
+  web.add(6)
+  assert.deepEqual([web.value, web.overspent, web.debtOf(web.id)], [2, 0, 0])
+})

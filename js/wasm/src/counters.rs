@@ -117,6 +117,16 @@ impl RawCounter {
         Ok(replica.value().rights(parse_replica(holder)?) as f64)
     }
 
+    pub fn debt(&self, holder: &str) -> Result<f64> {
+        let State::Bounded(replica) = &self.state else { return Ok(0.0) };
+        Ok(replica.value().debt(parse_replica(holder)?) as f64)
+    }
+
+    pub fn overspent(&self) -> f64 {
+        let State::Bounded(replica) = &self.state else { return 0.0 };
+        replica.value().overspent() as f64
+    }
+
     /// Transfers rights to a receiver, or else subtracts the amount.
     pub fn spend(&mut self, amount: f64, receiver: Option<String>) -> Result<()> {
         self.check_room()?;

@@ -133,25 +133,71 @@ impl<const MIN: i64> BoundedCounter<MIN> {
 
     /// Returns the value: `MIN` plus all additions, minus all subtractions.
     ///
-    /// The result saturates at `i64::MAX`. It is also clamped to `MIN`, which matters when a subtraction
-    /// arrives before the addition that it depends on.
+    /// The result saturates at `i64::MAX`. It is also clamped to `MIN`; [`overspent`](Self::overspent) tells by how
+    /// much.
     pub fn get(&self) -> i64 {
         self.0.sum.saturating_add(MIN.into()).clamp(MIN.into(), i64::MAX.into()) as i64
     }
 
+    /// Returns how much more was subtracted than added, which [`get`](Self::get) does not show.
+    ///
+    /// Rights are spent twice if a replica is copied, or restored from a backup. Later additions pay off the
+    /// excess. If changes are applied out of causal order, the result is also positive while a subtraction has
+    /// arrived before the addition that it depends on. Two copies that write under the same replica id overwrite
+    /// each other's totals, so their excess may not show; a `Peer` takes a new id at each start.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, counter::BoundedCounter, typed::TypedDoc};
+    /// let site = ReplicaId::from_u128(7 << 64);
+    /// let mut shop = TypedDoc::new(ReplicaId::from_u128(1));
+    /// shop.set_site(site);
+    /// shop.update(0, |stock: &mut BoundedCounter, cx| stock.add(5, cx))?;
+    /// let mut restored = shop.clone();
+    /// restored.set_author(ReplicaId::from_u128(2));
+    /// for copy in [&mut shop, &mut restored] {
+    ///     copy.update(0, |stock: &mut BoundedCounter, cx| stock.take(4, cx))??;
+    /// }
+    /// shop.apply(&restored.delta_since(shop.version()))?;
+    /// let seen = shop.view(|stock: &BoundedCounter| (stock.get(), stock.overspent(), stock.site_debt(site)))?;
+    /// assert_eq!(seen, (0, 3, 3));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn overspent(&self) -> u64 {
+        at_least_zero(self.0.sum.saturating_neg())
+    }
+
+    /// Returns how many more rights `replica` has spent than it had. Unlike [`overspent`](Self::overspent), this
+    /// shows the excess while other replicas still hold rights. They can pay it off with transfers.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
+    /// let shop = ReplicaId::from_u128(1);
+    /// let mut stock: Replica<BoundedCounter> = Replica::new(shop);
+    /// stock.update(0, |stock, cx| stock.add(5, cx));
+    /// assert_eq!((stock.value().rights(shop), stock.value().debt(shop)), (5, 0));
+    /// ```
+    pub fn debt(&self, replica: ReplicaId) -> u64 {
+        at_least_zero(self.balance_of(|holder| holder == replica).saturating_neg())
+    }
+
+    /// Like [`debt`](Self::debt), for a [site](Self::site_rights). [`overspent`](Self::overspent) has an example.
+    pub fn site_debt(&self, site: ReplicaId) -> u64 {
+        at_least_zero(self.balance_of(|holder| holder.has_site(site)).saturating_neg())
+    }
+
     /// Returns the rights of `replica`: the amount that it may subtract.
     pub fn rights(&self, replica: ReplicaId) -> u64 {
-        self.rights_of(|holder| holder == replica)
+        at_least_zero(self.balance_of(|holder| holder == replica))
     }
 
     /// Returns the rights of a site, which all of its replica ids share. In a document of a `Peer`, pass
     /// `Peer::site`; the rights of a single id mean nothing there, because each start takes a new one.
     pub fn site_rights(&self, site: ReplicaId) -> u64 {
-        self.rights_of(|holder| holder.has_site(site))
+        at_least_zero(self.balance_of(|holder| holder.has_site(site)))
     }
 
-    /// The combined rights of a group of replicas. One of them may have spent those of another.
-    fn rights_of(&self, is_in_group: impl Fn(ReplicaId) -> bool) -> u64 {
+    /// The combined rights of a group of replicas, or minus its debt. One of them may have spent those of another.
+    fn balance_of(&self, is_in_group: impl Fn(ReplicaId) -> bool) -> i128 {
         let mut rights: i128 = 0;
         for (dot, account) in self.0.lasts() {
             let is_own = is_in_group(dot.replica);
@@ -162,7 +208,7 @@ impl<const MIN: i64> BoundedCounter<MIN> {
                 rights = rights.saturating_add(if is_own { -i128::from(*n) } else { i128::from(*n) });
             }
         }
-        u64::try_from(rights.max(0)).unwrap_or(u64::MAX)
+        rights
     }
 
     /// Iterates over each replica's additions minus its subtractions, in order of replica id.
@@ -173,13 +219,17 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     }
 
     fn check(&self, want: u64, cx: &Cx) -> Result<(), NotEnoughRights> {
-        let have = self.rights_of(|holder| cx.holds_rights_of(holder));
+        let have = at_least_zero(self.balance_of(|holder| cx.holds_rights_of(holder)));
         if want > have { Err(NotEnoughRights { have, want }) } else { Ok(()) }
     }
 
     fn update(&mut self, cx: &mut Cx, change: impl FnOnce(&mut Account)) {
         self.0.update(cx, change);
     }
+}
+
+fn at_least_zero(amount: i128) -> u64 {
+    u64::try_from(amount.max(0)).unwrap_or(u64::MAX)
 }
 
 impl<const MIN: i64> DotStore for BoundedCounter<MIN> {
