@@ -113,7 +113,7 @@ export class Doc extends MapHandle {
     return new Doc(this.engine.raw.at(checkObject(version, 'version'), newReplicaId()))
   }
 
-  /** The patches that lead from one version to a later one. */
+  /** The patches that lead from one version to another, which may also be earlier or concurrent. */
   diff(from: Version, to: Version = this.version): Patch[] {
     return this.engine.raw.diff(checkObject(from, 'from'), checkObject(to, 'to')) as Patch[]
   }

@@ -40,7 +40,8 @@ pub enum HistoryError {
     TooCoarse,
     /// The document lacks events of this version, or no replica can have been at it.
     NeverWas,
-    /// The first version is not before the second.
+    /// The first version is not before the second. [`Doc::diff`](crate::Doc::diff) accepts such versions, so nothing
+    /// returns this.
     NotBefore,
     /// The history up to this version is invalid, which is the fault of the peer or file that it came from.
     /// [Trimming](crate::Doc::trim_history) past the damage starts a new history.

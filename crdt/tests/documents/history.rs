@@ -1,5 +1,6 @@
 //! The past of a document is as it was, and cursors stay with what they hold on to.
 
+mod diff;
 mod kept;
 
 use crdt::doc::{Cursor, HistoryError};
@@ -95,7 +96,7 @@ fn a_version_that_never_was_is_refused() {
     a.apply(&b.delta_since(a.version())).unwrap();
     assert_eq!(a.at(&first).unwrap_err(), HistoryError::TooCoarse);
     assert_eq!(a.at(&[(id(5), 1)].into_iter().collect()).unwrap_err(), HistoryError::NeverWas);
-    assert_eq!(a.diff(a.version(), &VersionVector::new()).unwrap_err(), HistoryError::NotBefore);
+    assert_eq!(a.diff(a.version(), &first).unwrap_err(), HistoryError::TooCoarse);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Keeps the history of a document, and shows past versions.
 
+mod compare;
+
 use std::ops::Deref;
 
 use crdt_core::{ReplicaId, Replicated, VersionVector};
@@ -135,20 +137,39 @@ impl Doc {
         Ok(Past(Doc { history: Some(Box::new(history)), ..Doc::with_state(state) }))
     }
 
-    /// What changed from one version to a later one: the patches of each transaction in between, in order.
+    /// The patches that turn the content at one version, with its marks, into that at another.
     ///
-    /// The first call replays the history up to `to`, and keeps the patches and a copy of the document in memory.
-    /// After that, a call takes time proportional to the changes between its versions, however old they are, plus
-    /// that of replaying what is newer than all earlier calls. The exception is a version that only other replicas
-    /// had, because they received concurrent edits in another order. It may need a new replay, unless it follows
-    /// the versions of the earlier calls.
+    /// If `to` includes `from`, these are the patches of each transaction in between, in order. The first such call
+    /// replays the history up to `to`, and keeps the patches and a copy of the document in memory. After that, a call
+    /// takes time proportional to the changes between its versions, however old they are, plus that of replaying what
+    /// is newer than all earlier calls. The exception is a version that only other replicas had, because they received
+    /// concurrent edits in another order. It may need a new replay, unless it follows the versions of the earlier calls.
+    ///
+    /// If `to` is earlier than `from` or concurrent with it, both versions are rebuilt as by [`at`](Self::at) and
+    /// compared. Texts, lists and trees get patches only where they differ.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.keep_history();
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "Bring a tent."));
+    /// let first = doc.version().clone();
+    /// doc.transact(0, |tx| tx.text("note").insert(8, "large "));
+    ///
+    /// let mut value = doc.value();
+    /// for patch in doc.diff(doc.version(), &first)? {
+    ///     value.apply_patch(&patch)?;
+    /// }
+    /// assert_eq!(value.to_string(), r#"{"note":"Bring a tent."}"#);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     /// See [`HistoryError`].
     pub fn diff(&self, from: &VersionVector, to: &VersionVector) -> Result<Vec<Patch>, HistoryError> {
         let [from, to] = [from, to].map(|version| completed(self.graph(), version));
         if !to.covers(&from) {
-            return Err(HistoryError::NotBefore);
+            return Ok(compare::patches(&self.at(&from)?.state, &self.at(&to)?.state));
         }
         self.replay()?.diff([&from, &to])
     }

@@ -1,0 +1,71 @@
+//! Finds the list elements and tree nodes that have to move between two states.
+
+use std::collections::BTreeMap;
+
+use crdt_core::Dot;
+use crdt_core::tree::NodeId;
+
+use crate::change::TreePatch;
+use crate::read::tree::TreeView;
+
+/// The most items that can stay where they are, each with its index in `old` and in `new`, in order.
+pub(super) fn kept(old: &[Dot], new: &[Dot]) -> Vec<(usize, usize)> {
+    let old_index: BTreeMap<Dot, usize> = old.iter().copied().zip(0..).collect();
+    let common: Vec<(usize, usize)> =
+        new.iter().zip(0..).filter_map(|(id, at_new)| Some((*old_index.get(id)?, at_new))).collect();
+    // The longest increasing subsequence. `ends[n]` is the item that ends the best one of length n + 1 so far.
+    let (mut ends, mut previous) = (Vec::<usize>::new(), Vec::new());
+    for (item, (at_old, _)) in common.iter().enumerate() {
+        let length = ends.partition_point(|end| common[*end].0 < *at_old);
+        previous.push(ends[..length].last().copied());
+        match ends.get_mut(length) {
+            Some(end) => *end = item,
+            None => ends.push(item),
+        }
+    }
+    let backwards = std::iter::successors(ends.last().copied(), |item| previous[*item]);
+    let mut kept: Vec<_> = backwards.map(|item| common[item]).collect();
+    kept.reverse();
+    kept
+}
+
+/// The patches that give `old` the nodes and the shape of `new`.
+///
+/// A node is placed before its children, so no move forms a cycle. Removals come last, when the nodes that remain
+/// have left the removed ones.
+pub(super) fn reshape(old: &TreeView<'_>, new: &TreeView<'_>) -> Vec<TreePatch> {
+    // The children of each parent, as the patches so far have left them.
+    let mut children: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
+    old.walk().for_each(|(_, node)| children.entry(old.parent(node)).or_default().push(node));
+    let mut patches = Vec::new();
+    for parent in std::iter::once(None).chain(new.walk().map(|(_, node)| Some(node))) {
+        let mut siblings = children.remove(&parent).unwrap_or_default();
+        let wanted: Vec<NodeId> = new.children(parent).collect();
+        let mut kept = kept(&siblings, &wanted).into_iter().peekable();
+        let mut index = 0;
+        for (at_new, node) in wanted.into_iter().enumerate() {
+            if kept.next_if(|(_, kept)| *kept == at_new).is_some() {
+                index += siblings.iter().skip(index).take_while(|sibling| **sibling != node).count() + 1;
+                continue;
+            }
+            if old.contains(node) {
+                let from = old.parent(node);
+                let source = if from == parent { &mut siblings } else { children.entry(from).or_default() };
+                if let Some(at) = source.iter().position(|sibling| *sibling == node) {
+                    source.remove(at);
+                    index -= usize::from(from == parent && at < index);
+                }
+                patches.push(TreePatch::Move { node, parent, index });
+            } else {
+                patches.push(TreePatch::Create { node, parent, index, data: new.data(node) });
+            }
+            siblings.insert(index, node);
+            index += 1;
+        }
+    }
+    let is_top_of_removed =
+        |node: &NodeId| !new.contains(*node) && old.parent(*node).is_none_or(|up| new.contains(up));
+    let removed = old.walk().map(|(_, node)| node).filter(is_top_of_removed);
+    patches.extend(removed.map(|node| TreePatch::Remove { node }));
+    patches
+}
