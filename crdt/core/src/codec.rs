@@ -9,6 +9,8 @@
 //! because snapshots encode dots and timestamps more compactly than plain integers.
 
 mod compact;
+mod description;
+mod frames;
 mod primitives;
 mod reader;
 mod type_name;
@@ -23,9 +25,16 @@ use crate::util::sort::LeanSort;
 
 use compact::Previous;
 #[doc(hidden)]
+pub use description::{DerivedKind, Description};
+#[doc(hidden)]
+pub use frames::{Decoded, Fields, Layout};
+pub(crate) use frames::{read_in, to_framed_bytes};
+#[doc(hidden)]
 pub use reader::DuplicateCheck;
 pub use reader::Reader;
 pub use type_name::TypeName;
+#[doc(hidden)]
+pub use type_name::{Derived, DerivedMember};
 
 /// Compressed data whose weight is at most this many bytes may have any ratio of compression.
 #[doc(hidden)]
@@ -155,6 +164,7 @@ pub struct Writer {
     /// Where in the table the id is that was named last.
     last: usize,
     compact: Option<Box<Previous>>,
+    is_framed: bool,
 }
 
 impl Writer {
@@ -326,17 +336,13 @@ pub fn from_bytes<T: Decode + Encode>(bytes: &[u8]) -> Result<T, DecodeError> {
     read_alone(bytes, |r| r, T::decode)
 }
 
-/// Reads what [`to_compact_bytes`] wrote.
-pub(crate) fn from_compact_bytes<T: Decode + Encode>(bytes: &[u8]) -> Result<T, DecodeError> {
-    read_compact(bytes, T::decode)
-}
-
 /// Reads what [`to_compact_bytes`] wrote after its header.
 pub(crate) fn read_compact<T>(
     bytes: &[u8],
+    layout: &Layout,
     decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<T, DecodeError> {
-    read_alone(bytes, |r| r.in_compact(), decode)
+    read_alone(bytes, |r| r.in_compact().in_layout(layout), decode)
 }
 
 fn read_alone<T>(
@@ -400,6 +406,11 @@ pub fn seal(magic: &[u8; 4], format: u8, payload: &[u8]) -> Vec<u8> {
 pub(crate) fn seal_compact<T: Encode>(magic: [u8; 4], format: u8, value: &T) -> Vec<u8> {
     let [a, b, c, d] = magic;
     with_checksum(to_compact_bytes(value, &[a, b, c, d, format]))
+}
+
+#[doc(hidden)]
+pub fn crc32(bytes: &[u8]) -> u32 {
+    crc32fast::hash(bytes)
 }
 
 #[doc(hidden)]

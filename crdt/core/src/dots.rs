@@ -440,12 +440,12 @@ impl<V: Encode> Encode for DotFun<V> {
     fn encode(&self, w: &mut Writer) {
         if let [(dot, value)] = self.values.as_slice() {
             w.only(*dot);
-            return value.encode(w);
+            return w.frame(|w| value.encode(w));
         }
         w.values(self.values.len());
         for (dot, value) in &self.values {
             w.dot(*dot);
-            value.encode(w);
+            w.frame(|w| value.encode(w));
         }
     }
 }
@@ -454,7 +454,9 @@ impl<V: Decode> Decode for DotFun<V> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (n, only) = r.values()?;
         if let Some(dot) = only {
-            return Ok(DotFun { values: SmallVec::from_buf([(dot, V::decode(r)?)]) });
+            return Ok(r
+                .skippable(V::decode)?
+                .map_or_else(DotFun::default, |value| DotFun::single(dot, value)));
         }
         if n == 1 {
             return Err(r.invalid("a single value is encoded as a list"));
@@ -465,7 +467,9 @@ impl<V: Decode> Decode for DotFun<V> {
             if values.last().is_some_and(|last| last.0 >= dot) {
                 return Err(r.invalid("dots must be sorted"));
             }
-            values.push((dot, V::decode(r)?));
+            if let Some(value) = r.skippable(V::decode)? {
+                values.push((dot, value));
+            }
         }
         Ok(DotFun { values })
     }

@@ -9,8 +9,8 @@ use core::fmt::Debug;
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, from_bytes, from_compact_bytes, read_body,
-    seal_compact, stand_alone, unseal,
+    Decode, DecodeError, Decoded, DuplicateCheck, Encode, Layout, Reader, Writer, read_body, read_compact,
+    read_in, seal_compact, stand_alone, to_framed_bytes, unseal,
 };
 use crate::dots::{Changes, Cx, DotSorter, DotStore, Entries, RemovalLog};
 use crate::hlc::Hlc;
@@ -327,10 +327,29 @@ impl<T: DotStore> Replica<T> {
     where
         T: Encode + Decode,
     {
-        let (format, content) = unseal(MAGIC, PLAIN..=COMPACT, bytes)?;
-        let read = if format == PLAIN { from_bytes } else { from_compact_bytes };
-        let Stored(replica) = read(content)?;
-        Ok(Replica { author, ..replica })
+        Ok(Replica { author, ..Self::load_in(bytes, &Layout::Positional)?.value })
+    }
+
+    /// Like [`save`](Self::save). The framed form has no header or checksum.
+    pub(crate) fn save_in(&self, layout: &Layout) -> Vec<u8>
+    where
+        T: Encode,
+    {
+        if *layout == Layout::Framed { to_framed_bytes(&State(self)) } else { self.save() }
+    }
+
+    /// Reads what [`save_in`](Self::save_in) wrote. The replica has no author.
+    pub(crate) fn load_in(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self>, DecodeError>
+    where
+        T: Decode,
+    {
+        let (format, content) =
+            if *layout == Layout::Framed { (PLAIN, bytes) } else { unseal(MAGIC, PLAIN..=COMPACT, bytes)? };
+        if format == PLAIN {
+            read_in(content, layout, Self::decode_state)
+        } else {
+            read_compact(content, layout, Self::decode_state).map(Decoded::whole)
+        }
     }
 
     /// Joins the effects of other events.
@@ -438,12 +457,25 @@ impl<T: DotStore> Change<T> {
     where
         T: Encode + Decode,
     {
+        Self::from_bytes_in(bytes, &Layout::Positional)
+    }
+
+    /// Like [`from_bytes`](Self::from_bytes), for any layout without frames.
+    pub(crate) fn from_bytes_in(bytes: &[u8], layout: &Layout) -> Result<Self, DecodeError>
+    where
+        T: Decode,
+    {
         let mut r = Reader::new(bytes, &[]);
         match r.u64()? {
-            found if found == u64::from(COMPACT) => from_compact_bytes(&bytes[1..]),
+            found if found == u64::from(COMPACT) => read_compact(&bytes[1..], layout, Self::decode),
             head if head & 3 == SHORT => {
                 let flags = head >> 2 & 7;
-                read_body(r, head >> 5, |r| r.in_short(core::iter::empty()), |r| Self::decode_short(flags, r))
+                read_body(
+                    r,
+                    head >> 5,
+                    |r| r.in_short(core::iter::empty()).in_layout(layout),
+                    |r| Self::decode_short(flags, r),
+                )
             }
             found if found > SHORT => Err(DecodeError::Version { found, known: SHORT }),
             _ => Err(r.invalid("unknown change format")),
@@ -575,9 +607,6 @@ const SHORT: u64 = 3;
 /// Encodes a replica without its author.
 struct State<'a, T>(&'a Replica<T>);
 
-/// A decoded replica, whose author is not set yet.
-struct Stored<T>(Replica<T>);
-
 impl<T: Encode> Encode for State<'_, T> {
     fn encode(&self, w: &mut Writer) {
         self.0.seen.encode(w);
@@ -588,14 +617,9 @@ impl<T: Encode> Encode for State<'_, T> {
     }
 }
 
-impl<T: Encode> Encode for Stored<T> {
-    fn encode(&self, w: &mut Writer) {
-        State(&self.0).encode(w);
-    }
-}
-
-impl<T: Decode + DotStore> Decode for Stored<T> {
-    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+impl<T: Decode + DotStore> Replica<T> {
+    /// Reads a [`State`]. The author is not set yet.
+    fn decode_state(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut replica = Replica {
             author: ReplicaId::MIN,
             seen: CausalContext::decode(r)?,
@@ -611,6 +635,6 @@ impl<T: Decode + DotStore> Decode for Stored<T> {
         let mut seen = replica.seen.in_order();
         let own = |dot| seen.contains(dot);
         check_effects(&replica.value, &replica.removals, own).map_err(|what| r.invalid(what))?;
-        Ok(Stored(replica))
+        Ok(replica)
     }
 }

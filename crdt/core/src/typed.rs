@@ -8,13 +8,15 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::any::Any;
 
-use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer, from_bytes};
+use crate::codec::{
+    Decode, DecodeError, Decoded, Description, Encode, Layout, TypeName, Writer, read_in, to_bytes,
+    to_framed_bytes,
+};
 use crate::dots::DotStore;
 use crate::id::ReplicaId;
 use crate::ops::causal::Tagged;
 use crate::ops::oplog::{PoLog, PureOp};
 use crate::replica::{Change, Replica};
-use crate::traits::OpCrdt;
 
 /// A type that a `TypedDoc` can hold: any built-in or derived CRDT, or a [`PoLog`] of
 /// operations. The values inside it must implement `Encode` and `Decode`.
@@ -30,8 +32,12 @@ pub trait DocType: Sized + 'static {
     #[doc(hidden)]
     type State: State;
 
-    /// The name that a document of this type records; see [`TypeName`].
+    /// The name of this type; see [`TypeName`]. A document records it, usually with `..` in place of the fields of
+    /// a derived struct, because later versions of the struct may have more.
     fn document_type() -> String;
+
+    #[doc(hidden)]
+    fn description() -> Description;
 
     #[doc(hidden)]
     fn of_state(state: &Self::State) -> &Self;
@@ -39,15 +45,26 @@ pub trait DocType: Sized + 'static {
 
 /// The `crdt` crate does not re-export this trait, which seals [`DocType`].
 #[doc(hidden)]
-pub trait State: Any + Send {
+pub trait State: Any + Send + Sized {
+    /// An edit as it is made.
+    type Edit;
+    /// An edit as it is decoded.
+    type Received;
+
     fn empty() -> Self;
 
-    /// Applies an edit whose dependencies have been applied. After an error the state must be discarded.
-    fn apply_edit(&mut self, payload: &[u8]) -> Result<(), DecodeError>;
+    fn encode_edit(edit: &Self::Edit, layout: &Layout) -> Vec<u8>;
 
-    fn join_snapshot(&mut self, payload: &[u8]) -> Result<(), DecodeError>;
+    fn decode_edit(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self::Received>, DecodeError>;
 
-    fn snapshot(&self) -> Vec<u8>;
+    /// Applies an edit whose dependencies have been applied or skipped.
+    fn apply_edit(&mut self, edit: Self::Received);
+
+    fn encode_snapshot(&self, layout: &Layout) -> Vec<u8>;
+
+    fn decode_snapshot(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self>, DecodeError>;
+
+    fn join_snapshot(&mut self, snapshot: Self);
 }
 
 impl<T: DotStore + Encode + Decode + Send + 'static> DocType for T {
@@ -57,26 +74,48 @@ impl<T: DotStore + Encode + Decode + Send + 'static> DocType for T {
         TypeName::of::<T>()
     }
 
+    fn description() -> Description {
+        TypeName::describe(T::write_type_name)
+    }
+
     fn of_state(state: &Replica<T>) -> &T {
         state.value()
     }
 }
 
 impl<T: DotStore + Encode + Decode + Send + 'static> State for Replica<T> {
+    type Edit = Change<T>;
+    type Received = Change<T>;
+
     fn empty() -> Self {
         Replica::new(ReplicaId::MIN)
     }
 
-    fn apply_edit(&mut self, payload: &[u8]) -> Result<(), DecodeError> {
-        Change::from_bytes(payload).map(|change| self.apply_in_order(&change))
+    fn encode_edit(change: &Change<T>, layout: &Layout) -> Vec<u8> {
+        if *layout == Layout::Framed { to_framed_bytes(change) } else { change.to_bytes() }
     }
 
-    fn join_snapshot(&mut self, payload: &[u8]) -> Result<(), DecodeError> {
-        Replica::load(payload, ReplicaId::MIN).map(|other| self.join_state(&other))
+    fn decode_edit(bytes: &[u8], layout: &Layout) -> Result<Decoded<Change<T>>, DecodeError> {
+        match layout {
+            Layout::Framed => read_in(bytes, layout, Change::decode),
+            _ => Change::from_bytes_in(bytes, layout).map(Decoded::whole),
+        }
     }
 
-    fn snapshot(&self) -> Vec<u8> {
-        self.save()
+    fn apply_edit(&mut self, change: Change<T>) {
+        self.apply_in_order(&change);
+    }
+
+    fn encode_snapshot(&self, layout: &Layout) -> Vec<u8> {
+        self.save_in(layout)
+    }
+
+    fn decode_snapshot(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self>, DecodeError> {
+        Replica::load_in(bytes, layout)
+    }
+
+    fn join_snapshot(&mut self, snapshot: Self) {
+        self.join_state(&snapshot);
     }
 }
 
@@ -87,34 +126,49 @@ impl<O: PureOp + Encode + Decode + Send + 'static> DocType for PoLog<O> {
         format!("PoLog<{}>", TypeName::of::<O>())
     }
 
+    fn description() -> Description {
+        TypeName::describe(|name| name.generic("PoLog", &[O::write_type_name]))
+    }
+
     fn of_state(state: &Self) -> &Self {
         state
     }
 }
 
 impl<O: PureOp + Encode + Decode + Send + 'static> State for PoLog<O> {
+    type Edit = Batch<O>;
+    type Received = Vec<Tagged<Option<O>>>;
+
     fn empty() -> Self {
         PoLog::new(ReplicaId::MIN, 0) // no operation ever has to wait
     }
 
-    fn apply_edit(&mut self, payload: &[u8]) -> Result<(), DecodeError> {
-        let unordered =
-            DecodeError::Invalid { at: 0, what: "an operation depends on one that is not in the log" };
-        let Batch(ops) = from_bytes(payload)?;
-        ops.iter().try_for_each(|op| self.effect(op)).map_err(|_| unordered)
+    fn encode_edit(batch: &Batch<O>, layout: &Layout) -> Vec<u8> {
+        if *layout == Layout::Framed { to_framed_bytes(batch) } else { to_bytes(batch) }
     }
 
-    fn join_snapshot(&mut self, payload: &[u8]) -> Result<(), DecodeError> {
-        let other = PoLog::load(payload, ReplicaId::MIN, 0)?;
-        if other.is_compacted() {
+    fn decode_edit(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self::Received>, DecodeError> {
+        read_in(bytes, layout, |r| (0..r.count(3)?).map(|_| Tagged::decode_skippable(r)).collect())
+    }
+
+    fn apply_edit(&mut self, ops: Self::Received) {
+        ops.into_iter().for_each(|op| self.deliver_in_order(op));
+    }
+
+    fn encode_snapshot(&self, layout: &Layout) -> Vec<u8> {
+        self.save_in(layout)
+    }
+
+    fn decode_snapshot(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self>, DecodeError> {
+        let snapshot = Self::load_in(bytes, layout)?;
+        if snapshot.value.is_compacted() {
             return Err(DecodeError::Invalid { at: 0, what: "a compacted log cannot be merged" });
         }
-        self.join(other);
-        Ok(())
+        Ok(snapshot)
     }
 
-    fn snapshot(&self) -> Vec<u8> {
-        self.save()
+    fn join_snapshot(&mut self, snapshot: Self) {
+        self.join(snapshot);
     }
 }
 
@@ -129,11 +183,5 @@ impl<O: Encode> Encode for Batch<O> {
         for op in &self.0 {
             op.encode(w);
         }
-    }
-}
-
-impl<O: Decode> Decode for Batch<O> {
-    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        (0..r.count(3)?).map(|_| Tagged::decode(r)).collect::<Result<_, _>>().map(Batch)
     }
 }

@@ -1,5 +1,6 @@
 //! The derive macros of the `crdt` crate; use them through its `derive` feature.
 
+mod role;
 mod schema;
 mod type_name;
 
@@ -8,12 +9,15 @@ use quote::{format_ident, quote};
 use syn::spanned::Spanned;
 use syn::{Data, DataEnum, DeriveInput, Error, Fields, GenericParam, Generics, Index, Member, Type};
 
+use role::Role;
+
 /// Makes a struct of CRDTs a CRDT: implements `DotStore`, `Encode` and `Decode`, field by field. For an enum of
 /// CRDTs, which is used in a `OneOf`, it implements `Variants`, `Encode`, `Decode`, and a function for each variant.
 ///
 /// The type must also derive `Clone`, `PartialEq` and `Debug`, and a struct `Default` as well. With
-/// `#[crdt(display)]`, `Display` is implemented, too. `#[crdt(name = "Old")]` sets the name that typed documents
-/// record, so that a renamed type can still open them.
+/// `#[crdt(display)]`, `Display` is implemented, too. `#[crdt(name = "Old")]` on the type, a field or a variant sets
+/// the name that typed documents record, so that they still open after it is renamed. With
+/// `#[crdt(legacy_format)]`, new typed documents can be read by releases of this crate whose types cannot evolve.
 #[proc_macro_derive(Crdt, attributes(crdt))]
 pub fn derive_crdt(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     run(input, |input| {
@@ -21,7 +25,8 @@ pub fn derive_crdt(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
             return variants(input, data);
         }
         let fields = fields_of_struct(input)?;
-        let (store, encode, decode) = (store(input, &fields), encode(input)?, decode(input)?);
+        let (store, encode, decode) =
+            (store(input, &fields), encode(input, Role::Crdt)?, decode(input, Role::Crdt)?);
         let display = wants_display(input)?.then(|| display(input, &fields));
         Ok(quote!(#store #encode #decode #display))
     })
@@ -30,13 +35,13 @@ pub fn derive_crdt(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
 /// Encodes a plain value as canonical bytes, so that registers, sets and logs can hold it.
 #[proc_macro_derive(Encode, attributes(crdt))]
 pub fn derive_encode(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
-    run(input, encode)
+    run(input, |input| encode(input, Role::Value))
 }
 
 /// Decodes what `Encode` wrote.
 #[proc_macro_derive(Decode)]
 pub fn derive_decode(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
-    run(input, decode)
+    run(input, |input| decode(input, Role::Value))
 }
 
 /// Makes a struct of fields a schema through which a document is read and edited; see the module `doc::schema`.
@@ -76,14 +81,17 @@ fn fields_of_struct(input: &DeriveInput) -> Result<Vec<(Member, Type)>, Error> {
 }
 
 fn refuse_options(fields: &Fields) -> Result<(), Error> {
-    match fields.iter().flat_map(|field| &field.attrs).find(|a| a.path().is_ident("crdt")) {
-        Some(attribute) => Err(Error::new(
-            attribute.span(),
-            "#[derive(Crdt)] has no field options, because a skipped field would differ between \
-             replicas; keep local data in a struct that wraps this one",
-        )),
-        None => Ok(()),
+    for field in fields {
+        if let Some(option) = type_name::options(&field.attrs)?.iter().find(|it| !it.path().is_ident("name"))
+        {
+            return Err(Error::new(
+                option.span(),
+                "the only option of a field is `name`. A skipped field would differ between replicas; keep \
+                 local data in a struct that wraps this one",
+            ));
+        }
     }
+    Ok(())
 }
 
 /// An enum for use in a `OneOf`: the content of each variant, field by field, and a function that chooses it.
@@ -130,7 +138,8 @@ fn variants(input: &DeriveInput, data: &DataEnum) -> Result<TokenStream, Error> 
         let (pattern, mine) = (v.pattern(&v.mine), &v.mine);
         quote!(#pattern => { #(::crdt::dots::DotStore::expire(#mine, since, stable, cx);)* })
     });
-    let (choosers, encode, decode) = (choosers(input, &all), encode(input)?, decode(input)?);
+    let (choosers, encode, decode) =
+        (choosers(input, &all), encode(input, Role::Crdt)?, decode(input, Role::Crdt)?);
     let display = wants_display(input)?.then(|| display_enum(input, &all));
     Ok(quote! {
         #[automatically_derived]
@@ -292,8 +301,8 @@ fn wants_display(input: &DeriveInput) -> Result<bool, Error> {
                 wanted = true;
             } else if meta.path.is_ident("name") {
                 meta.value()?.parse::<syn::LitStr>()?;
-            } else {
-                return Err(meta.error("the only options are `display` and `name = \"…\"`"));
+            } else if !meta.path.is_ident("legacy_format") {
+                return Err(meta.error("the only options are `display`, `legacy_format` and `name = \"…\"`"));
             }
             Ok(())
         })?;
@@ -434,17 +443,17 @@ fn types_of(input: &DeriveInput) -> Vec<Type> {
     }
 }
 
-fn encode(input: &DeriveInput) -> Result<TokenStream, Error> {
+fn encode(input: &DeriveInput, role: Role) -> Result<TokenStream, Error> {
     let body = match &input.data {
         Data::Struct(data) => {
-            let members = members(&data.fields).into_iter().map(|(member, _)| member);
-            quote!(#(::crdt::codec::Encode::encode(&self.#members, w);)*)
+            let values = members(&data.fields).into_iter().map(|(member, _)| quote!(&self.#member));
+            encode_fields(input, role, &data.fields, values)
         }
-        Data::Enum(data) => encode_enum(data),
+        Data::Enum(data) => encode_enum(input, role, data),
         Data::Union(data) => return Err(Error::new(data.union_token.span, "a union cannot be encoded")),
     };
     let header = plain_header(input, &quote!(::crdt::codec::Encode), &types_of(input));
-    let type_name = type_name::method(input)?;
+    let type_name = type_name::method(input, role)?;
     Ok(quote! {
         #header {
             fn encode(&self, w: &mut ::crdt::codec::Writer) {
@@ -457,34 +466,54 @@ fn encode(input: &DeriveInput) -> Result<TokenStream, Error> {
 }
 
 /// The number of the variant, then its fields.
-fn encode_enum(data: &DataEnum) -> TokenStream {
+fn encode_enum(input: &DeriveInput, role: Role, data: &DataEnum) -> TokenStream {
     let arms = data.variants.iter().enumerate().map(|(number, variant)| {
         let (name, number) = (&variant.ident, number as u64);
         let members: Vec<Member> = members(&variant.fields).into_iter().map(|(member, _)| member).collect();
         let names: Vec<_> = (0..members.len()).map(|i| format_ident!("field{i}")).collect();
+        let fields = encode_fields(input, role, &variant.fields, names.iter().map(|name| quote!(#name)));
         quote! {
             Self::#name { #(#members: #names),* } => {
                 w.u64(#number);
-                #(::crdt::codec::Encode::encode(#names, w);)*
+                #fields
             }
         }
     });
     quote!(match self { #(#arms)* })
 }
 
-fn decode(input: &DeriveInput) -> Result<TokenStream, Error> {
-    let read = quote!(::crdt::codec::Decode::decode(r)?);
+/// Writes the fields of a struct or a variant. `values` has a reference to each.
+fn encode_fields(
+    input: &DeriveInput,
+    role: Role,
+    fields: &Fields,
+    values: impl Iterator<Item = TokenStream>,
+) -> TokenStream {
+    if role == Role::Value {
+        return quote!(#(::crdt::codec::Encode::encode(#values, w);)*);
+    }
+    let count = fields.len();
+    let each =
+        fields.iter().zip(values).map(|(field, value)| match role.can_omit(&field.ty, &input.generics) {
+            true => quote!(w.field(#value, ::crdt::dots::DotStore::is_bottom(#value));),
+            false => quote!(w.field(#value, false);),
+        });
+    quote!(w.fields(#count); #(#each)*)
+}
+
+fn decode(input: &DeriveInput, role: Role) -> Result<TokenStream, Error> {
     let body = match &input.data {
         Data::Struct(data) => {
-            let members = members(&data.fields).into_iter().map(|(member, _)| member);
+            let name = type_name::recorded_name(&input.attrs, &input.ident)?;
+            let fields = decode_fields(input, role, &name, &quote!(Self), &data.fields);
             // The type may be recursive.
-            quote!(r.nested(|r| ::core::result::Result::Ok(Self { #(#members: #read),* })))
+            quote!(r.nested(|r| #fields))
         }
         Data::Enum(data) => {
             let arms = data.variants.iter().enumerate().map(|(number, variant)| {
                 let (name, number) = (&variant.ident, number as u64);
-                let members = members(&variant.fields).into_iter().map(|(member, _)| member);
-                quote!(#number => ::core::result::Result::Ok(Self::#name { #(#members: #read),* }),)
+                let fields = decode_fields(input, role, "", &quote!(Self::#name), &variant.fields);
+                quote!(#number => #fields,)
             });
             let unknown = format!("unknown variant of {}", input.ident);
             quote! {
@@ -505,5 +534,29 @@ fn decode(input: &DeriveInput) -> Result<TokenStream, Error> {
                 #body
             }
         }
+    })
+}
+
+/// An expression that reads the struct or variant at `path`. `name` is the recorded name of a struct.
+fn decode_fields(
+    input: &DeriveInput,
+    role: Role,
+    name: &str,
+    path: &TokenStream,
+    fields: &Fields,
+) -> TokenStream {
+    let (members, types): (Vec<_>, Vec<_>) = members(fields).into_iter().unzip();
+    if role == Role::Value {
+        return quote!(::core::result::Result::Ok(#path { #(#members: ::crdt::codec::Decode::decode(r)?),* }));
+    }
+    let count = members.len();
+    let empty = types.iter().map(|ty| match role.can_omit(ty, &input.generics) {
+        true => quote!(::core::option::Option::Some(<#ty as ::core::default::Default>::default)),
+        false => quote!(::core::option::Option::None),
+    });
+    quote!({
+        let mut fields = r.fields(#name, #count)?;
+        let value = #path { #(#members: fields.read(r, #empty)?),* };
+        fields.finish(r).map(|()| value)
     })
 }

@@ -4,14 +4,23 @@
 //! store and relay the log in causal order without decoding it, so a daemon can carry a type that it was not
 //! compiled with. An app that knows the type reads and edits the value, and from time to time one of its edits
 //! is written as a snapshot that replaces the log so far.
+//!
+//! Derived CRDTs can gain fields and variants at the end. An app skips those that it does not know, and leaves them
+//! in the log for the apps that do.
 
 // Where things are:
 //
-// log/      the replicated state: entries, their causal delivery and their encoding
-// edit.rs   edits, and when they write a snapshot
+// name.rs      the names that documents record for their types
+// log/         the replicated state: entries, their causal delivery and their encoding
+// payload.rs   the header by which a payload tells which version of a type wrote it
+// decoder.rs   decodes the entries as one version of a type, and skips what that does not know
+// edit.rs      edits, and when they write a snapshot
 
+mod decoder;
 mod edit;
 mod log;
+mod name;
+mod payload;
 
 use std::any::Any;
 use std::fmt;
@@ -25,10 +34,10 @@ use crdt_doc::hosting::Lineage;
 
 #[doc(inline)]
 pub use crdt_core::typed::DocType;
+use decoder::Decoder;
+pub use decoder::Skipped;
 pub use edit::{Ops, Prepared};
-use log::{Form, OpaqueLog};
-
-const MAX_TYPE_NAME_BYTES: usize = 16 << 10;
+use log::OpaqueLog;
 
 /// A document that holds one CRDT of any [type](DocType).
 ///
@@ -59,9 +68,9 @@ pub struct TypedDoc {
     pub(crate) authors: Authors,
 }
 
-/// The [`State`] that the entries up to `version` decode to.
+/// The [`State`] that a decoder has made of the entries so far.
 struct View {
-    version: VersionVector,
+    decoder: Decoder,
     state: Box<dyn Any + Send>,
 }
 
@@ -69,15 +78,16 @@ struct View {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TypeError {
-    /// The document has recorded another type.
+    /// The document has recorded another type, or a version of this one that differs by more than fields and
+    /// variants at the end. In that case, both strings describe the field or variant that differs.
     OtherType {
         /// The type of the document.
         found: String,
         /// The type that the caller asked for.
         wanted: String,
     },
-    /// An edit in the document cannot be decoded, usually because a newer version of the app has written a new
-    /// variant of an enum. The document is still stored and relayed.
+    /// An entry cannot be decoded, and cannot be [skipped](TypedDoc::skipped) either: it is a snapshot, or the
+    /// caller's edit could repeat its events or spend the same rights. The document is still stored and relayed.
     Undecodable {
         /// The author of the edit.
         author: ReplicaId,
@@ -114,9 +124,17 @@ impl TypedDoc {
         }
     }
 
-    /// The name of the document's type, or `None` if it has no edits yet.
+    /// The name of the document's type, such as `OrMap<String, Recipe(..)>`, or `None` if it has no edits yet.
     pub fn type_name(&self) -> Option<&str> {
         self.log.type_name()
+    }
+
+    /// Whether the recorded types allow the two documents to be merged.
+    #[doc(hidden)]
+    pub fn has_type_of(&self, other: &TypedDoc) -> bool {
+        self.type_name()
+            .zip(other.type_name())
+            .is_some_and(|(ours, theirs)| name::merged(ours, theirs).is_some())
     }
 
     /// Makes all further edits under the id `author`.
@@ -164,30 +182,60 @@ impl TypedDoc {
     /// # Errors
     /// See [`TypeError`].
     pub fn view<T: DocType, R>(&self, read: impl FnOnce(&T) -> R) -> Result<R, TypeError> {
-        let state = self.take_state::<T>()?;
+        let (decoder, state) = self.take_view::<T>()?;
         let result = read(T::of_state(&state));
-        self.keep_view(View { version: self.log.version().clone(), state });
+        self.keep_view(View { decoder, state });
         Ok(result)
     }
 
+    /// Lists the entries of the log that the type `T` cannot decode, or only in part. Usually a later version of
+    /// the app has written them. They stay in the document, and this replica writes no snapshot while there are any.
+    ///
+    /// ```
+    /// use crdt::{Crdt, ReplicaId, counter::PnCounter, typed::TypedDoc};
+    ///
+    /// #[derive(Crdt, Clone, Default, PartialEq, Debug)]
+    /// #[crdt(name = "Post")]
+    /// struct OldPost {
+    ///     likes: PnCounter,
+    /// }
+    /// #[derive(Crdt, Clone, Default, PartialEq, Debug)]
+    /// struct Post {
+    ///     likes: PnCounter,
+    ///     shares: PnCounter,
+    /// }
+    ///
+    /// let mut doc = TypedDoc::new(ReplicaId::from_u128(1));
+    /// doc.update(0, |post: &mut Post, cx| post.likes.add(2, cx))?;
+    /// assert!(doc.skipped::<OldPost>()?.is_empty());
+    /// doc.update(0, |post: &mut Post, cx| post.shares.add(1, cx))?;
+    /// assert_eq!(doc.skipped::<OldPost>()?.len(), 1);
+    /// assert_eq!(doc.view(|post: &OldPost| post.likes.get())?, 2);
+    /// # Ok::<(), crdt::typed::TypeError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// See [`TypeError`].
+    pub fn skipped<T: DocType>(&self) -> Result<Vec<Skipped>, TypeError> {
+        let (decoder, state) = self.take_view::<T>()?;
+        let skipped = decoder.skipped().to_vec();
+        self.keep_view(View { decoder, state });
+        Ok(skipped)
+    }
+
     /// Takes the state out of the cache, or starts a new one, and applies the entries that it lacks.
-    fn take_state<T: DocType>(&self) -> Result<Box<T::State>, TypeError> {
+    fn take_view<T: DocType>(&self) -> Result<(Decoder, Box<T::State>), TypeError> {
         let wanted = T::document_type();
-        if let Some(found) = self.type_name().filter(|found| *found != wanted) {
-            return Err(TypeError::OtherType { found: found.to_owned(), wanted });
-        }
         let cached = self.view.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let cached = cached.and_then(|view| Some((view.version, view.state.downcast().ok()?)));
-        let (version, mut state) =
-            cached.unwrap_or_else(|| (VersionVector::new(), Box::new(T::State::empty())));
-        for (dot, entry) in self.log.entries_since(&version) {
-            let applied = match entry.form {
-                Form::Edit => state.apply_edit(&entry.payload),
-                Form::Snapshot => state.join_snapshot(&entry.payload),
-            };
-            applied.map_err(|error| TypeError::Undecodable { author: dot.replica, error })?;
-        }
-        Ok(state)
+        let cached = cached.filter(|view| view.decoder.can_continue(&wanted, &self.log));
+        let (mut decoder, mut state) = match cached
+            .and_then(|view| Some((view.decoder, view.state.downcast().ok()?)))
+        {
+            Some(cached) => cached,
+            None => (Decoder::new(wanted, T::description(), self.type_name())?, Box::new(T::State::empty())),
+        };
+        decoder.catch_up(&mut *state, &self.log)?;
+        Ok((decoder, state))
     }
 
     fn keep_view(&self, view: View) {
@@ -197,10 +245,6 @@ impl TypedDoc {
     pub(crate) fn lineage(&mut self) -> &mut Lineage {
         &mut self.lineage
     }
-}
-
-fn is_valid_type_name(name: &str) -> bool {
-    (1..=MAX_TYPE_NAME_BYTES).contains(&name.len()) && !name.contains(char::is_control)
 }
 
 /// A clone has the same author as the original, so only one of the two may be edited.

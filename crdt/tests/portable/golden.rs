@@ -74,6 +74,47 @@ fn typed_documents() {
     assert_eq!(doc.view(PoLog::<LwwWrite<String>>::value).unwrap().as_deref(), Some("after"));
 }
 
+/// Typed documents of derived types, whose payloads have a header and frames.
+#[test]
+fn typed_documents_with_descriptions() {
+    use crdt::typed::TypedDoc;
+    #[derive(Crdt, Clone, Default, PartialEq, Debug)]
+    struct Book {
+        title: LwwRegister<String>,
+        events: OrMap<u8, Log<Event>>,
+        status: OneOf<Status>,
+    }
+    #[derive(Crdt, Clone, PartialEq, Debug)]
+    enum Status {
+        Draft,
+        Printed { copies: PnCounter },
+    }
+    #[derive(Encode, Decode, Clone, PartialEq, Debug)]
+    enum Event {
+        Read,
+        Quoted(String),
+    }
+    let read_back = |name, doc: &TypedDoc| {
+        let mut copy = TypedDoc::new(id(3));
+        let bytes = frozen(name, &doc.delta_since(&VersionVector::new()).to_bytes());
+        copy.apply(&Delta::from_bytes(&bytes).unwrap()).unwrap();
+        copy
+    };
+    let ([mut state, mut ops], now) = ([1, 2].map(|n| TypedDoc::new(id(n))), 1_790_000_000_000);
+    for text in ["x".repeat(30_000), "snapshot".into(), "after".into()] {
+        let edit = |book: &mut Book, cx: &mut _| {
+            book.title.set(text.clone(), cx);
+            book.events.update(1, cx, |events, cx| events.append(Event::Read, cx));
+            Status::printed(&mut book.status, cx).add(1, cx);
+        };
+        state.update(now, edit).unwrap();
+        ops.update_ops(now, |ops| ops.apply(crdt::oplog::LwwWrite(Event::Quoted(text)))).unwrap();
+    }
+    assert_eq!(read_back("typed-state-2.bin", &state).view(Book::clone), state.view(Book::clone));
+    let last = read_back("typed-ops-2.bin", &ops).view(PoLog::<crdt::oplog::LwwWrite<Event>>::value);
+    assert_eq!(last, Ok(Some(Event::Quoted("after".into()))));
+}
+
 /// One edit of one place, which ends what another wrote: the form that most differences have.
 #[test]
 fn one_edit() {

@@ -1,5 +1,8 @@
 //! Typed documents behave like the `Replica` or `PoLog` that they hold, whatever their snapshots replace.
 
+mod evolution;
+mod legacy;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crdt::counter::{BoundedCounter, GCounter, PnCounter};
@@ -308,26 +311,24 @@ fn type_names_are_frozen() {
 }
 
 #[test]
-fn an_older_app_cannot_destroy_what_it_cannot_decode() {
-    #[derive(Encode, Decode, Clone, PartialEq, Debug)]
-    #[crdt(name = "Colour")]
-    enum Old {
-        Red,
+fn an_edit_that_returns_an_error_writes_nothing() {
+    let [mut state, mut ops] = [0, 1].map(|n| TypedDoc::new(id(n)));
+    for (amount, expected, total, entries) in
+        [(-1, Err(-1), 0, 0), (5, Ok(5), 5, 1), (-7, Err(-2), 5, 1), (-2, Ok(3), 3, 2)]
+    {
+        let check = |balance: i64| if balance < 0 { Err(balance) } else { Ok(balance) };
+        let by_state = state.try_update(0, |balance: &mut PnCounter, cx| {
+            balance.add(amount, cx);
+            check(balance.get())
+        });
+        let by_ops = ops.try_update_ops(0, |balance| {
+            balance.apply(Add(amount));
+            check(balance.value())
+        });
+        assert_eq!((by_state, by_ops), (Ok(expected), Ok(expected)));
+        assert_eq!((state.view(PnCounter::get), ops.view(PoLog::<Add>::value)), (Ok(total), Ok(total)));
+        assert_eq!([&state, &ops].map(|doc| doc.version().total()), [entries; 2]);
     }
-    #[derive(Encode, Decode, Clone, PartialEq, Debug)]
-    enum Colour {
-        Red,
-        Green,
-    }
-    let [mut old, mut new] = [0, 1].map(|n| TypedDoc::new(id(n)));
-    old.update(0, |r: &mut LwwRegister<Old>, cx| r.set(Old::Red, cx)).unwrap();
-    pull(&mut new, &old);
-    assert_eq!(new.view(|r: &LwwRegister<Colour>| r.get().cloned()), Ok(Some(Colour::Red)));
-    new.update(1, |r: &mut LwwRegister<Colour>, cx| r.set(Colour::Green, cx)).unwrap();
-    pull(&mut old, &new);
-    let edited = old.update(2, |r: &mut LwwRegister<Old>, cx| r.set(Old::Red, cx));
-    assert!(matches!(edited, Err(TypeError::Undecodable { author, .. }) if author == id(1)));
-    assert_eq!(whole(&old), whole(&new));
 }
 
 #[test]
@@ -394,6 +395,37 @@ fn rights_belong_to_a_site_whichever_of_its_ids_spends_them() {
     pull(&mut other, &third);
     let left = other.view(|stock: &BoundedCounter| (stock.get(), sites.map(|site| stock.site_rights(site))));
     assert_eq!(left, Ok((1, [1, 0])));
+}
+
+#[test]
+fn rights_that_a_restored_site_spends_again_show_as_its_debt() {
+    let sites = [1_u128, 2].map(|n| ReplicaId::from_u128(n << 64));
+    let edit = |doc: &mut TypedDoc, site: usize, amount: i64| {
+        doc.set_site(sites[site]);
+        let change = |stock: &mut BoundedCounter<10>, cx: &mut Cx| match amount {
+            0.. => stock.add(amount.unsigned_abs(), cx),
+            _ => stock.take(amount.unsigned_abs(), cx).unwrap(),
+        };
+        doc.update(0, change).unwrap();
+        let read = |stock: &BoundedCounter<10>| {
+            (stock.get(), stock.overspent(), sites.map(|site| stock.site_debt(site)))
+        };
+        doc.view(read).unwrap()
+    };
+    let mut shop = TypedDoc::new(id(0));
+    edit(&mut shop, 0, 5);
+    let [mut restored, mut other] = [1, 2].map(|n| reloaded(&shop, id(n)));
+    assert_eq!([edit(&mut shop, 0, -4), edit(&mut restored, 0, -4)], [(11, 0, [0, 0]); 2]);
+    pull(&mut other, &shop);
+    pull(&mut other, &restored);
+    assert_eq!(edit(&mut other, 1, 1), (10, 2, [3, 0]));
+    assert_eq!(
+        edit(&mut other, 1, 6),
+        (14, 0, [3, 0]),
+        "the other site's rights hide the excess in the total"
+    );
+    pull(&mut restored, &other);
+    assert_eq!(edit(&mut restored, 0, 3), (17, 0, [0, 0]));
 }
 
 /// Each operation listed every past writer in its causal past.

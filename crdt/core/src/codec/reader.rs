@@ -5,6 +5,7 @@ use core::cmp::Ordering;
 
 use super::DecodeError;
 use super::compact::Previous;
+use super::frames::Layout;
 use crate::id::{Dot, ReplicaId};
 
 /// Who checks that no dot occurs twice in a value.
@@ -36,14 +37,17 @@ pub enum DuplicateCheck {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
-    bytes: &'a [u8],
-    at: usize,
-    table: &'a [ReplicaId],
+    pub(super) bytes: &'a [u8],
+    pub(super) at: usize,
+    pub(super) table: &'a [ReplicaId],
     /// How many replicas of the table were named; `usize::MAX` once one was named before its turn.
     pub(super) named: usize,
     depth: usize,
     pub(super) compact: Option<Box<Previous>>,
     duplicate_check: DuplicateCheck,
+    pub(super) layout: Layout,
+    /// Why the first frame that was skipped could not be decoded.
+    pub(super) skipped: Option<Box<DecodeError>>,
 }
 
 impl<'a> Reader<'a> {
@@ -58,6 +62,8 @@ impl<'a> Reader<'a> {
             depth: 0,
             compact: None,
             duplicate_check: DuplicateCheck::Each,
+            layout: Layout::Positional,
+            skipped: None,
         }
     }
 

@@ -2,8 +2,10 @@
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::mem::take;
 
 use super::Encode;
+use super::description::{Definition, DerivedKind, Description, MENTION, Member};
 
 /// Builds the name of a type, such as `OrMap<String, PnCounter>`. A typed document records it, so that its
 /// bytes are never decoded as another type.
@@ -34,6 +36,38 @@ pub struct TypeName {
     text: String,
     /// The structs whose fields have been listed. Listing them only once keeps recursive types finite.
     expanded: Vec<&'static str>,
+    /// Present if a description is being built, and not a name.
+    describing: Option<Describing>,
+}
+
+#[derive(Debug, Default)]
+struct Describing {
+    description: Description,
+    /// The Rust type and the name of each definition.
+    defined: Vec<(&'static str, &'static str)>,
+    /// The definitions that the text mentions.
+    mentions: Vec<usize>,
+}
+
+/// What a derive macro knows of a struct, an enum or a variant.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct Derived<'a> {
+    /// Tells apart types that have the same name, such as the instances of a generic struct.
+    pub rust_type: &'static str,
+    pub name: &'static str,
+    pub kind: DerivedKind,
+    pub is_legacy: bool,
+    pub members: &'a [DerivedMember],
+}
+
+/// A field or a variant.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct DerivedMember {
+    pub label: &'static str,
+    pub can_be_added: bool,
+    pub write_type_name: fn(&mut TypeName),
 }
 
 impl TypeName {
@@ -66,6 +100,39 @@ impl TypeName {
         }
     }
 
+    /// Describes the type whose name `write_type_name` writes.
+    pub(crate) fn describe(write_type_name: fn(&mut TypeName)) -> Description {
+        let mut name = TypeName { describing: Some(Describing::default()), ..TypeName::default() };
+        let members = &[DerivedMember { label: "", can_be_added: false, write_type_name }];
+        name.derived(&Derived {
+            rust_type: "",
+            name: "",
+            kind: DerivedKind::Value,
+            is_legacy: false,
+            members,
+        });
+        name.describing.unwrap_or_default().description
+    }
+
+    /// Writes the name of a derived type. That of an enum does not list its variants.
+    #[doc(hidden)]
+    pub fn derived(&mut self, derived: &Derived<'_>) {
+        match self.describing.take() {
+            Some(mut describing) => {
+                let index = describing.define(derived);
+                describing.mentions.push(index);
+                self.describing = Some(describing);
+                self.plain(derived.name);
+                self.text.push(MENTION);
+            }
+            None if derived.kind == DerivedKind::Enum => self.plain(derived.name),
+            None => {
+                let fields: Vec<_> = derived.members.iter().map(|field| field.write_type_name).collect();
+                self.structure(derived.name, &fields);
+            }
+        }
+    }
+
     /// Writes the identifier of `T`, without its module or its parameters.
     pub(super) fn identifier<T>(&mut self) {
         let path = core::any::type_name::<T>().split('<').next().unwrap_or_default();
@@ -84,5 +151,29 @@ impl TypeName {
             write(self);
         }
         self.text.push(close);
+    }
+}
+
+impl Describing {
+    /// Adds the definition of a type unless it is there already, and returns its index.
+    fn define(&mut self, &Derived { rust_type, name, kind, is_legacy, members }: &Derived<'_>) -> usize {
+        if let Some(index) = self.defined.iter().position(|defined| *defined == (rust_type, name)) {
+            return index;
+        }
+        let (index, outer_mentions) = (self.defined.len(), take(&mut self.mentions));
+        self.defined.push((rust_type, name));
+        self.description.definitions.push(Definition { name: name.into(), kind, members: Vec::new() });
+        self.description.is_legacy |= is_legacy;
+        let members = members.iter().map(|member| self.member(member)).collect();
+        self.description.definitions[index].members = members;
+        self.mentions = outer_mentions;
+        index
+    }
+
+    fn member(&mut self, &DerivedMember { label, can_be_added, write_type_name }: &DerivedMember) -> Member {
+        let mut name = TypeName { describing: Some(take(self)), ..TypeName::default() };
+        write_type_name(&mut name);
+        *self = name.describing.unwrap_or_default();
+        Member { label: label.into(), can_be_added, ty: name.text, mentions: take(&mut self.mentions) }
     }
 }

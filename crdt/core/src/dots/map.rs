@@ -305,8 +305,10 @@ impl<K: Encode + Ord, S: Encode> Encode for DotMap<K, S> {
     fn encode(&self, w: &mut Writer) {
         w.u64(self.entries.len() as u64);
         for (key, store) in self.entries.iter() {
-            w.key(key);
-            store.encode(w);
+            w.frame(|w| {
+                w.key(key);
+                store.encode(w);
+            });
         }
     }
 }
@@ -321,15 +323,15 @@ impl<K: Decode + Ord + Clone, S: DotStore> DotMap<K, S> {
         let n = r.count(1)?;
         let mut entries: Vec<(K, S)> = Vec::with_capacity(n.min(16));
         for _ in 0..n {
-            let key: K = r.key()?;
-            if entries.last().is_some_and(|(last, _)| *last >= key) {
-                return Err(r.invalid("keys must be sorted"));
-            }
-            let store = decode(&key, r)?;
-            if store.is_bottom() {
-                return Err(r.invalid("map entry is empty"));
-            }
-            entries.push((key, store));
+            let entry = r.skippable(|r| {
+                let key: K = r.key()?;
+                if entries.last().is_some_and(|(last, _)| *last >= key) {
+                    return Err(r.invalid("keys must be sorted"));
+                }
+                let store = decode(&key, r)?;
+                if store.is_bottom() { Err(r.invalid("map entry is empty")) } else { Ok((key, store)) }
+            })?;
+            entries.extend(entry);
         }
         let entries = SortedMap::from_sorted(entries);
         if r.duplicate_check() == DuplicateCheck::Part {

@@ -127,6 +127,11 @@ impl<O> CausalBuffer<O> {
         Ok(delivered)
     }
 
+    /// Counts an event and the earlier ones of its author as delivered, for a transport that orders them itself.
+    pub(crate) fn pass(&mut self, dot: Dot) {
+        self.seen.advance(dot.replica, dot.seq);
+    }
+
     /// Drops all waiting operations, as if they had never arrived.
     pub fn drop_waiting(&mut self) {
         self.waiting.clear();
@@ -164,16 +169,24 @@ impl<O: Encode> Encode for Tagged<O> {
         w.dot(self.dot);
         self.past.encode(w);
         self.stamp.encode(w);
-        self.op.encode(w);
+        w.frame(|w| self.op.encode(w));
     }
 }
 
 impl<O: Decode> Decode for Tagged<O> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let Tagged { dot, past, stamp, op } = Tagged::decode_skippable(r)?;
+        Ok(Tagged { dot, past, stamp, op: op.ok_or_else(|| r.invalid("unknown operation"))? })
+    }
+}
+
+impl<O: Decode> Tagged<Option<O>> {
+    /// Reads a tagged operation. In the framed form, an operation that cannot be decoded leaves only its tag.
+    pub(crate) fn decode_skippable(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (dot, past) = (r.dot()?, VersionVector::decode(r)?);
         if past.get(dot.replica) != dot.seq - 1 {
             return Err(r.invalid("an operation does not follow its author's previous event"));
         }
-        Ok(Tagged { dot, past, stamp: Hlc::decode(r)?, op: O::decode(r)? })
+        Ok(Tagged { dot, past, stamp: Hlc::decode(r)?, op: r.skippable(O::decode)? })
     }
 }

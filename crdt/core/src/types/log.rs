@@ -199,7 +199,7 @@ impl<T: Encode> Encode for Log<T> {
         for (dot, (stamp, entry)) in &self.entries {
             w.dot(*dot);
             stamp.encode(w);
-            entry.encode(w);
+            w.frame(|w| entry.encode(w));
         }
     }
 
@@ -217,7 +217,9 @@ impl<T: Decode> Decode for Log<T> {
                 return Err(r.invalid("entries must be sorted by event"));
             }
             let stamp = Hlc::decode(r)?;
-            log.put(dot, stamp, T::decode(r)?);
+            if let Some(entry) = r.skippable(T::decode)? {
+                log.put(dot, stamp, entry);
+            }
         }
         Ok(log)
     }

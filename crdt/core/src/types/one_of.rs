@@ -124,14 +124,17 @@ impl<E: Variants> OneOf<E> {
     ///
     /// A clear can remove the choice while a concurrent edit keeps some contents alive. In that case, this
     /// returns the first variant that is not empty.
+    ///
+    /// In a typed document, it also returns `None` while a variant is chosen that only a later version of the
+    /// enum has.
     pub fn get(&self) -> Option<&E> {
         self.variants.get(self.place(self.shown()?).ok()?)
     }
 
     /// Iterates over the concurrent choices, the winner first. Each item is the event that made the choice
-    /// and the index of the variant.
+    /// and the index of the variant. Choices of variants that only a later version of the enum has are left out.
     pub fn choices(&self) -> impl Iterator<Item = (Dot, usize)> {
-        self.chosen.candidates().map(|(dot, _, number)| (dot, *number as usize))
+        self.chosen.candidates().filter_map(|(dot, _, number)| Some((dot, Self::known(*number)?)))
     }
 
     /// Chooses a variant, unless it is already chosen, and returns it for editing. The functions that the
@@ -146,8 +149,15 @@ impl<E: Variants> OneOf<E> {
     }
 
     fn shown(&self) -> Option<usize> {
-        let chosen = self.chosen.get().map(|number| *number as usize);
-        chosen.or_else(|| self.variants.iter().find(|variant| !variant.is_bottom()).map(E::number))
+        match self.chosen.get() {
+            Some(number) => Self::known(*number),
+            None => self.variants.iter().find(|variant| !variant.is_bottom()).map(E::number),
+        }
+    }
+
+    /// The index of a variant, if this version of the enum has it.
+    fn known(number: u64) -> Option<usize> {
+        (number < E::COUNT as u64).then_some(number as usize)
     }
 
     fn place(&self, number: usize) -> Result<usize, usize> {
@@ -222,7 +232,7 @@ impl<E: Variants + Encode> Encode for OneOf<E> {
         self.chosen.encode(w);
         let full = || self.variants.iter().filter(|variant| !variant.is_bottom());
         w.u64(full().count() as u64);
-        full().for_each(|variant| variant.encode(w));
+        full().for_each(|variant| w.frame(|w| variant.encode(w)));
     }
 
     fn write_type_name(name: &mut TypeName) {
@@ -233,16 +243,22 @@ impl<E: Variants + Encode> Encode for OneOf<E> {
 impl<E: Variants + Decode> Decode for OneOf<E> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let chosen: LwwRegister<u64> = Decode::decode(r)?;
-        if chosen.candidates().any(|(_, _, number)| *number >= E::COUNT as u64) {
-            return Err(r.invalid("unknown variant"));
+        // An unknown choice is kept, so that it hides the other variants until a later choice replaces it.
+        if chosen.candidates().any(|(_, _, number)| Self::known(*number).is_none()) {
+            r.skip(r.invalid("unknown variant"))?;
         }
         let mut variants: Vec<E> = Vec::new();
         for _ in 0..r.count(2)? {
-            let variant: E = r.nested(E::decode)?;
-            if variant.is_bottom() || variants.last().is_some_and(|last| last.number() >= variant.number()) {
-                return Err(r.invalid("variants must be sorted and non-empty"));
-            }
-            variants.push(variant);
+            let variant = r.skippable(|r| {
+                let variant: E = r.nested(E::decode)?;
+                if variant.is_bottom()
+                    || variants.last().is_some_and(|last| last.number() >= variant.number())
+                {
+                    return Err(r.invalid("variants must be sorted and non-empty"));
+                }
+                Ok(variant)
+            })?;
+            variants.extend(variant);
         }
         let mut read = OneOf { chosen, variants };
         read.tidy();

@@ -4,16 +4,16 @@ use std::any::Any;
 use std::fmt;
 
 use crdt_core::causal::Tagged;
-use crdt_core::codec::{Decode, Encode, from_bytes, to_bytes};
+use crdt_core::codec::{Decode, Decoded, Encode};
 use crdt_core::dots::{Cx, DotStore};
 use crdt_core::oplog::{PoLog, PureOp};
-use crdt_core::replica::Change;
 use crdt_core::typed::{Batch, State};
 use crdt_core::{ReplicaId, Replicated};
 use crdt_sync::MAX_TRANSFER;
 
+use super::decoder::Decoder;
 use super::log::Form;
-use super::{DocType, TypeError, TypedDoc, View, is_valid_type_name};
+use super::{TypeError, TypedDoc, View, name};
 
 /// No snapshot is written for fewer bytes of edits than this.
 const MIN_EDIT_BYTES: usize = 16 << 10;
@@ -71,6 +71,7 @@ pub struct Prepared<'a, R> {
     doc: &'a mut TypedDoc,
     now_ms: u64,
     type_name: String,
+    decoder: Decoder,
     state: Box<dyn Any + Send>,
     /// `None` if the edit has changed nothing.
     entry: Option<(Form, Vec<u8>)>,
@@ -99,15 +100,21 @@ impl<R> Prepared<'_, R> {
 
     /// Adds the edit to the document, and returns the result of its closure.
     pub fn commit(self) -> R {
-        let Prepared { doc, now_ms, type_name, state, entry, result, .. } = self;
+        let Prepared { doc, now_ms, type_name, mut decoder, state, entry, result, .. } = self;
         if let Some((form, payload)) = entry {
             doc.log.append(doc.author, now_ms, &type_name, form, payload);
+            decoder.pass_own_entry(&doc.log);
         }
-        // Until the first entry the type is open, and one Rust type may stand for several type names.
-        if doc.type_name().is_some() {
-            doc.keep_view(View { version: doc.log.version().clone(), state });
-        }
+        doc.keep_view(View { decoder, state });
         result
+    }
+}
+
+impl<R, E> Prepared<'_, Result<R, E>> {
+    /// Commits the edit unless its closure has returned an error. Committing an empty one only keeps the cache.
+    #[doc(hidden)]
+    pub fn commit_if_ok(self) -> Result<R, E> {
+        if self.result.is_ok() || self.entry.is_none() { self.commit() } else { self.result }
     }
 }
 
@@ -129,6 +136,36 @@ impl TypedDoc {
         self.prepare(now_ms, edit).map(Prepared::commit)
     }
 
+    /// Like [`update`](Self::update), but `edit` can fail. If it returns an error, the document is unchanged.
+    ///
+    /// After a failed edit that had changed the value, the next call decodes the document again.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, counter::PnCounter, dots::Cx, typed::TypedDoc};
+    /// fn book(seats: &mut PnCounter, cx: &mut Cx) -> Result<(), &'static str> {
+    ///     seats.add(2, cx);
+    ///     if seats.get() > 3 { Err("the room is full") } else { Ok(()) }
+    /// }
+    /// let mut doc = TypedDoc::new(ReplicaId::from_u128(1));
+    /// assert_eq!(doc.try_update(0, book)?, Ok(()));
+    /// assert_eq!(doc.try_update(0, book)?, Err("the room is full"));
+    /// assert_eq!(doc.view(PnCounter::get)?, 2);
+    /// # Ok::<(), crdt::typed::TypeError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// See [`TypeError`]. The inner result is that of `edit`.
+    pub fn try_update<T, R, E>(
+        &mut self,
+        now_ms: u64,
+        edit: impl FnOnce(&mut T, &mut Cx) -> Result<R, E>,
+    ) -> Result<Result<R, E>, TypeError>
+    where
+        T: DotStore + Encode + Decode + Send + 'static,
+    {
+        self.prepare(now_ms, edit).map(Prepared::commit_if_ok)
+    }
+
     /// Runs an edit like [`update`](Self::update), and lets the caller decide whether to keep it.
     ///
     /// # Errors
@@ -141,17 +178,18 @@ impl TypedDoc {
     where
         T: DotStore + Encode + Decode + Send + 'static,
     {
-        let mut replica = self.take_state::<T>()?;
+        let (decoder, mut replica) = self.take_view::<T>()?;
         let author = self.site.map_or(self.author, |site| self.author.at_site(site));
         let (change, (result, spends_rights)) = replica.edit_in_order(author, now_ms, |value, cx| {
             cx.share_rights(self.site.is_some());
             (edit(value, cx), cx.has_spent_rights())
         });
-        let payload = (!change.events().is_empty()).then(|| change.to_bytes());
-        if let Some(payload) = &payload {
-            Change::<T>::from_bytes(payload).map_err(TypeError::Unencodable)?;
+        if spends_rights {
+            // Any entry may be one in which this site has spent its rights already.
+            decoder.require_entries(|_| true)?;
         }
-        Ok(Prepared { spends_rights, ..self.finish::<T, R>(now_ms, replica, payload, result)? })
+        let change = (!change.events().is_empty()).then_some(change);
+        Ok(Prepared { spends_rights, ..self.finish(now_ms, decoder, replica, change, result)? })
     }
 
     /// Edits an operation-based document, whose type is [`PoLog<O>`]. All operations of one call are delivered
@@ -170,6 +208,32 @@ impl TypedDoc {
         self.prepare_ops(now_ms, edit).map(Prepared::commit)
     }
 
+    /// Like [`try_update`](Self::try_update), for an operation-based document.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, oplog::{Add, PoLog}, typed::TypedDoc};
+    /// let mut doc = TypedDoc::new(ReplicaId::from_u128(1));
+    /// let withdrawn = doc.try_update_ops(0, |balance| {
+    ///     balance.apply(Add(-5));
+    ///     if balance.value() < 0 { Err("overdrawn") } else { Ok(()) }
+    /// })?;
+    /// assert_eq!((withdrawn, doc.view(PoLog::<Add>::value)?), (Err("overdrawn"), 0));
+    /// # Ok::<(), crdt::typed::TypeError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// See [`TypeError`]. The inner result is that of `edit`.
+    pub fn try_update_ops<O, R, E>(
+        &mut self,
+        now_ms: u64,
+        edit: impl FnOnce(&mut Ops<O>) -> Result<R, E>,
+    ) -> Result<Result<R, E>, TypeError>
+    where
+        O: PureOp + Encode + Decode + Send + 'static,
+    {
+        self.prepare_ops(now_ms, edit).map(Prepared::commit_if_ok)
+    }
+
     /// Runs an edit like [`update_ops`](Self::update_ops), and lets the caller decide whether to keep it.
     ///
     /// # Errors
@@ -182,38 +246,55 @@ impl TypedDoc {
     where
         O: PureOp + Encode + Decode + Send + 'static,
     {
-        let mut ops = Ops { log: *self.take_state::<PoLog<O>>()?, now_ms, applied: Vec::new() };
+        let (decoder, log) = self.take_view::<PoLog<O>>()?;
+        let mut ops = Ops { log: *log, now_ms, applied: Vec::new() };
         ops.log.set_author(self.author);
         let result = edit(&mut ops);
-        let payload = (!ops.applied.is_empty()).then(|| to_bytes(&Batch(ops.applied)));
-        if let Some(payload) = &payload {
-            from_bytes::<Batch<O>>(payload).map_err(TypeError::Unencodable)?;
-        }
-        self.finish::<PoLog<O>, R>(now_ms, Box::new(ops.log), payload, result)
+        let batch = (!ops.applied.is_empty()).then_some(Batch(ops.applied));
+        self.finish(now_ms, decoder, Box::new(ops.log), batch, result)
     }
 
-    /// Chooses the entry for an edit that has led to `state`: its payload, or a snapshot that includes it.
-    fn finish<T: DocType, R>(
+    fn finish<S: State, R>(
         &mut self,
         now_ms: u64,
-        state: Box<T::State>,
-        payload: Option<Vec<u8>>,
+        decoder: Decoder,
+        state: Box<S>,
+        edit: Option<S::Edit>,
         result: R,
     ) -> Result<Prepared<'_, R>, TypeError> {
-        let type_name = T::document_type();
-        if !is_valid_type_name(&type_name) {
+        let type_name = decoder.type_name();
+        if !name::is_valid(&type_name) {
             return Err(TypeError::InvalidName);
         }
-        let entry = payload.map(|payload| match self.snapshot_if_due(&*state) {
+        let entry = edit.map(|edit| self.entry_for(&decoder, &*state, &edit)).transpose()?;
+        Ok(Prepared { doc: self, now_ms, type_name, decoder, state, entry, spends_rights: false, result })
+    }
+
+    /// Chooses the entry for an edit that has led to `state`: the edit itself, or a snapshot that includes it.
+    fn entry_for<S: State>(
+        &mut self,
+        decoder: &Decoder,
+        state: &S,
+        edit: &S::Edit,
+    ) -> Result<(Form, Vec<u8>), TypeError> {
+        // The edit would use the same dots as an earlier one of its author that was skipped.
+        decoder.require_entries(|author| author == self.author)?;
+        let layout = decoder.layout_to_write();
+        let edit = S::encode_edit(edit, &layout);
+        S::decode_edit(&edit, &layout).and_then(Decoded::into_whole).map_err(TypeError::Unencodable)?;
+        let (form, body) = match self.snapshot_if_due(decoder, state) {
             Some(snapshot) => (Form::Snapshot, snapshot),
-            None => (Form::Edit, payload),
-        });
-        Ok(Prepared { doc: self, now_ms, type_name, state, entry, spends_rights: false, result })
+            None => (Form::Edit, edit),
+        };
+        Ok((form, [decoder.header(form), body].concat()))
     }
 
     /// A snapshot is due when the edits are as large as the snapshots before them. The log then stays within a
     /// small multiple of the state, and snapshots at most about double the traffic.
-    fn snapshot_if_due<S: State>(&mut self, state: &S) -> Option<Vec<u8>> {
+    fn snapshot_if_due<S: State>(&mut self, decoder: &Decoder, state: &S) -> Option<Vec<u8>> {
+        if !decoder.skipped().is_empty() {
+            return None; // it would destroy what was skipped
+        }
         let threshold = self.log.snapshot_bytes().max(MIN_EDIT_BYTES);
         let threshold = threshold + threshold / 512 * stagger(self.author);
         if self.log.edit_bytes() < threshold.max(self.retry_snapshot_at) {
@@ -221,8 +302,10 @@ impl TypedDoc {
         }
         // A snapshot destroys the edits that it replaces, so it is decoded once before it is trusted.
         let version_bytes = (self.log.version().len() * VERSION_BYTES_PER_WRITER).max(MIN_VERSION_BYTES);
-        let snapshot = Some(state.snapshot()).filter(|bytes| {
-            bytes.len() + version_bytes <= MAX_TRANSFER && S::empty().join_snapshot(bytes).is_ok()
+        let layout = decoder.layout_to_write();
+        let snapshot = Some(state.encode_snapshot(&layout)).filter(|bytes| {
+            decoder.header(Form::Snapshot).len() + bytes.len() + version_bytes <= MAX_TRANSFER
+                && S::decode_snapshot(bytes, &layout).and_then(Decoded::into_whole).is_ok()
         });
         self.retry_snapshot_at = if snapshot.is_some() { 0 } else { self.log.edit_bytes().saturating_mul(2) };
         snapshot

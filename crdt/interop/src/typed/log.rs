@@ -79,6 +79,11 @@ impl OpaqueLog {
         self.snapshot_bytes
     }
 
+    /// Whether the log has a snapshot that a reader at `since` lacks.
+    pub(super) fn has_snapshot_since(&self, since: &VersionVector) -> bool {
+        self.snapshots.iter().any(|(author, seq)| *seq > since.get(*author))
+    }
+
     /// Appends an entry that follows all others. The caller has checked that the type is that of the log.
     pub(super) fn append(
         &mut self,
@@ -235,7 +240,7 @@ impl Replicated for OpaqueLog {
         if !delta.is_known_to(&plan.reached) {
             return Err(ApplyError::Missing);
         }
-        if !novel.is_empty() && self.type_name.is_none() {
+        if !novel.is_empty() && plan.type_name.is_some() {
             self.type_name = plan.type_name;
         }
         for (dot, entry) in plan.order {

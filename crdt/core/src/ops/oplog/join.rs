@@ -35,6 +35,18 @@ impl<O: PureOp> PoLog<O> {
         tagged
     }
 
+    /// Delivers an operation whose dependencies have been delivered or skipped. `None` is one that is skipped.
+    pub(crate) fn deliver_in_order(&mut self, Tagged { dot, past, stamp, op }: Tagged<Option<O>>) {
+        if self.version().contains(dot) {
+            return;
+        }
+        self.buffer.pass(dot);
+        match op {
+            Some(op) => self.deliver(Tagged { dot, past, stamp, op }),
+            None => self.clock.observe(stamp),
+        }
+    }
+
     /// Whether some operations have lost their ids to [`compact`](Self::compact).
     pub(crate) fn is_compacted(&self) -> bool {
         !self.stable.is_empty()

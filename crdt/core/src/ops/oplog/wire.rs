@@ -9,7 +9,8 @@ use super::{
 };
 use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, Encode, Reader, TypeName, Writer, read_compact, seal_compact, unseal,
+    Decode, DecodeError, Decoded, Encode, Layout, Reader, TypeName, Writer, read_compact, read_in,
+    seal_compact, to_framed_bytes, unseal,
 };
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId};
@@ -122,26 +123,52 @@ impl<O: PureOp> PoLog<O> {
     where
         O: Decode,
     {
+        let log = Self::load_in(bytes, &Layout::Positional)?.value;
+        Ok(PoLog { author, buffer: CausalBuffer::after(log.version().clone(), limit), ..log })
+    }
+
+    /// Like [`save`](Self::save). The framed form has no header or checksum.
+    pub(crate) fn save_in(&self, layout: &Layout) -> Vec<u8>
+    where
+        O: Encode,
+    {
+        if *layout == Layout::Framed { to_framed_bytes(&State(self)) } else { self.save() }
+    }
+
+    /// Reads what [`save_in`](Self::save_in) wrote. The log has no author, and no room for waiting operations.
+    pub(crate) fn load_in(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self>, DecodeError>
+    where
+        O: Decode,
+    {
+        if *layout == Layout::Framed {
+            return read_in(bytes, layout, Self::decode_state);
+        }
         let (_, content) = unseal(MAGIC, FORMAT..=FORMAT, bytes)?;
-        read_compact(content, |r| {
-            let (version, clock) = <(VersionVector, Hlc)>::decode(r)?;
-            let mut stable = Vec::new();
-            while bool::decode(r)? {
-                stable.push(O::decode(r)?);
+        read_compact(content, layout, Self::decode_state).map(Decoded::whole)
+    }
+
+    fn decode_state(r: &mut Reader<'_>) -> Result<Self, DecodeError>
+    where
+        O: Decode,
+    {
+        let (version, clock) = <(VersionVector, Hlc)>::decode(r)?;
+        let mut stable = Vec::new();
+        while bool::decode(r)? {
+            stable.push(O::decode(r)?);
+        }
+        let mut ops: BTreeMap<Dot, (Hlc, O)> = BTreeMap::new();
+        for _ in 0..r.count(2)? {
+            let (dot, stamp) = <(Dot, Hlc)>::decode(r)?;
+            let Some(op) = r.skippable(O::decode)? else { continue };
+            if ops.last_key_value().is_some_and(|(last, _)| *last >= dot) {
+                return Err(r.invalid("operations must be sorted by event"));
             }
-            let mut ops: BTreeMap<Dot, (Hlc, O)> = BTreeMap::new();
-            for _ in 0..r.count(2)? {
-                let (dot, (stamp, op)) = <(Dot, (Hlc, O))>::decode(r)?;
-                if ops.last_key_value().is_some_and(|(last, _)| *last >= dot) {
-                    return Err(r.invalid("operations must be sorted by event"));
-                }
-                if !version.contains(dot) || stamp > clock {
-                    return Err(r.invalid("an operation is not covered by the log's version"));
-                }
-                ops.insert(dot, (stamp, op));
+            if !version.contains(dot) || stamp > clock {
+                return Err(r.invalid("an operation is not covered by the log's version"));
             }
-            Ok(PoLog { author, clock, buffer: CausalBuffer::after(version, limit), stable, ops })
-        })
+            ops.insert(dot, (stamp, op));
+        }
+        Ok(PoLog { author: ReplicaId::MIN, clock, buffer: CausalBuffer::after(version, 0), stable, ops })
     }
 }
 
@@ -162,7 +189,7 @@ impl<O: PureOp + Encode> Encode for State<'_, O> {
         for (dot, (stamp, op)) in ops {
             w.dot(*dot);
             stamp.encode(w);
-            op.encode(w);
+            w.frame(|w| op.encode(w));
         }
     }
 }

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, VersionVector};
 
 use super::{Entry, Form, OpaqueLog, wire};
+use crate::typed::name;
 
 /// The part of a delta that can be delivered now.
 pub(super) struct Plan {
+    /// The name of the type after these entries, if the delta has one.
     pub(super) type_name: Option<String>,
     /// The new entries whose dependencies are here or come earlier in this list.
     pub(super) order: Vec<(Dot, Entry)>,
@@ -19,11 +21,10 @@ pub(super) struct Plan {
 
 impl OpaqueLog {
     pub(super) fn plan(&self, delta: &Delta, latest_ms: u64) -> Result<Plan, ApplyError> {
-        let (type_name, mut entries) = wire::decode(delta)?;
-        if let (Some(ours), Some(theirs)) = (&self.type_name, &type_name)
-            && ours != theirs
-        {
-            return Err(ApplyError::OtherType { ours: ours.clone(), theirs: theirs.clone() });
+        let (mut type_name, mut entries) = wire::decode(delta)?;
+        if let (Some(ours), Some(theirs)) = (&self.type_name, &type_name) {
+            let other_type = || ApplyError::OtherType { ours: ours.clone(), theirs: theirs.clone() };
+            type_name = Some(name::merged(ours, theirs).ok_or_else(other_type)?.to_owned());
         }
         if delta.spans.iter().any(|span| span.after > self.version.get(span.replica)) {
             return Err(ApplyError::Missing);

@@ -4,7 +4,7 @@ use crdt_core::codec::{Decode, DecodeError, Encode, Reader};
 use crdt_core::{Delta, Dot, Hlc, ReplicaId, Span, VersionVector, delta};
 
 use super::{Entry, Form};
-use crate::typed::is_valid_type_name;
+use crate::typed::name;
 
 const FORMAT: u8 = 1;
 const EDIT: u8 = 0;
@@ -61,7 +61,7 @@ pub(super) fn decode(delta: &Delta) -> Result<Decoded, DecodeError> {
         found => return Err(DecodeError::Version { found: found.into(), known: FORMAT.into() }),
     }
     let type_name = has_type_name(&delta.spans).then(|| r.str()).transpose()?;
-    if type_name.is_some_and(|name| !is_valid_type_name(name)) {
+    if type_name.is_some_and(|type_name| !name::is_valid(type_name)) {
         return Err(r.invalid("the type name is empty, too long, or contains control characters"));
     }
     let mut entries = Vec::new();

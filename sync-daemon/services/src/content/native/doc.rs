@@ -100,7 +100,7 @@ fn check_ids(doc: &AnyDoc, deltas: &[Delta]) -> Result<(), ApplyError> {
         (AnyDoc::Doc(ours), Some(AnyDoc::Doc(theirs))) => ours.contradicts(&theirs),
         // Applying a document of another type fails with a more specific error.
         (AnyDoc::Typed(ours), Some(AnyDoc::Typed(theirs))) => {
-            ours.type_name() == theirs.type_name() && ours.contradicts(&theirs)
+            ours.has_type_of(&theirs) && ours.contradicts(&theirs)
         }
         _ => false,
     };
