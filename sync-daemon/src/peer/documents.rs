@@ -7,7 +7,7 @@ use crdt::doc::{AnyDoc, Patch, Rescue, Tx};
 use crdt::dots::{Cx, DotStore};
 use crdt::oplog::PureOp;
 use crdt::sync::{DocId, Interest, Kind};
-use crdt::typed::{DocType, Ops};
+use crdt::typed::{DocType, Ops, Skipped};
 use crdt::{Applied, Delta, Doc, ReplicaId, VersionVector};
 
 use super::Peer;
@@ -165,6 +165,43 @@ impl Peer {
         self.documents().update(doc, edit).await
     }
 
+    /// Like [`update`](Self::update), but `edit` can fail. If it returns an error, nothing is kept, stored or sent.
+    ///
+    /// The outer result reports the errors of the peer, and the inner one holds the result of `edit`.
+    ///
+    /// ```
+    /// use crdt::counter::BoundedCounter;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// let (peer, stock) = (Peer::start(PeerConfig::new("shop")).await?, "stock/tea".parse()?);
+    /// peer.update(&stock, |boxes: &mut BoundedCounter, cx| boxes.add(3, cx)).await?;
+    /// let order = peer.try_update(&stock, |boxes: &mut BoundedCounter, cx| {
+    ///     boxes.take(2, cx)?;
+    ///     boxes.take(2, cx)
+    /// });
+    /// assert!(order.await?.is_err());
+    /// assert_eq!(peer.view(&stock, |boxes: &BoundedCounter| boxes.get()).await?, Some(3));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`update`](Self::update).
+    pub async fn try_update<T, R, E>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut T, &mut Cx) -> Result<R, E> + Send + 'static,
+    ) -> Result<Result<Written<R>, E>, PeerError>
+    where
+        T: DotStore + Encode + Decode + Send + 'static,
+        R: Send + 'static,
+        E: Send + 'static,
+    {
+        self.documents().try_update(doc, edit).await
+    }
+
     /// Like [`update`](Self::update), for an operation-based document. Its type is
     /// [`PoLog<O>`](crdt::oplog::PoLog).
     ///
@@ -194,6 +231,39 @@ impl Peer {
         R: Send + 'static,
     {
         self.documents().update_ops(doc, edit).await
+    }
+
+    /// Like [`try_update`](Self::try_update), for an operation-based document.
+    ///
+    /// ```
+    /// use crdt::oplog::Add;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// let (peer, account) = (Peer::start(PeerConfig::new("app")).await?, "accounts/a".parse()?);
+    /// let withdrawal = peer.try_update_ops(&account, |balance| {
+    ///     balance.apply(Add(-5));
+    ///     if balance.value() < 0 { Err("overdrawn") } else { Ok(()) }
+    /// });
+    /// assert_eq!(withdrawal.await?.err(), Some("overdrawn"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`update_ops`](Self::update_ops).
+    pub async fn try_update_ops<O, R, E>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut Ops<O>) -> Result<R, E> + Send + 'static,
+    ) -> Result<Result<Written<R>, E>, PeerError>
+    where
+        O: PureOp + Encode + Decode + Send + 'static,
+        R: Send + 'static,
+        E: Send + 'static,
+    {
+        self.documents().try_update_ops(doc, edit).await
     }
 
     /// Calls `read` with a document, and returns its result. Returns `None` if this peer does not have the
@@ -233,6 +303,28 @@ impl Peer {
         read: impl FnOnce(&T) -> R + Send + 'static,
     ) -> Result<Option<R>, PeerError> {
         self.documents().view(doc, read).await
+    }
+
+    /// Lists the entries of a typed document that the type `T` cannot decode, or only in part. Usually a later
+    /// version of the app has written them. The list is empty if this peer does not have the document.
+    ///
+    /// ```
+    /// use crdt::counter::PnCounter;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// let (peer, likes) = (Peer::start(PeerConfig::new("app")).await?, "likes/a".parse()?);
+    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?;
+    /// assert!(peer.skipped::<PnCounter>(&likes).await?.is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As for [`view`](Self::view).
+    pub async fn skipped<T: DocType>(&self, doc: &DocId) -> Result<Vec<Skipped>, PeerError> {
+        self.documents().skipped::<T>(doc).await
     }
 
     /// Follows a typed document. The [`Observer`] yields what `read` makes of its value: first of the current

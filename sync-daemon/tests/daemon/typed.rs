@@ -216,7 +216,7 @@ async fn every_family_survives_a_partition_and_a_killed_daemon() {
             assert_eq!(serde_json::from_str::<serde_json::Value>(&body).ok(), Some(value), "{name}: {body}");
         }
         let (status, body) = http::get(&address, "/v1/doc/recipe", PATIENCE).await.unwrap();
-        assert!(status == 406 && body.contains("Recipe(LwwRegister<String>"), "{status}: {body}");
+        assert!(status == 406 && body.contains("Recipe(..)"), "{status}: {body}");
     }
 }
 
@@ -288,6 +288,59 @@ async fn a_document_of_another_type_or_kind_is_refused_by_name() {
     }
     assert_eq!(app.view(&id("note"), EwFlag::is_enabled).await.unwrap(), Some(true));
     assert_eq!(hub.view(&id("likes"), PnCounter::get).await.unwrap(), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_update_that_fails_writes_nothing() {
+    let (dir, stock, account) = (tempfile::tempdir().unwrap(), id("stock"), id("account"));
+    let shop = app(free_address(), Some(dir.path().into())).await;
+    let added = shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(3, cx)).await.unwrap();
+    let order = |amounts: [u64; 2]| {
+        move |stock: &mut BoundedCounter, cx: &mut Cx| amounts.into_iter().try_for_each(|n| stock.take(n, cx))
+    };
+    assert_eq!(shop.try_update(&stock, order([2, 2])).await.unwrap().unwrap_err().have, 1);
+    assert_eq!(shop.version(&stock).await.unwrap(), added.version);
+    shop.try_update(&stock, order([2, 1])).await.unwrap().unwrap();
+    assert_eq!(shop.view(&stock, |stock: &BoundedCounter| stock.get()).await.unwrap(), Some(0));
+
+    let withdrawal = shop.try_update_ops(&account, |balance| {
+        balance.apply(Add(-5));
+        Err::<(), _>(balance.value())
+    });
+    assert_eq!(withdrawal.await.unwrap().err(), Some(-5));
+    assert_eq!(shop.view(&account, PoLog::<Add>::value).await.unwrap(), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_releases_that_create_a_document_offline_share_it() {
+    #[derive(Crdt, Clone, Default, PartialEq, Debug)]
+    #[crdt(name = "Recipe")]
+    struct NewRecipe {
+        photo: LwwRegister<String>,
+        cooks: AwSet<u64>,
+        verdict: OneOf<Verdict>,
+        views: PnCounter,
+    }
+    let (hub, soup) = (Peer::start(daemon("hub", &[])).await.unwrap(), id("soup"));
+    let (link, linked) = watch::channel(false);
+    let to = [cable(hub.local_addr().unwrap(), linked).await];
+    let start = || Peer::start(PeerConfig { interest: Interest::everything(), ..client(&to) });
+    let (old, new) = (start().await.unwrap(), start().await.unwrap());
+    let by_old = old.update(&soup, |recipe: &mut Recipe, cx| recipe.cooks.insert(1, cx)).await.unwrap();
+    let edit = |recipe: &mut NewRecipe, cx: &mut Cx| {
+        recipe.cooks.insert(2, cx);
+        recipe.views.add(7, cx);
+    };
+    let by_new = new.update(&soup, edit).await.unwrap();
+    link.send_replace(true);
+    within("the new app's edit", old.wait_covers(&soup, &by_new.version)).await.unwrap();
+    within("the old app's edit", new.wait_covers(&soup, &by_old.version)).await.unwrap();
+
+    assert_eq!(old.view(&soup, |recipe: &Recipe| recipe.cooks.len()).await.unwrap(), Some(2));
+    let seen = new.view(&soup, |recipe: &NewRecipe| (recipe.cooks.len(), recipe.views.get())).await;
+    assert_eq!(seen.unwrap(), Some((2, 7)));
+    assert_eq!(old.skipped::<Recipe>(&soup).await.unwrap().len(), 1);
+    assert!(new.skipped::<NewRecipe>(&soup).await.unwrap().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

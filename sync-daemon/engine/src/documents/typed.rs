@@ -1,5 +1,6 @@
 //! The methods of [`Documents`] for typed documents, which hold any built-in or derived CRDT.
 
+use std::convert::Infallible;
 use std::fmt;
 
 use crdt::codec::{Decode, Encode};
@@ -7,7 +8,7 @@ use crdt::doc::AnyDoc;
 use crdt::dots::{Cx, DotStore};
 use crdt::oplog::PureOp;
 use crdt::sync::{DocId, Document, Kind, OpenError};
-use crdt::typed::{DocType, Ops, TypedDoc};
+use crdt::typed::{DocType, Ops, Skipped, TypeError, TypedDoc};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform;
@@ -37,13 +38,31 @@ impl Documents {
         T: DotStore + Encode + Decode + Send + 'static,
         R: Send + 'static,
     {
+        let Ok(written) = self.try_update(doc, |value, cx| Ok::<R, Infallible>(edit(value, cx))).await?;
+        Ok(written)
+    }
+
+    /// Like [`update`](Self::update), but `edit` can fail. If it returns an error, nothing is kept, stored or sent.
+    ///
+    /// # Errors
+    /// As for [`update`](Self::update). The inner result is that of `edit`.
+    pub async fn try_update<T, R, E>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut T, &mut Cx) -> Result<R, E> + Send + 'static,
+    ) -> Result<Result<Written<R>, E>, PeerError>
+    where
+        T: DotStore + Encode + Decode + Send + 'static,
+        R: Send + 'static,
+        E: Send + 'static,
+    {
         let (store, is_shared) = (self.store().storage().ok(), self.store().shared().is_some());
         // All members of a fleet spend the same rights. Other edits go ahead during an outage.
         let is_current = self.try_refresh(doc).await;
         let update = move |doc: &mut TypedDoc, now| {
             let prepared = doc.prepare(now, edit)?;
-            let Some(store) = store.filter(|_| prepared.spends_rights()) else {
-                return Ok((prepared.commit(), Publish::AtOnce));
+            let Some(store) = store.filter(|_| prepared.spends_rights() && prepared.result().is_ok()) else {
+                return Ok((prepared.commit_if_ok(), Publish::AtOnce));
             };
             match store.failure() {
                 Some(reason) => Err(PeerError::Store(reason)),
@@ -72,14 +91,32 @@ impl Documents {
         O: PureOp + Encode + Decode + Send + 'static,
         R: Send + 'static,
     {
-        self.edit_typed(doc, |doc, now| Ok((doc.update_ops(now, edit)?, Publish::AtOnce))).await
+        let Ok(written) = self.try_update_ops(doc, |ops| Ok::<R, Infallible>(edit(ops))).await?;
+        Ok(written)
     }
 
-    async fn edit_typed<R: Send + 'static>(
+    /// Like [`try_update`](Self::try_update), for an operation-based document.
+    ///
+    /// # Errors
+    /// As for [`update_ops`](Self::update_ops). The inner result is that of `edit`.
+    pub async fn try_update_ops<O, R, E>(
         &self,
         doc: &DocId,
-        edit: impl FnOnce(&mut TypedDoc, u64) -> Result<(R, Publish), PeerError> + Send + 'static,
-    ) -> Result<Written<R>, PeerError> {
+        edit: impl FnOnce(&mut Ops<O>) -> Result<R, E> + Send + 'static,
+    ) -> Result<Result<Written<R>, E>, PeerError>
+    where
+        O: PureOp + Encode + Decode + Send + 'static,
+        R: Send + 'static,
+        E: Send + 'static,
+    {
+        self.edit_typed(doc, |doc, now| Ok((doc.try_update_ops(now, edit)?, Publish::AtOnce))).await
+    }
+
+    async fn edit_typed<R: Send + 'static, E: Send + 'static>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut TypedDoc, u64) -> Result<(Result<R, E>, Publish), PeerError> + Send + 'static,
+    ) -> Result<Result<Written<R>, E>, PeerError> {
         let (id, site, (answer, written)) = (doc.clone(), self.site(), oneshot::channel());
         let edit = move |doc: &mut AnyDoc| {
             let before = doc.version().clone();
@@ -88,9 +125,10 @@ impl Documents {
                 edit(doc, platform::wall_clock_ms())
             });
             match edited {
-                Ok((value, publish)) => {
-                    (Ok(Written { value, version: doc.version_with_heads(&before) }), publish)
-                }
+                Ok((result, publish)) => (
+                    Ok(result.map(|value| Written { value, version: doc.version_with_heads(&before) })),
+                    publish,
+                ),
                 Err(error) => (Err(error), Publish::AtOnce),
             }
         };
@@ -109,12 +147,29 @@ impl Documents {
         doc: &DocId,
         read: impl FnOnce(&T) -> R + Send + 'static,
     ) -> Result<Option<R>, PeerError> {
-        let view = |doc: &AnyDoc| match doc.as_typed() {
+        self.read_typed(doc, |doc| doc.view(read)).await
+    }
+
+    /// Lists the entries of a typed document that the type `T` cannot decode, or only in part; see
+    /// [`TypedDoc::skipped`]. The list is empty if this peer does not have the document.
+    ///
+    /// # Errors
+    /// As for [`view`](Self::view).
+    pub async fn skipped<T: DocType>(&self, doc: &DocId) -> Result<Vec<Skipped>, PeerError> {
+        Ok(self.read_typed(doc, TypedDoc::skipped::<T>).await?.unwrap_or_default())
+    }
+
+    async fn read_typed<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        read: impl FnOnce(&TypedDoc) -> Result<R, TypeError> + Send + 'static,
+    ) -> Result<Option<R>, PeerError> {
+        let read = |doc: &AnyDoc| match doc.as_typed() {
             _ if doc.version().is_empty() || doc.kind() == Kind::DELETED => Ok(None),
-            Some(doc) => Ok(Some(doc.view(read)?)),
+            Some(doc) => Ok(Some(read(doc)?)),
             None => Err(OpenError::OtherKind(doc.kind()).into()),
         };
-        self.read_any(doc, view).await?.unwrap_or(Ok(None))
+        self.read_any(doc, read).await?.unwrap_or(Ok(None))
     }
 
     /// Like [`read`](Self::read), for a document of any kind.
