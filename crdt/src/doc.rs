@@ -38,7 +38,7 @@ pub use crdt_doc::{
     Expand, ExtremeMut, FlagMut, HistoryError, ListMut, Loaded, LogMut, MapMut, MarkedRange, OpenTransaction,
     Origin, Past, Patch, PatchError, Rebase, RebasedChange, RebasedEdit, Ref, Rescue, Rescued, RescuedEdit,
     RichTextError, Rule, Scalar, Segment, SetMut, Spans, Subscription, TextMut, TextSpan, TreeMut, TreePatch,
-    TreeView, Tx, UndoManager, UndoOptions, Value, diff_text, patches_to_delta_utf16, schema,
+    TreeView, Tx, UndoManager, UndoOptions, Value, diff_text, is_derived_id, patches_to_delta_utf16, schema,
 };
 #[cfg(feature = "serde")]
 #[doc(inline)]

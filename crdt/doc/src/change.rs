@@ -200,9 +200,10 @@ pub struct Change {
 /// | adding and removing an existing member | the member; null | adding |
 /// | adding to a counter, and removing it | the sum; null | adding |
 /// | enabling and disabling a [`dw_flag`](crate::MapMut::dw_flag) | true; false | [disabling](Rule::RemovalWins) |
+/// | writes of different types under one name, concurrent or not | the values | [the first type](Rule::OtherType) |
 /// | adding and removing a member of an [`rw_set`](crate::MapMut::rw_set) | the member; null | removing |
 ///
-/// Max registers, min registers and logs never conflict.
+/// Max registers, min registers and logs never conflict, and neither does [initial content](crate::Doc::initialize).
 ///
 /// The losing values are kept until the next write to the same value (for a counter, the next by the same
 /// author), so an app can show them. All replicas report the same conflicts, whatever the order of their
@@ -262,6 +263,12 @@ pub enum Rule {
     /// Remove wins: a removal overrides a concurrent addition in a remove-wins set or disable-wins flag, or a
     /// concurrent edit inside a tree node, a list element or the value of a deleted or replaced key.
     RemovalWins,
+    /// Values of different types have one name, and the one that comes first in the order of
+    /// [`Doc::value`](crate::Doc::value) hides the others. Writing or removing the key resolves this.
+    OtherType,
+    /// Concurrent [resets](crate::CounterMut::reset) of a counter had seen different additions, and each has
+    /// subtracted what it had seen. The winner is the counter's value, and the losers are the subtractions.
+    ResetTwice,
 }
 
 impl Conflict {
@@ -292,6 +299,8 @@ impl fmt::Display for Conflict {
             Rule::Circle => " (it would form a cycle)",
             Rule::EditStays => " (an edit stays)",
             Rule::RemovalWins => " (a removal wins)",
+            Rule::OtherType => " (another type)",
+            Rule::ResetTwice => " (reset twice)",
         })
     }
 }

@@ -3,7 +3,8 @@
 //!
 //! This file covers registers, moves, and edits that survive a concurrent removal. `conflicts/marks.rs`
 //! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
-//! and `conflicts/deleted_key.rs` covers deleted and replaced keys. `conflicts/contested.rs` finds
+//! and `conflicts/deleted_key.rs` covers deleted and replaced keys. `conflicts/other_type.rs` covers values that
+//! another type hides, and `conflicts/resets.rs` counters that were reset twice. `conflicts/contested.rs` finds
 //! those of one change.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
@@ -15,8 +16,10 @@
 pub(crate) mod contested;
 mod deleted_key;
 mod marks;
+mod other_type;
 mod removed_parent;
 mod removers;
+mod resets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -27,9 +30,10 @@ use crdt_core::flag::DwFlag;
 use crdt_core::register::LwwRegister;
 use crdt_core::tree::Parent;
 use crdt_core::util::sort::LeanSort;
-use crdt_core::{Dot, Hlc, Span};
+use crdt_core::{Dot, Hlc, ReplicaId, Span};
 
 use crate::change::{Candidate, Conflict, Rule};
+use crate::derived::Purpose;
 use crate::recorder::{Moved, Recorder};
 use crate::state::State;
 use crate::state::container::Container;
@@ -38,7 +42,7 @@ use crate::state::marks::{MarkChanges, Placed};
 use crate::state::path::{ContainerType, Path};
 use crate::state::tree::TreeState;
 use crate::text::Text;
-use crate::value::{Scalar, id_of};
+use crate::value::{Scalar, Value, id_of};
 use removers::Removers;
 
 /// Finds the conflicts in a state.
@@ -67,6 +71,7 @@ impl ConflictFinder<'_> {
         found.extend(self.removal_conflicts(&contested_dots(self.state.removals())).0);
         found.extend(self.removed_element_conflicts());
         found.extend(self.deleted_key_conflicts());
+        found.extend(self.type_conflicts());
         sort_by_path(&mut found);
         found
     }
@@ -92,6 +97,7 @@ impl ConflictFinder<'_> {
         conflicts.extend(of_removals);
         conflicts.extend(self.new_removed_parent_conflicts(recorder));
         conflicts.extend(self.new_deleted_key_conflicts(recorder));
+        conflicts.extend(self.new_type_conflicts(recorder));
         sort_by_path(&mut conflicts);
         (conflicts, unsettled)
     }
@@ -138,6 +144,9 @@ impl ConflictFinder<'_> {
                 .last_writer_conflict(path, None, candidates(register, Scalar::clone))
                 .into_iter()
                 .collect(),
+            Container::Counter(counter) => {
+                self.reset_conflict(path, counter, new_events).into_iter().collect()
+            }
             Container::DwFlag(flag) => self
                 .remove_wins_conflict(path, &flag.0, [true, false].map(Scalar::from), new_events)
                 .into_iter()
@@ -242,7 +251,8 @@ impl ConflictFinder<'_> {
         item: Option<Dot>,
         mut all: impl Iterator<Item = Candidate>,
     ) -> Option<Conflict> {
-        let (winner, losers) = (all.next()?, all.collect::<Vec<_>>());
+        let winner = all.next()?;
+        let losers: Vec<Candidate> = all.filter(|loser| !is_initial(loser.author)).collect();
         if losers.is_empty() {
             return None;
         }
@@ -416,6 +426,19 @@ fn moved(dot: Dot, stamp: Hlc, parent: Parent) -> Candidate {
         Parent::Node(node) => Scalar::from(id_of(node)),
     };
     Candidate { value, author: dot.replica, stamp: Some(stamp) }
+}
+
+/// Whether a replica is the author of initial content, which is meant to lose against every edit.
+fn is_initial(author: ReplicaId) -> bool {
+    Purpose::of(author) == Some(Purpose::Initial)
+}
+
+/// A value as a candidate shows it. A map or list becomes a string of JSON.
+fn as_scalar(value: Value) -> Scalar {
+    match value {
+        Value::Scalar(scalar) => scalar,
+        container => container.to_string().into(),
+    }
 }
 
 /// All dots that more than one event has removed. Scans the removal log.

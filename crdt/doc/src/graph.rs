@@ -183,6 +183,12 @@ impl EventGraph {
         EventGraph { version, heads, stored: Some(stored), horizon, ..EventGraph::new() }
     }
 
+    /// A graph that knows only the last events of a version, for writing events that depend on exactly those.
+    pub(crate) fn after(version: VersionVector) -> Self {
+        let heads = version.iter().map(|(replica, seq)| Dot::new(replica, seq)).collect();
+        EventGraph { version, heads, ..EventGraph::new() }
+    }
+
     /// The garbage collection horizon: the version up to which the parents of events have been dropped.
     ///
     /// ```

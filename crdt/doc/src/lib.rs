@@ -5,7 +5,7 @@
 // The modules, from the bottom up. Each imports only those before it.
 //
 // hex, pointer, value, convert             plain values, and their serde and JSON forms
-// compress, graph, text                    compression, the event graph and the sequence CRDT
+// compress, derived, graph, text           compression, derived ids, the event graph and the sequence CRDT
 // change, patch                            patches and conflicts, and applying patches to plain values
 // state                                    the replicated state: containers, lists, trees, marks and texts
 // encoding                                 the bytes of deltas, snapshots, files and incremental saves
@@ -29,6 +29,7 @@ mod change;
 mod compress;
 mod conflicts;
 mod convert;
+mod derived;
 mod encoding;
 pub mod graph;
 #[cfg(feature = "serde")]
@@ -71,6 +72,7 @@ pub use buffer::{BufferError, Delivery, DeltaBuffer};
 pub use change::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, TreePatch};
 #[cfg(feature = "serde")]
 pub use convert::{ValueError, ValueErrorKind};
+pub use derived::is_derived_id;
 pub use history::HistoryError;
 pub use observers::subscribers::Subscription;
 pub use patch::PatchError;

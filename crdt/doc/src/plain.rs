@@ -68,6 +68,8 @@ shown! {
         Rule::Circle => "circle",
         Rule::EditStays => "edit-stays",
         Rule::RemovalWins => "removal-wins",
+        Rule::OtherType => "other-type",
+        Rule::ResetTwice => "reset-twice",
     });
     [] Conflict: |conflict, out| fields!(
         out,

@@ -241,6 +241,11 @@ impl Recorder {
         self.inverses.take()
     }
 
+    /// Goes on recording inverses after [`take_inverses`](Self::take_inverses).
+    pub(crate) fn resume_inverses(&mut self, inverses: Inverses) {
+        self.inverses = Some(inverses);
+    }
+
     /// Records the state of the container at `path` before a join touches it. `containers` are the local and the
     /// incoming one, and `ended` are the dots that the incoming side has seen.
     pub(crate) fn before_join(

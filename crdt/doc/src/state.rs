@@ -19,9 +19,12 @@
 //! |---|---|
 //! | `lookup.rs`, `names.rs` | finds what is at a path, and the current names of keys |
 //! | `values.rs`, `pointers.rs` | reads it as plain data, and by JSON pointer |
+//! | `plain.rs` | finds the plain value from which a text, counter, flag or set continues |
+//! | `authorship.rs` | finds the events that wrote a value |
 //! | `write.rs` | turns a local edit into events |
 //! | `gc.rs` | collects garbage |
 
+pub(crate) mod authorship;
 mod children;
 pub(crate) mod container;
 pub(crate) mod gc;
@@ -31,6 +34,7 @@ mod lookup;
 pub(crate) mod marks;
 mod names;
 pub(crate) mod path;
+mod plain;
 pub(crate) mod pointers;
 pub(crate) mod texts;
 pub(crate) mod tree;
@@ -78,6 +82,11 @@ impl State {
             Texts::default(),
             Indexes::new(),
         )
+    }
+
+    /// A state without content, whose first edit depends on the last events of `parents`.
+    pub(crate) fn after(author: ReplicaId, parents: VersionVector) -> Self {
+        State { graph: EventGraph::after(parents), ..State::new(author) }
     }
 
     /// The state that consists of these parts of a file or snapshot.
@@ -179,6 +188,13 @@ impl State {
     pub(crate) fn open_root_text(&mut self, root: &str) -> OpenText<'_> {
         self.texts.select_root(root);
         self.open_selected_text()
+    }
+
+    /// Whether the text at a root has characters. It selects that text, so opening it next needs no search.
+    #[inline]
+    pub(crate) fn has_root_text(&mut self, root: &str) -> bool {
+        self.texts.select_root(root);
+        !self.texts.selected().is_empty()
     }
 
     #[inline]

@@ -1,12 +1,14 @@
 //! What undo records: the [`UndoLog`] of a document, whose steps consist of inverse edits.
 //!
 //! While a transaction runs, each edit records its inverse (`inverse.rs`, and `reformat.rs` for marks). Content that an
-//! undo restores gets new ids, so `ids.rs` maps the ids in older inverses to the current ones. `api/undo.rs` runs the
-//! inverses.
+//! undo restores gets new ids, so `ids.rs` maps the ids in older inverses to the current ones. `shared.rs` finds
+//! the records that a step has to leave alone, `conversions.rs` moves inverses between steps, and `api/undo.rs` runs them.
 
+mod conversions;
 pub(crate) mod ids;
 pub(crate) mod inverse;
 pub(crate) mod reformat;
+pub(crate) mod shared;
 
 use std::sync::Arc;
 
@@ -59,6 +61,10 @@ pub(crate) struct Step {
 impl Step {
     pub(crate) fn new(inverses: Inverses, now_ms: u64) -> Self {
         Step { inverses, first_ms: now_ms, last_ms: now_ms }
+    }
+
+    pub(crate) fn inverses(&self) -> &[Inverse] {
+        &self.inverses.all
     }
 
     /// The inverses in the order in which they must run.

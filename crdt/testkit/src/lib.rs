@@ -51,6 +51,7 @@
 //! | test a type in another language | `crdt-fuzz external`, in the `crdt-kit` crate |
 //! | see common bugs | `crdt-fuzz list`, in the `crdt-kit` crate |
 //! | read a failure report | [`reading`] |
+//! | check that documents keep what their users meant | `intent`, with the feature `json` |
 //! | simulate networks of sync nodes | [`sim`] |
 //!
 //! Every byte string is a valid [`Schedule`], with eight bytes per step. Seeds, fuzzers, property tests and
@@ -70,6 +71,8 @@ mod faces;
 mod frames;
 mod fugue;
 mod guide;
+#[cfg(feature = "json")]
+pub mod intent;
 mod kit;
 mod law;
 mod model;

@@ -150,8 +150,7 @@ fn a_deleted_key_returns_with_its_marks_and_cursors() {
     me.undo();
     assert_eq!(me.sync(&mut you), "01<bold:234>56789");
     assert_eq!(positions(&me.doc, &cursors), before);
-    // The other replica cannot tell which characters these were, and must not guess.
-    assert_eq!(you.doc.position(&cursors[6]), None);
+    assert_eq!(positions(&you.doc, &cursors), before);
 }
 
 /// The cursors of a comment on a range.

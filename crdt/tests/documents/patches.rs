@@ -214,11 +214,10 @@ fn a_tree_is_patched_before_the_lists_in_its_nodes() {
     assert_eq!(a.mirror.pointer("/t/1/data").unwrap().to_string(), "{}");
 }
 
-/// A text that hid a string of the same name was reported as an insertion into that string.
 #[test]
-fn a_text_that_hides_a_string_starts_empty() {
+fn a_text_that_hides_a_number_starts_empty() {
     let mut a = Mirrored::new(0);
-    a.edit(|tx| tx.put("title", "plain"));
+    a.edit(|tx| tx.put("title", 7));
     let patches = a.edit(|tx| tx.text("title").insert(0, "rich"));
     let insert = TextPatch::Insert { pos: Extent::default(), text: "rich".into() };
     let path = || "/title".to_owned();

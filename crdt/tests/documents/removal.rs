@@ -273,7 +273,7 @@ fn undo_restores_a_deleted_key_and_earlier_steps_still_apply() {
     a.transact(3_000, |tx| tx.delete("card"));
     b.transact(3_000, |tx| tx.map("card").put("due", 5));
     undo.undo(&mut a, 4_000);
-    assert_eq!(sync(&mut a, &mut b), edited);
+    assert_eq!(sync(&mut a, &mut b), edited.replace(r#""owner""#, r#""due":5,"owner""#));
     assert_eq!(a.position(&cursor), Some(("/card/body".into(), 3)));
     undo.undo(&mut a, 5_000);
     assert_eq!((a.get("/card/title"), a.to_delta("/card/body")), (Some("old".into()), rich));

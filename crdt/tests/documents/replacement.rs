@@ -130,7 +130,7 @@ fn both_replacements_of_a_list_element_remain_whole() {
 #[test]
 fn the_latest_put_value_wins_however_often_the_other_replica_wrote() {
     let bases: [fn(&mut Tx<'_>); 3] = [|_| (), |tx| tx.put("k", 1), |tx| tx.map("k").put("old", 1)];
-    let values = [json!({"a": 2, "l": [2]}), json!({"b": 3, "l": [3]}), json!([]), json!(7), json!("")];
+    let values = [json!({"a": 2, "l": [2]}), json!({"b": 3, "l": [3]}), json!([4]), json!(7), json!("")];
     for base in bases {
         for (earlier, later) in values.iter().flat_map(|one| values.iter().map(move |other| (one, other))) {
             let (mut b, mut a) = pair(base);
@@ -258,7 +258,7 @@ fn undo_restores_a_plain_value_that_has_won() {
 #[test]
 fn a_replacement_from_the_future_is_held_back() {
     let (mut a, mut b) = pair(|_| ());
-    a.transact(9_000, |tx| tx.put_value("/k", &json!({}))).unwrap();
+    a.transact(9_000, |tx| tx.put_value("/k", &json!({"a": 1}))).unwrap();
     assert!(matches!(b.apply_until(&a.delta_since(b.version()), 1_000), Err(ApplyError::Early(_))));
 }
 

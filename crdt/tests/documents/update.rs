@@ -347,3 +347,26 @@ fn a_skipped_collection_leaves_no_empty_one_behind() {
         assert_eq!(call.edit(&mut a, 3, PLAIN, |_: &mut Sparse| {}), 0);
     }
 }
+
+#[test]
+fn a_record_that_is_moved_keeps_the_keys_that_its_type_does_not_know() {
+    #[derive(Serialize, Deserialize)]
+    struct Card {
+        id: u32,
+        done: bool,
+    }
+    let mut a = doc(0);
+    let cards = json!([{"id": 1, "done": false, "due": "May"}, {"id": 2, "done": false, "due": "June"}]);
+    a.transact(1, |tx| tx.reconcile("", &json!({"todo": cards, "done": []}))).unwrap();
+    let finish = |columns: &mut BTreeMap<String, Vec<Card>>| {
+        let mut cards = columns.insert("todo".into(), vec![Card { id: 3, done: false }]).unwrap();
+        columns.insert("later".into(), cards.split_off(1));
+        columns.insert("done".into(), vec![Card { done: true, ..cards[0] }]);
+    };
+    a.transact(2, |tx| tx.update("", finish)).unwrap();
+    let done = json!([{"id": 1, "done": true, "due": "May"}]);
+    assert_eq!(
+        a.hydrate(""),
+        Ok(json!({"todo": [{"id": 3, "done": false}], "later": [cards[1]], "done": done}))
+    );
+}

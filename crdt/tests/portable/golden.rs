@@ -327,38 +327,14 @@ fn documents_with_later_types() {
 /// Empty containers, deleted keys that are used again, an undone deletion, and a deleted element.
 #[test]
 fn documents_with_deletions_and_empty_containers() {
-    let mut a = Doc::new(id(1));
-    a.transact(1_000, |tx| {
-        tx.create_map("map").create_list("list");
-        tx.create_map("empty");
-        tx.create_text("text");
-        tx.map("form").put("name", "Ada");
-        tx.text("note").insert(0, "old");
-        tx.list("todo").push_map().put("what", "milk");
-        tx.list("days").push("Monday");
-    });
-    let mut b = a.fork(id(2));
-    b.transact(2_000, |tx| tx.map("form").put("born", 1815));
-    a.transact(2_000, |tx| {
-        tx.delete("form");
-        tx.delete("note");
-        tx.text("note").insert(0, "new");
-        tx.list("todo").delete(0);
-    });
-    let mut undo = crdt::doc::UndoManager::new(&mut a, Default::default());
-    a.transact(3_000, |tx| tx.delete("days"));
-    undo.undo(&mut a, 4_000);
-    // Both replace one key, and a later plain value wins over the replacement of another.
-    a.transact(5_000, |tx| tx.put_value("pair", &(1, 2)).and(tx.put_value("plain", &[1]))).unwrap();
-    b.transact(6_000, |tx| tx.put_value("pair", &(3, 4)).and(tx.put_value("plain", &5))).unwrap();
-    a.apply(&b.delta_since(a.version())).unwrap();
-
+    // The files have empty containers, deleted keys and elements, a key that an undo has restored in a new generation,
+    // concurrent replacements, and a plain value that overrides one.
     let json =
         r#"{"days":["Monday"],"empty":{},"map":{"list":[]},"note":"new","pair":[3,4],"plain":5,"text":""}"#;
-    let loaded = Doc::load(&frozen("doc-6-deletions.bin", &a.save()), id(9)).unwrap();
-    let delta = frozen("delta-deletions.bin", &a.delta_since(&VersionVector::new()).to_bytes());
-    for doc in [loaded, taken_in(&delta)] {
-        assert_eq!((doc.to_string(), doc.save()), (json.into(), a.save()));
+    let (saved, delta) = (old("doc-6-deletions.bin"), old("delta-deletions.bin"));
+    for doc in [Doc::load(&saved, id(9)).unwrap(), taken_in(&delta)] {
+        assert_eq!((doc.to_string(), doc.save()), (json.into(), saved.clone()));
+        assert_eq!(doc.delta_since(&VersionVector::new()).to_bytes(), delta);
     }
 }
 

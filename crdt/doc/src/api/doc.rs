@@ -3,6 +3,7 @@
 //! Its methods are grouped by topic in the files of `doc/`. The work is done by the state, the observers, the history
 //! and the other modules that it calls.
 
+pub(crate) mod derived;
 mod exchange;
 mod gc;
 pub(crate) mod history;

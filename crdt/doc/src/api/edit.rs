@@ -12,23 +12,28 @@
 //! | `text.rs` | `TextMut` |
 //! | `marks.rs` | the rich-text methods of `TextMut` |
 //! | `existence.rs` | what `delete`, a replacement and the `create_` methods write |
+//! | `conversion.rs` | how a text, counter, flag or set continues from a plain value |
+//! | `reset.rs` | what resetting a counter writes |
+//! | `revert.rs` | what an undo writes in a container that others may have edited too |
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
 //! | `chain.rs` | the `into_` methods, which consume a handle |
 
 mod chain;
+mod conversion;
 mod existence;
 mod getters;
 mod list;
 mod map;
 mod marks;
+mod reset;
+mod revert;
 mod text;
 mod tree;
 
 use std::ops::{Deref, DerefMut};
 
-use crdt_core::context::CausalContext;
-use crdt_core::dots::{Changes, Cx, DotStore};
-use crdt_core::{Dot, Hlc, Span};
+use crdt_core::dots::Cx;
+use crdt_core::{Dot, Hlc};
 
 use super::doc::Doc;
 use crate::recorder::Recorder;
@@ -38,9 +43,10 @@ use crate::state::generation::has_deleted_keys;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::write::StateMut;
 use crate::text::Text;
-use crate::undo::inverse::Inverse;
+use crate::undo::inverse::{Inverse, Write};
 use crate::value::Scalar;
 
+pub(crate) use existence::Restored;
 pub use list::ListMut;
 pub(crate) use list::Spot;
 pub use map::{CounterMut, ExtremeMut, FlagMut, LogMut, MapMut, SetMut};
@@ -87,7 +93,9 @@ impl<'a> Tx<'a> {
     /// The text at a root.
     #[inline]
     pub fn text(&mut self, root: &str) -> TextMut<'_> {
-        if has_deleted_keys(self.0.0.doc.state().root()) {
+        let (state, _) = self.0.0.doc.editing();
+        // The key of an empty text may show a plain string.
+        if has_deleted_keys(state.root()) || !state.has_root_text(root) {
             return self.0.text(root);
         }
         // Directly to the text: every keystroke takes this path.
@@ -133,6 +141,20 @@ pub(crate) struct Place<'a> {
 impl<'a> Place<'a> {
     pub(crate) fn here(&mut self) -> Place<'_> {
         Place { doc: self.doc, stamp: self.stamp, path: self.path.clone() }
+    }
+
+    /// Another place in the same document. The names in `path` are taken as they are.
+    fn at(&mut self, path: Path) -> Place<'_> {
+        Place { doc: self.doc, stamp: self.stamp, path }
+    }
+
+    /// The place with the same name and another type.
+    fn beside(&mut self, ty: ContainerType) -> Place<'_> {
+        self.at(self.path.beside(ty))
+    }
+
+    fn is(&self, ty: ContainerType) -> bool {
+        self.path.keys().last().is_some_and(|key| key.ty == ty)
     }
 
     /// This place, for writes that lose against every concurrent one.
@@ -303,20 +325,22 @@ impl Place<'_> {
         if !self.path.is_register() {
             return self.put_extreme(value);
         }
-        self.undoable(|place| {
-            let before = match place.container() {
-                Some(Container::Register(register)) => register.get().cloned(),
-                _ => None,
-            };
-            Some(Inverse::Put { path: place.path.clone(), value: before })
-        });
         let now = self.stamp;
         // The zero timestamp marks a write that is not meant to win any conflict.
         if let Some(key) = self.path.keys().last().filter(|_| now != Hlc::ZERO) {
             self.stamp = key.name.generation().time_of_edit(now);
         }
+        let is_tracked = self.doc.recorder().is_some_and(Recorder::wants_inverses);
+        let old = is_tracked.then(|| self.container().and_then(Write::shown_by)).flatten();
         self.put_unrecorded(value);
         self.stamp = now;
+        self.undoable(|place| {
+            Some(Inverse::Overwrite {
+                path: place.path.clone(),
+                old,
+                new: Write::shown_by(place.container()?),
+            })
+        });
     }
 
     /// Writes a register that keeps concurrent values.
@@ -336,7 +360,7 @@ impl Place<'_> {
     }
 
     pub(crate) fn add(&mut self, n: i64) {
-        self.undoable(|place| Inverse::subtract(place.container(), &place.path, n));
+        self.undoable(|place| Some(Inverse::subtract(place.container(), &place.path, n)));
         self.mutate(|container, cx| {
             if let Container::Counter(counter) = container {
                 counter.add(n, cx);
@@ -346,11 +370,7 @@ impl Place<'_> {
 
     pub(crate) fn member(&mut self, member: Scalar, put_in: bool) {
         self.undoable(|place| {
-            let was_in = match place.container() {
-                Some(Container::Set(set)) => set.contains(&member),
-                Some(Container::RwSet(set)) => set.contains(&member),
-                _ => false,
-            };
+            let was_in = place.container().is_some_and(|set| set.has_member(&member));
             let (path, member) = (place.path.clone(), member.clone());
             (was_in != put_in).then_some(Inverse::Member { path, member, put_in: was_in })
         });
@@ -384,17 +404,6 @@ impl Place<'_> {
         });
     }
 
-    /// Whether another replica has removed this member of a remove-wins set or, for `None`, disabled this
-    /// disable-wins flag. Undo must not override that.
-    pub(crate) fn is_removed_by_others(&self, member: Option<&Scalar>) -> bool {
-        let removed = match (self.container(), member) {
-            (Some(Container::RwSet(set)), Some(member)) => set.0.get(member).map(|is_in| &is_in.0.1),
-            (Some(Container::DwFlag(flag)), None) => Some(&flag.0.1),
-            _ => None,
-        };
-        removed.is_some_and(|removed| removed.iter().any(|(dot, ())| dot.replica != self.state().author()))
-    }
-
     pub(crate) fn append(&mut self, entry: Scalar) {
         self.mutate(|container, cx| {
             if let Container::Log(log) = container {
@@ -416,23 +425,6 @@ impl Place<'_> {
     /// The inverse of whatever the next event writes here.
     fn retraction(&self) -> Inverse {
         Inverse::Retract { path: self.path.clone(), event: self.state().next_event(1) }
-    }
-
-    /// Removes the value that `event` wrote here, if it still exists.
-    pub(crate) fn retract(&mut self, event: Dot) {
-        let only = Span { replica: event.replica, after: event.seq - 1, to: event.seq };
-        let written = self.container().map(|container| container.part(&[only].into_iter().collect()));
-        let Some(written) = written.filter(|written| !written.is_bottom()) else { return };
-        self.undoable(|place| Inverse::rewrite(&written, &place.path));
-        if let (Some((recorder, state)), Container::Log(_)) = (self.doc.recording(), &written) {
-            recorder.log(&self.path, state.root(), core::iter::once(event));
-        }
-        self.mutate(|container, cx| {
-            let seen = [only].into_iter().collect();
-            container.join(&CausalContext::default(), &Container::Empty, &seen, &mut Changes::default());
-            cx.remove(event);
-            cx.event();
-        });
     }
 }
 

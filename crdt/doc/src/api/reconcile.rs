@@ -6,8 +6,11 @@
 //! |---|---|
 //! | `write.rs` | `put_value` and `reconcile`, and how they follow a path |
 //! | `update.rs`, `changes.rs` | `update`, and how it separates the user's changes from what reading has added |
+//! | `moved.rs` | how `update` recognizes a record in another list or under another key |
 //! | `pointer.rs` | `delete_value`, `move_element` and `hydrate`, and how to reach the map or list that holds a path |
 //! | `excerpt.rs`, `restore.rs` | a copy of a part of a document with its types and marks, and how it is written back |
+//! | `initial.rs` | `Doc::initialize` |
+//! | `empty.rs` | how `put_value` writes a value without content |
 //! | `shape.rs` | `Shape`, which names the texts, counters, flags, sets and list keys in a value |
 //! | `map.rs`, `list.rs`, `tree.rs` | the edits of each kind of container |
 //! | `matching.rs` | which new list element continues which old one |
@@ -19,9 +22,13 @@
 mod changes;
 mod diff;
 #[cfg(feature = "serde")]
+mod empty;
+#[cfg(feature = "serde")]
 mod excerpt;
 #[cfg(feature = "serde")]
 mod identity;
+#[cfg(feature = "serde")]
+mod initial;
 #[cfg(feature = "serde")]
 mod likeness;
 #[cfg(feature = "serde")]
@@ -30,6 +37,8 @@ mod list;
 mod map;
 #[cfg(feature = "serde")]
 mod matching;
+#[cfg(feature = "serde")]
+mod moved;
 #[cfg(feature = "serde")]
 mod pointer;
 #[cfg(feature = "serde")]

@@ -144,15 +144,15 @@
 //!   longer, leaves it as it is, also in copies, saved files and undo.
 //! - **Renaming a field in Rust** is free: `#[crdt(name = "title")]` keeps the name in the document. Another name in
 //!   the document is another place: read the old field where the new one is empty.
-//! - **The type of a field is part of its place.** `title: Register<String>` and `title: Text` are two places of one
-//!   name; neither is lost, and each version reads and writes its own. [`Doc::value`], patches and conflicts show
-//!   only one of them (`Doc::value` says which), so if you change the type of a field, change its name too. Type
-//!   parameters do not count: `List<Card>` and `List<Text>` are one list, in which each element has two places.
+//! - **A text, counter, flag or set continues from a plain value.** If `title: Register<String>` becomes
+//!   `title: Text`, the text shows the string, and its first edit replaces the register. Older versions then read
+//!   `None`.
+//! - **Any other type is another place** with the same name. Each version reads and writes its own, [`Doc::value`]
+//!   shows one of them, and [`Doc::conflicts`] lists the other. Type parameters do not count: `List<Card>` and
+//!   `List<Text>` are one list, in which each element has two places.
 //! - **A plain value of another type** is in the same place: a `Register<i64>` that holds a string reads as `None`,
 //!   and the next write replaces it. The same goes for an enum and a name that only newer versions know; sets and
 //!   [`Values`] leave out such members.
-//! - **Turning a plain field into a struct** (`owner: Register<String>` to `owner: Person`) follows the same rule:
-//!   another type, so another place.
 //!
 //! # Costs
 //!

@@ -8,24 +8,31 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Span};
 
 use super::doc::Doc;
-use super::edit::{ListMut, Place, Priority, Spot, TextMut, TreeMut, Tx};
+use super::edit::{ListMut, Place, Priority, Restored, Spot, TextMut, TreeMut, Tx};
 use crate::change::Origin;
 use crate::state::container::Container;
 use crate::state::marks::Style;
-use crate::state::path::Path;
+use crate::state::path::{ContainerType, Path};
 use crate::undo::ids::IdMap;
-use crate::undo::inverse::{Existence, Inverse};
+use crate::undo::inverse::{ElementContent, Inverse};
+use crate::undo::shared::{Direction, SharedRecords};
 use crate::undo::{Step, UndoLog, UndoOptions};
 use marks::reformat;
 
 /// Undoes and redoes what was edited here, never what others did.
 ///
-/// Undoing writes new events, which others see as ordinary edits. Deleted characters and elements return to
-/// their places, around what others have inserted among them. A register gets back the value it had before
-/// the undone edit, even if others have written it since (Stewen, Kleppmann, "Undo and redo support for
-/// replicated registers", 2024); if it had several values, one of them. A counter is moved back by what was
-/// added. Log entries, and greatest or least numbers that were set, cannot be undone. In a flag or set where
-/// removing wins, what others have removed as well stays removed.
+/// Undoing writes new events, which others see as ordinary edits.
+///
+/// | the step | its undo |
+/// |---|---|
+/// | deleted characters or elements | puts them back, around what others have inserted among them |
+/// | wrote a register | restores the earlier value, unless others have written the register since or concurrently |
+/// | added to a counter | subtracts as much |
+/// | added a member, or enabled a flag | takes that back, unless others have done the same |
+/// | created or replaced a record | removes or restores it, unless others have written into it |
+/// | appended to a log, or set a max or min register | does nothing |
+///
+/// In a flag or set where removing wins, what others have removed as well stays removed.
 ///
 /// Restored text has the attributes that it had, and those that others have given it since. Undoing a mark
 /// changes nothing where others have set or removed the same attribute later, even if their edit has not arrived
@@ -70,14 +77,17 @@ impl UndoManager {
     /// A manager for a document; edits from now on can be undone.
     pub fn new(doc: &mut Doc, options: UndoOptions) -> Self {
         doc.observers_mut().set_undo_log(UndoLog::new(options.clone(), Arc::default()));
-        UndoManager { options, done: Vec::new(), undone: Vec::new(), stopped: false, ids: Arc::default() }
+        let mut ids = IdMap::default();
+        ids.note_author(doc.author());
+        UndoManager { options, done: Vec::new(), undone: Vec::new(), stopped: false, ids: Arc::new(ids) }
     }
 
     /// Undoes the last step. Returns whether there was one. `now_ms` is the wall clock, as for [`Doc::transact`].
     pub fn undo(&mut self, doc: &mut Doc, now_ms: u64) -> bool {
         self.collect(doc);
-        let Some(step) = self.done.pop() else { return false };
-        let redo = self.run(doc, now_ms, step);
+        let Some(mut step) = self.done.pop() else { return false };
+        step.hand_over_conversions(&mut self.done, &self.ids);
+        let redo = self.run(doc, now_ms, step, Direction::Undo);
         self.undone.push(redo);
         self.stopped = true;
         true
@@ -87,7 +97,7 @@ impl UndoManager {
     pub fn redo(&mut self, doc: &mut Doc, now_ms: u64) -> bool {
         self.collect(doc);
         let Some(step) = self.undone.pop() else { return false };
-        let undo = self.run(doc, now_ms, step);
+        let undo = self.run(doc, now_ms, step, Direction::Redo);
         self.done.push(undo);
         self.stopped = true;
         true
@@ -172,12 +182,16 @@ impl UndoManager {
     }
 
     /// Runs the inverses of a step, the last first; returns what reverts them.
-    fn run(&mut self, doc: &mut Doc, now_ms: u64, step: Step) -> Step {
+    fn run(&mut self, doc: &mut Doc, now_ms: u64, step: Step, direction: Direction) -> Step {
         // The document lets go of the mapping, so that changing it needs no copy.
         share_ids(doc, Arc::default());
         let ids = Arc::make_mut(&mut self.ids);
+        ids.note_author(doc.author());
+        let shared = SharedRecords::of(step.inverses(), direction, doc.state(), ids);
+        let spared = step.into_inverses().filter_map(|inverse| shared.spare(inverse, doc.state(), ids));
+        let spared: Vec<Inverse> = spared.collect();
         let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
-            step.into_inverses().for_each(|inverse| run(tx, inverse, ids));
+            spared.into_iter().for_each(|inverse| run(tx, inverse, ids));
         });
         ids.note_undone(&inverses);
         share_ids(doc, Arc::clone(&self.ids));
@@ -193,8 +207,25 @@ fn share_ids(doc: &mut Doc, ids: Arc<IdMap>) {
 
 /// Makes the edit that an inverse describes.
 pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
+    let is_of_others = inverse.restored_event().is_some_and(|event| ids.is_of_others(event));
+    if let Some(events) = events_of(tx, |tx| dispatch(tx, inverse, ids)).filter(|_| is_of_others) {
+        ids.note_on_behalf(events);
+    }
+}
+
+/// Makes an edit, and returns its events.
+fn events_of(tx: &mut Tx<'_>, edit: impl FnOnce(&mut Tx<'_>)) -> Option<Span> {
+    let Dot { replica, seq: after } = tx.doc().state().next_event(0);
+    edit(tx);
+    let to = tx.doc().state().next_event(0).seq;
+    (to > after).then_some(Span { replica, after, to })
+}
+
+fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
     match inverse {
-        Inverse::All(all) => all.into_iter().for_each(|inverse| run(tx, inverse, ids)),
+        Inverse::All(all) | Inverse::Conversion { reverts: all, .. } => {
+            all.into_iter().for_each(|inverse| run(tx, inverse, ids));
+        }
         Inverse::Delete { path, first, len } => delete(tx, &ids.path(&path), first, len, ids),
         Inverse::Insert { path, first, left, text, style } => write_marks(tx, ids, |tx, ids| {
             insert(tx, &ids.path(&path), (first, left), (&text, &style), ids);
@@ -213,9 +244,22 @@ pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             Some(value) => place.put(value),
             None => place.clear(),
         }),
+        // A write is taken back even inside a deleted record, because others may restore that.
+        Inverse::Overwrite { path, old, new: Some(new) } => {
+            tx.place(&ids.path(&path)).revert_overwrite(old, Some(&new), ids.authors());
+        }
+        Inverse::Overwrite { path, old, new: None } => with_place(tx, &path, ids, |mut place| match old {
+            Some(old) if ids.is_rebase() => place.put(old.value),
+            old => place.revert_overwrite(old, None, ids.authors()),
+        }),
         Inverse::Offer { path, value } => with_place(tx, &path, ids, |mut place| match value {
-            Some(value) => place.offer(value),
-            None => place.clear(),
+            Some(value) if ids.is_rebase() => place.offer(value),
+            value => place.revert_offer(value, ids.authors()),
+        }),
+        Inverse::Subtract { path, n } => with_place(tx, &path, ids, |mut place| {
+            if let Some(n) = n.checked_neg().filter(|_| place.container().is_some()) {
+                place.add(n);
+            }
         }),
         Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
         Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
@@ -225,13 +269,17 @@ pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             }
         }),
         Inverse::Member { path, member, put_in } => with_place(tx, &path, ids, |mut place| {
-            if !put_in || ids.is_rebase() || !place.is_removed_by_others(Some(&member)) {
+            if ids.is_rebase() {
                 place.member(member, put_in);
+            } else {
+                place.revert_member(member, put_in, ids.authors());
             }
         }),
         Inverse::Flag { path, enable } => with_place(tx, &path, ids, |mut place| {
-            if !enable || ids.is_rebase() || !place.is_removed_by_others(None) {
+            if ids.is_rebase() {
                 place.flag(enable);
+            } else {
+                place.revert_flag(enable, ids.authors());
             }
         }),
         Inverse::Append { path, stamp, entry } => {
@@ -240,14 +288,23 @@ pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         Inverse::Retract { path, event } => {
             with_place(tx, &path, ids, |mut place| place.retract(event));
         }
-        Inverse::Existence { path, edit } => {
-            let restores_key = matches!(edit, Existence::Renew(_));
-            with_place(tx, &path, ids, |place| edit.run(place));
-            if restores_key {
-                let path = ids.path(&path);
-                ids.note_key(tx.doc().state(), &path);
+        Inverse::RestoreKey { path, generation, is_own, content } => {
+            let restored = match (content.is_empty(), is_own) {
+                _ if ids.is_rebase() => Restored::Shared,
+                (true, _) => Restored::Nothing,
+                (false, true) => Restored::Own,
+                (false, false) => Restored::Shared,
+            };
+            let mut is_open = false;
+            with_place(tx, &path, ids, |mut key| {
+                is_open = key.reopen_key(generation, restored, ids.authors())
+            });
+            if is_open {
+                ids.note_key(tx.doc().state(), &ids.path(&path));
+                content.into_iter().for_each(|inverse| run(tx, inverse, ids));
             }
         }
+        Inverse::Existence { path, edit } => with_place(tx, &path, ids, |place| edit.run(place)),
         Inverse::RemoveElement { list, element } => {
             let element = ids.element(element);
             with_list(tx, &list, ids, |mut list| {
@@ -268,16 +325,7 @@ pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             }
         }
         Inverse::RestoreElement { list, element, slot, left, holds } => {
-            let (slot, left) = (ids.character(slot), left.map(|left| ids.character(left)));
-            let mut new = None;
-            with_list(tx, &list, ids, |mut list| {
-                new = Some((list.insert_at(Spot::Again { slot, left }, holds), list.0.path().clone()));
-            });
-            if let Some((new, list)) = new {
-                ids.note_container(new, &list);
-                ids.note_element(element, new);
-                ids.note_characters(slot, 1, new);
-            }
+            restore_element(tx, &list, (element, holds), (slot, left), ids);
         }
         Inverse::MoveBack { list, element, slot, left } => {
             let (element, slot) = (ids.element(element), ids.character(slot));
@@ -297,13 +345,41 @@ pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
     }
 }
 
+/// Puts a removed element back at its place. It keeps its id, unless its list is a copy or it is a text.
+fn restore_element(
+    tx: &mut Tx<'_>,
+    list: &Path,
+    (element, holds): (Dot, ElementContent),
+    (slot, left): (Dot, Option<Dot>),
+    ids: &mut IdMap,
+) {
+    let (current, slot) = (ids.element(element), ids.character(slot));
+    let spot = Spot::Again { slot, left: left.map(|left| ids.character(left)) };
+    // The characters that two replicas restore in one text would mix.
+    let may_revive = !ids.is_rebase() && holds != ElementContent::Container(ContainerType::Text);
+    let (mut placeholder, mut copy) = (None, None);
+    with_list(tx, list, ids, |mut list| {
+        let order = list.0.state().texts().get(list.0.path());
+        if !may_revive || order.is_none_or(|order| order.place_of(slot).is_none()) {
+            placeholder = Some(list.insert_at(spot, holds));
+            copy = placeholder.zip(Some(list.0.path().clone()));
+        } else if !list.has(current) {
+            placeholder = Some(list.revive(current, spot, holds));
+        }
+    });
+    if let Some((copy, list)) = copy {
+        ids.note_container(copy, &list);
+        ids.note_element(current, copy);
+    }
+    if let Some(placeholder) = placeholder {
+        ids.note_characters(slot, 1, placeholder);
+    }
+}
+
 /// Makes an edit that may write marks, and remembers that they are not the work of others.
 fn write_marks(tx: &mut Tx<'_>, ids: &mut IdMap, edit: impl FnOnce(&mut Tx<'_>, &mut IdMap)) {
-    let before = tx.doc().state().next_event(0);
-    edit(tx, ids);
-    let to = tx.doc().state().next_event(0).seq;
-    if to > before.seq {
-        ids.note_own_marks(Span { replica: before.replica, after: before.seq, to });
+    if let Some(events) = events_of(tx, |tx| edit(tx, ids)) {
+        ids.note_own_marks(events);
     }
 }
 

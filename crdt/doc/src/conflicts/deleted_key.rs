@@ -10,13 +10,12 @@ use std::collections::BTreeSet;
 use crdt_core::Dot;
 use crdt_core::util::sort::{LeanCollect, LeanSort};
 
-use super::ConflictFinder;
+use super::{ConflictFinder, as_scalar, is_initial};
 use crate::change::{Candidate, Conflict, Rule};
 use crate::recorder::Recorder;
 use crate::state::container::Container;
 use crate::state::generation::is_deleted;
 use crate::state::path::{ContainerType, Key, Name, Path};
-use crate::value::Value;
 
 impl ConflictFinder<'_> {
     /// The conflicts of all deleted keys.
@@ -79,7 +78,7 @@ impl ConflictFinder<'_> {
     /// The whole value of a hidden generation, unless only deletions separate it from the current one.
     fn rival(&self, map: &Path, name: &Name, current: &Name) -> Option<(Dot, Candidate)> {
         let is_rival = name.generation().replacement() != current.generation().replacement();
-        is_rival.then(|| self.whole_value(map, name))?
+        is_rival.then(|| self.whole_value(map, name))?.filter(|(event, _)| !is_initial(event.replica))
     }
 
     /// The value of a generation and the event that wrote it, if it is a plain value or a replacement that no
@@ -101,18 +100,20 @@ impl ConflictFinder<'_> {
                 generation.is_replacement().then_some((event, started))?
             }
         };
-        let value = match self.state.value_of(&shown)? {
-            Value::Scalar(scalar) => scalar,
-            container => container.to_string().into(),
-        };
+        let value = as_scalar(self.state.value_of(&shown)?);
         Some((event, Candidate { value, author: event.replica, stamp }))
     }
 
     /// The edits that are left in the deleted generation `name` of a key of `map`, with the events involved.
     fn lost_under(&self, map: &Path, name: &Name) -> Option<(Conflict, Vec<Dot>)> {
         let register = map.child(Key::generation_of(name.as_str()?));
-        let Container::Generation(generations) = self.state.container(register.keys())? else { return None };
-        let (deletion, _) = generations.candidates().max_by_key(|(dot, generation)| (**generation, *dot))?;
+        let deletion = match self.state.container(register.keys()) {
+            Some(Container::Generation(generations)) => {
+                generations.candidates().max_by_key(|(dot, generation)| (**generation, *dot))?.0
+            }
+            // An undo has gone back to the first generation.
+            _ => self.last_event(&map.child(self.state.first_visible(map, &Name::from(name.as_str()?))?))?,
+        };
         let mut lost = self.left_in(map, name);
         lost.retain(|(edit, _)| !self.state.forgotten().contains(*edit));
         self.loss(&register, None, deletion, lost)

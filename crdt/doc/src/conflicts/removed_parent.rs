@@ -15,6 +15,7 @@ use crdt_core::{Dot, ReplicaId, Span};
 
 use super::ConflictFinder;
 use crate::change::{Candidate, Conflict, Rule};
+use crate::derived::Purpose;
 use crate::recorder::{Moved, Recorder};
 use crate::state::container::Container;
 use crate::state::path::{Key, Name, Path};
@@ -106,6 +107,8 @@ impl ConflictFinder<'_> {
         removal: Dot,
         mut lost: Vec<(Dot, Scalar)>,
     ) -> Option<(Conflict, Vec<Dot>)> {
+        // Derived events are nobody's edits.
+        lost.retain(|(event, _)| Purpose::of(event.replica).is_none());
         lost.lean_sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
         // Two additions to a number by one author are reported as one.
         let mut told: BTreeSet<(ReplicaId, String)> = BTreeSet::new();

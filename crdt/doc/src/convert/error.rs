@@ -34,6 +34,11 @@ pub enum ValueErrorKind {
         /// The number of levels that are allowed.
         limit: usize,
     },
+    /// [Initial content](crate::Doc::initialize) has too many keys outside lists.
+    TooManyKeys {
+        /// The number of keys that are allowed.
+        limit: usize,
+    },
     /// A list element lacks this field, which the [`Shape`](crate::Shape) names as its key.
     MissingKey(String),
     /// A rule of the [`Shape`](crate::Shape) cannot apply to a part that it selects, for this reason.
@@ -92,6 +97,12 @@ impl fmt::Display for ValueErrorKind {
                 write!(f, "the integer {n} does not fit into an i64; store it as a string")
             }
             Self::TooDeep { limit } => write!(f, "nested more than {limit} levels deep"),
+            Self::TooManyKeys { limit } => {
+                write!(
+                    f,
+                    "initial content can have at most {limit} keys outside lists; keep the records in a list"
+                )
+            }
             Self::MissingKey(field) => {
                 write!(f, "the list element needs a value in its key field `{field}`")
             }

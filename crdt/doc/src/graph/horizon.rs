@@ -6,6 +6,7 @@ use crdt_core::util::sort::LeanCollect;
 use crdt_core::{Dot, Span, VersionVector};
 
 use super::Parents;
+use crate::derived::Purpose;
 
 /// The garbage-collected version, and its heads.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
@@ -70,7 +71,8 @@ impl Horizon {
     }
 
     /// Computes the sightings of causally ordered events. With `all`, returns `None` if an event has not seen
-    /// every head.
+    /// every head. Derived events are exempt, because they name only the events that they are derived from. A replica
+    /// that has written one without having seen the horizon is recognized by its own events.
     pub(super) fn sight(
         &self,
         ordered: &[Span],
@@ -88,7 +90,7 @@ impl Horizon {
             let named = parents.0.get(&first).into_iter().flatten();
             let others = named.flat_map(|parent| self.seen(*parent, &[known, &fresh]));
             let seen: BTreeSet<Dot> = before.iter().chain(others).copied().lean_collect();
-            if all && seen.len() < self.heads.len() {
+            if all && seen.len() < self.heads.len() && Purpose::of(span.replica).is_none() {
                 return None;
             }
             if seen.len() > before.len() {

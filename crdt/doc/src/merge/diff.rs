@@ -13,6 +13,7 @@ use crdt_core::dots::DotStore;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Delta, Dot, Span, VersionVector};
 
+use crate::derived::Purpose;
 use crate::encoding::delta::{StateDelta, encode};
 use crate::encoding::snapshot::encode_snapshot;
 use crate::state::State;
@@ -157,10 +158,22 @@ impl<'a> Diff<'a> {
             let moves = spans.iter().filter_map(|span| self.end_of_move(Dot::new(span.replica, span.to)));
             let before = with.len();
             with.extend(needed.chain(moves));
+            if whole_runs {
+                with.extend(spans.iter().filter_map(|span| self.rest_of_transaction(span)));
+            }
             if with.len() == before {
                 return until;
             }
         }
+    }
+
+    /// The event after a span, if it follows a derived event. A transaction that writes derived events goes on in a
+    /// new run.
+    fn rest_of_transaction(&self, span: &Span) -> Option<Dot> {
+        let next = Dot::new(span.replica, span.to + 1);
+        let is_derived = |parent: &Dot| Purpose::of(parent.replica).is_some();
+        (self.state.version().contains(next) && self.state.graph().parents(next).iter().any(is_derived))
+            .then_some(next)
     }
 
     /// The event that ends the move of an element, if a move is under way after `last`. A move first inserts a

@@ -3,6 +3,7 @@
 use crdt_core::log::Log;
 
 use super::tree::TreeView;
+use crate::derived::hash;
 use crate::pointer::point;
 use crate::state::State;
 use crate::state::path::ContainerType;
@@ -109,6 +110,13 @@ impl<'a> Ref<'a> {
         }
     }
 
+    /// A number that changes when the map there, or one around it, is deleted or replaced. The npm package uses it to
+    /// tell a deleted record from one that has become empty.
+    #[doc(hidden)]
+    pub fn map_generation(&self) -> Option<u64> {
+        Some(hash(&self.state.map_path(&self.pointer)?.to_bytes()))
+    }
+
     /// The number of elements, if the value there is a list. Sets, logs and trees are not lists.
     ///
     /// ```
@@ -128,6 +136,12 @@ impl<'a> Ref<'a> {
     /// can be made from a [`Value`]; `None` if there is nothing, or a value of another type.
     pub fn read<T: TryFrom<Value>>(&self) -> Option<T> {
         self.value()?.try_into().ok()
+    }
+
+    /// The plain string there, unless it is empty. The npm package shows it through the handle of a text.
+    #[doc(hidden)]
+    pub fn plain_string(&self) -> Option<&'a str> {
+        self.state.plain_string(&self.state.text_path(&self.pointer)?)
     }
 
     /// The text there.

@@ -5,7 +5,7 @@ use crdt_core::Dot;
 use super::{Finder, Rescued};
 use crate::state::container::{Children, Container};
 use crate::state::path::{ContainerType, Path};
-use crate::undo::inverse::Existence;
+use crate::undo::inverse::{Existence, Inverse};
 
 impl Finder<'_> {
     /// Finds the keys of a map that were deleted. One edit covers a deletion and the value that replaced it.
@@ -21,7 +21,7 @@ impl Finder<'_> {
                 (None, Some(now)) if theirs.generation() < ours.generation() => Rescued::Removed(now),
                 (None, _) => continue,
             };
-            if let Some(redo) = Existence::restore_key(self.stale, map, &ours) {
+            if let Some(redo) = Inverse::restore_key(self.stale, map, &ours) {
                 self.note(&register, what, redo);
             }
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Recorder, empty_value};
 use crate::state::State;
 use crate::state::container::Container;
-use crate::state::path::{ContainerType, Key, Path};
+use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::text::TextPatch;
 
 /// How the patches of a change must be adjusted for containers that appeared or disappeared.
@@ -152,6 +152,27 @@ fn is_typing(recorder: &Recorder, state: &State) -> bool {
 }
 
 impl Recorder {
+    /// The changed containers, unless it is evident that each of them was visible before and still is.
+    pub(crate) fn may_have_appeared(&self, state: &State) -> Vec<&Path> {
+        if is_typing(self, state) {
+            return Vec::new();
+        }
+        let is_overwritten = |path: &Path| path.is_register() && state.container(path.keys()).is_some();
+        let touched = self.touched.iter().filter(|(path, old)| old.is_none() || !is_overwritten(path));
+        touched.map(|(path, _)| path).chain(self.texts()).chain(self.lists.keys()).collect()
+    }
+
+    /// Keeps the names, each with its parent, under which a container has appeared or disappeared.
+    pub(crate) fn retain_changed_types(&self, state: &State, names: &mut BTreeSet<(Path, Name)>) {
+        if !names.is_empty() {
+            let before = Before::new(self, state);
+            names.retain(|(parent, name)| {
+                let mut paths = Key::all_named(name).map(|key| parent.child(key));
+                paths.any(|path| state.is_visible(&path) != before.was_visible(&path))
+            });
+        }
+    }
+
     /// Whether a container had content other than text when the change began. This is for the middle of a
     /// change, just before the container is cleared.
     pub(super) fn was_shown(&self, path: &Path, container: &Container) -> bool {

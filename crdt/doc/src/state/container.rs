@@ -217,6 +217,15 @@ impl Container {
         }
     }
 
+    /// Whether the container is a set with this member.
+    pub(crate) fn has_member(&self, member: &Scalar) -> bool {
+        match self {
+            Container::Set(set) => set.contains(member),
+            Container::RwSet(set) => set.contains(member),
+            _ => false,
+        }
+    }
+
     /// The container as a list, if it is one.
     pub(crate) fn list(&self) -> Option<&List> {
         match self {

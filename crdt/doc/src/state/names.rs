@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::State;
 use super::container::Container;
-use super::generation::{Generation, in_all_generations, is_deleted};
+use super::generation::{Generation, has_deleted_keys, in_all_generations, is_deleted};
 use super::path::{ContainerType, Key, Name, Path};
 
 impl State {
@@ -13,10 +13,9 @@ impl State {
         Name::in_generation(key, Generation::current(self.children(map), key))
     }
 
-    /// The names of the generations of a key that may have content. Empty if the key has only its first one.
+    /// The names of the generations of a key that may have content. It may leave out the first one if there is no other.
     pub(crate) fn generation_names(&self, map: &Path, key: &str) -> BTreeSet<Name> {
-        let children =
-            self.children(map).filter(|map| Generation::greatest(Some(map), key) != Generation::FIRST);
+        let children = self.children(map).filter(|map| has_deleted_keys(map));
         let mut names = BTreeSet::new();
         for (child, container) in children.into_iter().flat_map(|map| in_all_generations(map, key)) {
             match container {
@@ -61,7 +60,7 @@ impl State {
                 if current != then && current.continues(then) {
                     let restored = Name::in_generation(name, current);
                     // If another replica's undo has left the key empty, an edit would create part of a value.
-                    let is_own = current.replacement().is_some_and(|(_, author)| author == self.author);
+                    let is_own = !self.is_shared(&now.child(Key::generation_of(name)), &[self.author]);
                     if is_own || self.first_visible(&now, &restored).is_some() {
                         key.name = restored;
                     }

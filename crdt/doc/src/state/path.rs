@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdt_core::Dot;
-use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer, to_bytes};
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
@@ -314,6 +314,11 @@ impl Path {
         path
     }
 
+    /// Whether it leads to a text.
+    pub(crate) fn is_text(&self) -> bool {
+        self.0.last().is_some_and(Key::is_text)
+    }
+
     /// Whether it leads to a list.
     pub(crate) fn is_list(&self) -> bool {
         self.0.last().is_some_and(|key| key.ty == ContainerType::List)
@@ -349,6 +354,11 @@ impl Path {
                     | ContainerType::Deleted
             )
         })
+    }
+
+    /// An encoding of any path, for hashing.
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        self.0.iter().flat_map(to_bytes).collect()
     }
 
     /// The number of levels.

@@ -74,6 +74,20 @@ impl State {
         Some(above.child(Key { name, ty: ContainerType::Text }))
     }
 
+    /// The path that a map at a JSON pointer has, or would have if it were written to.
+    pub(crate) fn map_path(&self, pointer: &str) -> Option<Path> {
+        match self.resolve(pointer) {
+            Some(Found::Whole) => Some(Path::default()),
+            Some(Found::At(path)) => Some(path.beside(ContainerType::Map)),
+            Some(Found::Below(_)) => None,
+            None => {
+                let (above, key) = pointer.split_at(pointer.rfind('/')?);
+                let key = Key::new(&*segments(key)?.next()?, ContainerType::Map);
+                Some(self.child_path(&self.map_path(above)?, key))
+            }
+        }
+    }
+
     /// The path of the list at a JSON pointer, and its length.
     pub(crate) fn list_path(&self, pointer: &str) -> Option<(Path, usize)> {
         let Found::At(path) = self.resolve(pointer)? else { return None };

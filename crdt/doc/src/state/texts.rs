@@ -203,6 +203,11 @@ impl Texts {
         }
     }
 
+    #[inline]
+    pub(crate) fn selected(&self) -> &Text {
+        &self.all[self.last].1
+    }
+
     /// The selected text, for edits that take the next events of `author` after `version`.
     #[inline]
     pub(crate) fn edit_selected(&mut self, author: ReplicaId, version: &VersionVector) -> (&Path, &mut Text) {

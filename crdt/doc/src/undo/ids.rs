@@ -7,10 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crdt_core::context::DotRanges;
-use crdt_core::{Dot, Span};
+use crdt_core::{Dot, ReplicaId, Span};
 
 use super::inverse::{Inverse, Inverses};
 use crate::state::State;
+use crate::state::authorship::is_foreign;
 use crate::state::path::{Key, Name, Path};
 use crate::state::tree::Spot as NodeSpot;
 use crate::text::{Cursor, Text};
@@ -29,6 +30,10 @@ pub(crate) struct IdMap {
     keys: BTreeSet<(Path, Name)>,
     /// The marks that have been undone, and those that undoing and redoing wrote.
     own_marks: DotRanges,
+    /// The replica ids under which the document has written the steps.
+    authors: Vec<ReplicaId>,
+    /// The events by which undos have restored what others wrote.
+    on_behalf: DotRanges,
     /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
     is_rebase: bool,
 }
@@ -72,6 +77,26 @@ impl IdMap {
     pub(crate) fn spot(&self, spot: NodeSpot) -> NodeSpot {
         let now = |node: Dot| self.elements.now(node);
         NodeSpot { parent: spot.parent.map(now), left: spot.left.map(now) }
+    }
+
+    pub(crate) fn authors(&self) -> &[ReplicaId] {
+        &self.authors
+    }
+
+    pub(crate) fn note_author(&mut self, author: ReplicaId) {
+        if !self.authors.contains(&author) {
+            self.authors.push(author);
+        }
+    }
+
+    /// Whether an event wrote the content of another replica, be it the original or a restored copy.
+    pub(crate) fn is_of_others(&self, event: Dot) -> bool {
+        is_foreign(event, &self.authors) || self.on_behalf.contains(event)
+    }
+
+    /// Records that these events have restored the content of another replica.
+    pub(crate) fn note_on_behalf(&mut self, events: Span) {
+        self.on_behalf.insert_span(events);
     }
 
     pub(crate) fn is_rebase(&self) -> bool {
@@ -124,7 +149,7 @@ impl IdMap {
     fn note_deletions(&mut self, inverses: &[Inverse]) {
         for inverse in inverses {
             match inverse {
-                Inverse::All(all) => self.note_deletions(all),
+                Inverse::All(all) | Inverse::RestoreKey { content: all, .. } => self.note_deletions(all),
                 Inverse::Insert { first, text, .. } => {
                     let (after, len) = (first.seq - 1, text.chars().count() as u64);
                     self.deleted_by_undo.insert_span(Span { replica: first.replica, after, to: after + len });

@@ -8,6 +8,7 @@ use smol_str::SmolStr;
 
 use super::reformat::Reformat;
 use crate::state::State;
+use crate::state::authorship::is_foreign;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
 use crate::state::marks::{Index, Rank, Style};
@@ -29,12 +30,16 @@ pub(crate) enum Inverse {
     Marks { path: Path, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)> },
     /// Gives an attribute its earlier values.
     Reformat { path: Path, before: Box<Reformat> },
-    /// Writes a register, or clears it.
+    /// Writes a register, or clears a container.
     Put { path: Path, value: Option<Scalar> },
+    /// Takes back the write `new` of a last-writer-wins register and restores `old`, unless others have written it.
+    Overwrite { path: Path, old: Option<Write>, new: Option<Write> },
     /// Writes a register of several values, or clears it.
     Offer { path: Path, value: Option<Scalar> },
     /// Adds to a counter.
     Add { path: Path, n: i64 },
+    /// Takes back an addition, unless its counter has been removed.
+    Subtract { path: Path, n: i64 },
     /// Removes a counter that is back at zero, unless another replica has added to it.
     RemoveZero { path: Path },
     /// Adds a member to a set, or removes it.
@@ -45,7 +50,10 @@ pub(crate) enum Inverse {
     Append { path: Path, stamp: Hlc, entry: Scalar },
     /// Ends what one event wrote, but nothing that others wrote there.
     Retract { path: Path, event: Dot },
-    /// Keeps an empty container, or deletes a key or an element.
+    /// Gives a key the value that it had in a generation. The path leads to the key's generation register.
+    /// `is_own` says that no other replica has written a part of that value.
+    RestoreKey { path: Path, generation: Generation, is_own: bool, content: Vec<Inverse> },
+    /// Keeps an empty container, or deletes an element.
     Existence { path: Path, edit: Existence },
     /// Removes an element from a list.
     RemoveElement { list: Path, element: Dot },
@@ -57,8 +65,26 @@ pub(crate) enum Inverse {
     Stand { tree: Path, node: Dot, at: Option<NodeSpot> },
     /// Creates a node again at its old place; it counts as the same from then on. Its content follows.
     RestoreNode { tree: Path, node: Dot, at: NodeSpot },
+    /// Turns a container back into the plain value that it has continued from; see `conversions.rs`.
+    Conversion { path: Path, reverts: Vec<Inverse> },
     /// Several, in order.
     All(Vec<Inverse>),
+}
+
+/// A value of a last-writer-wins register.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct Write {
+    pub(crate) event: Dot,
+    pub(crate) stamp: Hlc,
+    pub(crate) value: Scalar,
+}
+
+impl Write {
+    /// The write that a container shows, if it is a register.
+    pub(crate) fn shown_by(container: &Container) -> Option<Write> {
+        let Container::Register(register) = container else { return None };
+        register.latest().map(|(event, stamp, value)| Write { event, stamp, value: value.clone() })
+    }
 }
 
 /// The positions within a range at which marks start or end, sorted.
@@ -103,11 +129,17 @@ pub(crate) enum ElementContent {
 pub(crate) enum Existence {
     /// Keeps a container while it is empty. The path leads to a text, or to the placeholder of a list or map.
     Keep,
-    /// Deletes a key, and prepares it for the restored value of this generation. The path leads to the key's
-    /// generation register.
-    Renew(Generation),
-    /// Gives a key of a restored map its former generation, unless it has one. The path is as for `Renew`.
+    /// Gives a key of a restored map its former generation, unless it has one. The path leads to the key's generation
+    /// register.
     Resume(Generation),
+    /// Deletes a key whose value was created in this generation. The path is as for `Resume`.
+    #[cfg_attr(not(feature = "serde"), expect(dead_code, reason = "only structs need it"))]
+    DeleteKey(Generation),
+    /// Records that a whole map was written under a key. An undo leaves all of it if others have written into it.
+    /// The path is as for `Resume`.
+    Created,
+    /// Records that such a map was removed again, so that its redo records `Created`.
+    Uncreated,
     /// Deletes a list element. The path leads to its tombstone.
     DeleteElement,
     /// Records that a deleted element was restored, so that a redo deletes it instead of removing it. The path
@@ -119,24 +151,66 @@ impl Existence {
     pub(crate) fn at(self, path: Path) -> Inverse {
         Inverse::Existence { path, edit: self }
     }
-
-    /// The inverse that puts the value of `name` in the map at `map` back under its key, in place of whatever
-    /// is there by then.
-    pub(crate) fn restore_key(state: &State, map: &Path, name: &Name) -> Option<Inverse> {
-        let renew = Existence::Renew(name.generation()).at(map.child(Key::generation_of(name.as_str()?)));
-        let content = Key::all_named(name).filter_map(|key| Inverse::restore(state, &map.child(key)));
-        Some(Inverse::All([renew].into_iter().chain(content).collect()))
-    }
 }
 
 impl Inverse {
+    /// The inverse that puts the value of `name` in the map at `map` back under its key.
+    pub(crate) fn restore_key(state: &State, map: &Path, name: &Name) -> Option<Inverse> {
+        let mut content = Vec::new();
+        Key::all_named(name).for_each(|key| restore_into(state, &map.child(key), &mut content));
+        let path = map.child(Key::generation_of(name.as_str()?));
+        let is_own = !state.any_event_under(map, name, &|event| is_foreign(event, &[state.author()]));
+        Some(Inverse::RestoreKey { path, generation: name.generation(), is_own, content })
+    }
+
+    /// The path of the container that the inverse edits, and the element or node in it, if it names one.
+    pub(crate) fn target(&self) -> Option<(&Path, Option<Dot>)> {
+        use Inverse::*;
+        match self {
+            Delete { path, .. }
+            | Insert { path, .. }
+            | Marks { path, .. }
+            | Reformat { path, .. }
+            | Put { path, .. }
+            | Overwrite { path, .. }
+            | Offer { path, .. }
+            | Add { path, .. }
+            | Subtract { path, .. }
+            | RemoveZero { path }
+            | Member { path, .. }
+            | Flag { path, .. }
+            | Append { path, .. }
+            | Retract { path, .. }
+            | RestoreKey { path, .. }
+            | Conversion { path, .. }
+            | Existence { path, .. } => Some((path, None)),
+            RemoveElement { list, element } | RestoreElement { list, element, .. } => {
+                Some((list, Some(*element)))
+            }
+            MoveBack { list, .. } => Some((list, None)),
+            Stand { tree, node, .. } | RestoreNode { tree, node, .. } => Some((tree, Some(*node))),
+            All(_) => None,
+        }
+    }
+
+    /// The event that wrote the value, text or element that this inverse restores.
+    pub(crate) fn restored_event(&self) -> Option<Dot> {
+        match self {
+            Inverse::Overwrite { old, .. } => old.as_ref().map(|old| old.event),
+            Inverse::Insert { first: event, .. } | Inverse::RestoreElement { element: event, .. } => {
+                Some(*event)
+            }
+            _ => None,
+        }
+    }
+
     /// The inverse of adding `n` to a counter, which may not exist yet.
-    pub(crate) fn subtract(counter: Option<&Container>, path: &Path, n: i64) -> Option<Inverse> {
-        let subtract = Inverse::Add { path: path.clone(), n: n.checked_neg()? };
-        Some(match counter {
+    pub(crate) fn subtract(counter: Option<&Container>, path: &Path, n: i64) -> Inverse {
+        let subtract = Inverse::Subtract { path: path.clone(), n };
+        match counter {
             Some(_) => subtract,
             None => Inverse::All(vec![subtract, Inverse::RemoveZero { path: path.clone() }]),
-        })
+        }
     }
 
     /// The inverses that restore a range of text that is about to be deleted, to be run in this order. The range
@@ -213,8 +287,13 @@ fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
             elements.into_iter().for_each(|element| restore_element_into(state, path, element, all));
         }
         (ContainerType::Map, container) => {
-            for key in state.keys_below(path, container.and_then(Container::children)) {
-                restore_into(state, &path.child(key), all);
+            let keys = state.keys_below(path, container.and_then(Container::children));
+            for keys in keys.chunk_by(|a, b| a.name == b.name) {
+                if keys.iter().any(|key| would_double(state, &path.child(key.clone()))) {
+                    all.extend(Inverse::restore_key(state, path, &keys[0].name));
+                } else {
+                    keys.iter().for_each(|key| restore_into(state, &path.child(key.clone()), all));
+                }
             }
         }
         (ContainerType::Tree, Some(Container::Tree(tree))) => {
@@ -230,11 +309,20 @@ fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
         // Resuming the greatest generation would hide the value that overrides it.
         (ContainerType::Generation, _) if state.is_overridden(path) => {
             let (map, key) = (Path::from(above), key.name.as_str().unwrap_or_default());
-            all.extend(Existence::restore_key(state, &map, &state.current_name(&map, key)));
+            all.extend(Inverse::restore_key(state, &map, &state.current_name(&map, key)));
         }
         (_, Some(container)) => restore_leaf(container, path, all),
         (_, None) => {}
     }
+}
+
+/// Whether the container at a path needs a new generation when it is restored, because another replica may restore it in
+/// the same list element, and the two copies would add up. The only author of its content can restore it in place.
+fn would_double(state: &State, path: &Path) -> bool {
+    use ContainerType::{Counter, Log, Text, Tree};
+    path.parent().is_some_and(|(_, key)| matches!(key.ty, Text | Counter | Log | Tree))
+        && path.items().next().is_some()
+        && state.is_shared(path, &[state.author()])
 }
 
 fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
@@ -255,7 +343,9 @@ fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
                 register.iter().next().map(|v| Inverse::Offer { path: path(), value: Some(v.clone()) }),
             );
         }
-        Container::Register(register) => all.extend(register.get().cloned().map(put)),
+        Container::Register(_) => {
+            all.push(Inverse::Overwrite { path: path(), old: Write::shown_by(container), new: None });
+        }
         Container::DwFlag(flag) if flag.is_enabled() => {
             all.push(Inverse::Flag { path: path(), enable: true })
         }
@@ -324,6 +414,11 @@ pub(crate) struct InversesEnd {
 impl Inverses {
     pub(crate) fn end(&self) -> InversesEnd {
         InversesEnd { len: self.all.len(), last: self.all.last().cloned() }
+    }
+
+    /// The inverses in the order in which they must run.
+    pub(crate) fn into_reverts(self) -> Vec<Inverse> {
+        self.all.into_iter().rev().collect()
     }
 
     /// Drops all that was noted since `end` was taken.

@@ -71,7 +71,7 @@ fn creating_again_keeps_the_content_and_writes_nothing() {
 #[test]
 fn creating_replaces_a_value_of_any_other_type() {
     let writes: [fn(&mut MapMut<'_>, &str); 7] = [
-        |map, key| map.put(key, "plain"),
+        |map, key| map.put(key, 1.5),
         |map, key| map.counter(key).add(1),
         |map, key| map.log(key).append(1),
         |map, key| _ = map.create_list(key),

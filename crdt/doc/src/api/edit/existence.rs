@@ -5,9 +5,9 @@
 //! shown exactly while the container has no content. For a text, this is a register with the empty string.
 //! `state/generation.rs` explains the deletion and replacement of keys.
 
-use crdt_core::Hlc;
 use crdt_core::dots::DotStore;
 use crdt_core::register::LwwRegister;
+use crdt_core::{Hlc, ReplicaId};
 
 use super::{ListMut, Place, Spot, Tx};
 use crate::api::undo::run;
@@ -18,6 +18,15 @@ use crate::undo::ids::IdMap;
 use crate::undo::inverse::{Existence, Inverse};
 use crate::value::Scalar;
 
+/// What an undo is about to restore under a key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Restored {
+    Nothing,
+    /// A value that no other replica has written to.
+    Own,
+    Shared,
+}
+
 impl Existence {
     /// Makes the edit.
     pub(crate) fn run(self, mut place: Place<'_>) {
@@ -25,17 +34,30 @@ impl Existence {
         else {
             return;
         };
-        match (self, key.name.as_str(), key.item_name()) {
+        match (self, key.item_name()) {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
             (Existence::Keep, ..) => place.set_marker(),
-            (Existence::Renew(restored), Some(key), _) => {
-                let mut map = place.at(above);
-                map.renew(key, map.replacing(key).restoring(restored));
+            (Existence::Created, ..) => {
+                place.undoable(|place| Some(Existence::Uncreated.at(place.path.clone())))
+            }
+            (Existence::Uncreated, ..) => {
+                place.undoable(|place| Some(Existence::Created.at(place.path.clone())))
+            }
+            (Existence::DeleteKey(created), _) => {
+                let (mut map, key) = (place.at(above), key.name.as_str().unwrap_or_default());
+                let [current, greatest] = [Generation::current, Generation::greatest]
+                    .map(|read| read(map.state().children(&map.path), key));
+                // Otherwise others have deleted the value already, and may be writing a new one.
+                if current.continues(created) {
+                    map.renew(key, greatest.deleted().restoring(current));
+                }
             }
             (Existence::Resume(generation), ..) if place.container().is_none() => {
                 place.set_generation(generation);
             }
-            (Existence::DeleteElement, _, Some(element)) => ListMut(place.at(above)).delete_element(element),
+            (Existence::DeleteElement, Some(element)) if place.state().index(&above, element).is_some() => {
+                ListMut(place.at(above)).delete_element(element);
+            }
             (Existence::ElementRestored, ..) => {
                 place.undoable(|place| Some(Existence::DeleteElement.at(place.path.clone())));
             }
@@ -45,11 +67,6 @@ impl Existence {
 }
 
 impl Place<'_> {
-    /// Another place in the same document. The names in `path` are taken as they are.
-    fn at(&mut self, path: Path) -> Place<'_> {
-        Place { doc: self.doc, stamp: self.stamp, path }
-    }
-
     /// Removes what is visible under a key of this map.
     pub(super) fn remove_key(&mut self, key: &str) {
         self.drop_losers(key);
@@ -73,25 +90,72 @@ impl Place<'_> {
     pub(crate) fn delete_key(&mut self, key: &str) {
         let name = self.state().current_name(&self.path, key);
         if Key::all_named(&name).any(|key| !key.ty.is_plain() && self.state().exists(&self.path.child(key))) {
-            self.renew(key, Generation::greatest(self.state().children(&self.path), key).deleted());
+            let next = Generation::greatest(self.state().children(&self.path), key).deleted();
+            // If an earlier deletion was undone, that generation may hold what others wrote meanwhile.
+            self.clear_generation(&Name::in_generation(key, next));
+            self.renew(key, next);
         } else {
             self.remove_key(key);
         }
     }
 
     /// Empties a key of this map for a new value, which will not merge with any concurrent one.
-    #[cfg(feature = "serde")]
     pub(crate) fn replace_key(&mut self, key: &str) {
-        self.renew(key, self.replacing(key));
+        let name = self.state().current_name(&self.path, key);
+        let has_tombstones =
+            self.state().children(&self.path).is_some_and(|map| map.types_of(&name).next().is_some());
+        if has_tombstones || self.state().first_visible(&self.path, &name).is_some() {
+            return self.renew(key, self.replacing(key));
+        }
+        // There is nothing to restore, so an undo stays in the new generation, where others may have edited.
+        let generation = self.replacing(key).restoring(name.generation());
+        self.start_generation(key, generation, false);
+        self.keep_whole_on_undo(key);
     }
 
-    /// Makes an undo delete the record that is about to be created under a key of this map. Removing only its
-    /// fields would leave those that others have edited.
+    /// Empties the key whose generation register is at this place, for the value that it had in `generation`.
+    /// Returns `false` if the key is to stay as it is.
+    ///
+    /// The only author of a value goes back to its generation, so that concurrent edits of it show again. Anyone else
+    /// starts a new one, because the copies of several replicas would add up in the old one.
+    pub(crate) fn reopen_key(
+        &mut self,
+        generation: Generation,
+        restored: Restored,
+        own: &[ReplicaId],
+    ) -> bool {
+        let Some((above, Some(key))) = self.path.parent().map(|(above, key)| (above, key.name.as_str()))
+        else {
+            return false;
+        };
+        let (map, key) = (Path::from(above), key.to_owned());
+        let [current, greatest] =
+            [Generation::current, Generation::greatest].map(|read| read(self.state().children(&map), &key));
+        let is_ours = !self.state().is_shared(&self.path, own) && current == greatest;
+        let mut map = self.at(map);
+        match restored {
+            Restored::Own if current == generation => {}
+            Restored::Nothing | Restored::Own if is_ours => map.renew(&key, generation),
+            // Others have deleted the value already, and may be writing a new one.
+            Restored::Nothing => return false,
+            Restored::Own | Restored::Shared => map.renew(&key, map.replacing(&key).restoring(generation)),
+        }
+        true
+    }
+
+    /// Makes an undo delete the struct that is about to be created under a key of this map. If it only removed the
+    /// fields, a concurrent edit would leave a part of the struct, which could not be read.
     #[cfg(feature = "serde")]
     pub(crate) fn delete_key_on_undo(&mut self, key: &str) {
         self.undoable(|map| {
-            Existence::restore_key(map.state(), &map.path, &map.state().current_name(&map.path, key))
+            let generation = Generation::current(map.state().children(&map.path), key);
+            Some(Existence::DeleteKey(generation).at(map.path.child(Key::generation_of(key))))
         });
+    }
+
+    /// Makes an undo leave all of the map that is about to be created under a key of this map, if others write into it.
+    pub(crate) fn keep_whole_on_undo(&mut self, key: &str) {
+        self.undoable(|map| Some(Existence::Created.at(map.path.child(Key::generation_of(key)))));
     }
 
     /// Makes an undo delete the element that was just inserted into this list, instead of removing it.
@@ -126,7 +190,7 @@ impl Place<'_> {
             return;
         }
         let name = self.state().current_name(&self.path, key);
-        if let Some(copy) = Existence::restore_key(self.state(), &self.path, &name) {
+        if let Some(copy) = Inverse::restore_key(self.state(), &self.path, &name) {
             run(&mut Tx::new(self.doc, self.stamp), copy, &mut IdMap::for_rebase());
         }
     }
@@ -145,14 +209,19 @@ impl Place<'_> {
         }
     }
 
-    /// Starts a generation of a key of this map, and removes the content of all earlier ones.
-    fn renew(&mut self, key: &str, generation: Generation) {
+    /// Makes a generation of a key of this map the current one, and removes the content of all others.
+    pub(super) fn renew(&mut self, key: &str, generation: Generation) {
+        self.start_generation(key, generation, true);
+    }
+
+    fn start_generation(&mut self, key: &str, generation: Generation, is_undoable: bool) {
         let name = self.state().current_name(&self.path, key);
         let mut names = self.state().generation_names(&self.path, key);
         // The generation is written first, so that no part of a split delta shows a half-removed value.
         self.child(Key::generation_of(key)).set_generation(generation);
-        self.undoable(|map| Existence::restore_key(map.state(), &map.path, &name));
+        self.undoable(|map| Inverse::restore_key(map.state(), &map.path, &name).filter(|_| is_undoable));
         names.insert(name);
+        names.remove(&Name::in_generation(key, generation));
         for name in &names {
             self.clear_generation(name);
         }
@@ -179,6 +248,11 @@ impl Place<'_> {
         self.touch_generation();
         self.mutate(|container, cx| {
             if let Container::Generation(register) = container {
+                // An undo may go back to an earlier generation. The first one is that of an empty register.
+                if generation == Generation::FIRST {
+                    return register.clear(cx);
+                }
+                register.end(cx);
                 register.set(generation, cx);
             }
         });
@@ -228,7 +302,7 @@ impl Place<'_> {
     }
 
     /// Writes the placeholder of an empty list or map at this place, unless it is there.
-    fn set_marker(&mut self) {
+    pub(super) fn set_marker(&mut self) {
         if self.container().is_none() {
             self.undoable(|place| Some(Inverse::Put { path: place.path.clone(), value: None }));
             self.mutate(Container::mark);

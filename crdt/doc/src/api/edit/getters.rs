@@ -138,40 +138,24 @@ impl TreeMut<'_> {
 impl CounterMut<'_> {
     /// The sum; 0 if nothing was added.
     pub fn get(&self) -> i64 {
-        match self.0.container() {
-            Some(Container::Counter(counter)) => counter.get(),
-            _ => 0,
-        }
+        self.0.state().count(self.0.path())
     }
 }
 
 impl SetMut<'_> {
     /// Whether a value is a member.
     pub fn contains(&self, member: impl Into<Scalar>) -> bool {
-        match self.0.container() {
-            Some(Container::Set(set)) => set.contains(&member.into()),
-            Some(Container::RwSet(set)) => set.contains(&member.into()),
-            _ => false,
-        }
+        self.0.state().has_member(self.0.path(), &member.into())
     }
 
     /// The members, in order.
     pub fn iter(&self) -> impl Iterator<Item = &Scalar> {
-        let (add_wins, remove_wins) = match self.0.container() {
-            Some(Container::Set(set)) => (Some(set.iter()), None),
-            Some(Container::RwSet(set)) => (None, Some(set.iter())),
-            _ => (None, None),
-        };
-        add_wins.into_iter().flatten().chain(remove_wins.into_iter().flatten())
+        self.0.state().members(self.0.path())
     }
 
     /// The number of members.
     pub fn len(&self) -> usize {
-        match self.0.container() {
-            Some(Container::Set(set)) => set.len(),
-            Some(Container::RwSet(set)) => set.len(),
-            _ => 0,
-        }
+        self.0.state().member_count(self.0.path())
     }
 
     /// Whether the set has no members.
@@ -183,11 +167,7 @@ impl SetMut<'_> {
 impl FlagMut<'_> {
     /// Whether the flag is enabled.
     pub fn get(&self) -> bool {
-        match self.0.container() {
-            Some(Container::Flag(flag)) => flag.is_enabled(),
-            Some(Container::DwFlag(flag)) => flag.is_enabled(),
-            _ => false,
-        }
+        self.0.state().is_enabled(self.0.path())
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::iter::once;
 
-use crdt_core::{Dot, Span};
+use crdt_core::dots::DotStore;
+use crdt_core::{Dot, Hlc, Span};
 
 use super::{MapMut, Place, TextMut};
 use crate::state::container::Container;
@@ -136,10 +137,11 @@ impl ListMut<'_> {
         Some(MapMut(self.item(element, ContainerType::Map)))
     }
 
-    /// The text that the element at `index` holds; `None` if there is no such element.
+    /// The text that the element at `index` holds; `None` if there is no such element. If the element is a plain
+    /// string, this call turns it into the text.
     pub fn text(&mut self, index: usize) -> Option<TextMut<'_>> {
         let element = self.element(index)?;
-        Some(self.item(element, ContainerType::Text).into_text())
+        Some(self.item(element, ContainerType::Text).into_edited_text())
     }
 
     /// The list that the element at `index` holds; `None` if there is no such element.
@@ -230,21 +232,42 @@ impl ListMut<'_> {
     /// never shows an element without content, wherever it is split.
     pub(crate) fn insert_at(&mut self, spot: Spot, holds: ElementContent) -> Dot {
         let element = self.0.state().next_event(2);
-        match holds {
-            ElementContent::Plain(value) => self.item(element, ContainerType::Register).put_unrecorded(value),
-            ElementContent::Container(kind) => {
-                self.item(element, ContainerType::Present).mutate(|container, cx| {
-                    if let Container::Present(present) = container {
-                        present.set(kind as u64, cx);
-                    }
-                })
-            }
-        }
+        self.fill(element, holds);
         self.0.touch_list(once(element));
         let at = self.order().put_placeholder(spot);
         debug_assert_eq!(at, element, "the id of an element is the event that inserts its placeholder");
         self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path.clone(), element }));
         element
+    }
+
+    /// Writes the first content of an element.
+    fn fill(&mut self, element: Dot, holds: ElementContent) {
+        match holds {
+            ElementContent::Plain(value) => self.item(element, ContainerType::Register).put_unrecorded(value),
+            ElementContent::Container(kind) => self.item(element, ContainerType::Present).hold(kind),
+        }
+    }
+
+    /// Brings back a removed element under its own id, and returns its new placeholder.
+    ///
+    /// To other replicas this is a move. Concurrent edits of the element therefore show again, and an element that
+    /// several replicas bring back appears once.
+    pub(crate) fn revive(&mut self, element: Dot, spot: Spot, holds: ElementContent) -> Dot {
+        let slots = self.view(|list, _| list.all_slots(element));
+        self.0.touch_list(slots.iter().copied());
+        slots.into_iter().for_each(|slot| self.delete_placeholder(slot));
+        self.item(element, ContainerType::Deleted).mutate(|tombstone, cx| tombstone.clear(cx));
+        // A concurrent write of a plain element wins, whether it is here already or arrives later.
+        if self.item(element, ContainerType::Register).container().is_none() {
+            ListMut(Place { stamp: Hlc::ZERO, ..self.0.here() }).fill(element, holds);
+        }
+        // The slot precedes its placeholder, so that a delta cannot be split between them.
+        let slot = self.0.state().next_event(2);
+        self.0.touch_list(once(slot));
+        self.set_slot(element, slot);
+        self.order().put_placeholder(spot);
+        self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path.clone(), element }));
+        slot
     }
 
     pub(crate) fn insert_container(&mut self, index: usize, kind: ContainerType) -> Dot {
@@ -309,6 +332,10 @@ impl ListMut<'_> {
         });
         let slot = self.order().put_placeholder(spot);
         slots.into_iter().for_each(|old| self.delete_placeholder(old));
+        self.set_slot(element, slot);
+    }
+
+    fn set_slot(&mut self, element: Dot, slot: Dot) {
         self.0.here().mutate(|container, cx| {
             if let Container::List(list) = container {
                 list.set_slot(element, slot, cx);
@@ -326,5 +353,16 @@ impl ListMut<'_> {
                 list.deleted(span);
             }
         }
+    }
+}
+
+impl Place<'_> {
+    /// Writes the marker that says which kind of container a list element holds.
+    pub(super) fn hold(&mut self, kind: ContainerType) {
+        self.mutate(|container, cx| {
+            if let Container::Present(present) = container {
+                present.set(kind as u64, cx);
+            }
+        });
     }
 }

@@ -10,7 +10,7 @@ use crate::value::Scalar;
 /// | replica A | replica B, concurrently | result |
 /// |---|---|---|
 /// | creates a value under `k` | creates one of the same type under `k` | one value, with the edits of both |
-/// | creates a value under `k` | creates one of another type under `k` | both are kept; [`Doc::value`](crate::Doc::value) says which is shown |
+/// | creates a value under `k` | creates one of another type under `k` | both are kept; [`Doc::value`](crate::Doc::value) says which is shown, and the other is reported as a conflict |
 /// | removes `k`, or [overwrites](Self::put) it | edits the value or something inside it | B's edits are kept, and what A had seen is removed |
 /// | [deletes](Self::delete) the container under `k` | edits it or something inside it | it is gone, and B's edits are reported as a conflict |
 ///
@@ -113,6 +113,13 @@ impl MapMut<'_> {
         self.0.delete_key(key);
     }
 
+    /// Empties a key for a value that is then written through handles, and that replaces the old one as a value
+    /// written by `put_value` does. The npm package writes typed values in this way.
+    #[doc(hidden)]
+    pub fn begin_replacement(&mut self, key: &str) {
+        self.0.replace_key(key);
+    }
+
     /// Like [`map`](Self::map), but the map exists even while it is empty, until its key is removed. A map that is
     /// there keeps its entries, and a value of another type is [deleted](Self::delete). Calling this again writes
     /// nothing.
@@ -139,16 +146,26 @@ impl MapMut<'_> {
     }
 
     /// Like [`text`](Self::text), but the text exists even while it is empty, until its key is removed. A text
-    /// that is there keeps its content, and a value of another type is [deleted](Self::delete). Calling this again
-    /// writes nothing.
+    /// or string that is there keeps its content, and a value of another type is [deleted](Self::delete). Calling
+    /// this again writes nothing.
     pub fn create_text(&mut self, key: &str) -> TextMut<'_> {
+        self.key(key, ContainerType::Text).convert_string();
         self.0.create_key(key, ContainerType::Text);
         self.text(key)
     }
 
-    /// The text under a key.
+    /// The text under a key. If the key shows a plain string, this call turns it into the text. Replicas that do so
+    /// concurrently get one text with the edits of all.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.put("note", "hello"));
+    /// doc.transact(1, |tx| tx.text("note").insert(5, "!"));
+    /// assert_eq!(doc.get("/note"), Some("hello!".into()));
+    /// ```
     pub fn text(&mut self, key: &str) -> TextMut<'_> {
-        self.key(key, ContainerType::Text).into_text()
+        self.key(key, ContainerType::Text).into_edited_text()
     }
 
     /// The list under a key.
@@ -166,17 +183,17 @@ impl MapMut<'_> {
         MapMut(self.key(key, ContainerType::Map))
     }
 
-    /// The counter under a key.
+    /// The counter under a key. It continues from a plain integer that the key shows.
     pub fn counter(&mut self, key: &str) -> CounterMut<'_> {
         CounterMut(self.key(key, ContainerType::Counter))
     }
 
-    /// The set under a key.
+    /// The set under a key. It continues from a list of plain values that the key shows.
     pub fn set(&mut self, key: &str) -> SetMut<'_> {
         SetMut(self.key(key, ContainerType::Set))
     }
 
-    /// The flag under a key.
+    /// The flag under a key. It continues from a plain boolean that the key shows.
     pub fn flag(&mut self, key: &str) -> FlagMut<'_> {
         FlagMut(self.key(key, ContainerType::Flag))
     }
@@ -216,7 +233,29 @@ pub struct CounterMut<'a>(pub(super) Place<'a>);
 impl CounterMut<'_> {
     /// Adds `n`, which may be negative.
     pub fn add(&mut self, n: i64) {
-        self.0.add(n);
+        self.0.count(n);
+    }
+
+    /// Sets the counter to zero, so that only concurrent additions remain. [Removing](MapMut::remove) it instead
+    /// leaves all that the author of such an addition has ever added.
+    ///
+    /// Concurrent resets count once if they have seen the same additions. Otherwise each of them subtracts, and
+    /// [`Doc::conflicts`](crate::Doc::conflicts) lists them until the next reset. Each reset adds a writer to the
+    /// document.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut alice = Doc::new(ReplicaId::from_u128(1));
+    /// alice.transact(0, |tx| tx.counter("unread").add(100));
+    /// let mut bob = alice.fork(ReplicaId::from_u128(2));
+    /// bob.transact(1, |tx| tx.counter("unread").reset());
+    /// alice.transact(1, |tx| tx.counter("unread").add(1)); // concurrently
+    /// alice.merge(&bob)?;
+    /// assert_eq!(alice.get("/unread"), Some(1.into()));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn reset(&mut self) {
+        self.0.reset();
     }
 }
 
@@ -232,12 +271,12 @@ pub struct SetMut<'a>(pub(super) Place<'a>);
 impl SetMut<'_> {
     /// Adds a member.
     pub fn insert(&mut self, member: impl Into<Scalar>) {
-        self.0.member(member.into(), true);
+        self.0.set_member(member.into(), true);
     }
 
     /// Removes a member. If another replica adds it concurrently, it stays, except in an [`rw_set`](MapMut::rw_set).
     pub fn remove(&mut self, member: impl Into<Scalar>) {
-        self.0.member(member.into(), false);
+        self.0.set_member(member.into(), false);
     }
 }
 
@@ -253,13 +292,13 @@ pub struct FlagMut<'a>(pub(super) Place<'a>);
 impl FlagMut<'_> {
     /// Enables the flag.
     pub fn enable(&mut self) {
-        self.0.flag(true);
+        self.0.set_flag(true);
     }
 
     /// Disables the flag. If another replica enables it concurrently, it stays enabled, unless it is a
     /// [`dw_flag`](MapMut::dw_flag).
     pub fn disable(&mut self) {
-        self.0.flag(false);
+        self.0.set_flag(false);
     }
 }
 

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use super::identity::hash_scalar;
 use super::map::Entries;
 use super::matching::{self, Sources};
+use super::moved::Movable;
 use crate::convert::node::{Absent, Intent, ListKind, MapKind, Node, ScalarKind};
 use crate::value::Value;
 
@@ -39,9 +40,10 @@ pub(super) fn apply(
     after: &Node,
     reads_back: &dyn Fn(&Value) -> bool,
 ) -> Node {
+    let movable = &Movable::of(stored, before);
     for defaults in [Defaults::None, Defaults::Harmless, Defaults::OfNewMaps, Defaults::All] {
         for alias in 0..=MAX_ALIASES {
-            let mut attempt = Attempt::new(defaults, alias);
+            let mut attempt = Attempt::new(defaults, alias, movable);
             let node = attempt.changed(stored, before, after);
             if !attempt.omits_defaults && !attempt.uses_aliases || reads_back(&node.to_value()) {
                 return node;
@@ -51,10 +53,11 @@ pub(super) fn apply(
             }
         }
     }
-    Attempt::new(Defaults::All, MAX_ALIASES).changed(stored, before, after)
+    Attempt::new(Defaults::All, MAX_ALIASES, movable).changed(stored, before, after)
 }
 
-struct Attempt {
+struct Attempt<'a> {
+    movable: &'a Movable<'a>,
     defaults: Defaults,
     /// Which of its possible aliases a field is stored under. [`MAX_ALIASES`] stands for none.
     alias: usize,
@@ -62,9 +65,27 @@ struct Attempt {
     uses_aliases: bool,
 }
 
-impl Attempt {
-    fn new(defaults: Defaults, alias: usize) -> Self {
-        Attempt { defaults, alias, omits_defaults: false, uses_aliases: false }
+impl<'m> Attempt<'m> {
+    fn new(defaults: Defaults, alias: usize, movable: &'m Movable<'m>) -> Self {
+        Attempt { movable, defaults, alias, omits_defaults: false, uses_aliases: false }
+    }
+
+    /// A value that the user has added. The records in it may have been moved there.
+    fn added(&mut self, after: &Node) -> Node {
+        if self.movable.is_empty() {
+            return after.clone();
+        }
+        match (self.movable.source(after), after) {
+            (Some((stored, before)), _) => self.changed(Some(stored), before, after),
+            (None, Node::List(items, kind)) => {
+                Node::List(items.iter().map(|item| self.added(item)).collect(), kind.clone())
+            }
+            (None, Node::Map(entries, absent, kind)) => {
+                let entries = entries.iter().map(|(key, entry)| (key.clone(), self.added(entry)));
+                Node::Map(entries.collect(), absent.clone(), kind.clone())
+            }
+            (None, Node::Scalar(..)) => after.clone(),
+        }
     }
 
     fn merged(&mut self, stored: &Value, before: &Node, after: &Node) -> Node {
@@ -91,7 +112,7 @@ impl Attempt {
             }
             _ => None,
         };
-        merged.unwrap_or_else(|| after.clone())
+        merged.unwrap_or_else(|| self.added(after))
     }
 
     fn map(
@@ -135,7 +156,7 @@ impl Attempt {
             }
         }
         let added = after.iter().filter(|(key, _)| !before.contains_key(*key));
-        entries.extend(added.map(|(key, after)| (key.clone(), after.clone())));
+        entries.extend(added.map(|(key, after)| (key.clone(), self.added(after))));
         Node::Map(entries, Absent::Known(Box::new(intent)), kind.clone())
     }
 
@@ -168,10 +189,10 @@ impl Attempt {
         let mut sources: Sources = matching::sources(&values, after, kind);
         let mut items = Vec::with_capacity(after.len());
         for (source, after) in sources.iter_mut().zip(after) {
-            items.push(source.map_or_else(
-                || after.clone(),
-                |from| self.merged(&stored[origins[from]], &before[from], after),
-            ));
+            items.push(match *source {
+                Some(from) => self.merged(&stored[origins[from]], &before[from], after),
+                None => self.added(after),
+            });
             *source = source.map(|from| origins[from]);
         }
         let is_ordered = matches!(kind, ListKind::Sequence | ListKind::Keyed(_));
@@ -195,7 +216,7 @@ fn origins(stored: &[Value], before: &[Node], kind: &ListKind) -> Option<Vec<usi
 }
 
 /// Whether reading `stored` can have given `read`, with defaults added and unknown keys dropped.
-fn is_read_from(read: &Node, stored: &Value) -> bool {
+pub(super) fn is_read_from(read: &Node, stored: &Value) -> bool {
     match (read, stored) {
         (Node::Scalar(read, _), Value::Scalar(stored)) => {
             read == stored || hash_scalar(read) == hash_scalar(stored)

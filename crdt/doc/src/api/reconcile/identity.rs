@@ -9,7 +9,7 @@ use crate::convert::node::Node;
 use crate::value::{Scalar, Value};
 
 /// The fields that identify an element if no key is named. The first that both lists have is taken.
-const ID_FIELDS: [&str; 7] = ["id", "_id", "ID", "Id", "uuid", "guid", "key"];
+pub(super) const ID_FIELDS: [&str; 7] = ["id", "_id", "ID", "Id", "uuid", "guid", "key"];
 
 /// Hashes the elements of an old and a new list, so that those which stand for the same value are equal.
 pub(super) struct Identity<'a> {

@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crdt_core::util::sort::LeanCollect;
 
-use super::{list, tree};
+use super::identity::ID_FIELDS;
+use super::{empty, list, tree};
 use crate::api::edit::{MapMut, SetMut};
 use crate::convert::node::{Absent, ListKind, Node, ScalarKind};
 use crate::state::path::{ContainerType, Key, Name};
@@ -49,9 +50,14 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct:
     map.delete(key);
     match new {
         Node::Map(entries, absent, _) if !entries.is_empty() => {
-            let is_struct = matches!(absent, Absent::Keep { .. });
+            // Other apps may read a JSON object with an id as a struct.
+            let has_id =
+                ID_FIELDS.iter().any(|field| entries.get(*field).is_some_and(|id| id.as_scalar().is_some()));
+            let is_struct = has_id || matches!(absent, Absent::Keep { .. });
             if is_struct && !is_in_struct {
                 map.0.delete_key_on_undo(key);
+            } else if entries.values().any(|field| field.as_scalar().is_some()) {
+                map.0.keep_whole_on_undo(key);
             }
             let mut inner = map.map(key);
             for (key, new) in entries {
@@ -93,10 +99,17 @@ pub(super) fn create(map: &mut MapMut<'_>, key: &str, new: &Node) {
 /// Writes a value in place of what is under a key. Of concurrent replacements, the latest wins as a whole.
 pub(super) fn replace(map: &mut MapMut<'_>, key: &str, new: &Node) {
     use ScalarKind::{Counter, Flag, Text};
+    if empty::is_empty(new) {
+        return empty::put(map, key, new);
+    }
     let is_plain = matches!(new, Node::Scalar(_, kind) if !matches!(kind, Text | Counter | Flag));
     match shown_type(map, key) {
         Some(ContainerType::Register) if is_plain => {}
         None if is_plain => map.delete(key),
+        None if new.is_indivisible() || matches!(new, Node::Map(_, Absent::Keep { .. }, _)) => {
+            map.0.replace_key(key);
+            map.0.delete_key_on_undo(key);
+        }
         _ => map.0.replace_key(key),
     }
     create(map, key, new);
@@ -205,6 +218,12 @@ fn update_scalar(
     kind: ScalarKind,
 ) -> bool {
     let old_number = old.and_then(Value::as_i64).unwrap_or_default();
+    // A plain value continues as the text or counter that the shape names, and so merges with concurrent edits.
+    let ty = match (ty, kind, old.and_then(Value::as_scalar)) {
+        (ContainerType::Register, ScalarKind::Text, Some(Scalar::Str(_))) => ContainerType::Text,
+        (ContainerType::Register, ScalarKind::Counter, Some(Scalar::Int(_))) => ContainerType::Counter,
+        _ => ty,
+    };
     match (ty, new) {
         (ContainerType::Text, Scalar::Str(text)) => map.create_text(key).set(text),
         (ContainerType::Counter, Scalar::Int(n)) => {
@@ -246,10 +265,10 @@ fn update_scalar(
 fn update_list(map: &mut MapMut<'_>, key: &str, ty: ContainerType, old: Option<&Value>, new: &Node) -> bool {
     let Node::List(items, kind) = new else { return false };
     let old_items = old.and_then(Value::as_list).unwrap_or_default();
+    let becomes_set =
+        matches!(kind, ListKind::Set) && old_items.iter().all(|item| item.as_scalar().is_some());
+    let ty = if ty == ContainerType::List && becomes_set { ContainerType::Set } else { ty };
     match (ty, new.as_scalars()) {
-        (ContainerType::List, Some(members)) if old_items.is_empty() && matches!(kind, ListKind::Set) => {
-            update_set(&mut map.set(key), &[], members);
-        }
         (ContainerType::List, _) => {
             let (state, key_of_list) = (map.0.state(), Key::new(key, ContainerType::List));
             if !list::keeps_positions(state, &state.child_path(map.0.path(), key_of_list), old_items, new) {

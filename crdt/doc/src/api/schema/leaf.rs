@@ -10,6 +10,7 @@ use crate::api::edit::TextMut;
 use crate::state::container::Container;
 use crate::state::path::ContainerType;
 use crate::text;
+use crate::value::Scalar;
 
 /// A plain value; of concurrent writes the one with the later stamp wins, and
 /// [`Doc::conflicts`](crate::Doc::conflicts) reports the others.
@@ -109,123 +110,121 @@ impl<T: Plain> FieldMut<'_, Values<T>> {
 impl<'a, T: Plain> FieldRef<'a, Set<T>> {
     /// The members, in their order.
     pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
-        let members = match self.container() {
-            Some(Container::Set(set)) => Some(set.iter()),
-            _ => None,
-        };
-        members.into_iter().flatten().filter_map(T::from_scalar)
+        self.state.members(&self.path).filter_map(T::from_scalar)
     }
 
     /// Whether a value is a member.
     pub fn contains(&self, member: impl Into<T>) -> bool {
-        let Some(Container::Set(set)) = self.container() else { return false };
-        let member = member.into().into_scalar();
-        set.contains(&member) || member.as_whole().is_some_and(|whole| set.contains(&whole))
+        self.has_member(&member.into().into_scalar())
+    }
+}
+
+impl<F> FieldRef<'_, F> {
+    fn has_member(&self, member: &Scalar) -> bool {
+        let has = |member: &Scalar| self.state.has_member(&self.path, member);
+        has(member) || member.as_whole().is_some_and(|whole| has(&whole))
     }
 }
 
 impl<T: Plain> FieldMut<'_, Set<T>> {
     /// Adds a member.
     pub fn insert(&mut self, member: impl Into<T>) {
-        self.place.member(member.into().into_scalar(), true);
+        self.place.set_member(member.into().into_scalar(), true);
     }
 
     /// Removes a member. If another replica adds it concurrently, it stays.
     pub fn remove(&mut self, member: impl Into<T>) {
         let member = member.into().into_scalar();
         if let Some(whole) = member.as_whole() {
-            self.place.member(whole, false);
+            self.place.set_member(whole, false);
         }
-        self.place.member(member, false);
+        self.place.set_member(member, false);
     }
 }
 
 impl FieldRef<'_, Counter> {
     /// The sum; 0 if nothing was added.
     pub fn get(&self) -> i64 {
-        match self.container() {
-            Some(Container::Counter(counter)) => counter.get(),
-            _ => 0,
-        }
+        self.state.count(&self.path)
     }
 }
 
 impl FieldMut<'_, Counter> {
     /// Adds `n`, which may be negative.
     pub fn add(&mut self, n: i64) {
-        self.place.add(n);
+        self.place.count(n);
+    }
+
+    /// Sets the counter to zero, so that only concurrent additions remain; see
+    /// [`CounterMut::reset`](crate::CounterMut::reset).
+    pub fn reset(&mut self) {
+        self.place.reset();
     }
 }
 
 impl FieldRef<'_, Flag> {
     /// Whether it is raised.
     pub fn get(&self) -> bool {
-        matches!(self.container(), Some(Container::Flag(flag)) if flag.is_enabled())
+        self.state.is_enabled(&self.path)
     }
 }
 
 impl FieldMut<'_, Flag> {
     /// Raises the flag.
     pub fn enable(&mut self) {
-        self.place.flag(true);
+        self.place.set_flag(true);
     }
 
     /// Lowers the flag. If another replica raises it concurrently, it stays raised.
     pub fn disable(&mut self) {
-        self.place.flag(false);
+        self.place.set_flag(false);
     }
 }
 
 impl FieldRef<'_, DwFlag> {
     /// Whether it is raised.
     pub fn get(&self) -> bool {
-        matches!(self.container(), Some(Container::DwFlag(flag)) if flag.is_enabled())
+        self.state.is_enabled(&self.path)
     }
 }
 
 impl FieldMut<'_, DwFlag> {
     /// Raises the flag.
     pub fn enable(&mut self) {
-        self.place.flag(true);
+        self.place.set_flag(true);
     }
 
     /// Lowers the flag, even if another replica raises it concurrently.
     pub fn disable(&mut self) {
-        self.place.flag(false);
+        self.place.set_flag(false);
     }
 }
 
 impl<'a, T: Plain> FieldRef<'a, RwSet<T>> {
     /// The members, in their order.
     pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
-        let members = match self.container() {
-            Some(Container::RwSet(set)) => Some(set.iter()),
-            _ => None,
-        };
-        members.into_iter().flatten().filter_map(T::from_scalar)
+        self.state.members(&self.path).filter_map(T::from_scalar)
     }
 
     /// Whether a value is a member.
     pub fn contains(&self, member: impl Into<T>) -> bool {
-        let Some(Container::RwSet(set)) = self.container() else { return false };
-        let member = member.into().into_scalar();
-        set.contains(&member) || member.as_whole().is_some_and(|whole| set.contains(&whole))
+        self.has_member(&member.into().into_scalar())
     }
 }
 
 impl<T: Plain> FieldMut<'_, RwSet<T>> {
     /// Adds a member.
     pub fn insert(&mut self, member: impl Into<T>) {
-        self.place.member(member.into().into_scalar(), true);
+        self.place.set_member(member.into().into_scalar(), true);
     }
 
     /// Removes a member, even if another replica adds it concurrently.
     pub fn remove(&mut self, member: impl Into<T>) {
         let member = member.into().into_scalar();
         if let Some(whole) = member.as_whole() {
-            self.place.member(whole, false);
+            self.place.set_member(whole, false);
         }
-        self.place.member(member, false);
+        self.place.set_member(member, false);
     }
 }
 
@@ -302,7 +301,7 @@ impl Field for Text {
     }
 
     fn edit(at: FieldMut<'_, Self>) -> TextMut<'_> {
-        at.place.into_text()
+        at.place.into_edited_text()
     }
 }
 
@@ -310,14 +309,18 @@ impl Element for Text {}
 impl super::Container for Text {}
 
 impl<'a> FieldRef<'a, Text> {
-    /// The text; `None` if nothing was ever written.
+    /// The text; `None` if nothing was ever written, or only a plain string. The other methods and `Display` show
+    /// such a string too.
     pub fn get(&self) -> Option<&'a text::Text> {
         self.state.texts().get(&self.path).filter(|text| text.is_written())
     }
 
     /// The number of characters.
     pub fn len(&self) -> usize {
-        self.get().map_or(0, text::Text::len)
+        match self.state.plain_string(&self.path) {
+            Some(string) => string.chars().count(),
+            None => self.get().map_or(0, text::Text::len),
+        }
     }
 
     /// Whether there are none.
@@ -329,6 +332,9 @@ impl<'a> FieldRef<'a, Text> {
 /// The characters, without marks.
 impl fmt::Display for FieldRef<'_, Text> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.get().map_or(Ok(()), |text| text.fmt(f))
+        match self.state.plain_string(&self.path) {
+            Some(string) => f.write_str(string),
+            None => self.get().map_or(Ok(()), |text| text.fmt(f)),
+        }
     }
 }

@@ -1,0 +1,37 @@
+//! Writes events under a [derived id](crate::derived).
+
+use crdt_core::{ApplyError, Delta, Hlc, ReplicaId, Replicated, VersionVector};
+
+use super::Doc;
+use crate::api::edit::Tx;
+use crate::derived::Family;
+use crate::merge::apply_stored;
+use crate::merge::diff::Diff;
+use crate::observers::Observers;
+use crate::state::State;
+
+/// The events that `edit` makes in an empty document, under the id that they derive. They depend on the last events
+/// of `parents` and have the zero timestamp, so nothing in them depends on the replica that calls this.
+pub(crate) fn derive(family: Family, parents: &VersionVector, edit: &dyn Fn(&mut Tx<'_>)) -> Delta {
+    let write = |author: ReplicaId| {
+        let mut doc = Doc::with_state(State::after(author, parents.clone()));
+        edit(&mut Tx::new(&mut doc, Hlc::ZERO));
+        Diff::new(&doc.state, parents).events_until(doc.version())
+    };
+    // The id hashes the events themselves. A release that writes other events thus takes another id for them, and
+    // cannot make replicas diverge.
+    write(family.id(&write(family.id(&[])).to_bytes()))
+}
+
+impl Doc {
+    /// All events as an ordinary delta, which a document can merge whatever it has garbage-collected.
+    #[cfg(feature = "serde")]
+    pub(crate) fn events_since_start(&self) -> Delta {
+        Diff::new(&self.state, &VersionVector::new()).events_until(self.version())
+    }
+
+    /// Adds derived events in the middle of a transaction. The caller tells the recorder what they change.
+    pub(crate) fn add_derived(&mut self, events: &Delta) -> Result<(), ApplyError> {
+        apply_stored(&mut self.state, &mut Observers::default(), events).map(drop)
+    }
+}

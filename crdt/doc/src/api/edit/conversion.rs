@@ -1,0 +1,183 @@
+//! Lets a text, counter, flag or set continue from the plain value that is shown under its key.
+//!
+//! The value is copied into the container by [derived events](crate::derived), so the copy counts once however many
+//! replicas make it. A text or counter also starts a generation of its key that the plain value determines. Replicas
+//! that have seen different values then write to different generations, and the later value wins as a whole.
+
+use crdt_core::{Dot, Hlc, VersionVector};
+
+use super::{Place, TextMut, Tx};
+use crate::api::doc::derived::derive;
+use crate::derived::{Family, Purpose};
+use crate::state::generation::Generation;
+use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::undo::inverse::{Inverse, Inverses};
+use crate::value::Scalar;
+
+impl<'a> Place<'a> {
+    /// Opens the text at this place for an app's edits.
+    pub(crate) fn into_edited_text(mut self) -> TextMut<'a> {
+        self.convert_string();
+        self.into_text()
+    }
+}
+
+impl Place<'_> {
+    /// Adds to the counter at this place.
+    pub(crate) fn count(&mut self, n: i64) {
+        if n != 0 {
+            self.convert_integer();
+            self.add(n);
+        }
+    }
+
+    /// Adds a member to the set at this place, or removes it.
+    pub(crate) fn set_member(&mut self, member: Scalar, put_in: bool) {
+        self.convert_list();
+        self.member(member, put_in);
+    }
+
+    /// Enables or disables the flag at this place.
+    pub(crate) fn set_flag(&mut self, enable: bool) {
+        let (plain, is_enable_wins) = (self.state().plain_boolean(&self.path), self.is(ContainerType::Flag));
+        if plain.is_some() && !is_enable_wins {
+            self.beside(ContainerType::Register).clear(); // it would hide the flag
+        }
+        self.flag(enable);
+        // A disabled flag hides nothing.
+        if !enable && self.state().plain_boolean(&self.path) == Some(true) {
+            self.beside(ContainerType::Register).put(false.into());
+        }
+    }
+
+    pub(super) fn convert_string(&mut self) {
+        let Some(string) = self.state().plain_string(&self.path).map(str::to_owned) else { return };
+        let fill = |text: Place<'_>| text.into_text().insert(0, &string);
+        if self.path.keys().last().and_then(Key::item_name).is_some() {
+            self.convert_element(&fill);
+        } else {
+            self.convert_entry(&fill);
+        }
+    }
+
+    pub(super) fn convert_integer(&mut self) {
+        if let Some(n) = self.state().plain_integer(&self.path).filter(|n| *n != 0) {
+            self.convert_entry(&|mut counter| counter.add(n));
+        }
+    }
+
+    /// Moves the plain value under a key to a container in a new generation, and this place with it.
+    fn convert_entry(&mut self, fill: &dyn Fn(Place<'_>)) {
+        let Some(((above, key), (source, stamp))) = self.path.parent().zip(self.plain_write()) else {
+            return;
+        };
+        let (map, ty, Some(key)) = (Path::from(above), key.ty, key.name.as_str().map(str::to_owned)) else {
+            return;
+        };
+        if stamp == Hlc::ZERO {
+            // A default must not start a generation, which would hide a container that others have written there.
+            if self.write_copy(&self.path.clone(), &version_of([source]), fill) {
+                self.undoable_if_own(&[], |place| place.beside(ContainerType::Register).clear());
+            }
+            return;
+        }
+        let generation =
+            Generation::greatest(self.state().children(&map), &key).replaced(stamp, source.replica);
+        let target = map.child(Key::new(Name::in_generation(&key, generation), ty));
+        if self.write_copy(&target, &version_of([source]), fill) {
+            self.undoable_if_own(&[source], |place| place.at(map).renew(&key, generation));
+            self.path = target;
+        }
+    }
+
+    /// Turns the string of a list element into its text. An element has no generations.
+    fn convert_element(&mut self, fill: &dyn Fn(Place<'_>)) {
+        let Some((source, _)) = self.plain_write() else { return };
+        let element = self.path.keys().last().and_then(Key::item_name);
+        let (path, parents) = (self.path.clone(), version_of(element.into_iter().chain([source])));
+        if self.write_copy(&path, &parents, fill) {
+            self.undoable_if_own(&[], |place| {
+                place.beside(ContainerType::Present).hold(ContainerType::Text);
+                place.beside(ContainerType::Register).clear();
+            });
+        }
+    }
+
+    /// Turns a list of plain values into the set at this place. Sets merge whatever each replica has seen of the list,
+    /// so they need no generation.
+    fn convert_list(&mut self) {
+        let members: Vec<Scalar> = self.state().plain_members(&self.path).into_iter().cloned().collect();
+        if members.is_empty() {
+            return;
+        }
+        let (path, mut sources) = (self.path.clone(), Vec::new());
+        self.state().for_each_event(&path.beside(ContainerType::List), &mut |event| sources.push(event));
+        if let Some((recorder, state)) = self.doc.recording() {
+            recorder.set(&path, state.root(), &members.iter().collect::<Vec<_>>());
+        }
+        let fill = |mut set: Place<'_>| members.iter().for_each(|member| set.member(member.clone(), true));
+        self.write_copy(&path, &version_of(sources.iter().copied()), &fill);
+        self.undoable_if_own(&sources, |set| {
+            for member in members {
+                let removal = Inverse::Member { path: path.clone(), member: member.clone(), put_in: false };
+                set.undoable(|_| Some(removal));
+                // A remove-wins set may have a tombstone for it.
+                if !set.container().is_some_and(|set| set.has_member(&member)) {
+                    set.member(member, true);
+                }
+            }
+            set.beside(ContainerType::List).clear();
+            set.beside(ContainerType::EmptyList).set_marker();
+        });
+    }
+
+    /// The event and timestamp of the plain value that is shown under the name of this place.
+    fn plain_write(&self) -> Option<(Dot, Hlc)> {
+        self.state().shown_register(&self.path)?.latest().map(|(event, stamp, _)| (event, stamp))
+    }
+
+    fn write_copy(&mut self, path: &Path, parents: &VersionVector, fill: &dyn Fn(Place<'_>)) -> bool {
+        self.write_derived(Family::new(Purpose::Conversion, &path.to_bytes()), path, parents, fill)
+    }
+
+    /// Adds the derived events that `fill` makes at a path. Returns whether the document has them now.
+    pub(super) fn write_derived(
+        &mut self,
+        family: Family,
+        path: &Path,
+        parents: &VersionVector,
+        fill: &dyn Fn(Place<'_>),
+    ) -> bool {
+        let events = derive(family, parents, &|tx: &mut Tx<'_>| fill(tx.0.0.at(path.clone())));
+        if let Some((recorder, state)) = self.doc.recording().filter(|_| !path.is_text()) {
+            recorder.touch(path, recorder.before(path, state.root()));
+        }
+        self.doc.add_derived(&events).is_ok()
+    }
+
+    /// Makes the edits of a conversion. An undo may revert them only if this replica has written one of the `sources`,
+    /// because an earlier step may then need the plain value.
+    fn undoable_if_own(&mut self, sources: &[Dot], edit: impl FnOnce(&mut Self)) {
+        let is_own = sources.iter().any(|source| source.replica == self.state().author());
+        let Some(earlier) = self.swap_inverses(Inverses::default()) else { return edit(self) };
+        edit(self);
+        let reverts = self.swap_inverses(earlier).unwrap_or_default().into_reverts();
+        self.undoable(|place| is_own.then(|| Inverse::Conversion { path: place.path.clone(), reverts }));
+    }
+
+    /// Replaces the inverses that have been recorded, if any are being recorded.
+    fn swap_inverses(&mut self, new: Inverses) -> Option<Inverses> {
+        let (recorder, _) = self.doc.recording()?;
+        let old = recorder.take_inverses()?;
+        recorder.resume_inverses(new);
+        Some(old)
+    }
+}
+
+pub(super) fn version_of(events: impl IntoIterator<Item = Dot>) -> VersionVector {
+    let mut version = VersionVector::new();
+    for event in events {
+        version.advance(event.replica, event.seq);
+    }
+    version
+}

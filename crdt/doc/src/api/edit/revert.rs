@@ -1,0 +1,144 @@
+//! The edits by which an undo reverts a write to a register, flag or set. They take back only what the replicas in
+//! `own` have written, and leave whatever others have written there since, or concurrently.
+
+use crdt_core::context::CausalContext;
+use crdt_core::dots::{Changes, DotStore};
+use crdt_core::register::LwwRegister;
+use crdt_core::{Dot, ReplicaId, Span};
+
+use super::Place;
+use crate::state::authorship::is_foreign;
+use crate::state::container::Container;
+use crate::undo::inverse::{Inverse, Write};
+use crate::value::Scalar;
+
+impl Place<'_> {
+    /// Takes back the write `new` of a last-writer-wins register, and restores `old`.
+    pub(crate) fn revert_overwrite(&mut self, old: Option<Write>, new: Option<&Write>, own: &[ReplicaId]) {
+        let candidates = match self.container() {
+            Some(Container::Register(register)) => register.candidates().collect(),
+            _ => Vec::new(),
+        };
+        // An undo restores a value as a new event. Those of others keep its timestamp.
+        let is_own = |event: &Dot| !is_foreign(*event, own);
+        let equal = || candidates.iter().filter(|(_, _, value)| new.is_some_and(|new| new.value == **value));
+        let written = equal()
+            .find(|(event, ..)| is_own(event))
+            .or_else(|| equal().find(|(_, stamp, _)| new.is_some_and(|new| new.stamp == *stamp)))
+            .map(|(event, ..)| *event);
+        if written.is_some() != new.is_some() {
+            return;
+        }
+        let is_there = |old: &Write| {
+            candidates.iter().any(|(event, _, value)| Some(*event) != written && **value == old.value)
+        };
+        let is_duplicate = new.is_none() && old.as_ref().is_some_and(is_there);
+        match (old.filter(|_| !is_duplicate), written) {
+            (Some(old), _) => self.restore_write(old, new.cloned().zip(written)),
+            (None, Some(event)) => self.retract(event),
+            (None, None) => {}
+        }
+    }
+
+    /// Writes an earlier value with its timestamp in place of one write, so that it loses against those of others. They
+    /// may be undone too, and the register must not be empty then.
+    fn restore_write(&mut self, old: Write, replaced: Option<(Write, Dot)>) {
+        let restored = Write { event: self.state().next_event(1), ..old };
+        let replaced = replaced.map(|(write, event)| Write { event, ..write });
+        let ended: CausalContext = replaced.iter().map(|write| Span::from(write.event)).collect();
+        self.mutate(|container, cx| {
+            replaced.iter().for_each(|write| cx.remove(write.event));
+            let register = LwwRegister::single(cx.add(), restored.stamp, restored.value.clone());
+            let other = Container::Register(register);
+            container.join(&CausalContext::default(), &other, &ended, &mut Changes::default());
+        });
+        self.undoable(|place| {
+            Some(Inverse::Overwrite { path: place.path.clone(), old: replaced, new: Some(restored) })
+        });
+    }
+
+    /// Gives a multi-value register its earlier value, or clears it.
+    pub(crate) fn revert_offer(&mut self, old: Option<Scalar>, own: &[ReplicaId]) {
+        if !self.retract_if_shared(None, own) {
+            match old {
+                Some(old) => self.offer(old),
+                None => self.clear(),
+            }
+        }
+    }
+
+    /// Adds a member to a set again, or takes it out.
+    pub(crate) fn revert_member(&mut self, member: Scalar, put_in: bool, own: &[ReplicaId]) {
+        let is_settled = if put_in {
+            self.is_removed_by_others(Some(&member), own)
+        } else {
+            self.retract_if_shared(Some(&member), own)
+        };
+        if !is_settled {
+            self.member(member, put_in);
+        }
+    }
+
+    /// Enables a flag again, or disables it.
+    pub(crate) fn revert_flag(&mut self, enable: bool, own: &[ReplicaId]) {
+        let is_settled =
+            if enable { self.is_removed_by_others(None, own) } else { self.retract_if_shared(None, own) };
+        if !is_settled {
+            self.flag(enable);
+        }
+    }
+
+    /// If others have written this member, or for `None` this flag or register, takes back only the own writes of
+    /// it, and returns `true`.
+    fn retract_if_shared(&mut self, member: Option<&Scalar>, own: &[ReplicaId]) -> bool {
+        let mut events = Vec::new();
+        let note = &mut |event| events.push(event);
+        match (self.container(), member) {
+            (Some(Container::Set(set)), Some(member)) => set.writers(member).for_each(note),
+            (Some(Container::RwSet(set)), Some(member)) => {
+                set.0.get(member).into_iter().for_each(|is_in| is_in.0.0.for_each_dot(note));
+            }
+            (Some(Container::DwFlag(flag)), None) => flag.0.0.for_each_dot(note),
+            (Some(container), None) => container.for_each_dot(note),
+            _ => {}
+        }
+        let is_shared = events.iter().any(|event| is_foreign(*event, own));
+        for event in events.into_iter().filter(|event| is_shared && !is_foreign(*event, own)) {
+            self.retract(event);
+        }
+        is_shared
+    }
+
+    /// Whether another replica has removed this member of a remove-wins set or, for `None`, disabled this
+    /// disable-wins flag. Undo must not override that.
+    fn is_removed_by_others(&self, member: Option<&Scalar>, own: &[ReplicaId]) -> bool {
+        let removed = match (self.container(), member) {
+            (Some(Container::RwSet(set)), Some(member)) => set.0.get(member).map(|is_in| &is_in.0.1),
+            (Some(Container::DwFlag(flag)), None) => Some(&flag.0.1),
+            _ => None,
+        };
+        removed.is_some_and(|removed| removed.iter().any(|(dot, ())| is_foreign(dot, own)))
+    }
+
+    /// Removes the value that `event` wrote here, if it still exists.
+    pub(crate) fn retract(&mut self, event: Dot) {
+        let only = Span { replica: event.replica, after: event.seq - 1, to: event.seq };
+        let written = self.container().map(|container| container.part(&[only].into_iter().collect()));
+        let Some(written) = written.filter(|written| !written.is_bottom()) else { return };
+        self.undoable(|place| Inverse::rewrite(&written, &place.path));
+        if let Some((recorder, state)) = self.doc.recording() {
+            match &written {
+                Container::Log(_) => recorder.log(&self.path, state.root(), core::iter::once(event)),
+                Container::Set(set) => recorder.set(&self.path, state.root(), &Vec::from_iter(set.iter())),
+                Container::RwSet(set) => recorder.set(&self.path, state.root(), &Vec::from_iter(set.iter())),
+                _ => {}
+            }
+        }
+        self.mutate(|container, cx| {
+            let seen = [only].into_iter().collect();
+            container.join(&CausalContext::default(), &Container::Empty, &seen, &mut Changes::default());
+            cx.remove(event);
+            cx.event();
+        });
+    }
+}

@@ -1,0 +1,104 @@
+//! Finds the values that a value of another type with the same name hides.
+
+use std::collections::BTreeSet;
+
+use crdt_core::Dot;
+
+use super::{ConflictFinder, as_scalar, is_initial};
+use crate::change::{Candidate, Conflict, Rule};
+use crate::recorder::Recorder;
+use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::value::{Scalar, Value};
+
+impl ConflictFinder<'_> {
+    /// The conflicts of all names that have several types.
+    pub(super) fn type_conflicts(&self) -> Vec<Conflict> {
+        let (mut names, mut previous) = (BTreeSet::new(), None);
+        // The containers with one name are adjacent, unless the first has children. Those and texts are looked up.
+        self.state.root().walk(&Path::default(), &mut |parent, _, key, _| {
+            let repeats = previous.replace(key.name.clone()).is_some_and(|name| name == key.name);
+            if (repeats || key.ty.nests()) && self.has_several_types(parent, &key.name) {
+                names.insert((parent.clone(), key.name.clone()));
+            }
+            true
+        });
+        for text in self.state.texts().paths() {
+            names.extend(self.names_with_several_types(text));
+        }
+        names.iter().filter_map(|(parent, name)| self.type_conflict(parent, name)).collect()
+    }
+
+    /// The conflicts of the names under which a change has made a container appear or disappear.
+    pub(super) fn new_type_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
+        let mut names = BTreeSet::new();
+        for path in recorder.may_have_appeared(self.state) {
+            names.extend(self.names_with_several_types(path));
+        }
+        recorder.retain_changed_types(self.state, &mut names);
+        names.iter().filter_map(|(parent, name)| self.type_conflict(parent, name)).collect()
+    }
+
+    /// The names on a path that may show one of several types, each with its parent.
+    fn names_with_several_types(&self, path: &Path) -> Vec<(Path, Name)> {
+        let keys = path.keys().iter().enumerate();
+        let names = keys.map(|(depth, key)| (Path::from(&path.keys()[..depth]), key.name.clone()));
+        names.filter(|(parent, name)| self.has_several_types(parent, name)).collect()
+    }
+
+    fn has_several_types(&self, parent: &Path, name: &Name) -> bool {
+        let has_content = |key: &Key| {
+            let path = parent.child(key.clone());
+            self.state.children(parent).is_some_and(|children| children.contains(key))
+                || self.state.texts_below(&path).next().is_some()
+        };
+        self.state.keys_named(parent, name).filter(is_value).filter(has_content).nth(1).is_some()
+    }
+
+    fn type_conflict(&self, parent: &Path, name: &Name) -> Option<Conflict> {
+        let keys = self.state.keys_named(parent, name).filter(is_value);
+        let paths: Vec<Path> =
+            keys.map(|key| parent.child(key)).filter(|path| self.state.is_visible(path)).collect();
+        let (shown, hidden) = paths.split_first()?;
+        let hidden = hidden.iter().filter(|path| !self.is_placeholder(path, shown));
+        let mut losers: Vec<Candidate> = hidden.filter_map(|path| self.candidate(path)).collect();
+        losers.retain(|loser| !is_initial(loser.author));
+        let path =
+            self.state.pointer(shown).filter(|_| !losers.is_empty() && self.state.is_in_view(shown))?;
+        let winner = self.candidate(shown)?;
+        losers.retain(|loser| loser.value != winner.value);
+        let conflict = Conflict { path, mark: None, item: None, rule: Rule::OtherType, winner, losers };
+        Some(conflict).filter(|conflict| !conflict.losers.is_empty())
+    }
+
+    /// Whether a hidden value is null, or what the shown container is while it is empty.
+    fn is_placeholder(&self, hidden: &Path, shown: &Path) -> bool {
+        let empty: Scalar = match shown.keys().last().map(|key| key.ty) {
+            Some(ContainerType::Text) => "".into(),
+            Some(ContainerType::Counter) => 0.into(),
+            Some(ContainerType::Flag) => false.into(),
+            _ => Scalar::Null,
+        };
+        let is_empty =
+            |value| matches!(value, Value::Scalar(plain) if plain == empty || plain == Scalar::Null);
+        hidden.is_register() && self.state.value_of(hidden).is_some_and(is_empty)
+    }
+
+    fn candidate(&self, path: &Path) -> Option<Candidate> {
+        let value = as_scalar(self.state.value_of(path)?);
+        Some(Candidate { value, author: self.last_event(path)?.replica, stamp: None })
+    }
+
+    /// The greatest of the events that wrote the container at a path. Initial content counts last.
+    pub(super) fn last_event(&self, path: &Path) -> Option<Dot> {
+        let mut last = None;
+        self.state
+            .for_each_event(path, &mut |event| last = last.max(Some((!is_initial(event.replica), event))));
+        last.map(|(_, event)| event)
+    }
+}
+
+/// Whether a container holds a value, and does not only describe another one.
+fn is_value(key: &Key) -> bool {
+    use ContainerType::{EmptyList, EmptyMap, Marks, Present};
+    !matches!(key.ty, Present | Marks | EmptyList | EmptyMap)
+}

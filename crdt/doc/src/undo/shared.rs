@@ -1,0 +1,98 @@
+//! [`SharedRecords`]: the records that an undo would remove or replace as a whole, although others have written into
+//! them. It leaves those as they are, because their fields belong together.
+
+use std::collections::BTreeSet;
+
+use crdt_core::Dot;
+
+use super::ids::IdMap;
+use super::inverse::{Existence, Inverse};
+use crate::state::State;
+use crate::state::authorship::is_foreign;
+use crate::state::path::{ContainerType, Key, Name, Path};
+
+/// Whether a step is undone or redone.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Direction {
+    Undo,
+    Redo,
+}
+
+/// Each record is a name in a map, list or tree. The name of a key stands for all its generations.
+#[derive(Debug, Default)]
+pub(crate) struct SharedRecords(BTreeSet<(Path, Name)>);
+
+impl SharedRecords {
+    /// Finds the records of a step, before any of its inverses has run.
+    pub(crate) fn of(step: &[Inverse], direction: Direction, state: &State, ids: &IdMap) -> Self {
+        // A redo has to delete again what its undo has restored for others.
+        let is_of_others = |event| match direction {
+            Direction::Undo => ids.is_of_others(event),
+            Direction::Redo => is_foreign(event, ids.authors()),
+        };
+        let mut shared = SharedRecords::default();
+        for_each_removal(step, &mut |inverse| {
+            // A tree node keeps its content in the trash, so only the undo of its creation takes something away.
+            let is_deliberate = matches!(inverse, Inverse::Stand { node, .. }
+                if direction == Direction::Redo || ids.is_of_others(*node));
+            if !is_deliberate {
+                shared.add(inverse, state, ids, &is_of_others);
+            }
+        });
+        shared
+    }
+
+    fn add(&mut self, inverse: &Inverse, state: &State, ids: &IdMap, is_of_others: &dyn Fn(Dot) -> bool) {
+        let Some(path) = target(inverse, state, ids) else { return };
+        let Some((parent, key)) = path.parent() else { return };
+        let parent = Path::from(parent);
+        let name = key.name.as_str().map_or_else(|| key.name.clone(), |key| state.current_name(&parent, key));
+        let is_there = || state.pointer(&parent.child(Key::new(name.clone(), ContainerType::Map))).is_some();
+        if state.any_event_under(&parent, &name, is_of_others) && is_there() {
+            self.0.insert((parent, without_generation(&name)));
+        }
+    }
+
+    /// Drops the parts of an inverse that edit one of the records.
+    pub(crate) fn spare(&self, inverse: Inverse, state: &State, ids: &IdMap) -> Option<Inverse> {
+        if self.0.is_empty() {
+            return Some(inverse);
+        }
+        if let Inverse::All(all) = inverse {
+            return Some(Inverse::All(
+                all.into_iter().filter_map(|part| self.spare(part, state, ids)).collect(),
+            ));
+        }
+        let path = target(&inverse, state, ids)?;
+        let is_shared = |(depth, key): (usize, &Key)| {
+            self.0.contains(&(Path::from(&path.keys()[..depth]), without_generation(&key.name)))
+        };
+        (!path.keys().iter().enumerate().any(is_shared)).then_some(inverse)
+    }
+}
+
+/// Calls `f` with the inverses that remove a record, or put another one in its place.
+fn for_each_removal(inverses: &[Inverse], f: &mut dyn FnMut(&Inverse)) {
+    for inverse in inverses {
+        match inverse {
+            Inverse::All(all) => for_each_removal(all, f),
+            Inverse::RestoreKey { .. }
+            | Inverse::Existence { edit: Existence::Created | Existence::DeleteKey(_), .. }
+            | Inverse::RemoveElement { .. }
+            | Inverse::RestoreElement { .. }
+            | Inverse::Stand { at: None, .. } => f(inverse),
+            _ => {}
+        }
+    }
+}
+
+/// The current path of what an inverse edits. The type of an element or node in it means nothing.
+fn target(inverse: &Inverse, state: &State, ids: &IdMap) -> Option<Path> {
+    let (path, item) = inverse.target()?;
+    let path = item.map_or_else(|| path.clone(), |item| path.child(Key::item(item, ContainerType::Map)));
+    Some(state.current_path(&ids.path(&path)))
+}
+
+pub(super) fn without_generation(name: &Name) -> Name {
+    name.as_str().map_or_else(|| name.clone(), Name::from)
+}

@@ -1,0 +1,222 @@
+//! An undo takes back only what its own user has contributed.
+
+use std::collections::BTreeMap;
+
+use crdt::Doc;
+use crdt::doc::{Shape, Tx, UndoManager, UndoOptions};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
+
+use crate::support::{pair, sync};
+
+type Edit = fn(&mut Tx<'_>);
+
+#[derive(Serialize, Deserialize)]
+struct Issue {
+    title: String,
+    comments: Vec<String>,
+}
+
+fn issue(title: &str) -> Issue {
+    Issue { title: title.into(), comments: Vec::new() }
+}
+
+fn manager(doc: &mut Doc) -> UndoManager {
+    UndoManager::new(doc, UndoOptions::default())
+}
+
+fn merged(a: &mut Doc, b: &mut Doc) -> Json {
+    sync(a, b);
+    assert_eq!(a.value(), b.value());
+    a.hydrate("").unwrap()
+}
+
+/// The ways to create an issue, each with the path of the issue.
+fn creations() -> [(Edit, &'static str); 6] {
+    fn as_json() -> Json {
+        json!({"title": "Crash", "comments": []})
+    }
+    [
+        (|tx| tx.put_value("/issues/1", &issue("Crash")).unwrap(), "/issues/1"),
+        (|tx| tx.put_value("/issues/1", &as_json()).unwrap(), "/issues/1"),
+        (|tx| tx.reconcile("/issues/1", &issue("Crash")).unwrap(), "/issues/1"),
+        (|tx| tx.reconcile("/issues/1", &as_json()).unwrap(), "/issues/1"),
+        (|tx| tx.put_value("/list/-", &issue("Crash")).unwrap(), "/list/0"),
+        (|tx| tx.list("list").push_map().put("title", "Crash"), "/list/0"),
+    ]
+}
+
+fn comment(doc: &mut Doc, path: &str) {
+    doc.transact(2_000, |tx| tx.put_value(&format!("{path}/comments/-"), "Analysis")).unwrap();
+}
+
+#[test]
+fn undoing_a_creation_leaves_a_record_with_the_comment_of_another() {
+    for (create, path) in creations() {
+        let (mut a, mut b) = pair(|tx| _ = tx.create_list("list"));
+        let mut undo = manager(&mut a);
+        a.transact(1_000, create);
+        sync(&mut a, &mut b);
+        comment(&mut b, path);
+        sync(&mut a, &mut b);
+        undo.undo(&mut a, 3_000);
+        assert_eq!(
+            merged(&mut a, &mut b).pointer(path),
+            Some(&json!({"title": "Crash", "comments": ["Analysis"]}))
+        );
+    }
+}
+
+#[test]
+fn a_concurrent_comment_survives_undo_and_redo() {
+    for ((create, path), syncs_between) in creations().into_iter().flat_map(|way| [(way, false), (way, true)])
+    {
+        let (mut a, mut b) = pair(|tx| _ = tx.create_list("list"));
+        let mut undo = manager(&mut a);
+        a.transact(1_000, create);
+        sync(&mut a, &mut b);
+        comment(&mut b, path);
+        undo.undo(&mut a, 3_000);
+        assert_eq!(a.get(path), None);
+        if syncs_between {
+            sync(&mut a, &mut b);
+            let is_listed =
+                a.conflicts().iter().any(|conflict| conflict.losers[0].value == "Analysis".into());
+            assert!(is_listed || a.get(&format!("{path}/comments/0")).is_some());
+        }
+        undo.redo(&mut a, 4_000);
+        assert_eq!(
+            merged(&mut a, &mut b).pointer(path),
+            Some(&json!({"title": "Crash", "comments": ["Analysis"]}))
+        );
+        assert_eq!(a.conflicts(), []);
+    }
+}
+
+#[test]
+fn a_comment_that_an_undo_has_restored_still_counts_as_that_of_another() {
+    let (mut a, mut b) = pair(|_| ());
+    let mut undo = manager(&mut a);
+    a.transact(1_000, |tx| tx.put_value("/issue", &issue("Crash"))).unwrap();
+    sync(&mut a, &mut b);
+    comment(&mut b, "/issue");
+    sync(&mut a, &mut b);
+    a.transact(3_000, |tx| tx.delete_value("/issue/comments/0")).unwrap();
+    while undo.undo(&mut a, 4_000) {}
+    assert_eq!(a.get("/issue/comments/0"), Some("Analysis".into()));
+}
+
+#[test]
+fn a_record_that_two_users_delete_and_restore_is_there_once() {
+    let shape = Shape::new().text("/**/notes").counter("/**/votes");
+    let record = json!({"id": 1, "notes": "text", "votes": 3, "parts": [{"notes": "inner"}, "plain"]});
+    let before = json!({"list": [record, "milk"], "map": {"1": record}});
+    for syncs_between in [false, true] {
+        let (mut a, mut b) = pair(|tx| tx.reconcile_with("", &before, &shape).unwrap());
+        let (mut undo_a, mut undo_b) = (manager(&mut a), manager(&mut b));
+        for doc in [&mut a, &mut b] {
+            doc.transact(1_000, |tx| tx.reconcile("", &json!({"list": [], "map": {}}))).unwrap();
+        }
+        undo_a.undo(&mut a, 2_000);
+        if syncs_between {
+            sync(&mut a, &mut b);
+        }
+        undo_b.undo(&mut b, 2_000);
+        assert_eq!(merged(&mut a, &mut b), before);
+    }
+}
+
+#[test]
+fn an_undo_that_shows_no_change_leaves_the_new_record_of_another() {
+    let (mut a, mut b) = pair(|tx| _ = tx.create_map("issues"));
+    let mut undo = manager(&mut a);
+    a.transact(1_000, |tx| tx.reconcile("/issues/1", &issue("Ada's"))).unwrap();
+    b.transact(1_000, |tx| tx.reconcile("/issues/1", &issue("Bob's"))).unwrap();
+    b.transact(2_000, |tx| tx.delete_value("/issues/1")).unwrap();
+    sync(&mut a, &mut b);
+    undo.undo(&mut a, 3_000);
+    b.transact(4_000, |tx| tx.reconcile("/issues/1", &issue("New"))).unwrap();
+    sync(&mut a, &mut b);
+    assert_eq!(a.hydrate::<BTreeMap<u32, Issue>>("/issues").unwrap()[&1].title, "New");
+}
+
+#[test]
+fn undoing_a_write_leaves_the_write_of_another() {
+    let writes: [(Edit, Edit, Json); 6] = [
+        (|tx| tx.put("plain", "mine"), |tx| tx.put("plain", "theirs"), json!("theirs")),
+        (|tx| tx.put("plain", "same"), |tx| tx.put("plain", "same"), json!("same")),
+        (|tx| tx.remove("plain"), |tx| tx.put("plain", "theirs"), json!("theirs")),
+        (|tx| tx.offer("k", "mine"), |tx| tx.offer("k", "theirs"), json!(["theirs"])),
+        (|tx| tx.set("k").insert("x"), |tx| tx.set("k").insert("x"), json!(["x"])),
+        (|tx| tx.flag("k").enable(), |tx| tx.flag("k").enable(), json!(true)),
+    ];
+    // The other user writes after seeing the first write, or concurrently; and the undo has seen that, or not.
+    for (mine, theirs, expected) in writes {
+        for (is_later, is_seen) in [(true, true), (true, false), (false, true), (false, false)] {
+            let (mut a, mut b) = pair(|tx| tx.put("plain", "old"));
+            let mut undo = manager(&mut a);
+            a.transact(2_000, mine);
+            if is_later {
+                sync(&mut a, &mut b);
+            }
+            b.transact(1_000, theirs);
+            if is_seen {
+                sync(&mut a, &mut b);
+            }
+            undo.undo(&mut a, 3_000);
+            let merged = merged(&mut a, &mut b);
+            assert_eq!(merged.get("k").unwrap_or(&merged["plain"]), &expected, "{is_later} {is_seen}");
+        }
+    }
+}
+
+#[test]
+fn two_users_who_undo_concurrent_writes_get_the_earlier_value() {
+    let (mut a, mut b) = pair(|tx| tx.put("k", "old"));
+    let (mut undo_a, mut undo_b) = (manager(&mut a), manager(&mut b));
+    a.transact(1_000, |tx| tx.put("k", "a"));
+    b.transact(2_000, |tx| tx.put("k", "b"));
+    sync(&mut a, &mut b);
+    undo_a.undo(&mut a, 3_000);
+    undo_b.undo(&mut b, 3_000);
+    assert_eq!((a.get("/k"), b.get("/k")), (Some("b".into()), Some("a".into())));
+    assert_eq!(merged(&mut a, &mut b), json!({"k": "old"}));
+}
+
+#[test]
+fn undoing_a_deletion_leaves_what_another_has_put_there_since() {
+    let (mut a, mut b) = pair(|tx| tx.map("k").put("old", 1));
+    let mut undo = manager(&mut a);
+    a.transact(1_000, |tx| tx.delete("k"));
+    sync(&mut a, &mut b);
+    b.transact(2_000, |tx| tx.map("k").put("new", 2));
+    sync(&mut a, &mut b);
+    undo.undo(&mut a, 3_000);
+    assert_eq!(merged(&mut a, &mut b), json!({"k": {"new": 2}}));
+}
+
+#[test]
+fn a_value_that_an_undo_has_not_seen_is_a_conflict() {
+    let (mut a, mut b) = pair(|tx| tx.map("k").put("old", 1));
+    let mut undo = manager(&mut a);
+    a.transact(1_000, |tx| tx.delete("k"));
+    sync(&mut a, &mut b);
+    b.transact(2_000, |tx| tx.map("k").put("new", 2));
+    undo.undo(&mut a, 3_000);
+    assert_eq!(merged(&mut a, &mut b), json!({"k": {"old": 1}}));
+    assert_eq!(b.conflicts()[0].losers[0].value, 2.into());
+    b.transact(4_000, |tx| tx.delete("k"));
+    assert_eq!((b.get("/k"), b.conflicts()), (None, vec![]));
+}
+
+#[test]
+fn undoing_an_addition_does_not_bring_back_a_removed_counter() {
+    let (mut a, mut b) = pair(|tx| tx.counter("n").add(1));
+    let mut undo = manager(&mut a);
+    a.transact(1_000, |tx| tx.counter("n").add(5));
+    sync(&mut a, &mut b);
+    b.transact(2_000, |tx| tx.put("n", "none"));
+    sync(&mut a, &mut b);
+    undo.undo(&mut a, 3_000);
+    assert_eq!(merged(&mut a, &mut b), json!({"n": "none"}));
+}
