@@ -57,6 +57,15 @@ async fn client_of(address: &str) -> Client {
     Client::start(ClientConfig::new("app", address, Interest::one(note()))).await.unwrap()
 }
 
+/// Passes the next connection of a listener on to a daemon.
+fn relay(listener: TcpListener, to: &Peer) {
+    let to = address(to);
+    tokio::spawn(async move {
+        let (mut near, _) = listener.accept().await?;
+        tokio::io::copy_bidirectional(&mut near, &mut TcpStream::connect(to).await?).await
+    });
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shutdown_delivers_the_edits_to_a_daemon() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
@@ -99,8 +108,7 @@ async fn an_edit_during_a_shutdown_is_delivered_or_reported() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shutdown_dials_a_daemon_that_has_come_back() {
     let (dir, busy) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let address = busy.local_addr().unwrap();
-    let client = client_of(&format!("ws://{address}")).await;
+    let client = client_of(&format!("ws://{}", busy.local_addr().unwrap())).await;
     let written = client.transact(&note(), |tx| tx.put("x", 1)).await.unwrap();
     // This answer makes the client pause for longer than a shutdown waits.
     let (mut socket, _) = busy.accept().await.unwrap();
@@ -111,8 +119,8 @@ async fn a_shutdown_dials_a_daemon_that_has_come_back() {
         }
     })
     .await;
-    drop((socket, busy));
-    let hub = start_in(&dir, PeerConfig { listen: Some(address), ..daemon("hub", &[]) }).await;
+    let hub = start_in(&dir, daemon("hub", &[])).await;
+    relay(busy, &hub);
     client.shutdown().await.unwrap();
     assert!(hub.version(&note()).await.unwrap().covers(&written.version));
 }
@@ -126,12 +134,7 @@ async fn a_shutdown_fails_if_it_learns_that_an_edited_document_was_deleted() {
     let client = client_of(&format!("ws://{}", listener.local_addr().unwrap())).await;
     client.transact(&note(), |tx| tx.put("x", 2)).await.unwrap();
     // The connection reaches the daemon only once the shutdown has begun.
-    let relay = async {
-        let (mut near, mut far) =
-            (listener.accept().await.unwrap().0, TcpStream::connect(address(&hub)).await.unwrap());
-        tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
-    };
-    let (stopped, ()) = tokio::join!(client.shutdown(), relay);
+    let (stopped, ()) = tokio::join!(biased; client.shutdown(), async { relay(listener, &hub) });
     assert_eq!(
         stopped.unwrap_err().to_string(),
         format!("stopped with edits of {}, which someone else has deleted", note())

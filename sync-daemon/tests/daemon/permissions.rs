@@ -333,6 +333,7 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("DELETE /v1/version/*", "team/plan?id=first", "", NOBODY),
     ("POST /v1/command/*", "team/plan", r#"{"id":"a","command":{"put":[["x",1]]}}"#, NOBODY),
     ("PUT /v1/doc/*", "team/plan", r#"{"x":2}"#, NOBODY),
+    ("PUT /v1/initial/*", "team/plan", r#"{"y":2}"#, NOBODY),
     ("PATCH /v1/doc/*", "team/plan", r#"{"x":3}"#, NOBODY),
     ("POST /v1/doc/*", "yjs/team/plan", "\x01\x01\x07\x00\x04\x01\x01t\x01x\x00", NOBODY),
     ("DELETE /v1/doc/*", "team/plan", "", NOBODY),

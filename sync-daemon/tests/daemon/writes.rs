@@ -9,6 +9,7 @@ mod limits;
 mod parameters;
 mod yjs_json;
 
+use crdt::doc::Shape;
 use crdt::sync::Kind;
 use crdt::{Doc, ReplicaId};
 use serde_json::{Value, json};
@@ -106,6 +107,26 @@ async fn a_write_names_sets_and_the_keys_of_lists() {
         let answer = server.send(&format!("PUT notes/a?{query}"), &[JSON], r#"{"rows":[{"sku":3}]}"#).await;
         assert_eq!(answer.status, status, "{query}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn initial_content_appears_once_with_that_of_an_app_and_loses_against_edits() {
+    let server = Server::start().await;
+    let content = json!({"name": "Untitled", "intro": "Hi", "columns": ["Done"], "size": 2});
+    let mut app = Doc::new(ReplicaId::from_u128(7));
+    app.initialize_with(&content, &Shape::new().text("/intro")).unwrap();
+    app.transact(1, |tx| tx.put("name", "Acme"));
+
+    let put = async |line, body: String| server.send(line, &[JSON], body).await.status;
+    assert_eq!(put("PUT /v1/initial/notes/a?text=/intro", content.to_string()).await, 201);
+    server.send("POST notes/a", &[BINARY], app.save()).await;
+    assert_eq!(put("PUT /v1/initial/notes/a?text=/intro", content.to_string()).await, 200);
+    assert_eq!(server.get("notes/a").await.body, app.to_string().as_bytes());
+
+    assert_eq!(put("PUT /v1/initial/notes/b", "[1]".into()).await, 422);
+    assert_eq!(put("PUT /v1/initial/notes/b?text=/size", content.to_string()).await, 422);
+    assert_eq!(put("PUT /v1/initial/yjs/room", content.to_string()).await, 409);
+    assert_eq!(server.documents().await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

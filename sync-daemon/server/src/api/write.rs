@@ -1,4 +1,4 @@
-//! `PUT`, `PATCH` and `POST /v1/doc/NAME`, and the steps that all writes share.
+//! `PUT`, `PATCH` and `POST /v1/doc/NAME`, `PUT /v1/initial/NAME`, and the steps that all writes share.
 //!
 //! | module | job |
 //! |---|---|
@@ -47,6 +47,8 @@ pub(super) const ROUTES: &[Route] = &[
         .taking(&["text", "counter", "set", "key", "disks", "wait", "lease", "fence"]),
     route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
         .taking(&["kind", "disks", "wait", "lease", "fence"]),
+    route(Put, Prefix("/v1/initial/"), Token, |r| put_initial(r).map(either).boxed())
+        .taking(&["text", "counter", "set", "disks", "wait", "lease", "fence"]),
     route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed())
         .taking(&["disks", "wait", "lease", "fence"])
         .advising("it deletes the whole document; to delete a version, use DELETE /v1/version/NAME?id=ID"),
@@ -58,18 +60,30 @@ const JSON_PATCH: &str = "application/json-patch+json";
 /// The result of a handler that can be refused at any step.
 pub(super) type Handled = Result<Response, Box<Response>>;
 
+/// Parses the body of a request.
+type Parse = fn(&[u8]) -> Result<JsonEdit, JsonError>;
+
 pub(super) fn either(handled: Handled) -> Response {
     handled.unwrap_or_else(|refusal| *refusal)
 }
 
 /// Creates the document, or reconciles it to the JSON value in the body.
 async fn put(request: Request) -> Handled {
+    put_json(request, JsonEdit::parse_put).await
+}
+
+/// Gives the document the initial content in the body, and creates it if necessary.
+async fn put_initial(request: Request) -> Handled {
+    put_json(request, JsonEdit::parse_initial).await
+}
+
+async fn put_json(request: Request, parse: Parse) -> Handled {
     let write = Write::begin(&request)?;
     if request.media_type() != JSON {
         return Err(request.unsupported_media_type(JSON).into());
     }
     let kind = kind_to_create(&request, &write)?;
-    write_json(request, write, JsonEdit::parse_put, Some(kind)).await
+    write_json(request, write, parse, Some(kind)).await
 }
 
 /// Applies a merge patch or a JSON patch to an existing document.
@@ -103,12 +117,7 @@ async fn post(mut request: Request) -> Handled {
     Ok(write.run(edit.creating(Some(kind)).holding(permit)).await?.respond())
 }
 
-async fn write_json(
-    mut request: Request,
-    write: Write,
-    parse: fn(&[u8]) -> Result<JsonEdit, JsonError>,
-    creates: Option<Kind>,
-) -> Handled {
+async fn write_json(mut request: Request, write: Write, parse: Parse, creates: Option<Kind>) -> Handled {
     let (options, mut permit) = (json_options(&request)?, body::WRITES.permit());
     let text = request.body(MAX_REQUEST_BYTES, &mut permit).await?;
     let is_keyed = write.has_key();

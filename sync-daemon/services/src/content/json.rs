@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `parse.rs` | JSON text, and the checks of a new value |
 //! | `patch.rs` | what PUT, a merge patch and a JSON patch do to a draft |
+//! | `initial.rs` | initial content, which needs no draft |
 //! | `draft.rs`, `commit.rs` | the draft, and how it is written |
 //! | `convert.rs` | JSON to a document's values and back |
 //! | `options.rs` | which new values become texts, counters and sets, and the keys of lists |
@@ -18,6 +19,7 @@ mod commit;
 mod convert;
 mod draft;
 mod error;
+mod initial;
 mod options;
 mod parse;
 mod patch;
@@ -43,6 +45,8 @@ pub enum JsonEdit {
     MergePatch(Json),
     /// A JSON patch (RFC 6902).
     JsonPatch(json_patch::Patch),
+    /// The [initial content](crdt::Doc::initialize) of a `Doc`.
+    Initial(Json),
 }
 
 impl JsonEdit {
@@ -52,6 +56,14 @@ impl JsonEdit {
     /// The text is not JSON, is nested too deeply, or has an integer that would be rounded.
     pub fn parse_put(text: &[u8]) -> Result<Self, JsonError> {
         parse::json(text).map(JsonEdit::Put)
+    }
+
+    /// Parses the initial content of a document.
+    ///
+    /// # Errors
+    /// Those of [`parse_put`](Self::parse_put).
+    pub fn parse_initial(text: &[u8]) -> Result<Self, JsonError> {
+        parse::json(text).map(JsonEdit::Initial)
     }
 
     /// Parses a merge patch.
@@ -118,15 +130,21 @@ pub fn write_if(
         Ok(())
     };
     let unsupported = |reason| Err(JsonError::new(JsonErrorKind::UnsupportedKind, reason));
-    let result = match doc {
-        AnyDoc::Doc(doc) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx))),
+    let result = match (&mut *doc, edit) {
+        (AnyDoc::Deleted(_), _) => unsupported("the document was deleted"),
+        (AnyDoc::Doc(doc), JsonEdit::Initial(json)) => initial::write(doc, json, options),
+        (_, JsonEdit::Initial(_)) => unsupported(
+            "only a Doc takes initial content; create other documents at /v1/doc/NAME with `If-None-Match: *`",
+        ),
+        (AnyDoc::Doc(doc), _) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx))),
         #[cfg(feature = "gateways")]
-        AnyDoc::Automerge(doc) => {
+        (AnyDoc::Automerge(doc), _) => {
             super::automerge::transact(doc, now, |doc| apply(&mut automerge::AutomergeTarget::new(doc)))
         }
         #[cfg(feature = "gateways")]
-        AnyDoc::Yjs(_) => unsupported("a Yjs document cannot be edited as JSON; POST a Yjs update instead"),
-        AnyDoc::Deleted(_) => unsupported("the document was deleted"),
+        (AnyDoc::Yjs(_), _) => {
+            unsupported("a Yjs document cannot be edited as JSON; POST a Yjs update instead")
+        }
         _ => unsupported("a typed document cannot be edited as JSON; use the commands add and rm, or an app"),
     };
     match (result, edit) {

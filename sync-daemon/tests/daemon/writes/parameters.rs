@@ -13,7 +13,10 @@ async fn an_unknown_parameter_is_refused_and_changes_nothing() {
     let server = Server::start().await;
     assert_eq!(server.send("PUT a?_=1", &[JSON], r#"{"n":1}"#).await.status, 201);
     for (line, hint) in [
-        ("PUT a?disk=2", "`disk`; this request takes kind, text, counter, disks, wait, lease, fence"),
+        (
+            "PUT a?disk=2",
+            "`disk`; this request takes kind, text, counter, set, key, disks, wait, lease, fence",
+        ),
         ("GET /v1/changes?since=now", "`since`"),
         ("GET /v1/docs?prefx", "`prefx`"),
         ("POST /v1/restore/a?version=draft", "`version`"),

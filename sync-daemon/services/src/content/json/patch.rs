@@ -5,7 +5,7 @@ use std::cell::Cell;
 use crdt::doc::{Scalar, Value};
 use json_patch::jsonptr::{Pointer, PointerBuf};
 use json_patch::{PatchOperation, TestOperation};
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json};
 
 use super::draft::{Draft, Element, not_a_container};
 use super::parse::check;
@@ -39,7 +39,7 @@ pub(super) fn draft(
                           `Content-Type: application/json-patch+json`, or `put --patch`";
             return Err(JsonError::new(JsonErrorKind::InvalidValue, reason));
         }
-        JsonEdit::Put(json) => patcher.add_json(Pointer::root(), json)?,
+        JsonEdit::Put(json) | JsonEdit::Initial(json) => patcher.add_json(Pointer::root(), json)?,
         JsonEdit::MergePatch(patch) => {
             check_root(patch)?;
             check(patch, Pointer::root())?;
@@ -228,9 +228,9 @@ fn is_json_patch(json: &Json) -> bool {
     json.as_array().is_some_and(|elements| elements.iter().all(|element| element.get("op").is_some()))
 }
 
-fn check_root(json: &Json) -> Result<(), JsonError> {
+pub(super) fn check_root(json: &Json) -> Result<&Map<String, Json>, JsonError> {
     let found = match json {
-        Json::Object(_) => return Ok(()),
+        Json::Object(entries) => return Ok(entries),
         Json::Array(_) => "an array",
         Json::String(_) => "a string",
         Json::Number(_) => "a number",

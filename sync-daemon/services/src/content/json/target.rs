@@ -156,6 +156,6 @@ fn shape_at(path: &Pointer, options: &JsonOptions) -> Shape {
     options.shape().at(path.as_str()).lenient()
 }
 
-fn invalid(error: ValueError) -> JsonError {
+pub(super) fn invalid(error: ValueError) -> JsonError {
     JsonError::new(JsonErrorKind::InvalidValue, error.to_string())
 }
