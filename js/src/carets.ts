@@ -41,7 +41,7 @@ function colorOf(color: unknown, id: string): string {
 
 function locate(text: TextHandle, selection: Record<string, unknown>): { anchor: number; head: number } | undefined {
   if (typeof selection.anchor !== 'string' || typeof selection.head !== 'string') return undefined
-  if (selection.text !== undefined && selection.text !== text.address) return undefined
+  if (selection.text !== undefined && selection.text !== text.location) return undefined
   const [anchor, head] = [text.position(selection.anchor), text.position(selection.head)]
   return anchor === undefined || head === undefined ? undefined : { anchor, head }
 }
@@ -58,7 +58,7 @@ export function remoteSelections(text: TextHandle, presence: Presence): RemoteSe
     const [selection, user] = [fieldsOf(fieldsOf(state).selection), fieldsOf(fieldsOf(state).user)]
     let range = locate(text, selection)
     if (range !== undefined) previous.set(id, selection)
-    else if (selection.text === text.address) range = locate(text, previous.get(id) ?? {})
+    else if (selection.text === text.location) range = locate(text, previous.get(id) ?? {})
     return range === undefined ? [] : [{ id, name: nameOf(user.name), color: colorOf(user.color, id), ...range }]
   })
 }
@@ -67,14 +67,14 @@ export function remoteSelections(text: TextHandle, presence: Presence): RemoteSe
 export function publishSelection(text: TextHandle, presence: Presence, anchor: number, head: number): void {
   const cursor = (index: number, other: number) => text.cursor(index, index < other ? 'next' : 'previous')
   // The cursor of an unwritten text fits every text, so the selection also names the one that it is in.
-  const selection = { text: text.address, anchor: cursor(anchor, head), head: cursor(head, anchor) }
+  const selection = { text: text.location, anchor: cursor(anchor, head), head: cursor(head, anchor) }
   const shown = fieldsOf(presence.get().selection)
   if (Object.entries(selection).some(([field, value]) => shown[field] !== value)) presence.update({ selection })
 }
 
 /** Takes this user's selection away from the peers, unless it has moved on to another text. */
 export function withdrawSelection(text: TextHandle, presence: Presence): void {
-  if (fieldsOf(presence.get().selection).text === text.address) presence.update({ selection: undefined })
+  if (fieldsOf(presence.get().selection).text === text.location) presence.update({ selection: undefined })
 }
 
 /** The inline style of the range that a peer has selected. */

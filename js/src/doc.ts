@@ -1,8 +1,10 @@
-import { checkBytes, checkObject, checkOptions, checkString, wrongType } from './check.js'
+import { checkBytes, checkObject, checkOptions, checkShape, checkString, wrongType } from './check.js'
 import { Engine } from './engine.js'
 import { RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
 import { authorOf, newReplicaId } from './replica-id.js'
+import { rulesOf } from './schema/containers.js'
+import { checkSchema, Schema, type InitOf, type MapSchema } from './schema/schema.js'
 import type { Change, Conflict, Patch, Shape, Storable, Unsubscribe, Version } from './types.js'
 
 export interface DocOptions {
@@ -17,6 +19,13 @@ export interface TransactOptions {
 
 function originOf(options: TransactOptions): string {
   return checkString(checkOptions(options, ['origin']).origin ?? '', 'origin')
+}
+
+/** Checks initial content against its schema. Returns it with the rules of the shape that the schema stands for. */
+function withRules(content: unknown, schema: unknown): [unknown, string[][]] {
+  const { behaviour } = checkSchema(schema, 'schema', 'an object or record schema', ['map'])
+  const checked = behaviour.check(content, 'content')
+  return [checked, rulesOf(behaviour, checked)]
 }
 
 /** A JSON-like document whose values are CRDTs. It is its own outermost map. An edit outside `transact` is a transaction by itself. */
@@ -34,7 +43,7 @@ export class Doc extends MapHandle {
     return new Doc(RawDoc.load(checkBytes(bytes, 'bytes'), author))
   }
 
-  /** Makes a document with this content. Let one replica do so: if two merge their own, each list and text has the content twice. */
+  /** Makes a document whose first edit writes this content. For content that every replica starts from, use `initialize`. */
   static from<Data extends object>(value: Data & Storable<Data>, shape?: Shape, options?: DocOptions): Doc {
     const doc = new Doc(options)
     doc.reconcile<Data>(value, shape)
@@ -48,6 +57,19 @@ export class Doc extends MapHandle {
 
   get version(): Version {
     return this.engine.raw.version() as Version
+  }
+
+  /**
+   * Gives the document its initial content, and returns whether that added anything. Call it at every start: the content appears
+   * once however many devices do so, and every edit of it wins. A schema or a shape names its texts, counters, flags and sets.
+   */
+  initialize<Of extends MapSchema>(content: InitOf<Of>, schema: Of): boolean
+  initialize<Data extends object>(content: Data & Storable<Data>, shape?: Shape): boolean
+  initialize(content: unknown, types?: Shape | MapSchema): boolean {
+    const [value, rules] = types instanceof Schema ? withRules(content, types) : [checkObject(content, 'content'), checkShape(types)]
+    const hasAdded = this.engine.raw.initialize(value, rules)
+    this.engine.updated('remote')
+    return hasAdded
   }
 
   /** Groups edits, so that listeners, undo and other replicas see all of them or none. If `edits` throws, the edits so far stay. */

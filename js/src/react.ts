@@ -111,7 +111,7 @@ export function useValue<Content>(handle: Handle<Content> | undefined): Content 
   // Each call of `doc.list(key)` returns a new handle, so the dependencies are what the handle refers to.
   const store = useMemo<Store<Content | undefined>>(
     () => (handle === undefined ? constant(undefined) : storeOf(handle.toJSON.bind(handle), handle.subscribe.bind(handle))),
-    [handle?.engine, handle?.address, handle?.constructor],
+    [handle?.engine, handle?.location, handle?.constructor],
   )
   return useSyncExternalStore(store.subscribe, store.get, store.get)
 }

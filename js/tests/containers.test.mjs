@@ -152,7 +152,7 @@ test('a handle follows its element and its node, until they are deleted', () => 
   assert.deepEqual(doc.toJSON(), { cards: [{ n: 1 }] })
 })
 
-test('a handle reads only its own type, and its edit either shows or throws', () => {
+test('a handle reads only its own type or a plain value of its kind, and its edit either shows or throws', () => {
   const values = {
     text: [doc => doc.text('k').insert(0, 'x'), doc => doc.text('k').length],
     scalars: [doc => doc.list('k').push(1), doc => doc.list('k').toJSON().length],
@@ -167,13 +167,14 @@ test('a handle reads only its own type, and its edit either shows or throws', ()
     log: [doc => doc.log('k').append(2), doc => doc.log('k').toJSON().length],
     plain: [doc => doc.put('k', 5), doc => doc.get('k') === 5],
   }
+  const continued = ['set over scalars', 'counter over plain']
   const kindOf = name => ({ scalars: 'list', objects: 'list', maps: 'list', nested: 'map' })[name] ?? name
   for (const [first, [create]] of Object.entries(values)) {
     for (const [second, [edit, hasContent]] of Object.entries(values).filter(([name]) => kindOf(name) !== kindOf(first))) {
       const doc = new Doc()
       create(doc)
       const [json, version] = [doc.toJSON(), doc.version]
-      assert.ok(!hasContent(doc), `${second} reads ${first}`)
+      assert.equal(Boolean(hasContent(doc)), continued.includes(`${second} over ${first}`), `${second} reads ${first}`)
       try {
         edit(doc)
       } catch (error) {

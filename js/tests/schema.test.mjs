@@ -48,7 +48,7 @@ test('typed edits store the same bytes as untyped edits, and as a derived schema
   typed.transact(() => {
     const board = typed.as(Board)
     board.at('cards').push(CAKE)
-    board.at('cards').push({ notes: '', votes: 0, urgent: false, tags: [] })
+    board.at('cards').push({ urgent: false })
     board.at('outline').create({ label: 'day' })
     board.at('scores').at('ada').add(3)
     board.at('sizes').push(7n)
@@ -149,7 +149,7 @@ test('what another version of the app has written reads as empty, and stays', ()
   const doc = Doc.from({
     cards: [{ title: 5, state: 'Archived', hours: 'two', notes: [], votes: 0.5, tags: ['a', 1], steps: [null], owner: 'ada' }, 'no card'],
     outline: [1, 2], scores: { ada: 'many', bob: 1 }, sizes: {}, best: 'x', events: 3, icon: 'x', theme: 'dark',
-  }, { set: ['/cards/*/tags'], counter: ['/scores/*'] })
+  }, { set: ['/cards/*/tags'], counter: ['/scores/bob'] })
   const board = doc.as(Board)
   const expected = { ...EMPTY_BOARD, cards: [{ ...EMPTY_CARD, tags: ['a'], steps: [''] }, EMPTY_CARD], scores: { bob: 1 } }
   assert.deepEqual(board.toJSON(), expected)

@@ -39,7 +39,7 @@ export function changesBetween(before: string, after: string): ChangeSet {
     const text = scratch.text('text')
     text.insert(0, before)
     scratch.onChange(({ patches }) => {
-      changes = changesFromPatches(patches, text.address, before.length)
+      changes = changesFromPatches(patches, text.location, before.length)
     })
     text.set(after)
   }

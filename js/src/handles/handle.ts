@@ -7,6 +7,9 @@ import type { Change, Unsubscribe } from '../types.js'
 /** Where the ids of list elements and tree nodes begin in an address. `js/wasm/src/address.rs` describes addresses. */
 const FIRST_ID = /\/~[#@]/
 
+/** The generation of a record in an address. */
+const GENERATION = /~=\d+/g
+
 /** The part of an address that leads to a key. */
 export function segment(key: string): string {
   return `/${checkString(key, 'key').replaceAll('~', '~0').replaceAll('/', '~1')}`
@@ -18,7 +21,7 @@ function isWithin(path: string, outer: string): boolean {
 
 /**
  * Refers to a container in a document. It holds no data and needs no cleanup. It follows its container when list elements or
- * tree nodes move. After its element or node was removed, it reads as empty, and an edit throws.
+ * tree nodes move. After its record, element or node was removed, it reads as empty, and an edit throws.
  */
 export abstract class Handle<Content> {
   /** @internal */
@@ -32,9 +35,17 @@ export abstract class Handle<Content> {
     this.address = address
   }
 
-  /** The JSON pointer that patches have for this container now; undefined if its element or node was removed. */
+  /** The JSON pointer that patches have for this container now; undefined if its record, element or node was removed. */
   get path(): string | undefined {
     return this.engine.raw.pointer(this.address)
+  }
+
+  /**
+   * The address in the form that all handles of this container share, whenever and wherever they were made.
+   * @internal
+   */
+  get location(): string {
+    return this.address.replace(GENERATION, '')
   }
 
   /** A copy of the content as plain data. */
@@ -76,7 +87,7 @@ export abstract class Handle<Content> {
    * @internal
    */
   mayBeAffectedBy(change: Change): boolean {
-    const [fixed = ''] = this.address.split(FIRST_ID)
+    const [fixed = ''] = this.location.split(FIRST_ID)
     return change.patches.some(({ path }) => isWithin(path, fixed) || isWithin(fixed, path))
   }
 

@@ -1,4 +1,5 @@
-// The containers that hold only plain values. Each reads as empty while its key holds only a value of another type.
+// The containers that hold only plain values. A counter, set or flag continues from a plain value of its kind under its key. Otherwise
+// each reads as empty while its key holds only a value of another type.
 
 import { checkBoolean, checkInteger, checkScalar } from '../check.js'
 import type { Engine } from '../engine.js'
@@ -66,6 +67,12 @@ export class CounterHandle extends LeafHandle<number> {
 
   add(amount = 1): void {
     this.edit(checkInteger(amount, 'amount'))
+  }
+
+  /** Sets the counter to zero, so that only concurrent additions remain. */
+  reset(): void {
+    this.engine.raw.resetCounter(this.address)
+    this.engine.updated('local')
   }
 
   toJSON(): number {

@@ -37,7 +37,10 @@ export class MapHandle extends Handle<Record<string, Value>> {
     return schema.open(this.engine, this.address)
   }
 
-  /** Replaces the value under a key. Objects become maps and arrays become lists. Of concurrent writes, the latest wins as a whole. */
+  /**
+   * Replaces the value under a key. Objects become maps and arrays become lists. Of concurrent writes, the latest wins as a whole.
+   * An empty object or array only deletes the entries that this replica has seen.
+   */
   put<Data extends object>(key: string, value: Input | (Data & Storable<Data>), shape?: Shape): void {
     const { raw } = this.engine
     if (isScalar(value) && shape === undefined) raw.mapPut(this.address, checkString(key, 'key'), checkScalar(value, 'value'))
@@ -63,8 +66,10 @@ export class MapHandle extends Handle<Record<string, Value>> {
     this.engine.updated('local')
   }
 
+  /** The map under a key. Below the top level it counts as a record: if it exists now and is deleted later, edits through the handle throw. */
   map(key: string): MapHandle {
-    return new MapHandle(this.engine, this.address + segment(key))
+    const address = this.address + segment(key)
+    return new MapHandle(this.engine, this.address === '' ? address : this.engine.raw.recordAddress(address))
   }
 
   list<Element = Value>(key: string): ListHandle<Element> {

@@ -94,6 +94,13 @@ export class ObjectHandle<Of extends Fields> extends KeyedHandle<Of, ObjectConte
 
 /** A map with any keys, whose values all have one schema. It leaves out the values of other types. */
 export class RecordHandle<Entry extends Schema> extends KeyedHandle<Record<string, Entry>, Record<string, Infer<Entry>>> {
+  /** The handle for a key. If its value is an object that exists now and is deleted later, edits through the handle throw. */
+  override at<Key extends string>(key: Key): HandleOf<Record<string, Entry>[Key]> {
+    const { kind, behaviour } = this.field(key)
+    const address = this.address + segment(key)
+    return behaviour.open(this.engine, kind === 'map' ? this.engine.raw.recordAddress(address) : address)
+  }
+
   get(key: string): Infer<Entry> | undefined {
     const { behaviour } = this.field(key)
     const stored = this.untyped.get(key)

@@ -1,10 +1,12 @@
 // The schemas of texts, and of the containers that hold only plain values.
 
 import { checkArray, checkBoolean, checkInteger, checkString } from '../check.js'
-import { Leaf } from '../generated/bindings.js'
+import { Leaf, Nested } from '../generated/bindings.js'
+import type { Handle } from '../handles/handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from '../handles/leaves.js'
 import { TextHandle } from '../handles/text.js'
 import type { Scalar } from '../types.js'
+import { collectionWrites, keep, noInitialContent } from './containers.js'
 import { checkSchema, Schema, type Behaviour, type PlainSchema } from './schema.js'
 
 function isInteger(stored: unknown): boolean {
@@ -19,8 +21,11 @@ export function text(): Schema<string, string, TextHandle, 'text'> {
     read: (stored) => (typeof stored === 'string' ? stored : ''),
     check: checkString,
     open: (engine, address) => new TextHandle(engine, address),
+    isEmpty: (input) => input === '',
+    addRules: (_, pattern, rules) => rules.set(pattern, 'text'),
     fill: (handle, input) => {
-      handle.insert(0, input)
+      if (input === '') keep(handle, Nested.Text)
+      else handle.insert(0, input)
     },
     replace: (map, key, input) => {
       map.put(key, input, { text: [''] })
@@ -36,8 +41,11 @@ export function counter(): Schema<number, number, CounterHandle, 'keyed'> {
     read: (stored) => (isInteger(stored) ? Number(stored) : 0),
     check: checkInteger,
     open: (engine, address) => new CounterHandle(engine, address, Leaf.Counter),
+    isEmpty: () => false,
+    addRules: (_, pattern, rules) => rules.set(pattern, 'counter'),
     fill: (handle, input) => {
-      handle.add(input)
+      // A counter exists only after something was added to it.
+      for (const amount of input === 0 ? [1, -1] : [input]) handle.add(amount)
     },
     replace: (map, key, input) => {
       map.put(key, input, { counter: [''] })
@@ -54,6 +62,11 @@ function flagOf(leaf: Leaf): FlagSchema {
     read: (stored) => stored === true,
     check: checkBoolean,
     open: (engine, address) => new FlagHandle(engine, address, leaf),
+    isEmpty: () => false,
+    addRules: (_, pattern, rules) => {
+      // A shape cannot name a disable-wins flag, which continues from the plain boolean.
+      if (leaf === Leaf.Flag) rules.set(pattern, 'flag')
+    },
     fill: (handle, input) => {
       if (input) handle.set(true)
     },
@@ -84,6 +97,10 @@ function extreme(leaf: Leaf): ExtremeSchema {
     read: (stored) => (isInteger(stored) ? Number(stored) : undefined),
     check: checkInteger,
     open: (engine, address) => new ExtremeHandle(engine, address, leaf),
+    isEmpty: () => false,
+    addRules: (_, pattern) => {
+      throw noInitialContent(pattern, 'a max or min register')
+    },
     fill: (handle, input) => {
       handle.set(input)
     },
@@ -106,33 +123,38 @@ export function min(): ExtremeSchema {
 
 type CollectionSchema<Entry, Typed> = Schema<Entry[], readonly Entry[], Typed, 'keyed'>
 
-function collection<Entry, Typed>(
+function collection<Entry, Typed extends Handle<unknown>>(
+  leaf: Leaf,
   entry: PlainSchema<Entry>,
   open: Behaviour<unknown, unknown, Typed>['open'],
   add: (handle: Typed, entry: Entry) => void,
 ): CollectionSchema<Entry, Typed> {
   checkSchema(entry, 'the entry', 'the schema of a plain value', ['plain'])
   const { behaviour } = entry
-  const fill = (handle: Typed, input: readonly Entry[]): void => {
-    for (const value of input) add(handle, value)
-  }
   return new Schema<Entry[], readonly Entry[], Typed, 'keyed'>('keyed', {
     depth: 0,
     accepts: Array.isArray,
     read: (stored) => (Array.isArray(stored) ? stored.filter((value) => behaviour.accepts(value)).map((value) => behaviour.read(value)) : []),
     check: (input, name) => Array.from(checkArray(input, name), (value, index) => behaviour.check(value, `${name}[${String(index)}]`)),
     open,
-    fill,
-    replace: (map, key, input, handle) => {
-      // The empty list shows only while the container has no entries.
-      map.put(key, [])
-      fill(handle, input)
+    addRules: (input, pattern, rules) => {
+      // A shape cannot name a remove-wins set, which continues from the plain list.
+      if (leaf === Leaf.Set) rules.set(pattern, 'set')
+      else if (leaf !== Leaf.RemoveWinsSet && input.length > 0) throw noInitialContent(pattern, 'a log or a multi-value register')
     },
+    ...collectionWrites(
+      'List',
+      (input: readonly Entry[]) => input.length === 0,
+      (handle: Typed, input) => {
+        for (const value of input) add(handle, value)
+      },
+    ),
   })
 }
 
 function setOf<Member extends Scalar>(leaf: Leaf, member: PlainSchema<Member>): CollectionSchema<Member, SetHandle<Member>> {
   return collection(
+    leaf,
     member,
     (engine, address) => new SetHandle(engine, address, leaf, member.behaviour),
     (handle, value) => {
@@ -154,6 +176,7 @@ export function removeWinsSet<Member extends Scalar>(member: PlainSchema<Member>
 /** Entries that can only be appended. */
 export function log<Entry extends Scalar>(entry: PlainSchema<Entry>): CollectionSchema<Entry, LogHandle<Entry>> {
   return collection(
+    Leaf.Log,
     entry,
     (engine, address) => new LogHandle(engine, address, Leaf.Log, entry.behaviour),
     (handle, value) => {
@@ -165,6 +188,7 @@ export function log<Entry extends Scalar>(entry: PlainSchema<Entry>): Collection
 /** A register that keeps all concurrent writes until the next one. If it is created from several values, it has the last. */
 export function multiValue<Entry extends Scalar>(entry: PlainSchema<Entry>): CollectionSchema<Entry, MultiValueHandle<Entry>> {
   return collection(
+    Leaf.MultiValue,
     entry,
     (engine, address) => new MultiValueHandle(engine, address, Leaf.MultiValue, entry.behaviour),
     (handle, value) => {

@@ -1,22 +1,11 @@
 // The schemas of the containers that hold other fields.
 
 import { checkArray, checkIndex, isPlainObject, wrongType } from '../check.js'
-import type { MapHandle } from '../handles/nested.js'
+import { segment } from '../handles/handle.js'
 import type { TreeRow } from '../handles/structure.js'
-import type { Input } from '../types.js'
+import { collectionWrites, noInitialContent } from './containers.js'
 import { ObjectHandle, RecordHandle, TypedListHandle, TypedTreeHandle, type Fields, type ObjectContent, type ObjectInit } from './handles.js'
-import { checkSchema, Schema, type Behaviour, type ElementSchema, type Infer, type InitOf, type MapSchema } from './schema.js'
-
-/** Replaces a container with an empty one, and fills that. */
-function refill<Init, Typed>(empty: Input, fill: (handle: Typed, input: Init) => void): Pick<Behaviour<unknown, Init, Typed>, 'fill' | 'replace'> {
-  return {
-    fill,
-    replace: (map: MapHandle, key, input, handle) => {
-      map.put(key, empty)
-      fill(handle, input)
-    },
-  }
-}
+import { checkSchema, Schema, type ElementSchema, type Infer, type InitOf, type MapSchema } from './schema.js'
 
 /** The properties of an input that are not undefined. */
 function entriesOf(input: unknown, name: string): [string, unknown][] {
@@ -46,9 +35,16 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
       return Object.fromEntries(entries) as ObjectInit<Of>
     },
     open: (engine, address) => new ObjectHandle<Of>(engine, address, schema, fieldAt),
-    ...refill({}, (handle: ObjectHandle<Of>, input: ObjectInit<Of>) => {
-      for (const [key, field] of all) if (Object.hasOwn(input, key)) field.behaviour.fill(handle.at(key), input[key])
-    }),
+    addRules: (input, pattern, rules) => {
+      for (const [key, value] of Object.entries(input)) fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
+    },
+    ...collectionWrites(
+      'Map',
+      (input: ObjectInit<Of>) => Object.entries(input).every(([key, value]) => fieldAt(key).behaviour.isEmpty(value)),
+      (handle: ObjectHandle<Of>, input) => {
+        for (const [key, field] of all) if (Object.hasOwn(input, key)) field.behaviour.fill(handle.at(key), input[key])
+      },
+    ),
   })
   return schema
 }
@@ -69,13 +65,20 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
     },
     check: (input, name) => Object.fromEntries(entriesOf(input, name).map(([key, value]) => [key, behaviour.check(value, `${name}.${key}`)])),
     open: (engine, address) => new RecordHandle<Entry>(engine, address, schema, () => entry),
-    ...refill({}, (handle: RecordHandle<Entry>, input: RecordInit<Entry>) => {
-      for (const [key, value] of Object.entries(input)) {
-        behaviour.fill(handle.at(key), value)
-        // An entry without content, such as a counter at zero, would leave no key.
-        if (!handle.untyped.has(key)) handle.put(key, value)
-      }
-    }),
+    addRules: (input, pattern, rules) => {
+      for (const value of Object.values(input)) behaviour.addRules(value, `${pattern}/*`, rules)
+    },
+    ...collectionWrites(
+      'Map',
+      (input: RecordInit<Entry>) => Object.values(input).every((value) => behaviour.isEmpty(value)),
+      (handle: RecordHandle<Entry>, input) => {
+        for (const [key, value] of Object.entries(input)) {
+          behaviour.fill(handle.at(key), value)
+          // An entry without content, such as a disabled flag, would leave no key.
+          if (!handle.untyped.has(key)) handle.put(key, value)
+        }
+      },
+    ),
   })
   return schema
 }
@@ -91,9 +94,16 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
     read: (stored) => (Array.isArray(stored) ? stored.map((value) => behaviour.read(value)) : []),
     check: (input, name) => Array.from(checkArray(input, name), (value, index) => behaviour.check(value, `${name}[${String(index)}]`)),
     open: (engine, address) => new TypedListHandle(engine, address, element),
-    ...refill([], (handle: TypedListHandle<Element>, input: readonly InitOf<Element>[]) => {
-      for (const value of input) handle.push(value)
-    }),
+    addRules: (input, pattern, rules) => {
+      for (const value of input) behaviour.addRules(value, `${pattern}/*`, rules)
+    },
+    ...collectionWrites(
+      'List',
+      (input: readonly InitOf<Element>[]) => input.length === 0,
+      (handle: TypedListHandle<Element>, input) => {
+        for (const value of input) handle.push(value)
+      },
+    ),
   })
 }
 
@@ -126,9 +136,16 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
       })
     },
     open: (engine, address) => new TypedTreeHandle(engine, address, data),
-    ...refill([], (handle: TypedTreeHandle<Data>, rows: TreeInit<Data>) => {
-      const ancestors: string[] = []
-      for (const row of rows) ancestors[row.depth] = handle.create(row.data, ancestors[row.depth - 1] ?? null)
-    }),
+    addRules: (rows, pattern) => {
+      if (rows.length > 0) throw noInitialContent(pattern, 'a tree')
+    },
+    ...collectionWrites(
+      'List',
+      (rows: TreeInit<Data>) => rows.length === 0,
+      (handle: TypedTreeHandle<Data>, rows) => {
+        const ancestors: string[] = []
+        for (const row of rows) ancestors[row.depth] = handle.create(row.data, ancestors[row.depth - 1] ?? null)
+      },
+    ),
   })
 }

@@ -27,6 +27,8 @@ function plain<Type extends Scalar>({ expected, is, convert = (stored) => stored
     read: (stored) => (is(convert(stored)) ? (convert(stored) as Type) : copyOf(empty)),
     check,
     open: (engine, address) => new ValueHandle(engine, address, schema),
+    isEmpty: () => false,
+    addRules: () => undefined,
     fill: (handle, input) => {
       handle.set(input)
     },

@@ -19,6 +19,10 @@ export interface Behaviour<Content, Init, Typed> {
   /** Throws unless all of the input fits, and returns a copy. It precedes the first edit, so that a failed call writes nothing. */
   check(input: unknown, name: string): Init
   open(engine: Engine, address: string): Typed
+  /** Whether checked input has no content other than empty containers. */
+  isEmpty(input: Init): boolean
+  /** Adds the rules, by their patterns, with which initial content gets this type. Throws if initial content cannot have it. */
+  addRules(input: Init, pattern: string, rules: Map<string, string>): void
   /** Writes checked input into an empty field, with the same edits that an app would make through the handle. */
   fill(handle: Typed, input: Init): void
   /** Writes checked input in place of the value under a key. */

@@ -82,3 +82,8 @@ doc.put('when', new Date())
 Doc.from({ cards: [{ when: new Date() }] })
 // @ts-expect-error the counters are of different kinds
 new BoundedCounter().merge(new GCounter())
+
+typeOf(doc.initialize({ names: ['ada'] }, Board)).is<boolean>(true)
+doc.initialize({ notes: 'hello' }, { text: ['/notes'] })
+// @ts-expect-error Initial content has to fit its schema.
+doc.initialize({ names: [1] }, Board)

@@ -1,11 +1,12 @@
 //! [`Place`]: the container that a JavaScript handle refers to.
 //!
 //! A handle holds an *address*, which is a JSON pointer with ids in place of indices: `~#ID` is an element of a list,
-//! and `~@ID` the data of a tree node. A handle therefore follows its container when that moves.
+//! and `~@ID` the data of a tree node. A handle therefore follows its container when that moves. A key
+//! that is followed by `~=NUMBER` is a record that existed when the handle was made, in the generation with that number.
 
 use std::borrow::Cow;
 
-use crdt::doc::{ListMut, MapMut, TextMut, TreeMut, Tx};
+use crdt::doc::{ListMut, MapMut, Ref, TextMut, TreeMut, Tx};
 use crdt::{Doc, Dot};
 use wasm_bindgen::JsValue;
 
@@ -31,6 +32,8 @@ pub(crate) struct Place<'a> {
 pub(crate) enum Target {
     /// A text, or a value that replaces whatever is there.
     Shown,
+    /// A set, which continues from a list of plain values.
+    Set,
     List,
     Map,
     Tree,
@@ -50,7 +53,7 @@ pub(crate) fn root_key(address: &str) -> Option<&str> {
     address.strip_prefix('/').filter(|key| !key.bytes().any(|byte| byte == b'/' || byte == b'~'))
 }
 
-/// The JSON pointer of an address; `None` if an element or a node on the way is gone.
+/// The JSON pointer of an address; `None` if a record, an element or a node on the way is gone.
 pub(crate) fn pointer_of<'a>(doc: &Doc, address: &'a str) -> Result<Option<Cow<'a, str>>> {
     if !address.bytes().any(|byte| byte == b'~' || byte.is_ascii_digit()) {
         return Ok(Some(address.into()));
@@ -73,8 +76,13 @@ impl<'a> Place<'a> {
                 pointer += &format!("/{row}/data");
                 Step::Node(node)
             } else {
-                pointer.extend(["/", segment]);
-                Step::Key(unescape(segment))
+                let (key, generation) = segment.split_once("~=").unzip();
+                let key = key.unwrap_or(segment);
+                pointer.extend(["/", key]);
+                if generation.is_some_and(|generation| is_deleted(doc, &pointer, generation)) {
+                    return Ok(None);
+                }
+                Step::Key(unescape(key))
             };
             steps.push((start, step));
         }
@@ -159,6 +167,21 @@ impl<'a> Place<'a> {
     }
 }
 
+/// The address of the map at `address`, through which edits fail once that map has been deleted.
+pub(crate) fn of_record(doc: &Doc, address: &str) -> Result<String> {
+    let record = pointer_of(doc, address)?.map(|pointer| doc.at_pointer(&pointer));
+    Ok(match record.filter(Ref::is_map).and_then(|record| record.map_generation()) {
+        Some(generation) => format!("{address}~={generation}"),
+        None => address.to_owned(),
+    })
+}
+
+/// A map that has only lost its last key does not exist either, but it keeps its generation.
+fn is_deleted(doc: &Doc, pointer: &str, generation: &str) -> bool {
+    let record = doc.at_pointer(pointer);
+    !record.exists() && record.map_generation() != generation.parse().ok()
+}
+
 pub(crate) fn unescape(segment: &str) -> Cow<'_, str> {
     if segment.contains('~') { segment.replace("~1", "/").replace("~0", "~").into() } else { segment.into() }
 }
@@ -186,7 +209,7 @@ fn descend(slot: Slot<'_, '_>, steps: &[(usize, Step<'_>)], edit: Edit<'_>) -> R
 }
 
 fn removed() -> JsValue {
-    error("the list element or tree node of this handle has been removed")
+    error("the record, list element or tree node of this handle has been removed")
 }
 
 impl<'s, 'a> Slot<'s, 'a> {

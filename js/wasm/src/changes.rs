@@ -100,6 +100,8 @@ pub(crate) fn conflict_to_js(conflict: &Conflict, doc: &Doc) -> JsValue {
         Rule::Circle => "cycle",
         Rule::EditStays => "editWins",
         Rule::RemovalWins => "removalWins",
+        Rule::OtherType => "otherType",
+        Rule::ResetTwice => "resetTwice",
         _ => UNKNOWN,
     };
     let mark = conflict.mark.as_ref().map(|mark| {

@@ -1,10 +1,10 @@
 //! Maps and lists.
 
-use crdt::doc::Value;
+use crdt::doc::{Scalar, Value};
 use js_sys::Array;
 use wasm_bindgen::prelude::*;
 
-use crate::address::Target;
+use crate::address::{Target, of_record};
 use crate::convert::{array, scalar_from_js, value_from_js, value_to_js};
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, check_position, range_error, type_error};
@@ -58,6 +58,17 @@ impl RawDoc {
                 Ok(())
             })
         })
+    }
+
+    #[wasm_bindgen(js_name = recordAddress)]
+    pub fn record_address(&self, address: &str) -> Result<String> {
+        of_record(&self.read(), address)
+    }
+
+    /// Empties a key for a value that replaces its old one, and that is then written through handles.
+    #[wasm_bindgen(js_name = beginReplacement)]
+    pub fn begin_replacement(&mut self, address: &str) -> Result<()> {
+        self.edit(address, Target::Shown, &mut |slot| slot.key().map(|(map, key)| map.begin_replacement(key)))
     }
 
     /// Keeps the container at an address while it is empty.
@@ -144,7 +155,10 @@ impl RawDoc {
             let mismatch = match kind {
                 Some(Nested::Map) if !doc.at_pointer(&at).is_map() => Some("a map"),
                 Some(Nested::List) if doc.at_pointer(&at).list_len().is_none() => Some("a list"),
-                Some(Nested::Text) if doc.text(&at).is_none() && doc.get(&at) != Some("".into()) => {
+                Some(Nested::Text)
+                    if doc.text(&at).is_none()
+                        && !matches!(doc.get(&at), Some(Value::Scalar(Scalar::Str(_)))) =>
+                {
                     Some("a text")
                 }
                 _ => None,

@@ -49,6 +49,7 @@ impl Leaf {
         };
         is_empty
             && map.get(key).is_some_and(|shown| match shown {
+                Value::Scalar(Scalar::Bool(_)) if self == Leaf::DisableWinsFlag => false,
                 Value::Scalar(_) => !matches!(self, Leaf::Counter | Leaf::Set | Leaf::Flag),
                 shown => !is_empty_collection(&shown),
             })
@@ -61,13 +62,7 @@ impl Leaf {
             (Leaf::Counter, Scalar::Int(n)) => map.counter(key).add(n),
             (Leaf::Set | Leaf::RemoveWinsSet, member) => self.set(map, key).insert(member),
             (Leaf::Flag | Leaf::DisableWinsFlag, Scalar::Bool(true)) => self.flag(map, key).enable(),
-            (Leaf::Flag | Leaf::DisableWinsFlag, Scalar::Bool(false)) => {
-                self.flag(map, key).disable();
-                // A disabled flag does not hide a plain `true`.
-                if map.get(key) == Some(true.into()) {
-                    map.put(key, false);
-                }
-            }
+            (Leaf::Flag | Leaf::DisableWinsFlag, Scalar::Bool(false)) => self.flag(map, key).disable(),
             (Leaf::Max, Scalar::Int(n)) => map.max(key).set(n),
             (Leaf::Min, Scalar::Int(n)) => map.min(key).set(n),
             (Leaf::Log, entry) => map.log(key).append(entry),
@@ -95,7 +90,11 @@ impl RawDoc {
         leaf: Leaf,
         edit: &mut dyn FnMut(&mut MapMut<'_>, &str) -> Result<()>,
     ) -> Result<()> {
-        let target = if leaf == Leaf::MultiValue { Target::Shown } else { Target::Leaf };
+        let target = match leaf {
+            Leaf::MultiValue => Target::Shown,
+            Leaf::Set | Leaf::RemoveWinsSet => Target::Set,
+            _ => Target::Leaf,
+        };
         let place = Place::for_edit(&self.read(), address, target)?;
         self.transact(&mut |tx| {
             place.edit(tx, &mut |slot| {
@@ -141,6 +140,14 @@ impl RawDoc {
                 return Ok(());
             }
             slot.key().and_then(|(map, key)| leaf.write(map, key, value))
+        })
+    }
+
+    #[wasm_bindgen(js_name = resetCounter)]
+    pub fn reset_counter(&mut self, address: &str) -> Result<()> {
+        self.edit_entry(address, Leaf::Counter, &mut |map, key| {
+            map.counter(key).reset();
+            Ok(())
         })
     }
 

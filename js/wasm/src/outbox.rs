@@ -1,5 +1,6 @@
 //! [`RawOutbox`]: counts the edits that no daemon has on its disk yet.
 
+use crdt::doc::is_derived_id;
 use crdt::sync::Outbox;
 use crdt::{Delta, Dot, Replicated, Span, VersionVector};
 use wasm_bindgen::prelude::*;
@@ -46,6 +47,8 @@ pub struct RawOutbox {
     news: Progress,
     /// The last event of this tab's latest edit.
     recorded: u64,
+    /// Whether the daemon has said that this tab may only read.
+    is_read_only: bool,
 }
 
 impl RawOutbox {
@@ -54,6 +57,10 @@ impl RawOutbox {
         let news = news.map(|span| (span.replica, span.to)).collect();
         self.all.edits.mark_replicated(&news);
         self.news.edits.mark_replicated(&news);
+    }
+
+    pub(crate) fn set_read_only(&mut self, is_read_only: bool) {
+        self.is_read_only = is_read_only;
     }
 
     pub(crate) fn mark_received(&mut self, events: &[Span]) {
@@ -84,10 +91,19 @@ impl RawOutbox {
         is_new
     }
 
-    pub fn unsynced(&self, doc: &RawDoc) -> f64 {
-        let (doc, edits) = (doc.read(), &self.all.edits);
-        let own = doc.version().since(edits.remote_version()).filter(|events| !self.all.is_foreign(events));
-        own.map(|events| edits.edits_in(&events)).sum::<u64>() as f64
+    pub fn unsynced(&mut self, doc: &RawDoc) -> f64 {
+        let doc = doc.read();
+        let waiting = doc.version().since(self.all.edits.remote_version());
+        let (mut derived, own): (Vec<Span>, Vec<Span>) = waiting
+            .filter(|events| !self.all.is_foreign(events))
+            .partition(|events| is_derived_id(events.replica));
+        // Derived events belong to one of the other edits, or are initial content. A user who may only read has
+        // that without having edited, and other tabs must not wait for it either.
+        if self.is_read_only {
+            self.mark_received(&std::mem::take(&mut derived));
+        }
+        let edits: u64 = own.iter().map(|events| self.all.edits.edits_in(events)).sum();
+        edits.max((!derived.is_empty()).into()) as f64
     }
 
     /// What has been recorded since the last call, if anything, for the store and for other tabs.

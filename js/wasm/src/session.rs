@@ -153,6 +153,7 @@ impl RawSession {
     pub fn events(&mut self, now: f64, outbox: &mut RawOutbox) -> JsValue {
         self.prepare(now);
         let node = self.mux.node(&self.name);
+        outbox.set_read_only(matches!(self.permission(), Permission::Read));
         let is_deleted = node.kind(&self.name) == Some(Kind::DELETED);
         let refusal = if node.is_incompatible(self.link, &self.name) { "otherKind" } else { "refused" };
         let mut events = Vec::new();

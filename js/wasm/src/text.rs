@@ -2,12 +2,31 @@
 
 use crdt::doc::{Attributes, Cursor, Expand, Scalar, TextMut};
 use crdt::text::{Side, Text};
+use crdt::{Doc, ReplicaId};
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Target, root_key};
 use crate::convert::{array, entries, object, scalar_from_js, scalar_to_js};
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, type_error};
+
+/// The author and the pointer of the text in a document that exists only for one read.
+const SCRATCH_AUTHOR: ReplicaId = ReplicaId::from_u128(u128::MAX);
+const ONLY_TEXT: &str = "/text";
+
+fn plain_string<'a>(doc: &'a Doc, pointer: &str) -> Option<&'a str> {
+    if doc.text(pointer).is_some_and(|text| !text.is_empty()) {
+        None
+    } else {
+        doc.at_pointer(pointer).plain_string()
+    }
+}
+
+fn text_of(string: &str) -> Doc {
+    let mut doc = Doc::new(SCRATCH_AUTHOR);
+    doc.transact(0, |tx| tx.text(&ONLY_TEXT[1..]).insert(0, string));
+    doc
+}
 
 fn parse_expand(name: &str) -> Result<Expand> {
     match name {
@@ -26,6 +45,27 @@ fn attributes_to_js(attributes: &Attributes<'_>) -> JsValue {
 }
 
 impl RawDoc {
+    /// Reads a text by its JSON pointer. A plain string in its place is read as the text that an edit would make of it.
+    fn inspect_text<R>(
+        &self,
+        address: &str,
+        read: impl FnOnce(&Doc, &str) -> Option<R>,
+    ) -> Result<Option<R>> {
+        self.inspect(address, |doc, pointer| match plain_string(doc, pointer) {
+            Some(string) => read(&text_of(string), ONLY_TEXT),
+            None => read(doc, pointer),
+        })
+    }
+
+    /// Like [`inspect_text`](Self::inspect_text), for cursors. They need the ids that the characters of a plain string
+    /// will have, so it is converted in a copy of the document.
+    fn inspect_ids<R>(&self, address: &str, read: impl FnOnce(&Doc, &str) -> Option<R>) -> Result<Option<R>> {
+        let is_plain = self.inspect(address, |doc, pointer| plain_string(doc, pointer).map(drop))?.is_some();
+        let copy = is_plain.then(|| RawDoc::of(self.read().fork(SCRATCH_AUTHOR)));
+        copy.iter().try_for_each(|copy| copy.peek(address, &mut |slot| slot.text().map(drop)))?;
+        copy.as_ref().unwrap_or(self).inspect(address, read)
+    }
+
     /// Edits a text, which must reach at least up to `end`.
     fn edit_text(&mut self, address: &str, end: usize, edit: &mut dyn FnMut(&mut TextMut<'_>)) -> Result<()> {
         // Most keystrokes go to a text directly in the document, which needs no look-up.
@@ -44,19 +84,21 @@ impl RawDoc {
 impl RawDoc {
     #[wasm_bindgen(js_name = textLength)]
     pub fn text_length(&self, address: &str) -> Result<usize> {
-        Ok(self.inspect(address, |doc, pointer| doc.text(pointer).map(Text::len_utf16))?.unwrap_or(0))
+        Ok(self.inspect_text(address, |doc, pointer| doc.text(pointer).map(Text::len_utf16))?.unwrap_or(0))
     }
 
     #[wasm_bindgen(js_name = textString)]
     pub fn text_string(&self, address: &str) -> Result<String> {
-        Ok(self.inspect(address, |doc, pointer| doc.text(pointer).map(Text::to_string))?.unwrap_or_default())
+        Ok(self
+            .inspect_text(address, |doc, pointer| doc.text(pointer).map(Text::to_string))?
+            .unwrap_or_default())
     }
 
     #[wasm_bindgen(js_name = textSlice)]
     pub fn text_slice(&self, address: &str, from: usize, to: usize) -> Result<String> {
         check_position(to, self.text_length(address)?)?;
         Ok(self
-            .inspect(address, |doc, pointer| Some(doc.text(pointer)?.slice_utf16(from..to)))?
+            .inspect_text(address, |doc, pointer| Some(doc.text(pointer)?.slice_utf16(from..to)))?
             .unwrap_or_default())
     }
 
@@ -118,7 +160,7 @@ impl RawDoc {
     #[wasm_bindgen(js_name = textSpans)]
     pub fn text_spans(&self, address: &str, from: usize, to: usize) -> Result<JsValue> {
         check_position(to, self.text_length(address)?)?;
-        let spans = self.inspect(address, |doc, pointer| {
+        let spans = self.inspect_text(address, |doc, pointer| {
             let spans = doc.spans_in_utf16(pointer, from..to)?;
             Some(array(spans.map(|span| {
                 object([
@@ -143,13 +185,13 @@ impl RawDoc {
     /// A cursor in a text or list; `None` if that has never been written.
     pub fn cursor(&self, address: &str, index: usize, sticks_to_previous: bool) -> Result<Option<Vec<u8>>> {
         let side = if sticks_to_previous { Side::After } else { Side::Before };
-        self.inspect(address, |doc, pointer| Some(doc.cursor_utf16(pointer, index, side)?.to_bytes()))
+        self.inspect_ids(address, |doc, pointer| Some(doc.cursor_utf16(pointer, index, side)?.to_bytes()))
     }
 
     /// The index of a cursor, if it is in the text or list at this address.
     pub fn position(&self, address: &str, cursor: &[u8]) -> Result<Option<usize>> {
         let Ok(cursor) = Cursor::from_bytes(cursor) else { return Ok(None) };
-        self.inspect(address, |doc, pointer| {
+        self.inspect_ids(address, |doc, pointer| {
             doc.position_utf16(&cursor).filter(|(found, _)| found == pointer).map(|(_, index)| index)
         })
     }

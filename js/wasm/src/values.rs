@@ -33,7 +33,7 @@ pub(crate) fn is_empty_collection(value: &Value) -> bool {
 }
 
 fn value_error(error: ValueError) -> JsValue {
-    if matches!(error.kind(), ValueErrorKind::TooDeep { .. }) {
+    if matches!(error.kind(), ValueErrorKind::TooDeep { .. } | ValueErrorKind::TooManyKeys { .. }) {
         range_error(error)
     } else {
         type_error(error)
@@ -148,6 +148,11 @@ impl RawDoc {
         let is_own_map = matches!(value, Value::Map(_)) && !place.is_under_key();
         let (map, path) = if is_own_map { (place, String::new()) } else { place.in_enclosing_map() };
         self.write(&map, &|map| map.reconcile_with(&path, &value, &shape))
+    }
+
+    pub fn initialize(&mut self, content: &JsValue, rules: &Array) -> Result<bool> {
+        let (content, shape) = (value_from_js(content)?, shape_from_js(rules)?);
+        self.settled()?.initialize_with(&content, &shape).map_err(value_error)
     }
 
     pub fn conflicts(&self) -> JsValue {
