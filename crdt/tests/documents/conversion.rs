@@ -310,3 +310,34 @@ fn undoing_the_first_edit_of_an_own_value_keeps_the_edits_of_others() {
         assert_eq!(a.to_string(), r#"{"n":42,"set":["B","x"],"text":"Btrace"}"#);
     }
 }
+
+#[test]
+fn undoing_the_plain_value_too_lists_or_keeps_concurrent_edits_and_a_redo_restores_all() {
+    let edit = |doc: &mut Doc, word| {
+        doc.transact(1_100, |tx| {
+            tx.text("text").insert(0, word);
+            tx.counter("n").add(1);
+        });
+    };
+    for has_seen_conversion in [false, true] {
+        let mut a = doc(0);
+        let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+        a.transact(1_000, |tx| tx.reconcile("", &json!({"text": "abc", "n": 5}))).unwrap();
+        let mut b = a.fork(id(1));
+        edit(&mut a, "A");
+        if has_seen_conversion {
+            sync(&mut a, &mut b);
+        }
+        edit(&mut b, "B");
+        undo.undo(&mut a, 3_000);
+        sync(&mut a, &mut b);
+        for path in ["/text", "/n"] {
+            assert!(a.get(path).is_some() || a.conflicts().iter().any(|conflict| conflict.path == path));
+        }
+        undo.redo(&mut a, 4_000);
+        sync(&mut a, &mut b);
+        let mut characters = Vec::from_iter(a.text("text").unwrap().to_string().chars());
+        characters.sort_unstable();
+        assert_eq!((String::from_iter(characters), a.get("/n")), ("ABabc".into(), Some(7.into())));
+    }
+}

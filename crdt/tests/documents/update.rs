@@ -370,3 +370,54 @@ fn a_record_that_is_moved_keeps_the_keys_that_its_type_does_not_know() {
         Ok(json!({"todo": [{"id": 3, "done": false}], "later": [cards[1]], "done": done}))
     );
 }
+
+/// Changes the whole document through a type that lacks the key `x`, and returns the result.
+fn updated<T: Serialize + DeserializeOwned>(content: Json, change: impl FnOnce(&mut T)) -> Json {
+    let mut doc = doc(0);
+    doc.transact(1, |tx| tx.reconcile("", &content)).unwrap();
+    doc.transact(2, |tx| tx.update("", change)).unwrap();
+    doc.hydrate("").unwrap()
+}
+
+#[test]
+fn a_record_with_another_id_takes_over_a_key_without_the_unknown_keys_of_the_old_one() {
+    #[derive(Serialize, Deserialize)]
+    struct Card {
+        id: u32,
+    }
+    type Slots = BTreeMap<String, Card>;
+    let slots = json!({"a": {"id": 1, "x": 1}, "b": {"id": 2, "x": 2}, "c": {"id": 3, "x": 3}, "d": {"id": 0, "x": 4}});
+    let change = |slots: &mut Slots| slots.values_mut().zip([2, 1, 9, 4]).for_each(|(card, id)| card.id = id);
+    let expected =
+        json!({"a": {"id": 2, "x": 2}, "b": {"id": 1, "x": 1}, "c": {"id": 9}, "d": {"id": 4, "x": 4}});
+    assert_eq!(updated(slots, change), expected);
+}
+
+#[test]
+fn a_record_without_an_id_is_recognized_in_another_list_but_not_under_another_key() {
+    #[derive(Serialize, Deserialize)]
+    struct Task {
+        title: String,
+        done: bool,
+    }
+    let task = |title, done, x| json!({"title": title, "done": done, "x": x});
+    let lists = |name: &str, done| {
+        let mut lists = json!({"todo": [], "done": [], "other": [task("a", false, 0)]});
+        lists[name] = json!([task("a", done, 1), task("a", done, 2), task("b", done, 3)]);
+        lists
+    };
+    let finish = |lists: &mut BTreeMap<String, Vec<Task>>| {
+        let tasks = lists.insert("todo".into(), Vec::new()).unwrap();
+        lists.insert("done".into(), tasks.into_iter().map(|task| Task { done: true, ..task }).collect());
+    };
+    assert_eq!(updated(lists("todo", false), finish), lists("done", true));
+
+    let reassign = |tasks: &mut BTreeMap<String, Task>| {
+        let task = tasks.remove("ada").unwrap();
+        tasks.insert("bob".into(), task);
+    };
+    assert_eq!(
+        updated(json!({"ada": task("a", true, 1)}), reassign),
+        json!({"bob": {"title": "a", "done": true}})
+    );
+}

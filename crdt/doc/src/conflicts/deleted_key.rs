@@ -111,8 +111,14 @@ impl ConflictFinder<'_> {
             Some(Container::Generation(generations)) => {
                 generations.candidates().max_by_key(|(dot, generation)| (**generation, *dot))?.0
             }
-            // An undo has gone back to the first generation.
-            _ => self.last_event(&map.child(self.state.first_visible(map, &Name::from(name.as_str()?))?))?,
+            // An undo has gone back to the first generation. Only the author of a replacement does that.
+            _ => match self.state.first_visible(map, &Name::from(name.as_str()?)) {
+                Some(shown) => self.last_event(&map.child(shown))?,
+                None => name
+                    .generation()
+                    .replacement()
+                    .map(|(_, by)| Dot::new(by, self.state.version().get(by)))?,
+            },
         };
         let mut lost = self.left_in(map, name);
         lost.retain(|(edit, _)| !self.state.forgotten().contains(*edit));

@@ -47,6 +47,11 @@ impl SharedRecords {
         let Some((parent, key)) = path.parent() else { return };
         let parent = Path::from(parent);
         let name = key.name.as_str().map_or_else(|| key.name.clone(), |key| state.current_name(&parent, key));
+        // The current generation takes the restored value in addition to what others have written.
+        if matches!(inverse, Inverse::RestoreKey { generation, is_own: true, .. } if *generation == name.generation())
+        {
+            return;
+        }
         let is_there = || state.pointer(&parent.child(Key::new(name.clone(), ContainerType::Map))).is_some();
         if state.any_event_under(&parent, &name, is_of_others) && is_there() {
             self.0.insert((parent, without_generation(&name)));

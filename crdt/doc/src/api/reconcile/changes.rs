@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use super::identity::hash_scalar;
 use super::map::Entries;
 use super::matching::{self, Sources};
-use super::moved::Movable;
+use super::moved::{Removed, Taken, id_of};
 use crate::convert::node::{Absent, Intent, ListKind, MapKind, Node, ScalarKind};
 use crate::value::Value;
 
@@ -40,11 +40,19 @@ pub(super) fn apply(
     after: &Node,
     reads_back: &dyn Fn(&Value) -> bool,
 ) -> Node {
-    let movable = &Movable::of(stored, before);
+    let attempt = |defaults, alias| {
+        let mut first = Attempt::new(defaults, alias, Removed::default());
+        let node = first.changed(stored, before, after);
+        if first.removed.is_empty() {
+            return (node, first);
+        }
+        // A record may be added before its removal is found, so moves need a second pass.
+        let mut second = Attempt::new(defaults, alias, first.removed);
+        (second.changed(stored, before, after), second)
+    };
     for defaults in [Defaults::None, Defaults::Harmless, Defaults::OfNewMaps, Defaults::All] {
         for alias in 0..=MAX_ALIASES {
-            let mut attempt = Attempt::new(defaults, alias, movable);
-            let node = attempt.changed(stored, before, after);
+            let (node, attempt) = attempt(defaults, alias);
             if !attempt.omits_defaults && !attempt.uses_aliases || reads_back(&node.to_value()) {
                 return node;
             }
@@ -53,42 +61,65 @@ pub(super) fn apply(
             }
         }
     }
-    Attempt::new(Defaults::All, MAX_ALIASES, movable).changed(stored, before, after)
+    attempt(Defaults::All, MAX_ALIASES).0
 }
 
-struct Attempt<'a> {
-    movable: &'a Movable<'a>,
+struct Attempt<'s> {
     defaults: Defaults,
     /// Which of its possible aliases a field is stored under. [`MAX_ALIASES`] stands for none.
     alias: usize,
     omits_defaults: bool,
     uses_aliases: bool,
+    /// The records that this pass has found to be removed.
+    removed: Removed<'s>,
+    /// Those that the previous pass has found, which added records may continue.
+    movable: Removed<'s>,
 }
 
-impl<'m> Attempt<'m> {
-    fn new(defaults: Defaults, alias: usize, movable: &'m Movable<'m>) -> Self {
-        Attempt { movable, defaults, alias, omits_defaults: false, uses_aliases: false }
+impl<'s> Attempt<'s> {
+    fn new(defaults: Defaults, alias: usize, movable: Removed<'s>) -> Self {
+        Attempt {
+            defaults,
+            alias,
+            omits_defaults: false,
+            uses_aliases: false,
+            removed: Removed::default(),
+            movable,
+        }
     }
 
-    /// A value that the user has added. The records in it may have been moved there.
-    fn added(&mut self, after: &Node) -> Node {
+    /// A value that the user has added, under a key or to a list. The records in it may have been moved there.
+    fn added(&mut self, after: &Node, key: Option<&str>) -> Node {
         if self.movable.is_empty() {
             return after.clone();
         }
-        match (self.movable.source(after), after) {
-            (Some((stored, before)), _) => self.changed(Some(stored), before, after),
+        match (self.movable.take_source(after, key), after) {
+            (Some(source), _) => self.changed(Some(source.stored), source.read, after),
             (None, Node::List(items, kind)) => {
-                Node::List(items.iter().map(|item| self.added(item)).collect(), kind.clone())
+                Node::List(items.iter().map(|item| self.added(item, None)).collect(), kind.clone())
             }
             (None, Node::Map(entries, absent, kind)) => {
-                let entries = entries.iter().map(|(key, entry)| (key.clone(), self.added(entry)));
+                let entries = entries.iter().map(|(key, entry)| (key.clone(), self.added(entry, Some(key))));
                 Node::Map(entries.collect(), absent.clone(), kind.clone())
             }
             (None, Node::Scalar(..)) => after.clone(),
         }
     }
 
-    fn merged(&mut self, stored: &Value, before: &Node, after: &Node) -> Node {
+    /// The new value of a key that has had one.
+    fn entry(&mut self, old: Taken<'s>, after: &Node) -> Node {
+        let Some(id) = changed_id(old.read, after) else { return self.merged(old.stored, old.read, after) };
+        self.removed.add(old);
+        match self.added(after, old.key) {
+            // Like another variant, another record replaces the old one, and gets none of its concurrent edits.
+            Node::Map(entries, absent, MapKind::Record) => {
+                Node::Map(entries, absent, MapKind::Tagged(id.into()))
+            }
+            other => other,
+        }
+    }
+
+    fn merged(&mut self, stored: &'s Value, before: &'s Node, after: &Node) -> Node {
         if !before.equals(after) {
             return self.changed(Some(stored), before, after);
         }
@@ -96,7 +127,7 @@ impl<'m> Attempt<'m> {
         if after.to_value() == *stored { after.clone() } else { Node::of_value(stored) }
     }
 
-    fn changed(&mut self, stored: Option<&Value>, before: &Node, after: &Node) -> Node {
+    fn changed(&mut self, stored: Option<&'s Value>, before: &'s Node, after: &Node) -> Node {
         if stored.map_or(after.is_indivisible(), |stored| after.replaces(stored)) {
             return after.clone();
         }
@@ -112,19 +143,23 @@ impl<'m> Attempt<'m> {
             }
             _ => None,
         };
-        merged.unwrap_or_else(|| self.added(after))
+        merged.unwrap_or_else(|| {
+            if let Some(stored) = stored {
+                self.removed.add(Taken { stored, read: before, key: None });
+            }
+            self.added(after, None)
+        })
     }
 
     fn map(
         &mut self,
-        stored: Option<&BTreeMap<String, Value>>,
-        before: &Entries,
+        stored: Option<&'s BTreeMap<String, Value>>,
+        before: &'s Entries,
         after: &Entries,
         absent: &Absent,
         kind: &MapKind,
     ) -> Node {
-        let (is_new, empty) = (stored.is_none(), BTreeMap::new());
-        let stored = stored.unwrap_or(&empty);
+        let (is_new, stored) = (stored.is_none(), stored.unwrap_or(const { &BTreeMap::new() }));
         let unknown: Vec<_> = stored.iter().filter(|(key, _)| !before.contains_key(*key)).collect();
         let mut entries = Entries::new();
         if !matches!(absent, Absent::Exact { .. }) {
@@ -134,7 +169,8 @@ impl<'m> Attempt<'m> {
         for (key, before) in before {
             let found = stored.get_key_value(key).or_else(|| self.under_alias(&unknown, before));
             match (found, after.get(key)) {
-                (Some((name, _)), None) => {
+                (Some((name, stored)), None) => {
+                    self.removed.add(Taken { stored, read: before, key: Some(key) });
                     entries.remove(name);
                     if absent.skips(key) && is_collection(before) {
                         intent.emptied.insert(name.clone());
@@ -142,7 +178,10 @@ impl<'m> Attempt<'m> {
                 }
                 (Some((name, _)), Some(after)) if before.equals(after) && entries.contains_key(name) => {}
                 (Some((name, stored)), Some(after)) => {
-                    entries.insert(name.clone(), self.merged(stored, before, after));
+                    entries.insert(
+                        name.clone(),
+                        self.entry(Taken { stored, read: before, key: Some(key) }, after),
+                    );
                 }
                 (None, Some(after)) if !before.equals(after) => {
                     entries.insert(key.clone(), self.changed(None, before, after));
@@ -156,7 +195,7 @@ impl<'m> Attempt<'m> {
             }
         }
         let added = after.iter().filter(|(key, _)| !before.contains_key(*key));
-        entries.extend(added.map(|(key, after)| (key.clone(), self.added(after))));
+        entries.extend(added.map(|(key, after)| (key.clone(), self.added(after, Some(key)))));
         Node::Map(entries, Absent::Known(Box::new(intent)), kind.clone())
     }
 
@@ -183,21 +222,39 @@ impl<'m> Attempt<'m> {
     }
 
     /// `None` if it is unclear from which stored elements the list was read.
-    fn list(&mut self, stored: &[Value], before: &[Node], after: &[Node], kind: &ListKind) -> Option<Node> {
+    fn list(
+        &mut self,
+        stored: &'s [Value],
+        before: &'s [Node],
+        after: &[Node],
+        kind: &ListKind,
+    ) -> Option<Node> {
         let origins = origins(stored, before, kind)?;
         let values: Vec<Value> = before.iter().map(Node::to_value).collect();
         let mut sources: Sources = matching::sources(&values, after, kind);
+        let mut is_gone = vec![true; before.len()];
+        sources.iter().flatten().for_each(|from| is_gone[*from] = false);
+        for from in (0..before.len()).filter(|from| is_gone[*from]) {
+            self.removed.add(Taken { stored: &stored[origins[from]], read: &before[from], key: None });
+        }
         let mut items = Vec::with_capacity(after.len());
         for (source, after) in sources.iter_mut().zip(after) {
             items.push(match *source {
                 Some(from) => self.merged(&stored[origins[from]], &before[from], after),
-                None => self.added(after),
+                None => self.added(after, None),
             });
             *source = source.map(|from| origins[from]);
         }
         let is_ordered = matches!(kind, ListKind::Sequence | ListKind::Keyed(_));
         Some(Node::List(items, if is_ordered { ListKind::Matched(sources) } else { kind.clone() }))
     }
+}
+
+/// The field whose value shows that `after` is another record than `before`. A blank id has not been assigned yet, and
+/// outside a list, `key` often names a setting.
+fn changed_id(before: &Node, after: &Node) -> Option<&'static str> {
+    let ((field, old), (other, new)) = id_of(before).zip(id_of(after))?;
+    (field == other && field != "key" && old != new && !old.is_blank()).then_some(field)
 }
 
 /// For each element that was read, the index of the stored one. They differ if the type sorts, as a set does.

@@ -1,44 +1,57 @@
-//! [`Movable`]: recognizes a record that an update has moved to another list or key, so that it keeps the keys that the
+//! [`Removed`]: recognizes a record that an update has moved to another list or key, so that it keeps the keys that the
 //! user's type does not know.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::changes::is_read_from;
 use super::identity::{ID_FIELDS, hash, hash_scalar};
 use crate::convert::node::Node;
-use crate::value::Value;
+use crate::value::{Scalar, Value};
 
-/// The records with unknown keys, as they are stored and as they were read. It is `None` where several look alike.
-#[derive(Default)]
-pub(super) struct Movable<'a>(BTreeMap<u64, Option<(&'a Value, &'a Node)>>);
+/// The most records with one value in a field that a new record is compared with.
+const MAX_COMPARED: usize = 16;
 
-impl<'a> Movable<'a> {
-    pub(super) fn of(stored: Option<&'a Value>, read: &'a Node) -> Self {
-        let mut movable = Movable::default();
-        stored.into_iter().for_each(|stored| _ = movable.add(stored, read));
-        movable
-    }
+/// A value that an update has taken from its place.
+#[derive(Clone, Copy)]
+pub(super) struct Taken<'a> {
+    pub(super) stored: &'a Value,
+    pub(super) read: &'a Node,
+    /// Its key, unless it was an element of a list.
+    pub(super) key: Option<&'a str>,
+}
 
-    /// Returns whether the stored value has an unknown key at any depth.
-    fn add(&mut self, stored: &'a Value, read: &'a Node) -> bool {
+/// The removed records that have unknown keys.
+#[derive(Clone, Default)]
+pub(super) struct Removed<'a> {
+    /// A record is `None` once a new one has continued it.
+    records: Vec<Option<Taken<'a>>>,
+    /// The indices of the records, by the hash of each of their plain fields.
+    by_field: BTreeMap<u64, VecDeque<usize>>,
+}
+
+impl<'a> Removed<'a> {
+    /// Adds the records in a value. Returns whether it has an unknown key at any depth.
+    pub(super) fn add(&mut self, taken: Taken<'a>) -> bool {
         let mut has_unknown = false;
-        match (stored, read) {
+        match (taken.stored, taken.read) {
             (Value::Map(entries), Node::Map(known, ..)) => {
-                for (key, entry) in entries {
-                    has_unknown |= known.get(key).is_none_or(|read| self.add(entry, read));
+                for (key, stored) in entries {
+                    has_unknown |=
+                        known.get(key).is_none_or(|read| self.add(Taken { stored, read, key: Some(key) }));
                 }
-                if let Some(fingerprint) = has_unknown.then(|| fingerprint(read)).flatten() {
-                    self.0
-                        .entry(fingerprint)
-                        .and_modify(|other| *other = None)
-                        .or_insert(Some((stored, read)));
+                if has_unknown {
+                    for (field, _) in identifying_fields(taken.read) {
+                        self.by_field.entry(field).or_default().push_back(self.records.len());
+                    }
+                    self.records.push(Some(taken));
                 }
             }
             (Value::List(elements), Node::List(items, _)) => {
-                for (element, read) in
-                    elements.iter().zip(items).filter(|(element, read)| is_read_from(read, element))
+                for (stored, read) in
+                    elements.iter().zip(items).filter(|(stored, read)| is_read_from(read, stored))
                 {
-                    has_unknown |= self.add(element, read);
+                    has_unknown |= self.add(Taken { stored, read, key: None });
                 }
             }
             _ => {}
@@ -47,20 +60,44 @@ impl<'a> Movable<'a> {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.records.is_empty()
     }
 
-    /// The record that a new one continues.
-    pub(super) fn source(&self, new: &Node) -> Option<(&'a Value, &'a Node)> {
-        *self.0.get(&fingerprint(new)?)?
+    /// Takes the record that a new one continues: the one with its id, or else the one that it resembles most.
+    pub(super) fn take_source(&mut self, new: &Node, key: Option<&str>) -> Option<Taken<'a>> {
+        let fields = identifying_fields(new);
+        // Without an id, a record under another key is about something else, such as the role of another user.
+        let fits =
+            |old: &Taken<'_>| id_of(new).is_some() || old.key.zip(key).is_none_or(|(old, new)| old == new);
+        let mut shared = BTreeMap::<usize, usize>::new();
+        for (field, value) in &fields {
+            let Some(indices) = self.by_field.get_mut(field) else { continue };
+            while indices.front().is_some_and(|index| self.records[*index].is_none()) {
+                indices.pop_front();
+            }
+            // An equal string tells more than an equal number or boolean.
+            let weight = 2 + usize::from(matches!(value, Scalar::Str(string) if !string.is_empty()));
+            let candidates = indices.iter().take(MAX_COMPARED);
+            for index in candidates.filter(|index| self.records[**index].as_ref().is_some_and(fits)) {
+                *shared.entry(*index).or_default() += weight;
+            }
+        }
+        let (index, weight) = shared.into_iter().max_by_key(|(index, weight)| (*weight, Reverse(*index)))?;
+        self.records[index].take_if(|_| weight > fields.len())
     }
 }
 
-/// Hashes the id of a record and the names of its fields, or all of a record without an id.
-fn fingerprint(record: &Node) -> Option<u64> {
+/// The name and value of the field that identifies a record.
+pub(super) fn id_of(record: &Node) -> Option<(&'static str, &Scalar)> {
     let Node::Map(entries, ..) = record else { return None };
-    match ID_FIELDS.iter().find_map(|field| entries.get(*field)?.as_scalar()) {
-        Some(id) => Some(hash((hash_scalar(id), Vec::from_iter(entries.keys())))),
-        None => (!entries.is_empty()).then(|| hash(record.to_value().to_string())),
-    }
+    ID_FIELDS.iter().find_map(|field| Some((*field, entries.get(*field)?.as_scalar()?)))
+}
+
+/// The id of a record, or else all its plain fields. Each comes with a hash that only records of one type share.
+fn identifying_fields(record: &Node) -> Vec<(u64, &Scalar)> {
+    let Node::Map(entries, ..) = record else { return Vec::new() };
+    let (names, id) = (hash(Vec::from_iter(entries.keys())), id_of(record));
+    let fields = entries.iter().filter(|(name, _)| id.is_none_or(|(id, _)| id == *name));
+    let plain = fields.filter_map(|(name, field)| Some((name, field.as_scalar()?)));
+    plain.map(|(name, value)| (hash((names, name, hash_scalar(value))), value)).collect()
 }
