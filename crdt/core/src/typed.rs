@@ -37,9 +37,6 @@ pub trait DocType: Sized + 'static {
     fn document_type() -> String;
 
     #[doc(hidden)]
-    fn description() -> Description;
-
-    #[doc(hidden)]
     fn of_state(state: &Self::State) -> &Self;
 }
 
@@ -50,6 +47,8 @@ pub trait State: Any + Send + Sized {
     type Edit;
     /// An edit as it is decoded.
     type Received;
+
+    fn description() -> Description;
 
     fn empty() -> Self;
 
@@ -74,10 +73,6 @@ impl<T: DotStore + Encode + Decode + Send + 'static> DocType for T {
         TypeName::of::<T>()
     }
 
-    fn description() -> Description {
-        TypeName::describe(T::write_type_name)
-    }
-
     fn of_state(state: &Replica<T>) -> &T {
         state.value()
     }
@@ -86,6 +81,10 @@ impl<T: DotStore + Encode + Decode + Send + 'static> DocType for T {
 impl<T: DotStore + Encode + Decode + Send + 'static> State for Replica<T> {
     type Edit = Change<T>;
     type Received = Change<T>;
+
+    fn description() -> Description {
+        TypeName::describe(T::write_type_name)
+    }
 
     fn empty() -> Self {
         Replica::new(ReplicaId::MIN)
@@ -126,10 +125,6 @@ impl<O: PureOp + Encode + Decode + Send + 'static> DocType for PoLog<O> {
         format!("PoLog<{}>", TypeName::of::<O>())
     }
 
-    fn description() -> Description {
-        TypeName::describe(|name| name.generic("PoLog", &[O::write_type_name]))
-    }
-
     fn of_state(state: &Self) -> &Self {
         state
     }
@@ -138,6 +133,10 @@ impl<O: PureOp + Encode + Decode + Send + 'static> DocType for PoLog<O> {
 impl<O: PureOp + Encode + Decode + Send + 'static> State for PoLog<O> {
     type Edit = Batch<O>;
     type Received = Vec<Tagged<Option<O>>>;
+
+    fn description() -> Description {
+        TypeName::describe(|name| name.generic("PoLog", &[O::write_type_name]))
+    }
 
     fn empty() -> Self {
         PoLog::new(ReplicaId::MIN, 0) // no operation ever has to wait

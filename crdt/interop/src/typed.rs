@@ -228,12 +228,14 @@ impl TypedDoc {
         let wanted = T::document_type();
         let cached = self.view.lock().unwrap_or_else(PoisonError::into_inner).take();
         let cached = cached.filter(|view| view.decoder.can_continue(&wanted, &self.log));
-        let (mut decoder, mut state) = match cached
-            .and_then(|view| Some((view.decoder, view.state.downcast().ok()?)))
-        {
-            Some(cached) => cached,
-            None => (Decoder::new(wanted, T::description(), self.type_name())?, Box::new(T::State::empty())),
-        };
+        let (mut decoder, mut state) =
+            match cached.and_then(|view| Some((view.decoder, view.state.downcast().ok()?))) {
+                Some(cached) => cached,
+                None => (
+                    Decoder::new(wanted, T::State::description(), self.type_name())?,
+                    Box::new(T::State::empty()),
+                ),
+            };
         decoder.catch_up(&mut *state, &self.log)?;
         Ok((decoder, state))
     }
