@@ -77,7 +77,7 @@ impl Backup {
             return false;
         }
         let events: DotRanges = spans.iter().copied().collect();
-        let (fragment, removals) = (state.root().part(&events), state.removals().part(&events));
+        let (fragment, removals) = (state.root().part(&events), state.lazy_removals().part(&events));
         let new = StateDelta { fragment, removals, ..StateDelta::default() };
         if !new.is_empty() {
             let seen = spans.iter().copied().chain(new.removals.removed().iter_ranges()).collect();

@@ -27,7 +27,7 @@ const LONG: usize = FREE_WEIGHT * MAX_RATIO_OF_LONG;
 pub(crate) const MAX_RATIO_OF_LONG: usize = 8;
 /// Shorter data is not compressed: setting up the compressor costs more than the rest of saving a small
 /// document.
-const MIN_LEN: usize = 512;
+pub(crate) const MIN_LEN: usize = 512;
 /// Longer data is compressed at the fastest level.
 const LARGE: usize = 1 << 20;
 /// The deflate level for text. Level 6 saves another 2 to 5 % and takes twice as long.
@@ -107,6 +107,10 @@ impl Compressed {
         w.bytes(&self.bytes);
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
     pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Compressed, DecodeError> {
         let (len, bytes) = read_parts(r)?;
         Ok(Compressed { len, bytes: bytes.to_vec() })
@@ -121,6 +125,15 @@ impl Compressed {
     /// Like [`decode`](Self::decode), but only checks the lengths and advances the reader.
     pub(crate) fn skip(r: &mut Reader<'_>) -> Result<(), DecodeError> {
         read_parts(r).map(drop)
+    }
+
+    /// The decompressed size of all sections that are left in `r`.
+    pub(crate) fn unpacked_len(r: &mut Reader<'_>) -> Result<usize, DecodeError> {
+        let mut all = 0_usize;
+        while r.remaining() > 0 {
+            all = all.saturating_add(read_parts(r)?.0);
+        }
+        Ok(all)
     }
 
     /// Returns the decompressed bytes.

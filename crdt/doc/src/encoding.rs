@@ -4,8 +4,11 @@
 //! |---|---|
 //! | `delta.rs` | the body of a delta: some events and their effects |
 //! | `dependencies.rs` | the events that such a body refers to |
-//! | `file.rs` | a saved document: its content first, then its history |
-//! | `snapshot.rs` | the same sections inside a delta, for a replica that is new or far behind |
+//! | `runs.rs` | a shorter form of a body that inserts many list elements |
+//! | `file.rs` | a saved document |
+//! | `indexed.rs` | the content of a large one, in blocks |
+//! | `sections.rs` | the content of any other, followed by its history |
+//! | `snapshot.rs` | a whole document inside a delta, for a replica that is new or far behind |
 //! | `history.rs` | the section of a delta or file that holds a kept history |
 //! | `incremental.rs` | an append-only file of deltas |
 
@@ -14,4 +17,7 @@ pub(crate) mod dependencies;
 pub(crate) mod file;
 pub(crate) mod history;
 pub(crate) mod incremental;
+mod indexed;
+pub(crate) mod runs;
+mod sections;
 pub(crate) mod snapshot;

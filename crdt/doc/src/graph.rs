@@ -183,6 +183,11 @@ impl EventGraph {
         EventGraph { version, heads, stored: Some(stored), horizon, ..EventGraph::new() }
     }
 
+    /// The encoding of the parents in the file that the graph was loaded from, if a new file can have the same.
+    pub(crate) fn stored_parents(&self) -> Option<&Compressed> {
+        self.stored.as_ref().filter(|file| file.all.len() == self.version.len()).map(|file| &file.stored)
+    }
+
     /// A graph that knows only the last events of a version, for writing events that depend on exactly those.
     pub(crate) fn after(version: VersionVector) -> Self {
         let heads = version.iter().map(|(replica, seq)| Dot::new(replica, seq)).collect();

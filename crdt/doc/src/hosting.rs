@@ -9,6 +9,7 @@ use crate::compress::MAX_RATIO_OF_LONG;
 use crate::encoding::history::{self, has_history, split};
 use crate::encoding::snapshot::unpacked;
 
+pub use crate::encoding::runs::{with_runs, without_runs};
 pub use crate::lineage::Lineage;
 pub use crate::read::rich::Formatter;
 pub use savepoint::Savepoint;

@@ -5,7 +5,8 @@
 // The modules, from the bottom up. Each imports only those before it.
 //
 // hex, pointer, value, convert             plain values, and their serde and JSON forms
-// compress, derived, graph, text           compression, derived ids, the event graph and the sequence CRDT
+// compress, block                          compression, and the blocks of indexed files
+// derived, graph, text                     derived ids, the event graph and the sequence CRDT
 // change, patch                            patches and conflicts, and applying patches to plain values
 // state                                    the replicated state: containers, lists, trees, marks and texts
 // encoding                                 the bytes of deltas, snapshots, files and incremental saves
@@ -24,6 +25,7 @@ mod arbitrary;
 mod automerge;
 mod backlog;
 mod backup;
+mod block;
 mod buffer;
 mod change;
 mod compress;

@@ -13,6 +13,8 @@
 //! | `tree.rs` | the nodes of a movable tree, and their data |
 //! | `marks.rs` | the rich-text marks of a text |
 //! | `texts.rs` | all texts, including those that order lists |
+//! | `removals.rs` | the removal log |
+//! | `blocks.rs`, `dot_column.rs` | the blocks in which children and texts are loaded and saved |
 //! | `path.rs` | the address of a container |
 //!
 //! | file | does with the whole state |
@@ -25,8 +27,10 @@
 //! | `gc.rs` | collects garbage |
 
 pub(crate) mod authorship;
+pub(crate) mod blocks;
 mod children;
 pub(crate) mod container;
+mod dot_column;
 pub(crate) mod gc;
 pub(crate) mod generation;
 pub(crate) mod list;
@@ -36,10 +40,13 @@ mod names;
 pub(crate) mod path;
 mod plain;
 pub(crate) mod pointers;
+pub(crate) mod removals;
 pub(crate) mod texts;
 pub(crate) mod tree;
 mod values;
 pub(crate) mod write;
+
+use std::sync::OnceLock;
 
 use crdt_core::context::CausalContext;
 use crdt_core::dots::{Changes, DotStore, RemovalLog};
@@ -51,6 +58,7 @@ use container::{Children, Container};
 use list::List;
 use marks::{Indexes, MarkChanges};
 use path::Path;
+use removals::Removals;
 use texts::Texts;
 use write::StateMut;
 
@@ -63,7 +71,7 @@ pub(crate) struct State {
     /// The root map, and through it all containers except texts.
     root: Children,
     /// Records which event removed which values, so that deltas can carry removals.
-    removals: RemovalLog,
+    removals: Removals,
     /// The next transaction expires the tombstones of removals up to this version.
     expiring: VersionVector,
     /// The texts, and the placeholder texts that give lists their order.
@@ -78,7 +86,7 @@ impl State {
             author,
             EventGraph::new(),
             Children::default(),
-            RemovalLog::default(),
+            Removals::default(),
             Texts::default(),
             Indexes::new(),
         )
@@ -94,7 +102,7 @@ impl State {
         author: ReplicaId,
         graph: EventGraph,
         root: Children,
-        removals: RemovalLog,
+        removals: Removals,
         texts: Texts,
         marks: Indexes,
     ) -> Self {
@@ -128,6 +136,12 @@ impl State {
     }
 
     pub(crate) fn removals(&self) -> &RemovalLog {
+        self.removals.get()
+    }
+
+    /// The removal log, for the uses that may not need to decode it.
+    #[inline]
+    pub(crate) fn lazy_removals(&self) -> &Removals {
         &self.removals
     }
 
@@ -157,7 +171,11 @@ impl State {
 
     /// The paths of the texts that have marks.
     pub(crate) fn marked_texts(&self) -> impl Iterator<Item = &Path> {
-        self.marks.keys()
+        // An edit that has written no mark may have built an empty index.
+        let has_marks = |(path, index): &(&Path, &OnceLock<_>)| {
+            index.get().is_none() || self.root.marks_at(path).is_some()
+        };
+        self.marks.iter().filter(has_marks).map(|(path, _)| path)
     }
 
     pub(crate) fn has_marks(&self, text: &Path) -> bool {
@@ -194,7 +212,7 @@ impl State {
     #[inline]
     pub(crate) fn has_root_text(&mut self, root: &str) -> bool {
         self.texts.select_root(root);
-        !self.texts.selected().is_empty()
+        !self.texts.is_selected_empty()
     }
 
     #[inline]
@@ -241,7 +259,9 @@ impl State {
         removals: &RemovalLog,
     ) {
         self.root.join(ours, fragment, theirs, &mut Changes::default());
-        self.removals.merge_after(removals, self.graph.forgotten());
+        if !removals.is_empty() {
+            self.removals.get_mut().merge_after(removals, self.graph.forgotten());
+        }
     }
 
     /// The text at a path, for applying the operations of a delta; a new one if there was none.
@@ -259,6 +279,10 @@ impl State {
     /// Updates the mark index of a text. This must follow the join of the texts, as marks may be anchored to new
     /// characters.
     pub(crate) fn index_marks(&mut self, path: &Path, changes: &MarkChanges) {
+        // The anchors of marks decide which expired characters are saved, so the saved text is out of date.
+        if !self.forgotten().is_empty() && self.texts.contains(path) {
+            self.texts.select(path);
+        }
         if self.root.marks_at(path).is_none() {
             self.marks.remove(path);
         } else if let Some(index) = self.marks.entry(path.clone()).or_default().get_mut() {

@@ -50,6 +50,7 @@ use compact::{Compact, Either};
 pub use cursor::{Cursor, Side};
 use encoding::lazy::LazyText;
 pub(crate) use encoding::lazy::TextSource;
+pub(crate) use encoding::standalone::{CharacterIds, Standalone};
 pub(crate) use oplog::op::{Op, Ops};
 pub use patch::TextPatch;
 use representation::{Materialized, Representation};
@@ -538,7 +539,9 @@ impl Text {
         replicas: &[ReplicaId],
         anchors: &DotRanges,
     ) -> [Compressed; 2] {
-        let [places, ops] = gc::history::encode(&self.decoded().settled(), spans, replicas, anchors);
+        let text = self.decoded();
+        let core = text.settled();
+        let [places, ops] = gc::history::encode(&core, &core.needed(anchors), spans, replicas);
         [Compressed::numbers(places), Compressed::new(ops)]
     }
 

@@ -335,6 +335,16 @@ impl Document for AnyDoc {
         Some(section::attach_listed(events, &attributed))
     }
 
+    const HAS_RUNS: bool = true;
+
+    fn with_runs(kind: Kind, delta: &Delta) -> Option<Delta> {
+        (kind == Kind::DOC).then(|| hosting::with_runs(delta))?
+    }
+
+    fn without_runs(kind: Kind, delta: &mut Delta) -> Result<(), crdt_core::codec::DecodeError> {
+        if kind == Kind::DOC { hosting::without_runs(delta) } else { Ok(()) }
+    }
+
     fn authors(&self) -> Option<&Authors> {
         match self {
             AnyDoc::Doc(doc) => Some(doc.attributions()),

@@ -1,6 +1,7 @@
 //! What a node needs from the documents that it hosts: the [`Document`] trait, and the [`Kind`] that tells
 //! document types apart.
 
+use crdt_core::codec::DecodeError;
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, messages};
 
 use crate::Authors;
@@ -102,6 +103,24 @@ pub trait Document: Replicated + Sized {
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
         let _ = (kind, delta);
         None
+    }
+
+    /// Whether the type implements the next two methods. A type that wraps an `AnyDoc` may forward all three.
+    const HAS_RUNS: bool = false;
+
+    /// Returns a shorter form of a delta that inserts many list elements, for a peer that supports it.
+    fn with_runs(kind: Kind, delta: &Delta) -> Option<Delta> {
+        let _ = (kind, delta);
+        None
+    }
+
+    /// Restores the ordinary form of a delta from a peer, if it has the form of [`with_runs`](Self::with_runs).
+    ///
+    /// # Errors
+    /// If it has that form but is malformed.
+    fn without_runs(kind: Kind, delta: &mut Delta) -> Result<(), DecodeError> {
+        let _ = (kind, delta);
+        Ok(())
     }
 
     /// Which subjects the events came from; `None` if the type does not record that, in which case clients may

@@ -15,6 +15,7 @@ mod formatting;
 mod garbage_collection;
 mod history;
 mod incremental;
+mod indexed_files;
 mod initial_content;
 mod intent;
 mod known_bugs;

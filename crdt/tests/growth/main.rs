@@ -4,6 +4,7 @@
 
 mod allocations;
 mod edits;
+mod files;
 mod set_patches;
 
 mod compact;

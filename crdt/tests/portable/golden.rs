@@ -125,7 +125,7 @@ fn one_edit() {
     b.transact(1_790_000_000_001, |tx| tx.map("form").put("name", "Grace"));
     let delta = frozen("delta-one-edit.bin", &b.delta_since(&before).to_bytes());
     a.apply(&Delta::from_bytes(&delta).unwrap()).unwrap();
-    assert_eq!(a.save(), b.save());
+    assert_eq!(a.save_compatible(), b.save_compatible());
 
     let (mut a, mut b) = (Replica::<LwwMap<String, String>>::new(id(1)), Replica::new(id(2)));
     b.apply(&a.edit(1_790_000_000_000, |map, cx| map.put("name".into(), "Ada".into(), cx)));
@@ -218,14 +218,16 @@ fn doc_with_tree() -> Doc {
 #[test]
 fn documents_with_trees() {
     let doc = doc_with_tree();
-    for saved in [frozen("doc-6-tree.bin", &doc.save()), old("doc-4-tree.bin"), old("doc-2-tree.bin")] {
+    for saved in
+        [frozen("doc-6-tree.bin", &doc.save_compatible()), old("doc-4-tree.bin"), old("doc-2-tree.bin")]
+    {
         let copy = Doc::load(&saved, id(9)).unwrap();
-        assert_eq!((copy.value(), copy.save()), (doc.value(), doc.save()));
+        assert_eq!((copy.value(), copy.save_compatible()), (doc.value(), doc.save_compatible()));
         assert_eq!(copy.get("/outline/1/data/title"), Some("x".into()));
     }
     let delta = doc.delta_since(&VersionVector::new());
     for delta in [frozen("delta-tree-2.bin", &delta.to_bytes()), old("delta-tree.bin")] {
-        assert_eq!(taken_in(&delta).save(), doc.save());
+        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
     }
 }
 
@@ -257,13 +259,18 @@ fn documents_with_marks() {
     let doc = doc_with_marks();
     let json = r#"[{"attributes":{"bold":true,"colour":0.5,"link":"https://a.example"},"insert":"gr"},{"attributes":{"colour":0.5,"link":"https://a.example"},"insert":"ü"},{"attributes":{"bold":"very","colour":0.5,"link":"https://a.example"},"insert":" 👋,"},{"attributes":{"colour":0.5,"link":"https://a.example"},"insert":" world"}]"#;
     assert_eq!(doc.to_delta("note").unwrap().to_string(), json);
-    for saved in [frozen("doc-6-marks.bin", &doc.save()), old("doc-4-marks.bin"), old("doc-2-marks.bin")] {
+    for saved in
+        [frozen("doc-6-marks.bin", &doc.save_compatible()), old("doc-4-marks.bin"), old("doc-2-marks.bin")]
+    {
         let copy = Doc::load(&saved, id(9)).unwrap();
-        assert_eq!((copy.to_delta("note"), copy.save()), (doc.to_delta("note"), doc.save()));
+        assert_eq!(
+            (copy.to_delta("note"), copy.save_compatible()),
+            (doc.to_delta("note"), doc.save_compatible())
+        );
     }
     let delta = doc.delta_since(&VersionVector::new());
     for delta in [frozen("delta-marks-2.bin", &delta.to_bytes()), old("delta-marks.bin")] {
-        assert_eq!(taken_in(&delta).save(), doc.save());
+        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
     }
 }
 
@@ -302,10 +309,10 @@ fn documents_with_later_types() {
     let doc = doc_with_later_types();
     let json = r#"{"admins":["grüße"],"best":9,"events":["made","by b",0.5],"form":{"least":-9223372036854775808},"open":true}"#;
     assert_eq!(doc.value().to_string(), json);
-    let copy = Doc::load(&frozen("doc-6-later-types.bin", &doc.save()), id(9)).unwrap();
-    assert_eq!((copy.value(), copy.save()), (doc.value(), doc.save()));
+    let copy = Doc::load(&frozen("doc-6-later-types.bin", &doc.save_compatible()), id(9)).unwrap();
+    assert_eq!((copy.value(), copy.save_compatible()), (doc.value(), doc.save_compatible()));
     let delta = frozen("delta-later-types.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
-    assert_eq!(taken_in(&delta).save(), doc.save());
+    assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
 
     // Of a type that is to come a document says so, and stays as it was.
     let name = b"\x00\x04best";
@@ -316,11 +323,11 @@ fn documents_with_later_types() {
         delta[at] = later;
         let mut reader = Doc::new(id(8));
         reader.transact(0, |tx| tx.put("kept", 1));
-        let before = reader.save();
+        let before = reader.save_compatible();
         let refused = reader.apply(&Delta::from_bytes(&delta).unwrap()).unwrap_err();
         let later = DecodeError::Version { found: later.into(), known: 19 };
         assert_eq!(refused, ApplyError::Invalid(later));
-        assert_eq!(reader.save(), before);
+        assert_eq!(reader.save_compatible(), before);
     }
 }
 
@@ -333,7 +340,7 @@ fn documents_with_deletions_and_empty_containers() {
         r#"{"days":["Monday"],"empty":{},"map":{"list":[]},"note":"new","pair":[3,4],"plain":5,"text":""}"#;
     let (saved, delta) = (old("doc-6-deletions.bin"), old("delta-deletions.bin"));
     for doc in [Doc::load(&saved, id(9)).unwrap(), taken_in(&delta)] {
-        assert_eq!((doc.to_string(), doc.save()), (json.into(), saved.clone()));
+        assert_eq!((doc.to_string(), doc.save_compatible()), (json.into(), saved.clone()));
         assert_eq!(doc.delta_since(&VersionVector::new()).to_bytes(), delta);
     }
 }
@@ -342,10 +349,10 @@ fn documents_with_deletions_and_empty_containers() {
 fn documents() {
     let doc = doc();
     let json = doc.value().to_string();
-    let saved = frozen("doc-6.bin", &doc.save());
+    let saved = frozen("doc-6.bin", &doc.save_compatible());
     for saved in [&saved, &old("doc-4.bin"), &old("doc-2.bin")] {
         let copy = Doc::load(saved, id(9)).unwrap();
-        assert_eq!((copy.value().to_string(), copy.save()), (json.clone(), doc.save()));
+        assert_eq!((copy.value().to_string(), copy.save_compatible()), (json.clone(), doc.save_compatible()));
     }
     assert_eq!(
         json,
@@ -353,7 +360,7 @@ fn documents() {
     );
     let delta = doc.delta_since(&VersionVector::new());
     for delta in [frozen("delta-2.bin", &delta.to_bytes()), old("delta.bin")] {
-        assert_eq!(taken_in(&delta).save(), saved);
+        assert_eq!(taken_in(&delta).save_compatible(), saved);
     }
     let cursor = doc.cursor("/note", 2, Side::After).unwrap();
     let cursor = Cursor::from_bytes(&frozen("cursor.bin", &cursor.to_bytes())).unwrap();
@@ -368,7 +375,7 @@ fn documents_with_history() {
         doc.transact(4_000, |tx| tx.put("title", title));
         doc.version().clone()
     });
-    let loaded = Doc::load(&frozen("doc-9.bin", &doc.save()), id(9)).unwrap();
+    let loaded = Doc::load(&frozen("doc-9.bin", &doc.save_compatible()), id(9)).unwrap();
     let mut copy = loaded.at(&first).unwrap().fork(id(8));
     assert_eq!(copy.get("/title"), Some("first".into()));
     let delta = frozen("history-one-edit.bin", &doc.delta_since(&first).to_bytes());
@@ -392,7 +399,7 @@ fn every_frozen_document_reads_the_same_in_every_way() {
             _ => continue,
         };
         let shown = |doc: &Doc| format!("{doc:#} {:?} {:?}", doc.conflicts(), doc.to_delta("note"));
-        let mut by_file = Doc::load(&doc.save(), id(8)).unwrap();
+        let mut by_file = Doc::load(&doc.save_compatible(), id(8)).unwrap();
         let mut by_delta = taken_in(&doc.delta_since(&nothing).to_bytes());
         // In pieces, each to who has those before.
         let mut by_steps = Doc::new(id(7));
@@ -410,7 +417,7 @@ fn every_frozen_document_reads_the_same_in_every_way() {
                 tx.put("title", "more");
             });
         }
-        assert_eq!(by_file.save(), by_delta.save(), "{name}");
+        assert_eq!(by_file.save_compatible(), by_delta.save_compatible(), "{name}");
         assert_eq!(by_file.save_without_history(), by_steps.save_without_history(), "{name}");
         count += 1;
     }
@@ -436,11 +443,14 @@ fn texts_typed_at_one_place() {
     base.set_author(id(4));
     base.transact(0, |tx| tx.text("note").delete(0..2));
     whole.apply(&base.delta_since(whole.version())).unwrap();
-    for saved in [frozen("doc-6-place.bin", &whole.save()), old("doc-4-place.bin")] {
+    for saved in [frozen("doc-6-place.bin", &whole.save_compatible()), old("doc-4-place.bin")] {
         let copy = Doc::load(&saved, id(9)).unwrap();
         assert_eq!(copy.text("note").unwrap().to_string(), "grüße👋👋👋world");
         let nothing = VersionVector::new();
-        assert_eq!((copy.save(), copy.delta_since(&nothing)), (whole.save(), whole.delta_since(&nothing)));
+        assert_eq!(
+            (copy.save_compatible(), copy.delta_since(&nothing)),
+            (whole.save_compatible(), whole.delta_since(&nothing))
+        );
     }
 }
 
@@ -457,10 +467,10 @@ fn documents_that_have_forgotten() {
         tx.put("title", "new");
         tx.list("todo").move_to(0, 1);
     });
-    let all = doc.save_shallow();
+    let all = Doc::load(&doc.save_shallow(), id(9)).unwrap().save_compatible();
     let value = doc.value();
     doc.forget(&cut);
-    for saved in [frozen("doc-7.bin", &doc.save()), old("doc-5.bin"), old("doc-3.bin")] {
+    for saved in [frozen("doc-7.bin", &doc.save_compatible()), old("doc-5.bin"), old("doc-3.bin")] {
         let (copy, mut late) = (Doc::load(&saved, id(9)).unwrap(), late.clone());
         assert_eq!((copy.value(), copy.forgotten()), (value.clone(), &cut));
         late.apply(&copy.delta_since(late.version())).unwrap();
@@ -473,7 +483,7 @@ fn documents_that_have_forgotten() {
     let delta = doc.delta_since(&VersionVector::new());
     let olds = [old("delta-whole-forgot-2.bin"), old("delta-whole-forgot.bin")];
     for delta in [frozen("delta-whole-forgot-3.bin", &delta.to_bytes())].into_iter().chain(olds) {
-        assert_eq!(taken_in(&delta).save(), doc.save());
+        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
     }
 }
 
@@ -490,11 +500,14 @@ fn documents_in_which_characters_have_expired() {
     doc.forget(&doc.version().clone());
     doc.transact(2_000, |tx| tx.text("note").delete(0..2));
     doc.forget(&doc.version().clone());
-    let copy = Doc::load(&frozen("doc-8.bin", &doc.save()), id(9)).unwrap();
+    let copy = Doc::load(&frozen("doc-8.bin", &doc.save_compatible()), id(9)).unwrap();
     assert_eq!(copy.text("note").unwrap().to_string(), "üße world");
-    assert_eq!((copy.to_delta("note"), copy.save()), (doc.to_delta("note"), doc.save()));
+    assert_eq!(
+        (copy.to_delta("note"), copy.save_compatible()),
+        (doc.to_delta("note"), doc.save_compatible())
+    );
     let delta = frozen("delta-whole-expired.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
-    assert_eq!(taken_in(&delta).save(), doc.save());
+    assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
 }
 
 #[test]
@@ -507,7 +520,7 @@ fn files_of_pieces() {
     for file in [frozen("pieces-1-2.bin", &file), old("pieces-1.bin")] {
         let loaded = Doc::load_pieces(&file, id(9)).unwrap();
         assert_eq!((loaded.pieces, loaded.torn), (2, 0));
-        assert_eq!(loaded.doc.save(), doc.save());
+        assert_eq!(loaded.doc.save_compatible(), doc.save_compatible());
     }
 }
 
@@ -520,7 +533,7 @@ fn whole_documents_as_deltas() {
     let written = frozen("delta-whole-4.bin", &delta.to_bytes());
     let old = ["delta-whole-3.bin", "delta-whole-2.bin", "delta-whole.bin"].map(old);
     for delta in std::iter::once(written).chain(old) {
-        assert_eq!(taken_in(&delta).save(), doc.save());
+        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
     }
 }
 
@@ -537,7 +550,7 @@ fn texts_of_few_letters() {
     let written = frozen("delta-whole-codes.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
     assert!((400..500).contains(&written.len()), "{}", written.len());
     for delta in [written, old("delta-whole-letters.bin")] {
-        assert_eq!(taken_in(&delta).save(), doc.save());
+        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
     }
 }
 
@@ -761,7 +774,7 @@ fn greetings() {
     let link = LinkId(1);
     let mut a = node(1);
     a.handle(0, Input::LinkUp { link, dialed: true });
-    let now = frozen("greeting-7.bin", &a.poll_transmit(0, link).unwrap());
+    let now = frozen("greeting-8.bin", &a.poll_transmit(0, link).unwrap());
     // Who greets as before does not know that names can begin anew.
     for (hello, renames) in [
         (old("greeting-1.bin"), false),
@@ -770,6 +783,7 @@ fn greetings() {
         (old("greeting-4.bin"), true),
         (old("greeting-5.bin"), true),
         (old("greeting-6.bin"), true),
+        (old("greeting-7.bin"), true),
         (now, true),
     ] {
         assert_eq!(crdt::testkit::frames(&hello), std::slice::from_ref(&hello));

@@ -5,7 +5,13 @@ use crdt::sync::{Config, DocId, Input, Kind, LinkId, Node, Role};
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 
 /// Links two nodes until they are in sync. With `is_old`, their Hello frames lack the feature bit for history.
-fn sync(mut nodes: [&mut Node<AnyDoc>; 2], link: LinkId, is_old: bool) {
+fn sync(nodes: [&mut Node<AnyDoc>; 2], link: LinkId, is_old: bool) {
+    sync_without(nodes, link, if is_old { 512 } else { 0 });
+}
+
+/// Links two nodes whose Hello frames lack some of the feature bits from 128 on. Returns how many bytes they sent.
+pub(crate) fn sync_without(mut nodes: [&mut Node<AnyDoc>; 2], link: LinkId, features: u16) -> usize {
+    let mut sent = 0;
     for (node, dialed) in nodes.iter_mut().zip([true, false]) {
         node.handle(0, Input::LinkUp { link, dialed });
     }
@@ -15,11 +21,12 @@ fn sync(mut nodes: [&mut Node<AnyDoc>; 2], link: LinkId, is_old: bool) {
             while nodes[from].poll_output().is_some() {}
             while let Some(message) = nodes[from].poll_transmit(now, link) {
                 let mut frames = crdt::testkit::frames(&message);
-                for hello in frames.iter_mut().filter(|frame| is_old && frame[0] == 0) {
+                for hello in frames.iter_mut().filter(|frame| frame[0] == 0) {
                     // The feature bits end the Hello, and their second byte has those from 128 on.
-                    *hello.last_mut().unwrap() &= !(512_u16 >> 7) as u8;
+                    *hello.last_mut().unwrap() &= !(features >> 7) as u8;
                 }
                 let bytes = frames.concat();
+                sent += bytes.len();
                 nodes[1 - from].handle(now, Input::Frame { link, bytes });
             }
         }
@@ -27,6 +34,7 @@ fn sync(mut nodes: [&mut Node<AnyDoc>; 2], link: LinkId, is_old: bool) {
     for node in nodes {
         node.handle(2_000, Input::LinkDown { link });
     }
+    sent
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod history;
 mod net;
 mod network;
 mod protocol;
+mod runs;
 #[path = "../support/mod.rs"]
 mod support;
 mod toy;

@@ -170,13 +170,17 @@ impl<'a> Place<'a> {
 
     /// Like [`child`](Self::child), but the result borrows the document for as long as this place did.
     pub(crate) fn into_child(mut self, key: Key) -> Place<'a> {
-        // A deeper container could be created here, but no replica could decode it.
-        assert!(self.path.depth() < Doc::MAX_DEPTH, "a document nests at most {} levels", Doc::MAX_DEPTH);
+        self.assert_room_for_children();
         if let (Name::Str(name), ContainerType::Map | ContainerType::List) = (&key.name, key.ty) {
             self.settle(name);
         }
         self.path.push(self.state().current_key(&self.path, key));
         self
+    }
+
+    /// A deeper container could be created, but no replica could decode it.
+    fn assert_room_for_children(&self) {
+        assert!(self.path.depth() < Doc::MAX_DEPTH, "a document nests at most {} levels", Doc::MAX_DEPTH);
     }
 
     /// Like [`child`](Self::child), but first clears the containers of the same name that would hide the new

@@ -18,9 +18,12 @@ use crate::change::{Candidate, Conflict, Rule};
 use crate::derived::Purpose;
 use crate::recorder::{Moved, Recorder};
 use crate::state::container::Container;
-use crate::state::path::{Key, Name, Path};
+use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::tree::TreeState;
 use crate::value::{Scalar, id_of};
+
+/// Of a run of overwritten values, this many are looked up to find the removal of their element.
+const MAX_REPLACED: usize = 16;
 
 impl ConflictFinder<'_> {
     /// The edits inside the removed nodes of a tree that were concurrent with the removals.
@@ -160,7 +163,7 @@ impl ConflictFinder<'_> {
             (list, element, left)
         });
         let lost: Vec<_> = lost.filter(|(_, _, left)| !left.is_empty()).collect();
-        let removals = self.removals_of(lost.iter().map(|(_, element, _)| *element));
+        let removals = self.removals_of(lost.iter().map(|(list, element, _)| (list, *element)));
         let told = lost.into_iter().filter_map(|(list, element, left)| {
             self.loss(&list, Some(element), *removals.get(&element)?, left)
         });
@@ -190,11 +193,36 @@ impl ConflictFinder<'_> {
         left
     }
 
+    /// Events that wrote earlier contents of an element, one of which its removal has ended.
+    fn earlier_contents(&self, list: &Path, element: Dot) -> Vec<Dot> {
+        let mut replacing = Vec::new();
+        for (ty, offset) in [(ContainerType::Register, 0), (ContainerType::Present, 1)] {
+            // A string that becomes a text is cleared by the event after its marker.
+            let left = self.state.container(list.child(Key::item(element, ty)).keys());
+            left.into_iter().for_each(|left| {
+                left.for_each_dot(&mut |dot| replacing.push(Dot { seq: dot.seq + offset, ..dot }))
+            });
+        }
+        let replaced = replacing.into_iter().filter_map(|event| self.state.removals().of(event));
+        let mut contents: Vec<Dot> = replaced
+            .flat_map(DotRanges::iter_ranges)
+            .flat_map(|span| span.dots().take(MAX_REPLACED))
+            .collect();
+        // The event before an element wrote its first content, unless the element is in a run of plain values.
+        let next = Dot { seq: element.seq + 1, ..element };
+        let is_in_run = self.state.texts().get(list).is_some_and(|order| order.place_of(next).is_some());
+        if contents.is_empty() || !is_in_run {
+            contents.push(Dot { seq: element.seq.saturating_sub(1), ..element });
+        }
+        contents
+    }
+
     /// The events that removed elements; if several removed one element, the greatest.
-    fn removals_of(&self, elements: impl Iterator<Item = Dot>) -> BTreeMap<Dot, Dot> {
-        // The first content of an element is written by the event before the one that places it.
-        let held = |element: Dot| Some((Dot::new(element.replica, element.seq.checked_sub(1)?), element));
-        let mut ended: BTreeMap<Dot, Dot> = elements.filter_map(held).lean_collect();
+    fn removals_of<'p>(&self, elements: impl Iterator<Item = (&'p Path, Dot)>) -> BTreeMap<Dot, Dot> {
+        let held = |(list, element)| {
+            self.earlier_contents(list, element).into_iter().map(move |event| (event, element))
+        };
+        let mut ended: BTreeMap<Dot, Dot> = elements.flat_map(held).lean_collect();
         // Forged events may have ended each other, so each is followed only once.
         let (mut removals, mut followed) = (BTreeMap::new(), BTreeSet::new());
         while !ended.is_empty() {

@@ -12,6 +12,8 @@
 //! `needed` lists events outside the delta that removed a value written inside it. Without them the receiver
 //! would show a state that never existed, so it waits for them.
 
+use std::ops::Range;
+
 use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::context::DotRanges;
 use crdt_core::dots::{DotSorter, DotStore, Entries, RemovalLog};
@@ -127,7 +129,7 @@ impl StateDelta {
     }
 
     /// Writes the compact encoding.
-    fn encode(&self, spans: &[Span], w: Writer) -> Writer {
+    pub(super) fn encode(&self, spans: &[Span], w: Writer) -> Writer {
         let mut w = w.in_short(firsts(spans));
         if !self.needed.is_empty() {
             encode_dots(&self.needed, &mut w);
@@ -229,6 +231,23 @@ pub(crate) fn decode<'a>(delta: &'a Delta, table: &'a [ReplicaId]) -> Result<Bod
         body.done = Some(body.effects(&delta.spans).map_err(|what| r.invalid(what))?);
     }
     Ok(body)
+}
+
+/// The state in an ordinary body and its position there, if it has one in the compact encoding.
+pub(super) fn find_state(
+    delta: &Delta,
+    table: &[ReplicaId],
+) -> Result<Option<(StateDelta, Range<usize>)>, DecodeError> {
+    let mut r = Reader::new(&delta.body, table);
+    let flags = r.u8()?;
+    if flags & (STATE | BRIEF | SNAPSHOT) != STATE | BRIEF {
+        return Ok(None);
+    }
+    Parents::decode(&delta.spans, &mut r)?;
+    let (start, mut r) = (r.position(), r.in_short(firsts(&delta.spans)));
+    let state =
+        r.with_duplicate_check(DuplicateCheck::Part, |r| StateDelta::decode(flags, &delta.spans, r))?;
+    Ok(Some((state, start..r.position())))
 }
 
 pub(crate) fn decode_dots(r: &mut Reader<'_>) -> Result<Vec<Dot>, DecodeError> {

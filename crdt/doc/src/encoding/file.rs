@@ -1,36 +1,23 @@
-//! Saves and loads a document. The content comes first in the file, so loading does not decode the history.
+//! Saves and loads a document as a file.
 //!
 //! ```text
-//! file    = "CRDT" format  version  content  checksum
+//! file    = "CRDT" format  [is_shallow]  version  content  checksum
 //! version = count { replica id, last event, [last garbage-collected event] }*
-//! content = state  graph  history*
-//! state   = heads: count dot*   flag [containers]   texts: count { path  visible text: string }*
-//! graph   = the parents of events
-//! history = for each text, its operations and its deleted text
 //! ```
 //!
-//! `state`, `graph` and both parts of `history` are compressed separately (`compress.rs`) if that makes
-//! them shorter. Replicas are referred to by their index in `version`.
-//!
-//! A *shallow* document is one whose history has been partly garbage-collected. It has its own format
-//! numbers: its graph starts with the heads of the horizon, and the history of a text consists of the order
-//! of its characters and the remaining operations.
+//! The content of a large document is [indexed](super::indexed). That of any other consists of
+//! [sections](super::sections), and its format number tells whether it is shallow.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, seal, unseal};
-use crdt_core::dots::DotStore;
-use crdt_core::util::sorted_map::collect_small;
-use crdt_core::{ApplyError, Dot, ReplicaId, Span, VersionVector};
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer, seal, unseal};
+use crdt_core::{ApplyError, ReplicaId, Span};
 
-use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
+use super::indexed;
+use super::sections::{Form, decode_sections, encode_sections};
 use crate::compress::Compressed;
-use crate::graph::{EventGraph, Horizon, LinearOrder, StoredGraph};
 use crate::state::State;
-use crate::state::gc::anchors;
-use crate::state::path::Path;
-use crate::state::texts::Texts;
-use crate::text::{Text, TextSource};
+use crate::state::blocks::File;
 
 const MAGIC: &[u8; 4] = b"CRDT";
 /// Older formats, still read, whose state does not use the compact encoding.
@@ -46,34 +33,28 @@ const FORMAT: u8 = 6;
 const SHALLOW: u8 = 7;
 /// The format of a shallow document with expired tombstones.
 const EXPIRED: u8 = 8;
+/// The format of an indexed document. Format 9 has a kept history.
+const INDEXED: u8 = 10;
 /// A shallow document's state of at least this many bytes favours load time over size: it is compressed only
 /// if that halves it.
 const LONG: usize = 32 * 1024;
 
-/// The encoding options that a format number or a snapshot's flags select.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Form {
-    /// Part of the history has been garbage-collected.
-    pub(crate) shallow: bool,
-    /// The state uses the compact encoding.
-    pub(crate) brief: bool,
-    /// Text histories use the compact encoding for ids, and store the character order as runs.
-    pub(crate) short: bool,
-}
-
 /// Encodes a file without a kept history.
 pub(crate) fn encode_file(state: &State) -> Vec<u8> {
-    let events = state.graph().remembered();
-    let shallow = !state.forgotten().is_empty();
-    let mut w = Writer::new();
-    w.u64(events.len() as u64);
-    for span in &events {
-        w.raw(span.replica.as_bytes());
-        w.u64(span.to);
-        if shallow {
-            w.u64(span.after);
-        }
+    if !indexed::is_worthwhile(state) {
+        return encode_unindexed(state);
     }
+    let (events, shallow, mut w) = (state.graph().remembered(), !state.forgotten().is_empty(), Writer::new());
+    shallow.encode(&mut w);
+    write_version(&events, shallow, &mut w);
+    indexed::encode(state, &events, &mut w);
+    seal(MAGIC, INDEXED, &w.into_body())
+}
+
+/// Like [`encode_file`], in the formats that every release reads.
+pub(crate) fn encode_unindexed(state: &State) -> Vec<u8> {
+    let (events, shallow, mut w) = (state.graph().remembered(), !state.forgotten().is_empty(), Writer::new());
+    write_version(&events, shallow, &mut w);
     let pack = |bytes: Vec<u8>| {
         if shallow && bytes.len() >= LONG { Compressed::quick(bytes) } else { Compressed::new(bytes) }
     };
@@ -86,128 +67,48 @@ pub(crate) fn encode_file(state: &State) -> Vec<u8> {
     seal(MAGIC, format, &w.into_body())
 }
 
-/// Encodes the sections that follow the version. `pack` compresses the state.
-pub(super) fn encode_sections(
-    state: &State,
-    events: &[Span],
-    pack: impl Fn(Vec<u8>) -> Compressed,
-) -> Vec<Compressed> {
-    let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
-    let mut parts = vec![pack(encode_content(state, &replicas))];
-    let shallow = !state.forgotten().is_empty();
-    let parents = state.graph().parents_in(events);
-    let mut graph = Writer::with_table(replicas.iter().copied());
-    if shallow {
-        encode_dots(state.graph().horizon().heads(), &mut graph);
+fn write_version(events: &[Span], shallow: bool, w: &mut Writer) {
+    w.u64(events.len() as u64);
+    for span in events {
+        w.raw(span.replica.as_bytes());
+        w.u64(span.to);
+        if shallow {
+            w.u64(span.after);
+        }
     }
-    parents.encode(events, &mut graph);
-    parts.push(Compressed::numbers(graph.into_body()));
-    let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, &parents) };
-    for (path, text) in written_texts(state) {
-        parts.extend(match shallow {
-            true => text.shallow(events, &replicas, &anchors(state.root(), path)),
-            false => text.history(&linear_order, &replicas),
-        });
-    }
-    parts
-}
-
-fn written_texts(state: &State) -> impl Iterator<Item = (&Path, &Text)> {
-    state.texts().iter().filter(|(_, text)| text.is_written())
-}
-
-/// Encodes the heads, the containers and the visible text.
-fn encode_content(state: &State, replicas: &[ReplicaId]) -> Vec<u8> {
-    let mut w = Writer::with_table(replicas.iter().copied()).in_compact();
-    encode_dots(state.graph().heads(), &mut w);
-    let is_empty = state.removals().is_empty() && state.root().is_bottom();
-    w.u8(u8::from(!is_empty));
-    if !is_empty {
-        encode_state(&[], state.removals(), state.root(), &mut w);
-    }
-    w.u64(written_texts(state).count() as u64);
-    for (path, text) in written_texts(state) {
-        path.encode(&mut w);
-        w.u64(text.len_utf8() as u64);
-        text.chunks().for_each(|chunk| w.raw(chunk.as_bytes()));
-    }
-    w.into_body()
 }
 
 /// Decodes a file without a kept history.
 pub(crate) fn decode_file(bytes: &[u8], author: ReplicaId) -> Result<State, ApplyError> {
-    let (format, content) = unseal(MAGIC, PLAIN..=EXPIRED, bytes)?;
+    decode(bytes, author).map(|(state, _)| state)
+}
+
+/// Like [`decode_file`], but decodes and checks all blocks at once.
+pub(crate) fn decode_whole_file(bytes: &[u8], author: ReplicaId) -> Result<State, ApplyError> {
+    let (state, file) = decode(bytes, author)?;
+    let Some(file) = file else { return Ok(state) };
+    // The unindexed form has no directories that could be wrong, and its decoder compares the blocks with each other.
+    let unindexed = encode_unindexed(&state);
+    file.check()?;
+    decode_file(&unindexed, author)
+}
+
+/// Returns the state, and the file if it is indexed.
+fn decode(bytes: &[u8], author: ReplicaId) -> Result<(State, Option<Arc<File>>), ApplyError> {
+    let (format, content) = unseal(MAGIC, PLAIN..=INDEXED, bytes)?;
+    let mut r = Reader::new(content, &[]);
+    if format == INDEXED {
+        let shallow = bool::decode(&mut r)?;
+        let (state, file) = indexed::decode(author, read_version(&mut r, shallow)?, &mut r)?;
+        return Ok((state, Some(file)));
+    }
     let form = Form {
         shallow: matches!(format, PLAIN_SHALLOW | PIECES | SHALLOW | EXPIRED),
         brief: format >= PLAIN_NAMES,
         short: format >= FORMAT,
     };
-    let mut r = Reader::new(content, &[]);
     let events = read_version(&mut r, form.shallow)?;
-    decode_sections(author, events, &mut r, form)
-}
-
-/// Decodes what [`encode_sections`] wrote.
-pub(super) fn decode_sections(
-    author: ReplicaId,
-    events: Vec<Span>,
-    r: &mut Reader<'_>,
-    form: Form,
-) -> Result<State, ApplyError> {
-    let version: VersionVector = events.iter().map(|span| (span.replica, span.to)).collect();
-    let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
-    let state = Compressed::read(r)?;
-    let graph = Compressed::decode(r)?;
-    let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
-    let horizon =
-        if form.shallow { read_horizon(&events, &graph.unpack()?, &replicas)? } else { Horizon::default() };
-    let order = Arc::new(StoredGraph::new(events, graph));
-    let s = Reader::new(&state, &replicas);
-    let mut s = if form.brief { s.in_compact() } else { s };
-    let heads = decode_dots(&mut s)?;
-    let delta = match s.u8()? {
-        0 => StateDelta::default(),
-        1 => s.with_duplicate_check(DuplicateCheck::Whole, decode_state)?,
-        _ => return Err(s.invalid("unknown flag in the document state").into()),
-    };
-    let source = Arc::new(TextSource::new(Arc::clone(&order), form.short));
-    let count = s.count(2)?;
-    // The history of a text takes at least four bytes.
-    let mut texts: Vec<(Path, Text)> = Vec::with_capacity(count.min(r.remaining() / 4));
-    for _ in 0..count {
-        let (path, visible) = (Path::decode(&mut s)?, s.str()?);
-        if texts.last().is_some_and(|(last, _)| *last >= path) {
-            return Err(s.invalid("texts must be sorted by path").into());
-        }
-        texts.push((path, Text::read(visible, r, &source)?));
-    }
-    let texts = Texts::loaded(texts, &version);
-    s.end()?;
-    r.end()?;
-    check(&version, horizon.cut(), &heads, &all, &delta)?;
-    let marks = collect_small(delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
-    let graph = EventGraph::restored(version, heads, order, horizon);
-    Ok(State::restored(author, graph, delta.fragment, delta.removals, texts, marks))
-}
-
-/// Checks that a file refers only to events that it contains.
-fn check(
-    version: &VersionVector,
-    cut: &VersionVector,
-    heads: &[Dot],
-    all: &[Span],
-    delta: &StateDelta,
-) -> Result<(), ApplyError> {
-    if !heads.iter().all(|head| version.get(head.replica) == head.seq) {
-        return Err(ApplyError::Refused("a head is not the latest event of its replica"));
-    }
-    if !delta.needed.is_empty() || !delta.removals.removed().within(version) {
-        return Err(ApplyError::Refused("a removal refers to an unknown event"));
-    }
-    if delta.removals.iter().any(|(by, _)| cut.contains(by)) {
-        return Err(ApplyError::Refused("the removal log has an entry for a garbage-collected event"));
-    }
-    delta.effects(all).map(drop).map_err(ApplyError::Refused)
+    Ok((decode_sections(author, events, &mut r, form)?, None))
 }
 
 /// Reads each replica's id and the span of its events that are not garbage-collected.
@@ -250,24 +151,12 @@ pub(crate) fn check_forgotten(events: &[Span], r: &Reader<'_>, shallow: bool) ->
     }
 }
 
-/// Reads the garbage collection horizon and its heads.
-fn read_horizon(events: &[Span], graph: &[u8], replicas: &[ReplicaId]) -> Result<Horizon, DecodeError> {
-    let cut: VersionVector =
-        events.iter().filter(|span| span.after > 0).map(|span| (span.replica, span.after)).collect();
-    let mut r = Reader::new(graph, replicas);
-    let heads = decode_dots(&mut r)?;
-    if heads.is_empty() || heads.iter().any(|head| cut.get(head.replica) != head.seq) {
-        return Err(r.invalid("the heads of the garbage collection horizon do not match its version"));
-    }
-    Ok(Horizon::new(cut, heads))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Doc;
-    use crdt_core::Replicated;
     use crdt_core::codec::with_checksum;
+    use crdt_core::{Replicated, VersionVector};
     use proptest::prelude::*;
 
     fn id(n: u128) -> ReplicaId {
@@ -289,8 +178,8 @@ mod tests {
 
     #[test]
     fn a_newer_format_is_named() {
-        let error = Doc::load(&with_checksum(b"CRDT\x0awhat comes".to_vec()), id(3)).unwrap_err();
-        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 10, known: 9 }));
+        let error = Doc::load(&with_checksum(b"CRDT\x0bwhat comes".to_vec()), id(3)).unwrap_err();
+        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 11, known: 10 }));
     }
 
     #[test]

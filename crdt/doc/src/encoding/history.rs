@@ -224,9 +224,9 @@ fn decode_step(
     Ok(())
 }
 
-/// Whether a file has the format with history, or a later one.
+/// Whether a file has the format with history.
 pub(crate) fn is_file_with_history(bytes: &[u8]) -> bool {
-    bytes.get(MAGIC.len()).is_some_and(|format| *format >= FORMAT)
+    bytes.get(MAGIC.len()) == Some(&FORMAT)
 }
 
 /// Encodes a file that consists of a snapshot with its history section.

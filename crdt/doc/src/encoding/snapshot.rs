@@ -8,7 +8,8 @@ use crdt_core::codec::Reader;
 use crdt_core::{ApplyError, Delta, ReplicaId, Span};
 
 use super::delta::{BRIEF, EXPIRED, SHALLOW, SHORT, SNAPSHOT};
-use super::file::{Form, check_forgotten, decode_sections, encode_sections, read_forgotten};
+use super::file::{check_forgotten, read_forgotten};
+use super::sections::{Form, decode_sections, encode_sections};
 use crate::compress::Compressed;
 use crate::state::State;
 

@@ -19,7 +19,7 @@ pub(crate) struct LinearOrder {
 
 impl LinearOrder {
     /// The spans of each replica ascend.
-    pub(super) fn new(order: Vec<Span>) -> LinearOrder {
+    pub(crate) fn new(order: Vec<Span>) -> LinearOrder {
         let mut of: BTreeMap<ReplicaId, Vec<u32>> = BTreeMap::new();
         let mut before = 0;
         let turn = |(n, span): (u32, Span)| {

@@ -10,6 +10,7 @@ use super::run_index::RunIndex;
 use crate::encoding::delta::in_order;
 use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
 use crate::graph::{Ancestry, EventGraph, Parents};
+use crate::state::State;
 use crate::state::path::Path;
 use crate::text::{Op, Ops};
 
@@ -64,14 +65,10 @@ fn is_one_run(ordered: &[Span], ops: &[(Dot, Op<'_>)]) -> bool {
     first.replica == run.replica && last.replica == run.replica && first.seq > run.after
 }
 
-/// The characters of other replicas that an operation refers to; `at` is its first event. The last character
-/// of a deleted range stands for the whole range.
+/// The characters of other replicas that an operation refers to; `at` is its first event.
 #[inline]
 fn foreign_references(at: Dot, op: &Op<'_>) -> [Option<Dot>; 2] {
-    let [first, second] = match *op {
-        Op::Insert { left, right, .. } => [left, right],
-        Op::Delete { .. } => [op.targets().map(|span| Dot::new(span.replica, span.to)), None],
-    };
+    let [first, second] = op.references();
     let is_foreign = |named: &Dot| named.replica != at.replica;
     [first.filter(is_foreign), second.filter(is_foreign)]
 }
@@ -81,7 +78,11 @@ pub(crate) fn verify_snapshot(version: &VersionVector, delta: &Delta) -> Result<
     if !is_snapshot(delta) || delta.is_known_to(version) {
         return Ok(());
     }
-    let snapshot = decode_snapshot(delta)?;
+    verify_state(&decode_snapshot(delta)?)
+}
+
+/// Decodes and checks the history of a state that has just been loaded.
+pub(crate) fn verify_state(snapshot: &State) -> Result<(), ApplyError> {
     let (start, ordered, parents) = snapshot.graph().replay().ok_or(UNREADABLE_HISTORY)?;
     if !snapshot.texts().iter().all(|(_, text)| text.has_readable_history()) {
         return Err(UNREADABLE_HISTORY);

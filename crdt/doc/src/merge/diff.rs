@@ -62,10 +62,10 @@ impl<'a> Diff<'a> {
     /// Extracts the effects of `spans`, the events up to `until`, on the containers.
     pub(super) fn effects(&self, spans: &[Span], until: &VersionVector) -> StateDelta {
         let mut effects = StateDelta::default();
-        if !self.state.root().is_bottom() || !self.state.removals().is_empty() {
+        if !self.state.root().is_bottom() || !self.state.lazy_removals().is_empty() {
             let wanted: DotRanges = spans.iter().copied().collect();
             effects.needed = self.later_removals(&wanted, until);
-            effects.removals = self.state.removals().part(&wanted);
+            effects.removals = self.state.lazy_removals().part(&wanted);
             effects.fragment = self.state.root().part(&wanted);
         }
         self.add_later_erasures(spans, until, &mut effects.needed);

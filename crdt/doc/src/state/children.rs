@@ -1,153 +1,120 @@
 //! [`Children`]: the containers directly inside a map, list or tree, or at the root of a document.
 //!
-//! It merges and encodes exactly like an `OrMap<Key, Container>`, but takes less memory. A large one stores most
-//! of its entries as [packed](Packed) rows of bytes. The other entries are *loose*: those that were edited
-//! recently, and those that are too large to pack. An edit makes its entry loose, and a *compaction* packs the
-//! loose entries again once there are enough of them to pay for it, so an edit takes amortized `O(log n)`.
+//! It merges and encodes exactly like an `OrMap<Key, Container>`, but takes less memory and can be loaded lazily.
 //!
-//! [`get`](Children::get), [`iter`](Children::iter) and [`range`](Children::range) return references, so they
-//! cache the rows that they decode. Code that visits many entries should use [`scan`](Children::scan),
-//! [`walk`](Children::walk) or [`peek`](Children::peek), which do not.
+//! | file | purpose |
+//! |---|---|
+//! | `entries.rs` | sorted entries, which are loose or packed |
+//! | `packed.rs`, `row_cache.rs` | entries as rows of bytes |
+//! | `large.rs` | many entries, in blocks |
+//! | `dot_index.rs` | finds the keys of dots |
+//! | `stored.rs` | the encoding in an indexed file |
+//!
+//! [`get`](Children::get), [`iter`](Children::iter) and [`range`](Children::range) return references, so they keep
+//! the blocks and rows that they decode. Code that visits many entries should use [`scan`](Children::scan) or
+//! [`walk`](Children::walk), which do not.
 
-mod dot_column;
 mod dot_index;
+mod entries;
+mod large;
 mod packed;
 mod row_cache;
+mod stored;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::ops::{Range, RangeInclusive};
+use std::ops::RangeInclusive;
 
 use crdt_core::codec::{DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotSorter, DotStore};
 use crdt_core::util::sort::LeanSort;
-use crdt_core::util::sorted_map::{SortedMap, collect_small};
+use crdt_core::util::sorted_map::collect_small;
 use crdt_core::{Dot, Span, VersionVector};
+use smallvec::SmallVec;
 
 use super::container::Container;
 use super::path::{ContainerType, Key, Name, Path};
-use dot_index::DotIndex;
-use packed::{Packed, Packer};
+use crate::text::small;
+use entries::{Entries, Entry};
+use large::{Dividing, Large};
 
-/// The `small-blocks` feature lowers the limits below, so that the small documents of tests are packed too.
-const IS_TEST: bool = cfg!(all(debug_assertions, feature = "small-blocks"));
 /// Up to this many dots are searched without an index.
-const MAX_UNINDEXED: usize = if IS_TEST { 8 } else { 32 };
+const MAX_UNINDEXED: usize = small(32, 8);
 /// Fewer entries than this are not packed.
-const MIN_PACKED: usize = if IS_TEST { 6 } else { 64 };
+const MIN_PACKED: usize = small(64, 6);
 
 /// The entries of a map, list or tree, sorted by key.
-#[derive(Clone, Default)]
-pub(crate) struct Children {
-    /// The entries that are not packed. None has the key of a live row.
-    loose: SortedMap<Key, Container>,
-    form: Form,
-}
+#[derive(Clone)]
+pub(crate) struct Children(Form);
 
 #[derive(Clone)]
 enum Form {
     /// Part of a delta, which is joined into a state and needs no index.
-    Fragment,
+    Fragment(Entries),
     /// Has only this many dots, so that a scan is as fast as an index.
-    Small(usize),
+    Small(Entries, usize),
     Large(Box<Large>),
 }
 
-impl Default for Form {
+impl Default for Children {
     fn default() -> Self {
-        Form::Small(0)
-    }
-}
-
-#[derive(Clone)]
-struct Large {
-    packed: Option<Box<Packed>>,
-    /// Covers the dots of loose entries, except those that were in a row at the last compaction.
-    index: DotIndex,
-    /// The [overhead](Children::overhead) at which the next compaction is due.
-    limit: usize,
-}
-
-/// Where an entry is stored.
-#[derive(Clone, Copy)]
-enum Entry<'a> {
-    Loose(&'a Key, &'a Container),
-    Row(&'a Packed, usize),
-}
-
-impl<'a> Entry<'a> {
-    fn key(self) -> Key {
-        match self {
-            Entry::Loose(key, _) => key.clone(),
-            Entry::Row(packed, row) => packed.key(row),
-        }
-    }
-
-    fn container(self) -> Cow<'a, Container> {
-        match self {
-            Entry::Loose(_, container) => Cow::Borrowed(container),
-            Entry::Row(packed, row) => Cow::Owned(packed.container(row)),
-        }
-    }
-
-    fn cached(self) -> (&'a Key, &'a Container) {
-        match self {
-            Entry::Loose(key, container) => (key, container),
-            Entry::Row(packed, row) => packed.cached(row),
-        }
+        Children(Form::Small(Entries::default(), 0))
     }
 }
 
 impl Children {
-    fn packed(&self) -> Option<&Packed> {
-        match &self.form {
-            Form::Large(large) => large.packed.as_deref(),
-            _ => None,
+    /// Children with these sorted entries.
+    fn of(entries: Vec<(Key, Container)>) -> Children {
+        if entries.len() < MIN_PACKED {
+            return Children::unpacked(Entries::unpacked(entries));
         }
+        let mut dividing = Dividing::default();
+        entries.into_iter().for_each(|(key, container)| dividing.push(key, container));
+        Children(Form::Large(Box::new(dividing.finish())))
     }
 
-    fn packed_mut(&mut self) -> Option<&mut Packed> {
-        match &mut self.form {
-            Form::Large(large) => large.packed.as_deref_mut(),
-            _ => None,
-        }
-    }
-
-    fn entry(&self, key: &Key) -> Option<Entry<'_>> {
-        match self.loose.get_key_value(key) {
-            Some((key, container)) => Some(Entry::Loose(key, container)),
-            None => self.packed().and_then(|packed| Some(Entry::Row(packed, packed.find(key)?))),
-        }
-    }
-
-    fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
-        self.merged(self.loose.iter(), self.packed().map_or(0..0, Packed::all_rows))
-    }
-
-    /// Merges loose entries with the live ones among `rows`, by key.
-    fn merged<'a>(
-        &'a self,
-        loose: impl Iterator<Item = (&'a Key, &'a Container)>,
-        rows: Range<usize>,
-    ) -> impl Iterator<Item = Entry<'a>> {
-        let packed = self.packed();
-        let mut rows = rows.filter(move |row| packed.is_some_and(|packed| packed.is_live(*row))).peekable();
-        let mut loose = loose.peekable();
-        std::iter::from_fn(move || {
-            if let Some(packed) = packed
-                && let Some(row) =
-                    rows.next_if(|row| loose.peek().is_none_or(|(key, _)| packed.precedes(*row, key)))
-            {
-                return Some(Entry::Row(packed, row));
-            }
-            loose.next().map(|(key, container)| Entry::Loose(key, container))
+    fn unpacked(entries: Entries) -> Children {
+        Children(match entries.count_dots(MAX_UNINDEXED + 1) {
+            dots @ ..=MAX_UNINDEXED => Form::Small(entries, dots),
+            _ => Form::Large(Box::new(Large::of(entries))),
         })
     }
 
+    /// The entries, unless they are in blocks.
+    #[inline]
+    fn few(&self) -> Option<&Entries> {
+        match &self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => Some(entries),
+            Form::Large(_) => None,
+        }
+    }
+
+    fn large(&self) -> Option<&Large> {
+        if let Form::Large(large) = &self.0 { Some(large) } else { None }
+    }
+
+    /// The entries of each block.
+    fn blocks(&self) -> impl Iterator<Item = &Entries> {
+        self.few().into_iter().chain(self.large().into_iter().flat_map(Large::all))
+    }
+
+    #[inline]
+    fn entry(&self, key: &Key) -> Option<Entry<'_>> {
+        self.few().or_else(|| self.large()?.around(key))?.get(key)
+    }
+
     pub(crate) fn len(&self) -> usize {
-        self.loose.len() + self.packed().map_or(0, Packed::len)
+        self.large().map_or_else(|| self.few().map_or(0, Entries::len), Large::len)
+    }
+
+    /// The number of dots at any depth. Counting may stop once it has reached `enough`.
+    fn count_dots(&self, enough: usize) -> usize {
+        match &self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => entries.count_dots(enough),
+            Form::Large(large) => large.count_dots(enough),
+        }
     }
 
     pub(crate) fn contains(&self, key: &Key) -> bool {
@@ -165,52 +132,75 @@ impl Children {
 
     /// The container under a key, for changes that add and remove no dots.
     pub(crate) fn get_mut(&mut self, key: &Key) -> Option<&mut Container> {
-        self.unpack(key);
-        self.loose.get_mut(key)
+        match &mut self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => entries.get_mut(key),
+            Form::Large(large) => large.get_mut(key),
+        }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, &Container)> {
-        self.entries().map(Entry::cached)
+        self.blocks().flat_map(Entries::iter).map(Entry::cached)
     }
 
-    /// Like [`iter`](Self::iter), but does not cache the decoded rows.
+    /// Like [`iter`](Self::iter), but keeps nothing that it decodes.
     pub(crate) fn scan(&self) -> impl Iterator<Item = (Key, Cow<'_, Container>)> {
-        self.entries().map(|entry| (entry.key(), entry.container()))
+        let few = self.few().into_iter().flat_map(|entries| entries.loose().iter());
+        let few = few.map(|(key, container)| (key.clone(), Cow::Borrowed(container)));
+        few.chain(self.large().into_iter().flat_map(Large::scan))
     }
 
     /// Calls `f` with the path of the parent, the siblings, the key and the content of each container below
     /// `path`, which leads to these children. `f` returns whether to visit the children of that container.
     pub(crate) fn walk(&self, path: &Path, f: &mut dyn FnMut(&Path, &Children, &Key, &Container) -> bool) {
-        for (key, container) in self.scan() {
+        self.scan().for_each(|(key, container)| {
             if f(path, self, &key, &container)
                 && let Some(children) = container.children()
             {
                 children.walk(&path.child(key), f);
             }
-        }
+        });
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = Key> {
-        self.entries().map(Entry::key)
+        self.blocks().flat_map(Entries::iter).map(Entry::key)
     }
 
-    /// The entries that are not packed. They include every one that is or contains a tree or marks, and every
-    /// one whose name has a generation.
-    pub(crate) fn loose(&self) -> impl DoubleEndedIterator<Item = (&Key, &Container)> {
-        self.loose.iter()
+    /// The entries that are not packed. They include every one that is or contains a tree or marks.
+    pub(crate) fn loose(&self) -> impl Iterator<Item = (&Key, &Container)> {
+        self.blocks().flat_map(|entries| entries.loose().iter())
+    }
+
+    /// Whether any name has a generation. This needs no search, because such names sort last and are never packed.
+    #[inline]
+    pub(crate) fn has_generations(&self) -> bool {
+        let last = match &self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => {
+                entries.loose().iter().next_back().map(|(key, _)| key)
+            }
+            Form::Large(large) => large.last_loose_key(),
+        };
+        last.is_some_and(|key| matches!(key.name, Name::Renewed(_)))
     }
 
     pub(crate) fn range(&self, keys: RangeInclusive<Key>) -> impl Iterator<Item = (&Key, &Container)> {
-        let rows = self.packed().map_or(0..0, |packed| packed.rows_within(&keys));
-        self.merged(self.loose.range(keys), rows).map(Entry::cached)
+        let blocks = self.large().map(|large| large.within(keys.start(), keys.end()));
+        let blocks = self.few().into_iter().chain(blocks.into_iter().flatten());
+        blocks.flat_map(move |entries| entries.range(keys.clone())).map(Entry::cached)
     }
 
     /// The types of the containers with this name, in no particular order.
-    pub(crate) fn types_of<'a>(&'a self, name: &'a Name) -> impl Iterator<Item = ContainerType> {
-        let first = Key::new(name.clone(), ContainerType::FIRST);
-        let loose = self.loose.onward(&first).map(|(key, _)| key).take_while(move |key| key.name <= *name);
-        let loose = loose.filter(move |key| key.name == *name).map(|key| key.ty);
-        loose.chain(self.packed().into_iter().flat_map(move |packed| packed.types_of(name)))
+    pub(crate) fn types_of(&self, name: &Name) -> impl Iterator<Item = ContainerType> + use<> {
+        let mut types = SmallVec::<[ContainerType; 8]>::new();
+        let mut add = |entries: &Entries| entries.types_of(name).for_each(|ty| types.push(ty));
+        match &self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => add(entries),
+            Form::Large(large) => {
+                let [first, last] =
+                    [ContainerType::FIRST, ContainerType::LAST].map(|ty| Key::new(name.clone(), ty));
+                large.within(&first, &last).for_each(add);
+            }
+        }
+        types.into_iter()
     }
 
     /// The keys under which one of these events has a live dot.
@@ -226,40 +216,21 @@ impl Children {
     }
 
     fn candidate_holds_any(&self, key: &Key, events: &DotRanges) -> bool {
-        match self.entry(key) {
-            Some(Entry::Loose(_, container)) if matches!(self.form, Form::Large(_)) => {
-                container.holds_any(events)
-            }
-            entry => entry.is_some(), // rows and scans are exact
-        }
+        // Without an index, the candidates are exact.
+        self.few().is_some() || self.peek(key).is_some_and(|container| container.holds_any(events))
     }
 
     /// Sorted keys that include all under which a dot of some events is live. The events are given both as
     /// spans and as a predicate. The cost is proportional to the spans and the result.
     fn candidates(&self, spans: impl Iterator<Item = Span>, contains: &dyn Fn(Dot) -> bool) -> Vec<Key> {
-        let mut keys = Vec::new();
-        let Form::Large(large) = &self.form else {
-            for (key, container) in self.loose.iter() {
-                let mut any = false;
-                container.for_each_dot(&mut |dot| any = any || contains(dot));
-                keys.extend(any.then(|| key.clone()));
-            }
-            return keys;
-        };
-        let mut rows = Vec::new();
-        for span in spans.filter(|span| span.after < span.to) {
-            keys.extend(large.index.within(span).cloned());
-            if let Some(packed) = &large.packed {
-                rows.extend(packed.rows_written_by(span));
-            }
-        }
-        if let Some(packed) = &large.packed {
-            rows.lean_sort_unstable();
-            rows.dedup();
-            keys.extend(rows.into_iter().map(|row| packed.key(row)));
-        }
+        let mut keys = self.large().map_or_else(Vec::new, |large| large.candidates(spans));
         keys.lean_sort();
         keys.dedup();
+        for (key, container) in self.few().into_iter().flat_map(|entries| entries.loose().iter()) {
+            let mut any = false;
+            container.for_each_dot(&mut |dot| any = any || contains(dot));
+            keys.extend(any.then(|| key.clone()));
+        }
         keys
     }
 
@@ -270,104 +241,62 @@ impl Children {
         cx: &mut Cx,
         edit: impl FnOnce(&mut Container, &mut Cx) -> R,
     ) -> R {
-        self.unpack(&key);
         let before = cx.changes().len();
-        let result = self.loose.change(&key, |container| edit(container, cx), |kept| !kept.is_bottom());
+        let result = self.change(&key, |container| edit(container, cx));
         let (added, removed) = cx.changes().since(before);
         self.record(added.iter().map(|dot| (*dot, &key)), removed.len());
         result
     }
 
-    /// Makes the entry under a key loose, if it is packed.
-    fn unpack(&mut self, key: &Key) {
-        if let Some(container) = self.packed_mut().and_then(|packed| packed.take(key)) {
-            self.loose.insert(key.clone(), container);
-        }
-    }
-
-    /// Indexes the dots that a change added, and compacts if that is due.
-    fn record<'a>(&mut self, added: impl ExactSizeIterator<Item = (Dot, &'a Key)>, removed: usize) {
-        let overhead = self.overhead();
-        let is_due = match &mut self.form {
-            Form::Fragment => true,
-            Form::Small(dots) => {
-                *dots = (*dots + added.len()).saturating_sub(removed);
-                *dots > MAX_UNINDEXED
-            }
-            Form::Large(large) if overhead + added.len() + removed > large.limit => true,
-            Form::Large(large) => {
-                for (dot, key) in added {
-                    large.index.insert(dot, key);
-                }
-                false
-            }
+    /// Edits the container under a key. The dots that this adds and removes must be [recorded](Self::record).
+    fn change<R>(&mut self, key: &Key, change: impl FnOnce(&mut Container) -> R) -> R {
+        let (entries, block) = match &mut self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => (entries, None),
+            Form::Large(large) => large.entries_mut(key),
         };
-        if is_due {
-            self.compact();
+        let result = entries.change(key, change);
+        if let (Form::Large(large), Some(block)) = (&mut self.0, block) {
+            large.pack_if_due(block);
         }
+        result
     }
 
-    /// The number of loose entries, dead rows and index entries, which a compaction would reduce.
-    fn overhead(&self) -> usize {
-        let Form::Large(large) = &self.form else { return 0 };
-        self.loose.len() + large.index.len() + large.packed.as_deref().map_or(0, Packed::dead_rows)
-    }
-
-    /// Packs the loose entries if there are enough, and rebuilds the index. Takes time in proportion to all
-    /// dots below.
-    fn compact(&mut self) {
-        if self.packed().is_none() && self.loose.len() < MIN_PACKED {
-            *self = Children::indexed(std::mem::take(&mut self.loose), None);
-            return;
+    /// Indexes the dots that a change added.
+    fn record<'a>(&mut self, added: impl ExactSizeIterator<Item = (Dot, &'a Key)>, removed: usize) {
+        match &mut self.0 {
+            Form::Large(large) => large.record(added),
+            Form::Small(_, dots) if (*dots + added.len()).saturating_sub(removed) <= MAX_UNINDEXED => {
+                *dots = (*dots + added.len()).saturating_sub(removed);
+            }
+            Form::Fragment(entries) | Form::Small(entries, _) => {
+                *self = Children::of(std::mem::take(entries).into_loose(&mut |_| {}));
+            }
         }
-        let loose = std::mem::take(&mut self.loose).into_entries();
-        let mut packer = Packer::new(self.packed());
-        let rest = loose.into_iter().filter(|(key, container)| !packer.push(key, container)).collect();
-        let packed = packer.finish();
-        *self = Children::indexed(SortedMap::from_sorted(rest), packed);
-    }
-
-    fn indexed(loose: SortedMap<Key, Container>, packed: Option<Box<Packed>>) -> Children {
-        let mut dots = 0;
-        for (_, container) in loose.iter() {
-            container.for_each_dot(&mut |_| dots += 1);
-        }
-        if packed.is_none() && dots <= MAX_UNINDEXED {
-            return Children { loose, form: Form::Small(dots) };
-        }
-        let index = DotIndex::of(&loose);
-        let work = dots + packed.as_deref().map_or(0, Packed::size);
-        let limit = loose.len() + index.len() + MIN_PACKED.max(work / 3);
-        Children { loose, form: Form::Large(Box::new(Large { packed, index, limit })) }
     }
 
     /// Decodes the children of a container of type `above`, or of the root for `None`.
     pub(super) fn decode(above: Option<ContainerType>, r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (count, check) = (r.count(1)?, r.duplicate_check());
-        let mut packer = (count >= MIN_PACKED && check != DuplicateCheck::Part).then(|| Packer::new(None));
+        let mut dividing = (count >= MIN_PACKED && check != DuplicateCheck::Part).then(Dividing::default);
         let (mut loose, mut last) = (Vec::with_capacity(count.min(16)), None);
         for _ in 0..count {
             let key: Key = r.key()?;
-            if last.as_ref().is_some_and(|last| *last >= key) {
-                return Err(r.invalid("keys must be sorted"));
-            }
-            if !key.fits(above) {
-                return Err(r.invalid("the key is not valid in its parent container"));
-            }
+            check_entry(last.as_ref(), &key, above, r)?;
             let container = Container::decode(key.ty, r)?;
             if container.is_bottom() {
                 return Err(r.invalid("map entry is empty"));
             }
-            if !packer.as_mut().is_some_and(|packer| packer.push(&key, &container)) {
-                loose.push((key.clone(), container));
+            last = Some(key.clone());
+            match &mut dividing {
+                Some(dividing) => dividing.push(key, container),
+                None => loose.push((key, container)),
             }
-            last = Some(key);
         }
-        let loose = SortedMap::from_sorted(loose);
-        if check == DuplicateCheck::Part {
-            return Ok(Children { loose, form: Form::Fragment });
-        }
-        let children = Children::indexed(loose, packer.and_then(Packer::finish));
+        let children = match (dividing, check) {
+            (Some(dividing), _) => Children(Form::Large(Box::new(dividing.finish()))),
+            (None, DuplicateCheck::Part) => Children(Form::Fragment(Entries::unpacked(loose))),
+            (None, _) => Children::of(loose),
+        };
         if check == DuplicateCheck::Each {
             let mut dots = DotSorter::new();
             children.for_each_dot(&mut |dot| dots.push(dot, ()));
@@ -377,40 +306,58 @@ impl Children {
     }
 }
 
+/// Checks that a key may follow the `last` one in a container of type `above`.
+fn check_entry(
+    last: Option<&Key>,
+    key: &Key,
+    above: Option<ContainerType>,
+    r: &Reader<'_>,
+) -> Result<(), DecodeError> {
+    if last.is_some_and(|last| last >= key) {
+        return Err(r.invalid("keys must be sorted"));
+    }
+    if key.fits(above) { Ok(()) } else { Err(r.invalid("the key is not valid in its parent container")) }
+}
+
 impl DotStore for Children {
     fn is_bottom(&self) -> bool {
-        self.len() == 0
+        self.large().map_or_else(|| self.len() == 0, Large::is_empty)
     }
 
     fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
-        if let Some(packed) = self.packed() {
-            packed.for_each_dot(f);
-        }
-        for (_, container) in self.loose.iter() {
-            container.for_each_dot(f);
+        match &self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => entries.for_each_dot(f),
+            Form::Large(large) => large.for_each_dot(f),
         }
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        // A large fragment is packed as it arrives.
+        if let Form::Small(entries, _) = &mut self.0
+            && other.len() >= MIN_PACKED
+        {
+            self.0 = Form::Large(Box::new(Large::of(std::mem::take(entries))));
+        }
         let mut ended = self.candidates(theirs.iter_ranges(), &|dot| theirs.contains(dot));
         ended.retain(|key| !other.contains(key));
         let ended = ended.into_iter().map(|key| (key, Cow::Owned(Container::Empty)));
-        let (start, mut added) = (changes.len(), Vec::new());
+        let (start, mut keys, mut added) = (changes.len(), Vec::new(), Vec::new());
         for (key, there) in ended.chain(other.scan()) {
-            self.unpack(&key);
             let before = changes.len();
-            let join = |here: &mut Container| here.join(ours, &there, theirs, changes);
-            self.loose.change(&key, join, |kept| !kept.is_bottom());
-            if matches!(self.form, Form::Large(_)) {
-                added.extend(changes.since(before).0.iter().map(|dot| (*dot, key.clone())));
+            self.change(&key, |here| here.join(ours, &there, theirs, changes));
+            if self.large().is_some_and(|large| large.has_room_for(changes.since(start).0.len())) {
+                added.extend(changes.since(before).0.iter().map(|dot| (*dot, keys.len())));
+                keys.push(key);
             }
         }
         let (new, removed) = changes.since(start);
-        if let Form::Small(dots) = &mut self.form {
-            *dots += new.len();
+        match &mut self.0 {
+            Form::Small(_, dots) => *dots += new.len(),
+            Form::Large(large) if added.len() < new.len() => return large.drop_indexes(),
+            _ => {}
         }
-        added.lean_sort_unstable_by_key(|(dot, _)| *dot);
-        self.record(added.iter().map(|(dot, key)| (*dot, key)), removed.len());
+        added.lean_sort_unstable();
+        self.record(added.iter().map(|(dot, key)| (*dot, &keys[*key])), removed.len());
     }
 
     fn part(&self, wanted: &DotRanges) -> Self {
@@ -419,22 +366,24 @@ impl DotStore for Children {
             (!part.is_bottom()).then_some((key, part))
         };
         let keys = self.candidates(wanted.iter_ranges(), &|dot| wanted.contains(dot));
-        let loose = SortedMap::from_sorted(keys.into_iter().filter_map(part).collect());
-        Children { loose, form: Form::Fragment }
+        Children(Form::Fragment(Entries::unpacked(keys.into_iter().filter_map(part).collect())))
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
         let mut any = false;
-        if let Some(packed) = self.packed() {
-            packed.for_each_dot(&mut |dot| cx.remove(dot));
-            any = packed.len() > 0;
-        }
-        let mut loose = std::mem::take(&mut self.loose).into_entries();
+        let mut remove = |dot| {
+            any = true;
+            cx.remove(dot);
+        };
+        let mut loose = match std::mem::take(self).0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => entries.into_loose(&mut remove),
+            Form::Large(large) => large.into_loose(&mut remove),
+        };
         loose.retain_mut(|(_, container)| {
             any |= container.end(cx);
             !container.is_bottom()
         });
-        *self = Children::indexed(SortedMap::from_sorted(loose), None);
+        *self = Children::of(loose);
         any
     }
 
@@ -452,10 +401,10 @@ impl DotStore for Children {
 impl Encode for Children {
     fn encode(&self, w: &mut Writer) {
         w.u64(self.len() as u64);
-        for (key, container) in self.scan() {
+        self.scan().for_each(|(key, container)| {
             w.key(&key);
             container.encode(w);
-        }
+        });
     }
 }
 

@@ -194,6 +194,39 @@ impl Container {
         }
     }
 
+    /// Calls `f` with the dots that are not in nested containers.
+    pub(super) fn for_each_own_dot(&self, f: &mut dyn FnMut(Dot)) {
+        match self {
+            Container::Map(_) => {}
+            Container::List(list) => list.slots().for_each_dot(f),
+            Container::Tree(tree) => tree.nodes().for_each_dot(f),
+            leaf => leaf.for_each_dot(f),
+        }
+    }
+
+    /// Writes everything but the nested containers.
+    pub(super) fn encode_own(&self, w: &mut Writer) {
+        match self {
+            Container::Map(_) => {}
+            Container::List(list) => list.slots().encode(w),
+            Container::Tree(tree) => tree.nodes().encode(w),
+            leaf => leaf.encode(w),
+        }
+    }
+
+    /// Reads what [`encode_own`](Self::encode_own) wrote for a map, list or tree with these children.
+    pub(super) fn decode_own(
+        ty: ContainerType,
+        children: Children,
+        r: &mut Reader<'_>,
+    ) -> Result<Self, DecodeError> {
+        Ok(match ty {
+            ContainerType::List => Container::List(Box::new(List::new(children, Decode::decode(r)?))),
+            ContainerType::Tree => Container::Tree(Box::new(TreeState::new(Decode::decode(r)?, children))),
+            _ => Container::Map(children),
+        })
+    }
+
     /// Whether the container has visible content, not counting texts. One that holds only tombstones has
     /// none.
     pub(crate) fn shows(&self) -> bool {

@@ -35,7 +35,8 @@ impl State {
         let events: DotRanges = cut.since(&VersionVector::new()).collect();
         let forgotten = self.removals.part(&events);
         self.texts.each(|path, text| text.forget(&cut, forgotten.removed(), &anchors(&self.root, path)));
-        if self.removals.forget_events(&cut) || self.texts.iter().any(|(_, text)| text.is_written()) {
+        if self.removals.get_mut().forget_events(&cut) || self.texts.iter().any(|(_, text)| text.is_written())
+        {
             self.expiring.merge(&stable.meet(self.version()));
         }
         true
@@ -56,16 +57,17 @@ impl State {
         let deleted =
             self.texts.iter().map(|(path, text)| text.expirable().without(&anchors(&self.root, path)));
         let deleted: DotRanges = deleted.flat_map(|dots| dots.iter_ranges().collect::<Vec<_>>()).collect();
-        expired.extend(&deleted.without(self.removals.removed()));
+        expired.extend(&deleted.without(self.removals().removed()));
         if !expired.is_empty() {
             self.graph.append(self.author, 1);
-            self.removals.record_expired(cx.event(), expired);
+            self.removals.get_mut().record_expired(cx.event(), expired);
         }
     }
 
     /// Writes an event without any effect. It is an expiry that expires nothing, which every release can read.
     pub(crate) fn write_empty_event(&mut self) {
-        self.removals.record_expired(self.next_event(1), DotRanges::new());
+        let event = self.next_event(1);
+        self.removals.get_mut().record_expired(event, DotRanges::new());
         self.graph.append(self.author, 1);
     }
 

@@ -178,10 +178,10 @@ pub(crate) fn in_all_generations<'a>(
     first.chain(children.range(Key::generation_of(key)..=last(Generation::LAST)))
 }
 
-/// Whether any key of a map has a generation. This needs no search, because the names of such keys sort last.
+/// Whether any key of a map has a generation.
 #[inline]
 pub(crate) fn has_deleted_keys(children: &Children) -> bool {
-    children.loose().next_back().is_some_and(|(key, _)| matches!(key.name, Name::Renewed(_)))
+    children.has_generations()
 }
 
 /// Whether `key` belongs to a generation that is not current in the map with these children.

@@ -3,6 +3,8 @@
 //! The order of a list is a [`Text`] with one placeholder character for each element, so lists and texts
 //! share one sequence CRDT. The permanent id of an element is the event that inserted its first placeholder.
 //!
+//! Plain values that are inserted together have consecutive placeholders, which the text keeps as one run.
+//!
 //! A move (Kleppmann, "Moving elements in list CRDTs", 2020) inserts a new placeholder at the destination,
 //! deletes the old one, and writes the new one to a register, the element's *slot*. Of concurrent moves the
 //! later timestamp wins, so an element never appears twice.
@@ -51,12 +53,23 @@ impl PartialEq for List {
 type Slots = SmallVec<[(Dot, bool); 1]>;
 
 impl List {
+    pub(super) fn new(items: Children, slots: OrMap<Dot, LwwRegister<Dot>>) -> Self {
+        let mut list = List { items, slots, index: MoveIndex::default() };
+        let moved: Vec<Dot> = list.moved().collect();
+        moved.into_iter().for_each(|element| list.settle(element, Slots::new()));
+        list
+    }
+
+    pub(super) fn slots(&self) -> &OrMap<Dot, LwwRegister<Dot>> {
+        &self.slots
+    }
+
     /// What the elements hold.
     pub(crate) fn items(&self) -> &Children {
         &self.items
     }
 
-    /// The contents of the elements, for changes that add and remove no dots.
+    /// The contents of the elements, for changes that neither empty nor fill a moved element.
     pub(crate) fn items_mut(&mut self) -> &mut Children {
         &mut self.items
     }
@@ -249,12 +262,6 @@ impl List {
             now.into_iter().for_each(|(slot, stands)| self.index.set(slot, element, Some(stands)));
         }
     }
-
-    fn settled(mut self) -> Self {
-        let moved: Vec<Dot> = self.moved().collect();
-        moved.into_iter().for_each(|element| self.settle(element, Slots::new()));
-        self
-    }
 }
 
 impl DotStore for List {
@@ -277,8 +284,7 @@ impl DotStore for List {
     }
 
     fn part(&self, wanted: &DotRanges) -> Self {
-        let (items, slots) = (self.items.part(wanted), self.slots.part(wanted));
-        List { items, slots, ..List::default() }.settled()
+        List::new(self.items.part(wanted), self.slots.part(wanted))
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
@@ -303,9 +309,7 @@ impl Encode for List {
 
 impl Decode for List {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let items = decode_children(Some(ContainerType::List), r)?;
-        let slots = OrMap::decode(r)?;
-        Ok(List { items, slots, ..List::default() }.settled())
+        Ok(List::new(decode_children(Some(ContainerType::List), r)?, OrMap::decode(r)?))
     }
 }
 

@@ -161,14 +161,14 @@ impl State {
         let mut last = None;
         let texts = self.texts_below(path).filter_map(|text| text.keys().get(path.depth()));
         let mut texts = texts.filter(|key| last.replace(*key) != Some(*key)).peekable();
-        for (key, container) in children.into_iter().flat_map(Children::scan) {
+        children.into_iter().flat_map(Children::scan).for_each(|(key, container)| {
             while let Some(text) = texts.next_if(|text| **text <= key) {
                 if *text != key {
                     f(text.clone(), None);
                 }
             }
             f(key, Some(&container));
-        }
+        });
         for text in texts {
             f(text.clone(), None);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdt_core::Dot;
-use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer, to_bytes};
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer, crc32, to_bytes};
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
@@ -192,6 +192,16 @@ impl Key {
 
     pub(crate) fn is_text(&self) -> bool {
         self.ty == ContainerType::Text
+    }
+
+    /// A quick hash that is the same on every platform. It decides where the blocks of a file start.
+    pub(crate) fn hash(&self, seed: u64) -> u64 {
+        let name = match (self.item_name(), self.name.as_str()) {
+            (Some(item), _) => item.seq ^ u128::from_be_bytes(*item.replica.as_bytes()) as u64,
+            (None, name) => crc32(name.unwrap_or_default().as_bytes()).into(),
+        };
+        let mixed = |n: u64| (n ^ n >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        mixed(mixed(mixed(seed + self.ty as u64 + 1) ^ name)) >> 32
     }
 
     /// Whether this key is valid in a parent of type `above`. Lists hold elements, trees hold the maps of

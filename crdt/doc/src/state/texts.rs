@@ -1,85 +1,90 @@
 //! [`Texts`]: the texts of a document by path, including the placeholder texts that order its lists.
 //!
-//! Each text has a number, which never changes. `texts/path_order.rs` finds it by path, and
-//! `texts/event_index.rs` by event.
+//! | file | purpose |
+//! |---|---|
+//! | `by_path.rs` | stores the texts, and numbers those that are edited |
+//! | `slots.rs` | the texts of one block, and their encoding |
+//! | `event_index.rs` | finds edited texts by event |
 
+mod by_path;
 mod event_index;
-mod path_order;
+mod slots;
 
 use std::collections::VecDeque;
 use std::sync::OnceLock;
 
+use crdt_core::codec::DecodeError;
 use crdt_core::context::DotRanges;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 use smallvec::SmallVec;
 
+use super::blocks::Origin;
 use super::path::Path;
-use crate::text::{Ops, Text, small};
+use crate::block::{BlockReader, BlockWriter};
+use crate::text::{Ops, Standalone, Text, small};
+use by_path::ByPath;
 use event_index::EventIndex;
-use path_order::PathOrder;
+use slots::Slot;
 
-/// This many texts, the first ones, are left out of the event index and are always searched. A document with no
-/// more texts than that pays nothing for the index.
+/// This many texts, the first that are edited, are left out of the event index and are always searched. A document
+/// with no more texts than that pays nothing for the index.
 const UNINDEXED: usize = small(4, 1);
 
 /// This many texts, those opened last, stay ready for editing. The others are [packed](Text::pack).
 const UNPACKED: usize = small(16, 1);
 
-/// A text with its path.
-type Entry = (Path, Text);
-
 /// Texts by path. The text edited last is found without a search, because the next edit is usually there too.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Texts {
-    /// By number.
-    all: Vec<Entry>,
-    by_path: PathOrder,
-    /// Covers all events but those of `loaded`.
+    all: ByPath,
+    /// Covers all events after `loaded`.
     by_event: EventIndex,
-    loaded: Option<Box<Loaded>>,
+    /// The events that came from a file or snapshot. They are indexed only when a delta needs some of them.
+    loaded: VersionVector,
     /// The number of the text that was edited last.
     last: usize,
+    /// Set while the encoding of that text is kept.
+    is_saved: OnceLock<()>,
     /// The numbers of the texts that may not be packed, oldest first.
     unpacked: VecDeque<usize>,
 }
 
-/// The events that came from a file or snapshot. They are indexed only when a delta needs some of them.
-#[derive(Clone, Debug)]
-struct Loaded {
-    version: VersionVector,
-    by_event: OnceLock<EventIndex>,
-}
-
 impl Texts {
     /// The texts of a file at `version`, which must be sorted by path.
-    pub(crate) fn loaded(mut all: Vec<Entry>, version: &VersionVector) -> Texts {
-        all.shrink_to_fit();
-        let loaded = || Box::new(Loaded { version: version.clone(), by_event: OnceLock::new() });
-        let (by_path, loaded) = (PathOrder::of_sorted(all.len()), (all.len() > UNINDEXED).then(loaded));
-        Texts { last: all.len(), all, by_path, loaded, ..Texts::default() }
+    pub(crate) fn loaded(texts: Vec<(Path, Text)>, version: &VersionVector) -> Texts {
+        let loaded = if texts.is_empty() { VersionVector::new() } else { version.clone() };
+        let mut all = ByPath::default();
+        texts.into_iter().for_each(|(path, text)| all.push(path, text));
+        Texts { all, loaded, ..Texts::default() }
+    }
+
+    /// Reads what [`save`](Self::save) wrote, without opening its blocks.
+    pub(crate) fn load(r: &mut BlockReader<'_>, origin: Origin) -> Result<Texts, DecodeError> {
+        let loaded = origin.file.version().clone();
+        Ok(Texts { all: ByPath::load(r, origin)?, loaded, ..Texts::default() })
+    }
+
+    /// Writes the texts to an indexed file. `history` encodes the history of one that has changed.
+    pub(crate) fn save(&self, out: &mut BlockWriter, history: &dyn Fn(&Path, &Text) -> Standalone) {
+        self.is_saved.get_or_init(|| ());
+        self.all.save(out, history);
     }
 
     pub(crate) fn get(&self, path: &Path) -> Option<&Text> {
-        self.number(path).map(|number| &self.all[number].1)
+        match self.all.by_number(self.last) {
+            Some((last, text)) if last == path => Some(text),
+            _ => self.all.get(path).map(|slot| self.all.text(slot)),
+        }
     }
 
     pub(crate) fn contains(&self, path: &Path) -> bool {
-        self.number(path).is_some()
-    }
-
-    fn number(&self, path: &Path) -> Option<usize> {
-        if self.is_last(|last| last == path) { Some(self.last) } else { self.by_path.get(&self.all, path) }
+        self.is_last(|last| last == path) || self.all.get(path).is_some()
     }
 
     #[inline]
     fn is_last(&self, is: impl FnOnce(&Path) -> bool) -> bool {
-        self.all.get(self.last).is_some_and(|(last, _)| is(last))
-    }
-
-    fn entry(&self, number: usize) -> (&Path, &Text) {
-        let (path, text) = &self.all[number];
-        (path, text)
+        self.all.by_number(self.last).is_some_and(|(last, _)| is(last))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -88,39 +93,43 @@ impl Texts {
 
     /// All in the order of their paths.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Path, &Text)> {
-        self.by_path.iter().map(|number| self.entry(number))
+        self.all.iter().map(|slot| (self.all.path(slot), self.all.text(slot)))
     }
 
     /// All paths in order.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
-        self.iter().map(|(path, _)| path)
+        self.all.iter().map(|slot| self.all.path(slot))
     }
 
     /// The paths from a given one on, in order.
     pub(crate) fn paths_from<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
-        self.by_path.onward(&self.all, path).map(|number| &self.all[number].0)
+        self.all.onward(path)
     }
 
     /// The last path up to a given one.
     pub(crate) fn last_up_to(&self, path: &Path) -> Option<&Path> {
-        self.by_path.last_up_to(&self.all, path).map(|number| &self.all[number].0)
+        self.all.last_up_to(path)
     }
 
-    /// The texts that have operations among these events, in the order of their paths. Takes `O(log n)` for each
+    /// The texts that have operations in these sorted spans, in the order of their paths. Takes `O(log n)` for each
     /// span and each text found.
     pub(crate) fn touched_by(&self, spans: &[Span]) -> SmallVec<[(&Path, &Text); 2]> {
         let mut found = SmallVec::new();
-        for (path, text) in self.all.iter().take(UNINDEXED) {
+        for (path, text) in (0..UNINDEXED).map_while(|number| self.all.by_number(number)) {
             if text.touches(spans) {
                 found.push((path, text));
             }
         }
-        if self.all.len() > UNINDEXED {
-            let indexed = self.candidates(spans).into_iter().map(|number| self.entry(number));
+        if self.all.numbered() > UNINDEXED {
+            let indexed = self.candidates(spans).into_iter().filter_map(|number| self.all.by_number(number));
             found.extend(indexed.filter(|(_, text)| text.touches(spans)));
+        }
+        if !self.loaded.is_empty() {
+            self.add_loaded(spans, &mut found);
         }
         if found.len() > 1 {
             found.lean_sort_unstable_by_key(|(path, _): &(&Path, &Text)| *path);
+            found.dedup_by_key(|(path, _)| *path);
         }
         found
     }
@@ -130,15 +139,22 @@ impl Texts {
         let mut numbers = SmallVec::new();
         for span in spans.iter().filter(|span| span.after < span.to) {
             numbers.extend(self.by_event.texts_in(*span));
-            if let Some(loaded) = &self.loaded
-                && span.after < loaded.version.get(span.replica)
-            {
-                numbers.extend(loaded.by_event.get_or_init(|| index(&self.all)).texts_in(*span));
-            }
         }
         numbers.lean_sort_unstable();
         numbers.dedup();
         numbers
+    }
+
+    /// Adds the texts that had operations among these events when they were loaded.
+    fn add_loaded<'a>(&'a self, spans: &[Span], found: &mut SmallVec<[(&'a Path, &'a Text); 2]>) {
+        let is_loaded = |span: &&Span| span.after < span.to.min(self.loaded.get(span.replica));
+        let spans: Vec<Span> = spans.iter().filter(is_loaded).copied().collect();
+        if !spans.is_empty() {
+            self.all.loaded_candidates(&spans, &mut |slot| {
+                let text = self.all.text(slot);
+                found.extend(text.touches(&spans).then(|| (self.all.path(slot), text)));
+            });
+        }
     }
 
     /// The characters that these events inserted.
@@ -151,28 +167,34 @@ impl Texts {
 
     /// Changes each text, as a garbage collection does, and then rebuilds the event index.
     pub(crate) fn each(&mut self, mut change: impl FnMut(&Path, &mut Text)) {
-        for (number, (path, text)) in self.all.iter_mut().enumerate() {
+        self.all.open_all();
+        let mut starts = Vec::new();
+        for number in 0..self.all.numbered() {
+            let (path, text) = self.all.by_number_mut(number);
             change(path, text);
             if !self.unpacked.contains(&number) {
                 text.pack();
             }
+            if number >= UNINDEXED {
+                let first = |span: Span| (Dot::new(span.replica, span.after + 1), number);
+                starts.extend(text.events().into_iter().map(first));
+            }
         }
-        (self.by_event, self.loaded) = (index(&self.all), None);
+        (self.by_event, self.loaded) = (EventIndex::of(starts.into_iter()), VersionVector::new());
     }
 
     /// The text at a path, for applying operations that are also passed to [`note_merge`](Self::note_merge); a
     /// new one if there was none.
     pub(crate) fn edit(&mut self, path: &Path) -> (&Path, &mut Text) {
         self.select(path);
-        let (path, text) = &mut self.all[self.last];
-        (path, text)
+        self.all.by_number_mut(self.last)
     }
 
     /// Makes the text at a path the one that [`edit_selected`](Self::edit_selected) returns. Creates it if there
     /// was none.
     #[inline]
     pub(crate) fn select(&mut self, path: &Path) {
-        if !self.is_last(|last| last == path) {
+        if !self.is_open(|last| last == path) {
             self.switch_to(path);
         }
     }
@@ -180,32 +202,34 @@ impl Texts {
     /// Like [`select`](Self::select), for a text at a root.
     #[inline]
     pub(crate) fn select_root(&mut self, root: &str) {
-        if !self.is_last(|last| last.is_root_text(root)) {
+        if !self.is_open(|last| last.is_root_text(root)) {
             self.switch_to(&Path::root_text(root));
         }
     }
 
+    /// Whether the text that was edited last has such a path, and can be changed right away.
+    #[inline]
+    fn is_open(&self, is: impl FnOnce(&Path) -> bool) -> bool {
+        self.is_saved.get().is_none() && self.is_last(is)
+    }
+
     fn switch_to(&mut self, path: &Path) {
-        self.last = self.by_path.get_or_insert(&self.all, path);
-        if self.last == self.all.len() {
-            if self.all.len() == self.all.capacity() {
-                self.all.reserve_exact(1 + self.all.len() / 8);
-            }
-            self.all.push((path.clone(), Text::default()));
-        }
+        self.is_saved.take();
+        self.last = self.all.open(path);
         if !self.unpacked.contains(&self.last) {
             if self.unpacked.len() == UNPACKED
                 && let Some(oldest) = self.unpacked.pop_front()
             {
-                self.all[oldest].1.pack();
+                self.all.by_number_mut(oldest).1.pack();
             }
             self.unpacked.push_back(self.last);
         }
     }
 
+    /// Whether the selected text has no characters.
     #[inline]
-    pub(crate) fn selected(&self) -> &Text {
-        &self.all[self.last].1
+    pub(crate) fn is_selected_empty(&self) -> bool {
+        self.all.by_number(self.last).is_none_or(|(_, text)| text.is_empty())
     }
 
     /// The selected text, for edits that take the next events of `author` after `version`.
@@ -214,16 +238,23 @@ impl Texts {
         if self.last >= UNINDEXED && !self.by_event.continues(author, self.last) {
             self.by_event.note(Dot::new(author, version.get(author) + 1), self.last);
         }
-        let (path, text) = &mut self.all[self.last];
-        (path, text)
+        self.all.by_number_mut(self.last)
     }
 
     /// Records which texts a merge has edited. `known` is the version before the merge.
     #[inline]
     pub(crate) fn note_merge(&mut self, known: &VersionVector, texts: &[(Path, Ops<'_>)]) {
-        if self.all.len() > UNINDEXED {
+        if self.all.numbered() > UNINDEXED {
             self.index_merge(known, texts);
         }
+    }
+
+    /// The number of the text at a path, if it has been edited.
+    fn number(&self, path: &Path) -> Option<usize> {
+        if self.is_last(|last| last == path) {
+            return Some(self.last);
+        }
+        if let Slot::Edited(number) = self.all.get(path)? { Some(*number as usize) } else { None }
     }
 
     fn index_merge(&mut self, known: &VersionVector, texts: &[(Path, Ops<'_>)]) {
@@ -242,13 +273,4 @@ impl Texts {
             self.by_event.note(first, number);
         }
     }
-}
-
-/// Indexes all operations that the texts have now.
-fn index(all: &[Entry]) -> EventIndex {
-    let texts = all.iter().enumerate().skip(UNINDEXED);
-    let starts = texts.flat_map(|(number, (_, text))| {
-        text.events().into_iter().map(move |span| (Dot::new(span.replica, span.after + 1), number))
-    });
-    EventIndex::of(starts)
 }

@@ -30,6 +30,10 @@ impl Spot {
 }
 
 impl TreeState {
+    pub(super) fn new(nodes: Tree<()>, items: Children) -> Self {
+        TreeState { nodes, items }
+    }
+
     pub(crate) fn nodes(&self) -> &Tree<()> {
         &self.nodes
     }

@@ -5,6 +5,7 @@ use crdt_core::{Dot, Hlc, ReplicaId};
 
 use super::container::{Children, Container};
 use super::path::{Key, Path};
+use super::removals::Removals;
 use crate::graph::EventGraph;
 
 /// The parts of a [`State`](super::State) that a local edit changes, other than texts. They are borrowed separately
@@ -14,7 +15,7 @@ pub(crate) struct StateMut<'a> {
     pub(super) author: ReplicaId,
     pub(super) graph: &'a mut EventGraph,
     pub(super) root: &'a mut Children,
-    pub(super) removals: &'a mut RemovalLog,
+    pub(super) removals: &'a mut Removals,
 }
 
 impl StateMut<'_> {
@@ -27,7 +28,7 @@ impl StateMut<'_> {
     }
 
     pub(crate) fn removals(&self) -> &RemovalLog {
-        self.removals
+        self.removals.get()
     }
 
     /// The id that the next local event will have.
@@ -64,7 +65,13 @@ impl StateMut<'_> {
         let removed = cx.removed();
         let Some(span) = cx.span() else { return false };
         self.graph.append(self.author, used);
-        self.removals.record_after(Dot::new(self.author, span.to), removed, self.graph.forgotten());
+        if !removed.is_empty() {
+            self.removals.get_mut().record_after(
+                Dot::new(self.author, span.to),
+                removed,
+                self.graph.forgotten(),
+            );
+        }
         true
     }
 }

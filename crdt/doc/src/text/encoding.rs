@@ -6,8 +6,12 @@
 //! | `columns.rs` | the full operation log, in columns |
 //! | `replay.rs` | turns character ids into positions for `columns.rs` |
 //! | `runs.rs` | the order of the characters, for a garbage-collected text |
+//! | `standalone.rs` | a history that an indexed file can copy |
+//! | `order.rs` | the order of the operations in such a history |
 
 pub(super) mod columns;
 pub(super) mod lazy;
+mod order;
 pub(super) mod replay;
 pub(super) mod runs;
+pub(super) mod standalone;

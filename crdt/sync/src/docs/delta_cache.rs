@@ -2,6 +2,7 @@
 //! one encoding.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
 
 use crdt_core::authors::section;
@@ -18,6 +19,9 @@ const LARGE_BYTES: usize = 64 << 10;
 pub(crate) const LARGE_EVENTS: u64 =
     if cfg!(all(debug_assertions, feature = "small-blocks")) { 12 } else { 1 << 14 };
 
+/// Smaller deltas gain too little from runs, and converting larger ones would delay other documents.
+const RUNS_BYTES: RangeInclusive<usize> = 256..=1 << 20;
+
 /// The latest deltas of one document.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeltaCache {
@@ -27,6 +31,8 @@ pub(crate) struct DeltaCache {
     large: VecDeque<(VersionVector, Arc<Delta>)>,
     /// Large deltas, with their copies without attributions that are being sent to clients.
     plain: Vec<(Weak<Delta>, Weak<Delta>)>,
+    /// The latest delta that was worth an attempt to shorten it, with the result.
+    runs: Option<Box<(Arc<Delta>, Option<Arc<Delta>>)>>,
 }
 
 impl DeltaCache {
@@ -55,6 +61,20 @@ impl DeltaCache {
             }
             plain
         })
+    }
+
+    /// The delta with runs of list elements, if `convert` finds any. Peers that receive the same delta share the work.
+    pub(crate) fn with_runs(
+        &mut self,
+        delta: Arc<Delta>,
+        convert: impl FnOnce(&Delta) -> Option<Delta>,
+    ) -> Arc<Delta> {
+        if !RUNS_BYTES.contains(&delta.body.len()) {
+            return delta;
+        }
+        self.runs.take_if(|last| last.0 != delta);
+        let last = self.runs.get_or_insert_with(|| Box::new((delta.clone(), convert(&delta).map(Arc::new))));
+        last.1.clone().unwrap_or(delta)
     }
 
     /// Caches a delta. A large one is cached only if `until` gives the version that it leads to, which a

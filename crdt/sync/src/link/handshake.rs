@@ -37,9 +37,11 @@ impl Capabilities {
     pub(crate) const HISTORY: Self = Self(512);
     /// Deltas that [attribute](crate::authors) their events, and the Holder frame. Only daemons want these.
     pub(crate) const AUTHORS: Self = Self(1024);
+    /// Deltas with [runs of list elements](crate::Document::with_runs).
+    pub(crate) const RUNS: Self = Self(2048);
 
     /// The capabilities of this program.
-    fn ours(has_sketch: bool, role: Role) -> Self {
+    fn ours(has_sketch: bool, has_runs: bool, role: Role) -> Self {
         let always = Self::DICTIONARY_RESET.0
             | Self::SCOPED_RANGES.0
             | Self::AGES.0
@@ -50,7 +52,8 @@ impl Capabilities {
             | Self::ATOMIC.0
             | Self::SUMMARIES.0;
         let authors = if role == Role::Daemon { Self::AUTHORS.0 } else { 0 };
-        Self(always | authors | if has_sketch { Self::SKETCHES.0 } else { 0 })
+        let runs = if has_runs { Self::RUNS.0 } else { 0 };
+        Self(always | authors | runs | if has_sketch { Self::SKETCHES.0 } else { 0 })
     }
 
     fn contains(self, feature: Self) -> bool {
@@ -133,7 +136,7 @@ impl Handshake {
 }
 
 impl Link {
-    pub(crate) fn stage_hello(&mut self, config: &Config, has_sketch: bool) {
+    pub(crate) fn stage_hello(&mut self, config: &Config, has_sketch: bool, has_runs: bool) {
         self.handshake.hello_sent = true;
         let (interest, long) = split_long_names(self.scope.restrict(&config.interest));
         if long != Interest::default() {
@@ -148,7 +151,7 @@ impl Link {
             role: config.role,
             interest,
             required: 0,
-            optional: Capabilities::ours(has_sketch, config.role).0,
+            optional: Capabilities::ours(has_sketch, has_runs, config.role).0,
         }));
     }
 

@@ -176,7 +176,7 @@ impl<D: Document> Node<D> {
         id: LinkId,
         doc: &DocId,
         kind: Kind,
-        delta: Delta,
+        mut delta: Delta,
     ) -> Result<(), Fault> {
         if delta.is_empty() {
             return Err("a delta contains no events".into());
@@ -185,6 +185,8 @@ impl<D: Document> Node<D> {
             return Ok(());
         }
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        D::without_runs(kind, &mut delta)
+            .map_err(|error| format!("a delta with runs is malformed: {error}"))?;
         if !link.passes_gate(doc, kind, &delta, &self.docs, self.config.role, &mut self.outputs) {
             return Ok(());
         }

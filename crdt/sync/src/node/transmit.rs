@@ -46,7 +46,7 @@ impl<D: Document> Node<D> {
                 link.wire.reset_dictionary();
             }
             if link.handshake.has_work() {
-                link.stage_hello(&self.config, self.docs.sketch().is_some());
+                link.stage_hello(&self.config, self.docs.sketch().is_some(), D::HAS_RUNS);
             } else if link.handshake.peer().is_some()
                 && let Some(task) = link.next_task()
             {

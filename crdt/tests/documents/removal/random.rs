@@ -199,6 +199,12 @@ fn edit_whole_records(Replica { doc, undo, .. }: &mut Replica, now: u64, choices
     }
 }
 
+/// Whether a value would show the same as a set, or is no list of plain values.
+fn is_sorted(value: &Value) -> bool {
+    let members = value.as_list().unwrap_or_default().iter().filter_map(Value::as_scalar);
+    members.is_sorted_by(|a, b| a < b)
+}
+
 /// Makes any edit, with several types under the same keys.
 fn edit_map(map: &mut MapMut<'_>, choices: &mut Choices) {
     let (what, key) = (choices.below(24), choices.key());
@@ -210,6 +216,8 @@ fn edit_map(map: &mut MapMut<'_>, choices: &mut Choices) {
         6 => map.remove(key),
         7 => map.text(key).insert(0, "x"),
         8 => map.text(key).clear(),
+        // A list that becomes a set loses its order. An undo leaves the set, to which others may be adding.
+        9 if map.get(key).is_some_and(|shown| !is_sorted(&shown)) => {}
         9 => map.set(key).insert(1),
         10 => _ = map.list(key).push_map(),
         11 => _ = map.list(key).delete(0),

@@ -112,7 +112,8 @@ pub fn kind_for(name: &DocId) -> Kind {
 pub fn encode(doc: &mut AnyDoc, keep_deleted: bool) -> Result<Vec<u8>, NativeError> {
     let nothing = VersionVector::new();
     match doc {
-        AnyDoc::Doc(doc) => Ok(doc.save()),
+        // The reader may be a program of an earlier release.
+        AnyDoc::Doc(doc) => Ok(doc.save_compatible()),
         AnyDoc::Typed(doc) => Ok(doc.delta_since(&nothing).to_bytes()),
         #[cfg(feature = "gateways")]
         AnyDoc::Yjs(doc) if keep_deleted => Ok(doc.update_since(&nothing)),

@@ -4,10 +4,11 @@ use crdt_core::codec::DecodeError;
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 
 use super::Doc;
-use crate::encoding::file::{decode_file, encode_file};
+use crate::encoding::file::{decode_file, decode_whole_file, encode_file, encode_unindexed};
 use crate::encoding::history::{is_file_with_history, seal_with_history, unseal_with_history};
 use crate::encoding::incremental::{encode_increment, read_increment};
 use crate::encoding::snapshot::encode_snapshot;
+use crate::merge::causality::verify_state;
 
 /// The result of [loading a file of incremental saves](Doc::load_incremental).
 #[derive(Clone, Debug)]
@@ -31,6 +32,10 @@ impl Doc {
     /// documents with the same horizon give equal bytes, unless they [keep their history](Self::keep_history),
     /// which is saved in the order in which it arrived.
     ///
+    /// A document with more than 1,023 events is saved in blocks, unless it is a single text. Blocks that have not
+    /// changed since they were loaded or saved are copied. Programs that predate
+    /// [`save_compatible`](Self::save_compatible) cannot read such a file.
+    ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
     /// let mut doc = Doc::new(ReplicaId::from_u128(1));
@@ -46,6 +51,11 @@ impl Doc {
             }
             None => encode_file(&self.state),
         }
+    }
+
+    /// Like [`save`](Self::save), but never in blocks, so that earlier releases can read the result.
+    pub fn save_compatible(&self) -> Vec<u8> {
+        if self.history.is_some() { self.save() } else { encode_unindexed(&self.state) }
     }
 
     /// Serializes the document as [`save`](Self::save) would if it did not [keep its history](Self::keep_history).
@@ -83,9 +93,12 @@ impl Doc {
     /// Loads a document from the bytes that [`save`](Self::save) returned. It makes further edits under the
     /// id `author`, which must be new unless this is the only copy.
     ///
-    /// Loading takes time proportional to the content. The history of a text is decoded when it is first
-    /// needed, for example by the first edit. To keep that delay away from the first keystroke, call
-    /// `doc.text("note").map(|note| note.dot_at(0))` after displaying the document.
+    /// This verifies the checksum of the whole file. The blocks of a large document and the history of a text are
+    /// decoded when they are first needed, for example by the first edit. To keep that delay away from the first
+    /// keystroke, call `doc.text("note").map(|note| note.dot_at(0))` after displaying the document.
+    ///
+    /// A block that is malformed although the checksum matches counts as empty. Use
+    /// [`load_untrusted`](Self::load_untrusted) for a file that someone may have forged.
     ///
     /// # Errors
     /// [`ApplyError::Invalid`] if the bytes are damaged, are not a saved document, or have a newer format.
@@ -98,6 +111,18 @@ impl Doc {
         doc.apply_stored(&unseal_with_history(bytes)?)?;
         doc.set_author(author);
         Ok(doc)
+    }
+
+    /// Like [`load`](Self::load), but decodes and checks all blocks and the histories of all texts at once.
+    ///
+    /// # Errors
+    /// Those of [`load`](Self::load), and [`ApplyError::Invalid`] or [`ApplyError::Refused`] if any part is malformed.
+    pub fn load_untrusted(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
+        let doc = match is_file_with_history(bytes) {
+            true => Doc::load(bytes, author)?,
+            false => Doc::with_state(decode_whole_file(bytes, author)?),
+        };
+        verify_state(&doc.state).map(|()| doc)
     }
 
     /// Saves incrementally: returns the changes since a version, as bytes to append to a file. Also available

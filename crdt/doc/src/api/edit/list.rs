@@ -13,6 +13,9 @@ use crate::text::Text;
 use crate::undo::inverse::{ElementContent, Existence, Inverse};
 use crate::value::Scalar;
 
+/// The most elements that are inserted by one operation. A transfer cannot be divided within one.
+const MAX_RUN: usize = 1024;
+
 /// Where an element of a list goes in its order.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Spot {
@@ -76,6 +79,27 @@ impl ListMut<'_> {
     /// Appends a plain value.
     pub fn push(&mut self, value: impl Into<Scalar>) {
         self.insert(usize::MAX, value);
+    }
+
+    /// Inserts plain values before the element at `index`; past the end, appends them. This is several times as fast
+    /// as inserting them one by one, and takes less memory.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| {
+    ///     tx.list("readings").push_all([1, 4]);
+    ///     tx.list("readings").insert_all(1, [2, 3]);
+    /// });
+    /// assert_eq!(doc.to_string(), r#"{"readings":[1,2,3,4]}"#);
+    /// ```
+    pub fn insert_all(&mut self, index: usize, values: impl IntoIterator<Item: Into<Scalar>>) {
+        self.insert_runs(index, &mut values.into_iter().map(Into::into));
+    }
+
+    /// Appends plain values, as [`insert_all`](Self::insert_all) does.
+    pub fn push_all(&mut self, values: impl IntoIterator<Item: Into<Scalar>>) {
+        self.insert_all(usize::MAX, values);
     }
 
     /// Inserts an empty map before the element at `index`; past the end, appends it.
@@ -232,15 +256,60 @@ impl ListMut<'_> {
     /// never shows an element without content, wherever it is split.
     pub(crate) fn insert_at(&mut self, spot: Spot, holds: ElementContent) -> Dot {
         let element = self.0.state().next_event(2);
-        self.fill(element, holds);
-        self.0.touch_list(once(element));
+        self.fill_new(element.into(), &mut once(holds));
         let at = self.order().put_placeholder(spot);
         debug_assert_eq!(at, element, "the id of an element is the event that inserts its placeholder");
         self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path.clone(), element }));
         element
     }
 
-    /// Writes the first content of an element.
+    /// Inserts plain values in runs. All values of a run precede its placeholders, which are thus one text operation.
+    fn insert_runs(&mut self, mut index: usize, values: &mut dyn Iterator<Item = Scalar>) {
+        loop {
+            let run: Vec<Scalar> = (&mut *values).take(MAX_RUN).collect();
+            if run.is_empty() {
+                return;
+            }
+            let (len, pos) = (run.len(), self.position(index));
+            let Dot { replica, seq: after } = self.0.state().next_event(len as u64);
+            let elements = Span { replica, after, to: after + len as u64 };
+            self.fill_new(elements, &mut run.into_iter().map(ElementContent::Plain));
+            self.order().put_placeholders(pos, len);
+            for element in elements.dots() {
+                self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path.clone(), element }));
+            }
+            index = index.saturating_add(len);
+        }
+    }
+
+    /// Writes the first contents of new elements, with one event for each. The patch that inserts an element has its
+    /// content, so nothing but the list is recorded.
+    fn fill_new(&mut self, elements: Span, contents: &mut dyn Iterator<Item = ElementContent>) {
+        self.0.assert_room_for_children();
+        self.0.touch_list(elements.dots());
+        self.0.mutate(|container, cx| {
+            let Container::List(list) = container else { return };
+            for (element, holds) in elements.dots().zip(contents) {
+                let ty = match holds {
+                    ElementContent::Plain(_) => ContainerType::Register,
+                    ElementContent::Container(_) => ContainerType::Present,
+                };
+                list.items_mut().update(Key::item(element, ty), cx, |new, cx| {
+                    match (new.or_init(ty), holds) {
+                        (Container::Register(register), ElementContent::Plain(value)) => {
+                            register.set(value, cx)
+                        }
+                        (Container::Present(marker), ElementContent::Container(kind)) => {
+                            marker.set(kind as u64, cx)
+                        }
+                        _ => {}
+                    }
+                });
+            }
+        });
+    }
+
+    /// Writes the first content of an element that is brought back.
     fn fill(&mut self, element: Dot, holds: ElementContent) {
         match holds {
             ElementContent::Plain(value) => self.item(element, ContainerType::Register).put_unrecorded(value),

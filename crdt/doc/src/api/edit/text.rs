@@ -283,6 +283,12 @@ impl<'a> TextMut<'a> {
         Dot::new(author, first)
     }
 
+    /// Inserts list placeholders with consecutive ids before the one at `pos`.
+    pub(super) fn put_placeholders(&mut self, pos: usize, count: usize) {
+        let Dot { replica: author, seq: first } = self.edit.state.append(count as u64);
+        self.text.insert(author, first, pos.min(self.text.len()), &PLACEHOLDER.repeat(count), count);
+    }
+
     pub(super) fn delete_unrecorded(&mut self, range: Range<usize>) {
         if !range.is_empty() {
             let Dot { replica: author, seq: first } = self.edit.state.append(range.len() as u64);

@@ -15,26 +15,33 @@ use crate::value::{Scalar, Value};
 
 /// Inserts a new element into an existing list.
 pub(super) fn insert(list: &mut ListMut<'_>, index: usize, new: &Node) {
+    insert_all(list, index, std::slice::from_ref(new));
+}
+
+/// Inserts new elements into an existing list, at an index within it.
+fn insert_all(list: &mut ListMut<'_>, index: usize, new: &[Node]) {
     create(list, index, new);
-    if new.as_scalar().is_none() {
+    for (index, _) in (index..).zip(new).filter(|(_, new)| new.as_scalar().is_none()) {
         list.0.delete_element_on_undo(index);
     }
 }
 
-fn create(list: &mut ListMut<'_>, index: usize, new: &Node) {
-    match new {
-        Node::Scalar(Scalar::Str(text), ScalarKind::Text) => list.insert_text(index).insert(0, text),
-        Node::Scalar(scalar, _) => list.insert(index, scalar.clone()),
-        Node::List(items, _) => fill(&mut list.insert_list(index), items),
-        Node::Map(entries, ..) => map::fill(&mut list.insert_map(index), entries),
+fn create(list: &mut ListMut<'_>, mut index: usize, new: &[Node]) {
+    let is_plain = |new: &Node| matches!(new, Node::Scalar(_, kind) if *kind != ScalarKind::Text);
+    for run in new.chunk_by(|a, b| is_plain(a) && is_plain(b)) {
+        match &run[0] {
+            Node::Scalar(Scalar::Str(text), ScalarKind::Text) => list.insert_text(index).insert(0, text),
+            Node::Scalar(..) => list.insert_all(index, run.iter().filter_map(Node::as_scalar).cloned()),
+            Node::List(items, _) => fill(&mut list.insert_list(index), items),
+            Node::Map(entries, ..) => map::fill(&mut list.insert_map(index), entries),
+        }
+        index += run.len();
     }
 }
 
 /// Fills an empty list.
 pub(super) fn fill(list: &mut ListMut<'_>, items: &[Node]) {
-    for (index, item) in items.iter().enumerate() {
-        create(list, index, item);
-    }
+    create(list, 0, items);
 }
 
 /// The type of the container that an element shows.
@@ -136,7 +143,12 @@ impl<'a> Plan<'a> {
 
     pub(super) fn apply(self, list: &mut ListMut<'_>) {
         let mut write = |list: &mut ListMut<'_>, index: usize, nth: usize| match self.sources[nth] {
-            None => insert(list, index, &self.new[nth]),
+            // Adjacent new elements are inserted together with the first of them.
+            None if nth > 0 && self.sources[nth - 1].is_none() => {}
+            None => {
+                let len = self.sources[nth..].iter().take_while(|source| source.is_none()).count();
+                insert_all(list, index, &self.new[nth..nth + len]);
+            }
             Some(from) if self.new[nth].matches(&self.old[from]) => {}
             Some(from) => update(list, index, &self.old[from], &self.new[nth]),
         };

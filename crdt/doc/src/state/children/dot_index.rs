@@ -12,7 +12,7 @@ use crate::state::path::Key;
 ///
 /// A range may include events that wrote nothing, or whose values were removed. So a list needs only one range
 /// in its parent, although every second event writes a placeholder, and a removal needs no update.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct DotIndex {
     /// For the first event of each range: the last sequence number, and the key.
     ranges: SortedMap<Dot, (u64, Key)>,

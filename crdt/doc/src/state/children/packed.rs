@@ -1,8 +1,8 @@
 //! [`Packed`]: small containers stored as rows of bytes, with their keys in columns.
 //!
 //! A row holds the plain encoding of its container, which refers to a shared table of replicas. The content of
-//! a list element that was never changed is shorter still: its dot is the event before the element's id, so
-//! the dot is neither stored nor indexed. These bytes never leave memory.
+//! a list element that was never changed is shorter still: its dot is a little before the element's id, so
+//! the dot is not indexed. These bytes never leave memory.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -12,9 +12,9 @@ use crdt_core::register::LwwRegister;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc, ReplicaId, Span};
 
-use super::dot_column::DotColumn;
 use super::row_cache::RowCache;
 use crate::state::container::Container;
+use crate::state::dot_column::DotColumn;
 use crate::state::path::{ContainerType, Key, Name};
 use crate::value::Scalar;
 
@@ -34,6 +34,8 @@ pub(super) struct Packed {
     replicas: Vec<ReplicaId>,
     /// The timestamps of implicit rows are relative to this one.
     epoch: Option<Hlc>,
+    /// The greatest [`Row::distance`].
+    max_distance: u16,
     /// The dots of all rows that are not implicit, and the row of each.
     dots: DotColumn,
     dot_rows: Vec<u32>,
@@ -48,8 +50,9 @@ struct Row {
     /// Where its bytes end.
     end: u32,
     ty: ContainerType,
-    /// Whether it is a register with one value, which the event before its name wrote.
-    is_implicit: bool,
+    /// In an *implicit* row, which is a register with one value, how many events before its name that was written.
+    /// Otherwise 0.
+    distance: u16,
     is_live: bool,
 }
 
@@ -129,11 +132,6 @@ impl Packed {
         self.dead_rows
     }
 
-    /// A measure of the work of copying all rows.
-    pub(super) fn size(&self) -> usize {
-        self.rows.len().max(self.dot_rows.len()) + self.replicas.len()
-    }
-
     /// A range that includes all live rows.
     pub(super) fn all_rows(&self) -> Range<usize> {
         self.first_live..self.rows.len()
@@ -176,17 +174,23 @@ impl Packed {
 
     /// The rows, live or dead, that hold a dot in a span. A row may occur more than once.
     pub(super) fn rows_written_by(&self, span: Span) -> impl Iterator<Item = usize> {
-        let elements = Span { after: span.after.saturating_add(1), to: span.to.saturating_add(1), ..span };
+        let elements = Span { to: span.to.saturating_add(self.max_distance.into()), ..span };
         let implicit = self.names.items.within(elements).map(|item| self.names.ends.len() + item);
+        let is_within = move |dot: Dot| span.after < dot.seq && dot.seq <= span.to;
         let indexed = self.dot_rows[self.dots.within(span)].iter().map(|row| *row as usize);
-        implicit.filter(|row| self.rows[*row].is_implicit).chain(indexed)
+        implicit.filter(move |row| self.implicit_dot(*row).is_some_and(is_within)).chain(indexed)
+    }
+
+    fn implicit_dot(&self, row: usize) -> Option<Dot> {
+        let distance = Some(self.rows[row].distance).filter(|distance| *distance > 0)?;
+        Some(before(self.names.items.get(row - self.names.ends.len()), distance))
     }
 
     /// Calls `f` with each dot of the live rows.
     pub(super) fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
         for (element, row) in self.names.items.iter().zip(&self.rows[self.names.ends.len()..]) {
-            if row.is_implicit && row.is_live {
-                f(creator(element));
+            if row.distance > 0 && row.is_live {
+                f(before(element, row.distance));
             }
         }
         for (dot, row) in self.dots.iter().zip(&self.dot_rows) {
@@ -216,12 +220,11 @@ impl Packed {
     }
 
     fn decode(&self, row: usize) -> Result<Container, DecodeError> {
-        let Row { ty, is_implicit, .. } = self.rows[row];
+        let ty = self.rows[row].ty;
         let mut r = Reader::new(self.row_bytes(row), &self.replicas);
-        if !is_implicit {
+        let Some(dot) = self.implicit_dot(row) else {
             return r.with_duplicate_check(DuplicateCheck::Whole, |r| Container::decode(ty, r));
-        }
-        let dot = creator(self.names.items.get(row - self.names.ends.len()));
+        };
         let stamp = Hlc::from_bits(self.epoch.unwrap_or_default().to_bits().wrapping_add_signed(r.i64()?));
         Ok(match ty {
             ContainerType::Present => Container::Present(LwwRegister::single(dot, stamp, r.u64()?)),
@@ -246,37 +249,24 @@ impl Packed {
     }
 }
 
-/// The event that wrote the first content of a list element.
-fn creator(element: Dot) -> Dot {
-    Dot::new(element.replica, element.seq.saturating_sub(1))
+/// The event that is a given distance before the id of an element.
+fn before(element: Dot, distance: u16) -> Dot {
+    Dot::new(element.replica, element.seq - u64::from(distance))
 }
 
-/// Builds a [`Packed`] from the live rows of an old one and from new entries, which come in order of their keys.
-pub(super) struct Packer<'a> {
-    old: Option<&'a Packed>,
-    /// For each old row that has been passed: its new number, if it is live.
-    renumbered: Vec<Option<u32>>,
+/// Builds a [`Packed`] from entries that come in the order of their keys.
+#[derive(Default)]
+pub(super) struct Packer {
     names: Names,
     rows: Vec<Row>,
     bytes: Writer,
     epoch: Option<Hlc>,
     dots: Vec<(Dot, u32)>,
-    /// How many more bytes new entries may take.
-    room: usize,
 }
 
-impl<'a> Packer<'a> {
-    pub(super) fn new(old: Option<&'a Packed>) -> Self {
-        Packer {
-            old,
-            renumbered: Vec::new(),
-            names: Names::default(),
-            rows: Vec::new(),
-            bytes: Writer::with_table(old.iter().flat_map(|old| &old.replicas).copied()),
-            epoch: old.and_then(|old| old.epoch),
-            dots: Vec::new(),
-            room: MAX_BYTES.saturating_sub(old.map_or(0, |old| old.bytes.len() + old.names.text.len())),
-        }
+impl Packer {
+    pub(super) fn len(&self) -> usize {
+        self.rows.len()
     }
 
     /// Adds an entry, and returns whether it could be packed.
@@ -284,70 +274,43 @@ impl<'a> Packer<'a> {
         let name_len = key.name.as_str().map_or(0, str::len);
         let fits =
             MAX_ROW_WEIGHT.checked_sub(name_len).and_then(|room| room_after(container, room)).is_some();
-        if !fits || self.room == 0 || matches!(key.name, Name::Renewed(_)) {
+        let is_full = self.bytes.len() + self.names.text.len() > MAX_BYTES;
+        if !fits || is_full || matches!(key.name, Name::Renewed(_)) {
             return false;
         }
-        self.copy_old_rows(Some(key));
-        let (start, element) = (self.bytes.len(), key.item_name());
-        let is_implicit = match container {
-            Container::Register(register) => self.write_implicit(element, register.only()),
-            Container::Present(register) => self.write_implicit(element, register.only()),
-            _ => false,
+        let distance = match container {
+            Container::Register(register) => self.write_implicit(key, register.only()),
+            Container::Present(register) => self.write_implicit(key, register.only()),
+            _ => None,
         };
-        if !is_implicit {
+        if distance.is_none() {
             container.encode(&mut self.bytes);
             container.for_each_dot(&mut |dot| self.dots.push((dot, self.rows.len() as u32)));
         }
-        self.room = self.room.saturating_sub(self.bytes.len() - start + name_len);
         self.names.push(NameRef::from(&key.name));
-        self.rows.push(Row { end: self.bytes.len() as u32, ty: key.ty, is_implicit, is_live: true });
+        let (end, distance) = (self.bytes.len() as u32, distance.unwrap_or(0));
+        self.rows.push(Row { end, ty: key.ty, distance, is_live: true });
         true
     }
 
-    /// Writes the only value of a register if it was created with its element, and returns whether it did.
-    fn write_implicit(&mut self, element: Option<Dot>, only: Option<(Dot, Hlc, &impl Encode)>) -> bool {
-        let Some((_, stamp, value)) = only.filter(|(dot, ..)| element.map(creator) == Some(*dot)) else {
-            return false;
-        };
+    /// Writes the only value of a register if it was created with its element, and then returns its distance.
+    fn write_implicit(&mut self, key: &Key, only: Option<(Dot, Hlc, &impl Encode)>) -> Option<u16> {
+        let (element, (dot, stamp, value)) = key.item_name().zip(only)?;
+        let distance =
+            element.seq.checked_sub(dot.seq).filter(|n| *n > 0 && element.replica == dot.replica)?;
+        let distance = u16::try_from(distance).ok()?;
         self.bytes.i64(stamp.to_bits().wrapping_sub(self.epoch.get_or_insert(stamp).to_bits()) as i64);
         value.encode(&mut self.bytes);
-        true
-    }
-
-    /// Copies the old rows that precede a key, or all that are left.
-    fn copy_old_rows(&mut self, before: Option<&Key>) {
-        let Some(old) = self.old else { return };
-        let rows = self.renumbered.len()..old.rows.len();
-        for row in rows.take_while(|row| before.is_none_or(|key| old.precedes(*row, key))) {
-            self.renumbered.push(old.is_live(row).then_some(self.rows.len() as u32));
-            if old.is_live(row) {
-                self.bytes.raw(old.row_bytes(row));
-                self.names.push(old.names.get(row));
-                self.rows.push(Row { end: self.bytes.len() as u32, ..old.rows[row] });
-            }
-        }
+        Some(distance)
     }
 
     /// Returns the rows, or `None` if there are none.
-    pub(super) fn finish(mut self) -> Option<Box<Packed>> {
-        self.copy_old_rows(None);
-        let Packer { old, renumbered, mut names, mut rows, bytes, epoch, dots: mut new_dots, .. } = self;
-        if rows.is_empty() {
-            return None;
-        }
-        new_dots.lean_sort_by_key(|(dot, _)| *dot);
-        let mut new_dots = new_dots.into_iter().peekable();
-        let old_dots = old.into_iter().flat_map(|old| old.dots.iter().zip(&old.dot_rows));
-        let mut old_dots =
-            old_dots.filter_map(|(dot, row)| Some((dot, renumbered[*row as usize]?))).peekable();
-        let (mut dots, mut dot_rows) = (DotColumn::default(), Vec::new());
-        while let Some((dot, row)) = old_dots
-            .next_if(|old| new_dots.peek().is_none_or(|new| old.0 < new.0))
-            .or_else(|| new_dots.next())
-        {
-            dots.push(dot);
-            dot_rows.push(row);
-        }
+    pub(super) fn finish(self) -> Option<Box<Packed>> {
+        let Packer { mut names, mut rows, bytes, epoch, dots: mut unsorted } = self;
+        let max_distance = rows.iter().map(|row| row.distance).max()?;
+        unsorted.lean_sort();
+        let (mut dots, dot_rows) = (DotColumn::default(), unsorted.iter().map(|(_, row)| *row).collect());
+        unsorted.into_iter().for_each(|(dot, _)| dots.push(dot));
 
         let (mut bytes, mut replicas) = bytes.into_parts();
         names.text.shrink_to_fit();
@@ -357,7 +320,6 @@ impl<'a> Packer<'a> {
         bytes.shrink_to_fit();
         replicas.shrink_to_fit();
         dots.shrink_to_fit();
-        dot_rows.shrink_to_fit();
         let (cache, dead_rows, first_live) = (RowCache::new(rows.len()), 0, 0);
         Some(Box::new(Packed {
             names,
@@ -365,6 +327,7 @@ impl<'a> Packer<'a> {
             bytes,
             replicas,
             epoch,
+            max_distance,
             dots,
             dot_rows,
             dead_rows,
@@ -413,7 +376,7 @@ fn room_after(container: &Container, room: usize) -> Option<usize> {
 }
 
 fn room_after_all(children: &super::Children, room: usize) -> Option<usize> {
-    children.scan().try_fold(room, |room, (key, container)| {
-        room_after(&container, room.checked_sub(key.name.as_str().map_or(0, str::len))?)
+    children.few()?.loose().iter().try_fold(room, |room, (key, container)| {
+        room_after(container, room.checked_sub(key.name.as_str().map_or(0, str::len))?)
     })
 }

@@ -50,6 +50,10 @@ pub(in crate::text) struct Ids {
 }
 
 impl Ids {
+    pub(in crate::text) fn len(&self) -> u32 {
+        self.len
+    }
+
     /// The number of characters in a run.
     fn len_of(&self, run: usize) -> u64 {
         u64::from(self.runs.get(run + 1).map_or(self.len, |next| next.start) - self.runs[run].start)
@@ -91,6 +95,24 @@ impl Ids {
         self.len += len;
     }
 
+    /// The first id, the step and the length of each run. A single character has step 1.
+    pub(in crate::text) fn runs(&self) -> impl ExactSizeIterator<Item = (Dot, u64, u64)> {
+        self.runs.iter().enumerate().map(|(index, run)| match self.len_of(index) {
+            1 => (run.first, 1, 1),
+            len => (run.first, run.step.into(), len),
+        })
+    }
+
+    /// Appends one of the [`runs`](Self::runs) of a text. Returns `false` if it is invalid.
+    pub(in crate::text) fn push_run(&mut self, first: Dot, step: u64, len: u64) -> bool {
+        let total = len.checked_add(self.len.into()).filter(|total| *total <= MAX_ENTRY_LEN);
+        let (Some(total), Ok(step @ 1..)) = (total, u32::try_from(step)) else { return false };
+        self.start_run(first, self.len);
+        self.runs.iter_mut().rev().take(1).for_each(|run| run.step = step);
+        self.len = total as u32;
+        true
+    }
+
     fn start_run(&mut self, first: Dot, start: u32) {
         if self.by_id.is_none() && self.runs.last().is_some_and(|last| last.first > first) {
             let sorted = self.runs.iter().map(|run| run.first).zip(0..).collect();
@@ -129,6 +151,10 @@ impl Appended {
 
     pub(in crate::text) fn flat(&self) -> Flat<'_> {
         Flat { text: &self.text, chars: self.ids.len as usize }
+    }
+
+    pub(in crate::text) fn ids(&self) -> &Ids {
+        &self.ids
     }
 
     /// The id of the last character.

@@ -8,7 +8,7 @@ use crdt_core::{ReplicaId, Span};
 use smallvec::SmallVec;
 
 use crate::compress::Compressed;
-use crate::graph::StoredGraph;
+use crate::graph::{LinearOrder, StoredGraph};
 
 use super::columns;
 use crate::text::Text;
@@ -20,19 +20,55 @@ use crate::text::rope::btree::BTree;
 use crate::text::rope::flat::FlatIndex;
 use crate::text::rope::view::Pieces;
 
-/// What all texts of one file need to decode their histories.
+/// The most turns that are searched for an event.
+const MAX_SCANNED: usize = 32;
+
+/// What a text needs to decode its history.
 #[derive(Debug)]
 pub(crate) struct TextSource {
-    graph: Arc<StoredGraph>,
+    events: Events,
     replicas: Vec<ReplicaId>,
     is_shallow: bool,
     /// Whether the operations use the compact encoding for ids, and the character order is stored as runs.
     short: bool,
 }
 
+/// The events that a history refers to.
+#[derive(Debug)]
+enum Events {
+    /// Those of the whole file.
+    File(Arc<StoredGraph>),
+    /// The turns of a [standalone](super::standalone) history.
+    Turns(Vec<Span>),
+}
+
 impl TextSource {
     pub(crate) fn new(graph: Arc<StoredGraph>, short: bool) -> TextSource {
-        TextSource { replicas: graph.replicas(), is_shallow: graph.is_cut(), graph, short }
+        TextSource {
+            replicas: graph.replicas(),
+            is_shallow: graph.is_cut(),
+            events: Events::File(graph),
+            short,
+        }
+    }
+
+    pub(super) fn standalone(replicas: Vec<ReplicaId>, turns: Vec<Span>, is_shallow: bool) -> TextSource {
+        TextSource { events: Events::Turns(turns), replicas, is_shallow, short: true }
+    }
+
+    /// In a shallow file, the events above the horizon, by replica.
+    fn remembered(&self) -> &[Span] {
+        match &self.events {
+            Events::File(graph) => graph.events(),
+            Events::Turns(turns) => turns,
+        }
+    }
+
+    fn linear_order(&self) -> Cow<'_, LinearOrder> {
+        match &self.events {
+            Events::File(graph) => Cow::Borrowed(graph.linear_order()),
+            Events::Turns(turns) => Cow::Owned(LinearOrder::new(turns.clone())),
+        }
     }
 }
 
@@ -96,11 +132,24 @@ impl LazyText {
         self.visible.len() <= MAX_SHORT
     }
 
-    /// Whether some of these events are in the file.
+    /// Whether the text may have some of these events.
     pub(in crate::text) fn has_some_of(&self, span: &Span) -> bool {
-        let events = self.source.graph.events();
-        let of = events.binary_search_by_key(&span.replica, |known| known.replica);
-        of.is_ok_and(|at| events[at].after.max(span.after) < events[at].to.min(span.to))
+        let overlaps = |known: &Span| known.after.max(span.after) < known.to.min(span.to);
+        match (&self.source.events, self.source.replicas.binary_search(&span.replica)) {
+            (_, Err(_)) => false,
+            (Events::File(graph), Ok(at)) => overlaps(&graph.events()[at]),
+            // Many turns are searched faster once they are decoded.
+            (Events::Turns(turns), Ok(_)) => {
+                turns.len() > MAX_SCANNED
+                    || turns.iter().any(|turn| turn.replica == span.replica && overlaps(turn))
+            }
+        }
+    }
+
+    /// The turns and the sections of a standalone history.
+    pub(super) fn standalone(&self) -> Option<(&[Span], &[u8])> {
+        let Events::Turns(turns) = &self.source.events else { return None };
+        Some((turns, &self.history))
     }
 
     fn blocks(&self) -> &FlatIndex {
@@ -137,13 +186,13 @@ impl LazyText {
 
     /// The events of each operation. This is much faster than decoding the history, as it replays nothing.
     pub(in crate::text) fn events(&self) -> Result<Vec<Span>, DecodeError> {
-        let TextSource { graph, replicas, is_shallow, .. } = &*self.source;
+        let source @ TextSource { replicas, is_shallow, .. } = &*self.source;
         let mut r = Reader::new(&self.history, &[]);
         if *is_shallow {
             Compressed::skip(&mut r)?;
-            history::events(&Compressed::read(&mut r)?, graph.events(), replicas)
+            history::events(&Compressed::read(&mut r)?, source.remembered(), replicas)
         } else {
-            columns::events(&Compressed::read(&mut r)?, graph.linear_order())
+            columns::events(&Compressed::read(&mut r)?, &source.linear_order())
         }
     }
 
@@ -154,14 +203,15 @@ impl LazyText {
     }
 
     fn decode(&self) -> Result<Text, DecodeError> {
-        let TextSource { graph, replicas, is_shallow, short } = &*self.source;
+        let source @ TextSource { replicas, is_shallow, short, .. } = &*self.source;
         let mut r = Reader::new(&self.history, &[]);
         let (first, second) = (Compressed::read(&mut r)?, Compressed::read(&mut r)?);
         if *is_shallow {
-            let core = history::decode(&first, *short, &second, &self.visible, graph.events(), replicas)?;
+            let core =
+                history::decode(&first, *short, &second, &self.visible, source.remembered(), replicas)?;
             return Ok(Text::of_core(core));
         }
-        let order = graph.linear_order();
+        let order = &*source.linear_order();
         if second.is_empty()
             && let Some(appended) = columns::decode_appended(&first, &self.visible, order)
         {

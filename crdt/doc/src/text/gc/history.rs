@@ -219,17 +219,17 @@ impl Ends {
     }
 }
 
-/// Encodes the order of the characters, and the operations in `spans`, the events above the horizon.
-/// `anchors` are the characters to which marks are anchored.
+/// Encodes the order of the characters that are [needed](Core::needed), and the operations in `spans`, the events
+/// above the horizon.
 pub(in crate::text) fn encode(
     core: &Core,
+    pieces: &[Piece],
     spans: &[Span],
     replicas: &[ReplicaId],
-    anchors: &DotRanges,
 ) -> [Vec<u8>; 2] {
-    let (pieces, mut places) = (core.needed(anchors), Writer::new());
-    runs::encode(core, &pieces, replicas, &mut places);
-    tombstones::encode(core, &pieces, &mut places);
+    let mut places = Writer::new();
+    runs::encode(core, pieces, replicas, &mut places);
+    tombstones::encode(core, pieces, &mut places);
     let mut ops = Writer::with_table(replicas.iter().copied());
     core.encode(&remembered(spans), &mut ops);
     [places.into_body(), ops.into_body()]

@@ -46,6 +46,15 @@ impl<'a> Op<'a> {
         Some(Span { replica: target.replica, after, to })
     }
 
+    /// The characters that the operation needs. The last of a deleted range stands for all of it.
+    #[inline]
+    pub(crate) fn references(&self) -> [Option<Dot>; 2] {
+        match *self {
+            Op::Insert { left, right, .. } => [left, right],
+            Op::Delete { .. } => [self.targets().map(|span| Dot::new(span.replica, span.to)), None],
+        }
+    }
+
     /// Whether `known` holds for all characters that the operation refers to.
     pub(crate) fn all_references(&self, known: impl Fn(Span) -> bool) -> bool {
         let one = |dot: &Dot| {

@@ -10,7 +10,7 @@ use crate::io::Outputs;
 use crate::link::summaries::MAX_WRITERS_OF_OLDER_PEERS;
 use crate::link::transfer::{FRAGMENT_BYTES, Transfer};
 use crate::link::{Capabilities, Fault, Link};
-use crate::{DocId, Document, Millis, Output};
+use crate::{DocId, Document, Kind, Millis, Output};
 
 /// A delta that mentions more replicas than this is sent as a transfer, which does not use the dictionary.
 const MAX_INDEXED_REPLICAS: usize = 1024;
@@ -129,6 +129,10 @@ impl Link {
             self.handshake.supports(Capabilities::HISTORY) && !delta.is_larger_than(max_transfer);
         let delta =
             if carries_all { delta } else { D::without_history(kind, &delta).map_or(delta, Arc::new) };
+        let delta = match D::HAS_RUNS && kind == Kind::DOC && self.handshake.supports(Capabilities::RUNS) {
+            true => resident.delta_cache.with_runs(delta, |delta| D::with_runs(kind, delta)),
+            false => delta,
+        };
         let is_last_step = has_all_authors && events(&delta.spans) >= missing_events;
         if has_all_authors && !is_last_step {
             self.queue.push_backlog(doc);

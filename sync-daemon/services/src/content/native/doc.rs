@@ -60,7 +60,7 @@ fn read(doc: &AnyDoc, update: &[u8]) -> Result<Delta, ApplyError> {
         return Ok(delta);
     };
     if update.starts_with(FILE_MAGIC) {
-        let file = Doc::load(update, ReplicaId::MIN)?;
+        let file = Doc::load_untrusted(update, ReplicaId::MIN)?;
         let delta = screen_delta(doc, file.delta_since(here.version()))?;
         return if here.contradicts(&file) { Err(REUSED_IDS) } else { Ok(delta) };
     }

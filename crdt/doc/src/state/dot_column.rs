@@ -5,7 +5,7 @@ use std::ops::Range;
 use crdt_core::{Dot, ReplicaId, Span};
 
 /// Dots in ascending order, which may repeat. Each takes eight bytes.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct DotColumn {
     /// Each replica, with the positions of its dots.
     replicas: Vec<(ReplicaId, Range<usize>)>,

@@ -1,0 +1,225 @@
+//! [`Block`]: the unit in which an indexed file is compressed, decoded and copied.
+//!
+//! ```text
+//! block  = bytes(own)  count block*
+//! own    = count id*  packed events  packed body  packed*
+//! events = for each id: count { gap, length - 1, repeats }*
+//! ```
+//!
+//! A block has its own replica table, so its bytes stay valid whatever happens to the rest of the document. It lists
+//! the events whose effects it holds, so a delta finds the blocks that it needs without decoding the others.
+
+use std::sync::Arc;
+
+use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::delta::read_id;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, ReplicaId, Span};
+
+use crate::compress::Compressed;
+
+/// Each level of a document can add a level of blocks, and a file adds a few of its own.
+const MAX_DEPTH: usize = Reader::MAX_DEPTH + 4;
+
+/// Encoded content, and the blocks to which it refers. A clone shares the bytes.
+#[derive(Clone, Debug)]
+pub(crate) struct Block(Arc<Parts>);
+
+#[derive(Debug)]
+struct Parts {
+    own: Box<[u8]>,
+    nested: Vec<Block>,
+}
+
+impl Block {
+    pub(crate) fn encode(&self, w: &mut Writer) {
+        w.bytes(&self.0.own);
+        w.u64(self.0.nested.len() as u64);
+        self.0.nested.iter().for_each(|nested| nested.encode(w));
+    }
+
+    /// Takes a block from `r`, without looking into it.
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Block, DecodeError> {
+        Block::decode_at(0, r)
+    }
+
+    fn decode_at(depth: usize, r: &mut Reader<'_>) -> Result<Block, DecodeError> {
+        if depth > MAX_DEPTH {
+            return Err(r.limit("levels of nested blocks"));
+        }
+        let own = r.bytes()?.into();
+        let nested = (0..r.count(2)?).map(|_| Block::decode_at(depth + 1, r)).collect::<Result<_, _>>()?;
+        Ok(Block(Arc::new(Parts { own, nested })))
+    }
+
+    /// Decompresses the body, and calls `read`, which must consume all of the block.
+    pub(crate) fn read<T>(
+        &self,
+        read: impl FnOnce(&mut BlockReader<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, DecodeError> {
+        let mut rest = Reader::new(&self.0.own, &[]);
+        let table = read_table(&mut rest)?;
+        Compressed::skip(&mut rest)?;
+        let body = Compressed::read(&mut rest)?;
+        let body = Reader::new(&body, &table).in_compact();
+        let mut reader = BlockReader { body, rest, nested: self.0.nested.iter() };
+        let value = read(&mut reader)?;
+        if reader.nested.len() > 0 {
+            return Err(reader.body.invalid("nothing refers to a nested block"));
+        }
+        reader.body.end().and(reader.rest.end()).map(|()| value)
+    }
+
+    /// Calls `f` with the runs of events in this block and those nested in it. Each run has at least one byte of
+    /// content, and with `one_byte_each` each event has. A list that claims more is cut off.
+    pub(crate) fn for_each_span(&self, one_byte_each: bool, f: &mut dyn FnMut(Span)) {
+        // A malformed list only keeps deltas from finding the block.
+        _ = self.own_spans(one_byte_each, f);
+        self.0.nested.iter().for_each(|nested| nested.for_each_span(one_byte_each, f));
+    }
+
+    fn own_spans(&self, one_byte_each: bool, f: &mut dyn FnMut(Span)) -> Result<(), DecodeError> {
+        let mut rest = Reader::new(&self.0.own, &[]);
+        let table = read_table(&mut rest)?;
+        let events = Compressed::read(&mut rest)?;
+        let (mut r, mut room) = (Reader::new(&events, &[]), Compressed::unpacked_len(&mut rest)? as u64);
+        for replica in table {
+            let mut end = 0_u64;
+            for _ in 0..r.count(3)? {
+                let (gap, len) = (r.u64()?, r.u64()?.saturating_add(1));
+                for _ in 0..=r.u64()? {
+                    let after = end.saturating_add(gap);
+                    end = after.saturating_add(len);
+                    let left = room.checked_sub(if one_byte_each { len } else { 1 });
+                    room =
+                        left.filter(|_| end <= Dot::MAX_SEQ).ok_or_else(|| r.limit("events of a block"))?;
+                    f(Span { replica, after, to: end });
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn read_table(r: &mut Reader<'_>) -> Result<Vec<ReplicaId>, DecodeError> {
+    (0..r.count(16)?).map(|_| read_id(r)).collect()
+}
+
+/// Reads the parts of a [`Block`].
+#[derive(Debug)]
+pub(crate) struct BlockReader<'a> {
+    pub(crate) body: Reader<'a>,
+    /// The compressed sections after the body.
+    pub(crate) rest: Reader<'a>,
+    nested: std::slice::Iter<'a, Block>,
+}
+
+impl<'a> BlockReader<'a> {
+    /// Reads a body that is not in a block.
+    pub(crate) fn of(body: Reader<'a>) -> Self {
+        BlockReader { body, rest: Reader::new(&[], &[]), nested: [].iter() }
+    }
+
+    /// The next nested block.
+    pub(crate) fn nested(&mut self) -> Result<Block, DecodeError> {
+        self.nested.next().cloned().ok_or_else(|| self.body.invalid("a nested block is missing"))
+    }
+}
+
+/// Builds a [`Block`].
+#[derive(Debug)]
+pub(crate) struct BlockWriter {
+    pub(crate) body: Writer,
+    /// The compressed sections after the body.
+    pub(crate) rest: Writer,
+    events: Vec<Span>,
+    nested: Vec<Block>,
+}
+
+impl BlockWriter {
+    pub(crate) fn new() -> Self {
+        BlockWriter::after(Writer::new().in_compact())
+    }
+
+    /// Continues a body.
+    pub(crate) fn after(body: Writer) -> Self {
+        BlockWriter { body, rest: Writer::new(), events: Vec::new(), nested: Vec::new() }
+    }
+
+    /// Records that the block holds the effects of these events. The body must name their replica.
+    pub(crate) fn note(&mut self, events: Span) {
+        self.events.push(events);
+    }
+
+    pub(crate) fn nest(&mut self, block: Block) {
+        self.nested.push(block);
+    }
+
+    pub(crate) fn finish(self) -> Block {
+        let BlockWriter { body, rest, events, nested } = self;
+        let (body, table) = body.into_parts();
+        let mut w = Writer::new();
+        w.u64(table.len() as u64);
+        table.iter().for_each(|id| w.raw(id.as_bytes()));
+        Compressed::numbers(encode_events(events, &table)).encode(&mut w);
+        Compressed::new(body).encode(&mut w);
+        w.raw(&rest.into_body());
+        Block(Arc::new(Parts { own: w.into_body().into(), nested }))
+    }
+}
+
+fn encode_events(mut events: Vec<Span>, table: &[ReplicaId]) -> Vec<u8> {
+    events.lean_sort();
+    events.dedup_by(|next, last| {
+        let touches = next.replica == last.replica && next.after <= last.to;
+        last.to = if touches { last.to.max(next.to) } else { last.to };
+        touches
+    });
+    let (mut w, mut steps) = (Writer::new(), Vec::new());
+    for replica in table {
+        let own = &events[events.partition_point(|span| span.replica < *replica)..];
+        let mut end = 0;
+        steps.clear();
+        for span in own.iter().take_while(|span| span.replica == *replica) {
+            steps.push((span.after - end, span.len()));
+            end = span.to;
+        }
+        w.u64(steps.chunk_by(PartialEq::eq).count() as u64);
+        for equal in steps.chunk_by(PartialEq::eq) {
+            let (gap, len) = equal[0];
+            [gap, len - 1, equal.len() as u64 - 1].into_iter().for_each(|n| w.u64(n));
+        }
+    }
+    w.into_body()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed(events: &[Span], content: usize, one_byte_each: bool) -> Vec<Span> {
+        let mut out = BlockWriter::new();
+        for span in events {
+            out.body.replica(span.replica);
+            out.note(*span);
+        }
+        out.body.raw(&vec![0; content]);
+        let mut found = Vec::new();
+        out.finish().for_each_span(one_byte_each, &mut |span| found.push(span));
+        found
+    }
+
+    #[test]
+    fn a_block_lists_its_events_as_joined_runs() {
+        let [a, b] = [1, 2].map(ReplicaId::from_u128);
+        let span = |replica, after, to| Span { replica, after, to };
+        let events = [span(b, 4, 5), span(a, 2, 3), span(b, 2, 3), span(a, 0, 2), span(b, 6, 7)];
+        assert_eq!(listed(&events, 9, true), [span(b, 2, 3), span(b, 4, 5), span(b, 6, 7), span(a, 0, 3)]);
+    }
+
+    #[test]
+    fn a_block_cannot_claim_more_values_than_it_has_bytes() {
+        let huge = [Span { replica: ReplicaId::from_u128(1), after: 0, to: 1 << 60 }];
+        assert_eq!((listed(&huge, 9, true), listed(&huge, 9, false)), (vec![], huge.to_vec()));
+    }
+}

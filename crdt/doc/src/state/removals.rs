@@ -1,0 +1,84 @@
+//! [`Removals`]: the removal log of a document, which is decoded from an indexed file when it is first needed.
+
+use std::sync::{Arc, OnceLock};
+
+use crdt_core::ReplicaId;
+use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crdt_core::context::DotRanges;
+use crdt_core::dots::RemovalLog;
+
+use super::blocks::File;
+use crate::compress::Compressed;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Removals {
+    log: OnceLock<RemovalLog>,
+    /// The encoding in the file, until the log changes.
+    stored: Option<Arc<(Compressed, Arc<File>)>>,
+}
+
+impl From<RemovalLog> for Removals {
+    fn from(log: RemovalLog) -> Self {
+        Removals { log: log.into(), stored: None }
+    }
+}
+
+impl Removals {
+    /// Takes what [`save`](Self::save) returned.
+    pub(crate) fn load(stored: Compressed, file: &Arc<File>) -> Self {
+        let stored = (!stored.is_empty()).then(|| Arc::new((stored, Arc::clone(file))));
+        Removals { log: OnceLock::new(), stored }
+    }
+
+    /// Encodes the log for a file whose version has these replicas.
+    pub(crate) fn save(&self, replicas: &[ReplicaId]) -> Compressed {
+        match self.stored.as_deref() {
+            Some((stored, file)) if file.version().len() == replicas.len() => stored.clone(),
+            _ if self.is_empty() => Compressed::default(),
+            _ => {
+                let mut w = Writer::with_table(replicas.iter().copied()).in_compact();
+                self.get().encode(&mut w);
+                Compressed::new(w.into_body())
+            }
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.log.get().map_or(self.stored.is_none(), RemovalLog::is_empty)
+    }
+
+    #[inline]
+    pub(crate) fn get(&self) -> &RemovalLog {
+        let decode = |(stored, file): &(Compressed, Arc<File>)| file.or_empty(decode(stored, file));
+        self.log.get_or_init(|| self.stored.as_deref().map(decode).unwrap_or_default())
+    }
+
+    pub(crate) fn get_mut(&mut self) -> &mut RemovalLog {
+        self.get();
+        self.stored = None;
+        self.log.get_mut().unwrap_or_else(|| unreachable!("the log has just been decoded"))
+    }
+
+    /// The entries of these events. The log is not decoded for events that are later than its file.
+    pub(crate) fn part(&self, wanted: &DotRanges) -> RemovalLog {
+        match self.stored.as_deref() {
+            Some((_, file)) if !wanted.iter_ranges().any(|span| file.has_some_of(span)) => {
+                RemovalLog::default()
+            }
+            _ => self.get().part(wanted),
+        }
+    }
+}
+
+fn decode(stored: &Compressed, file: &File) -> Result<RemovalLog, DecodeError> {
+    let (bytes, replicas): (_, Vec<_>) =
+        (stored.unpack()?, file.version().iter().map(|(id, _)| id).collect());
+    let mut r = Reader::new(&bytes, &replicas).in_compact();
+    let log = RemovalLog::decode(&mut r)?;
+    let is_remembered = |by| file.version().contains(by) && !file.horizon().contains(by);
+    if !log.removed().within(file.version()) || !log.iter().all(|(by, _)| is_remembered(by)) {
+        return Err(r.invalid("a removal refers to an unknown event"));
+    }
+    r.end().map(|()| log)
+}

@@ -1,0 +1,158 @@
+//! Large documents are saved in blocks and decoded lazily. The unindexed format, which is decoded at once, is the model.
+
+use crdt::codec::seal;
+use crdt::doc::{Expand, Rule, Tx};
+use crdt::{ApplyError, Doc, Replicated};
+
+use crate::support::{Dice, doc, id, pull, whole};
+
+const FORMAT: usize = 4;
+
+/// One of the edits that a board of cards gets.
+fn edit(tx: &mut Tx<'_>, dice: &mut Dice) {
+    let (kind, n) = (dice.below(16), dice.below(1_000));
+    let (cards, numbers) = (tx.list("cards").len().max(1), tx.list("numbers").len().max(1));
+    match kind {
+        0 | 1 => {
+            let mut card = tx.list("cards").into_push_map();
+            card.put("title", format!("card {n}"));
+            card.text("text").insert(0, &"wörd ".repeat(1 + n % 9));
+            card.set("tags").insert(n as i64 % 3);
+        }
+        2..=6 => {
+            let mut list = tx.list("cards");
+            let Some(mut card) = list.map(n % cards) else { return };
+            match kind {
+                2 => card.put("title", n as i64),
+                3 => card.text("text").insert(n % 7, "é"),
+                4 => card.text("text").delete(n % 5..n % 5 + 2),
+                5 => card.list("scores").push_all((0..n as i64 % 20).map(|score| score as f64 / 4.0)),
+                _ => card.text("text").mark(0..3, "bold", true, Expand::After),
+            }
+        }
+        7 => _ = tx.list("cards").move_to(n % cards, n / 7 % cards),
+        8 => _ = tx.list("cards").delete(n % (3 * cards)),
+        9 => {
+            tx.list("numbers").insert_all(n % numbers, (0..n as i64 % 30).map(|step| step * (i64::MAX / 30)))
+        }
+        10 => tx.list("numbers").push(n as i64),
+        11 => _ = tx.list("numbers").put(n % numbers, "changed"),
+        12 => _ = tx.list("numbers").remove(n % numbers),
+        13 => tx.map("index").delete(&format!("key {}", n % 50)),
+        _ => tx.map("index").map(&format!("key {}", n % 50)).counter("hits").add(1),
+    }
+}
+
+fn board(edits: u64) -> Doc {
+    let (mut board, mut dice) = (doc(1), Dice(1));
+    (0..edits).for_each(|now| board.transact(now, |tx| edit(tx, &mut dice)));
+    board
+}
+
+#[test]
+fn a_lazily_loaded_document_behaves_like_one_that_was_decoded_at_once() {
+    for seed in 0..4 {
+        let mut dice = Dice(seed);
+        let (mut lazy, mut model) = (board(300), board(300));
+        let mut peer = model.fork(id(2));
+        for round in 0..12 {
+            let (saved, unindexed) = (lazy.save(), model.save_compatible());
+            let encoded_anew = Doc::load(&unindexed, id(9)).unwrap().save();
+            assert!(saved[FORMAT] == 10 && saved == encoded_anew, "seed {seed}, round {round}");
+            // Every other round goes on with the blocks that saving has left behind.
+            if round % 2 == 0 {
+                [lazy, model] = [saved, unindexed].map(|file| Doc::load(&file, id(10 + round)).unwrap());
+            }
+            for now in 0..1 + dice.below(8) as u64 {
+                let same = dice.below(1 << 30) as u64;
+                for doc in [&mut lazy, &mut model] {
+                    doc.transact(now, |tx| edit(tx, &mut Dice(same)));
+                }
+                peer.transact(now, |tx| edit(tx, &mut dice));
+            }
+            for doc in [&mut lazy, &mut model] {
+                pull(doc, &peer);
+            }
+            assert_eq!(lazy.delta_since(peer.version()), model.delta_since(peer.version()));
+            pull(&mut peer, &lazy);
+            if round == 7 {
+                for doc in [&mut lazy, &mut model] {
+                    doc.forget(peer.version());
+                }
+            }
+            assert_eq!(lazy.get("/cards/3"), model.get("/cards/3"));
+        }
+        assert_eq!((lazy.rich_value(), lazy.conflicts()), (model.rich_value(), model.conflicts()));
+        assert_eq!((lazy.save_compatible(), whole(&lazy)), (model.save_compatible(), whole(&model)));
+    }
+}
+
+#[test]
+fn elements_that_are_inserted_together_merge_like_any_others() {
+    let mut alice = doc(1);
+    alice.transact(0, |tx| tx.list("numbers").push_all(0..2_500));
+    let mut bob = alice.fork(id(2));
+    alice.transact(1, |tx| tx.list("numbers").move_to(1_024, 0));
+    bob.transact(1, |tx| tx.list("numbers").put(1_024, "moved"));
+    bob.transact(2, |tx| tx.list("numbers").insert_all(2, ["a", "b"]));
+    pull(&mut alice, &bob);
+
+    // A transfer in steps shows no element without its value.
+    let mut reader = doc(3);
+    while reader.version() != alice.version() {
+        reader.apply(&alice.delta_between(reader.version(), &alice.step(reader.version(), 700))).unwrap();
+        assert!(!reader.to_string().contains("null"));
+    }
+    assert!(reader.to_string().starts_with(r#"{"numbers":["moved",0,1,"a","b",2,3,"#));
+    assert_eq!(reader.get("/numbers/2501"), Some(2_499.into()));
+}
+
+#[test]
+fn an_edit_of_a_removed_element_of_a_run_is_reported() {
+    for (index, as_text) in [(0, false), (1, false), (3, false), (0, true), (2, true)] {
+        let mut alice = doc(1);
+        alice.transact(0, |tx| tx.list("words").push_all(["a", "b", "c", "d", "e"]));
+        let (mut bob, mut carol) = (alice.fork(id(2)), alice.fork(id(3)));
+        alice.transact(1, |tx| tx.list("words").remove(index));
+        bob.transact(1, |tx| match as_text {
+            true => tx.list("words").text(index).unwrap().insert(1, "!"),
+            false => (0..3).for_each(|n| _ = tx.list("words").put(index, n)),
+        });
+        carol.transact(1, |tx| tx.list("words").remove(4));
+        pull(&mut alice, &bob);
+        pull(&mut alice, &carol);
+        let reported =
+            alice.conflicts().into_iter().find(|conflict| conflict.rule == Rule::RemovalWins).unwrap();
+        assert_eq!(reported.losers[0].author, id(2), "element {index}");
+        assert!(as_text || reported.winner.author == id(1), "element {index}");
+    }
+}
+
+#[test]
+fn any_damage_fails_the_checksum_at_once() {
+    let saved = board(300).save();
+    for at in (FORMAT + 1..saved.len()).step_by(97) {
+        let mut damaged = saved.clone();
+        damaged[at] ^= 1;
+        assert!(Doc::load(&damaged, id(2)).unwrap_err().to_string().contains("checksum"));
+    }
+}
+
+#[test]
+fn a_forged_block_is_refused_or_harmless() {
+    let saved = board(130).save();
+    let content = &saved[FORMAT + 1..saved.len() - 4];
+    assert_eq!(Doc::load_untrusted(&saved, id(2)).unwrap().save(), saved);
+    let (mut dice, mut found_late) = (Dice(2), 0);
+    for _ in 0..300 {
+        let mut forged = content.to_vec();
+        forged[dice.below(content.len())] ^= 1 << dice.below(8);
+        let forged = seal(b"CRDT", saved[FORMAT], &forged);
+        let Ok(mut loaded) = Doc::load(&forged, id(2)) else { continue };
+        let checked = Doc::load_untrusted(&forged, id(2));
+        found_late += usize::from(matches!(checked, Err(ApplyError::Invalid(_))));
+        (0..5).for_each(|now| loaded.transact(now, |tx| edit(tx, &mut dice)));
+        _ = (loaded.value(), doc(3).apply(&whole(&loaded)), loaded.save());
+    }
+    assert!(found_late > 20, "{found_late}");
+}
