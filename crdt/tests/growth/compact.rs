@@ -29,11 +29,11 @@ fn assert_compact(add: impl Fn(&mut Tx<'_>, i64), pointer: &str, max_edited: i64
     assert!(edited <= max_edited && loaded <= max_loaded);
 }
 
-// The bounds for lists include their order, which the tiny blocks of test builds make larger.
+// The blocks of test builds have only a few entries, so their own size is more than half of these bounds.
 
 #[test]
 fn a_list_of_numbers_is_compact() {
-    assert_compact(|tx, n| tx.list("numbers").push(n), "/numbers", 64, 230);
+    assert_compact(|tx, n| tx.list("numbers").push(n), "/numbers", 100, 64);
 }
 
 #[test]
@@ -41,8 +41,8 @@ fn a_map_of_numbers_is_compact() {
     assert_compact(
         |tx, n| tx.map("index").put(&format!("key-{:08}", n * 7919 % ENTRIES), n),
         "/index",
-        100,
-        64,
+        140,
+        72,
     );
 }
 
@@ -56,5 +56,5 @@ fn a_list_of_records_is_compact() {
         card.set("tags").insert("red");
         card.set("tags").insert("urgent");
     };
-    assert_compact(add, "/cards", 400, 400);
+    assert_compact(add, "/cards", 450, 540);
 }

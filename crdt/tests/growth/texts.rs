@@ -129,8 +129,9 @@ fn a_short_text_takes_a_few_hundred_bytes() {
         receiver
     });
     let (_copy, loaded) = measure(|| reloaded(&doc));
-    for (how, cost) in [("typed", typed), ("received", received), ("loaded", loaded)] {
+    // The loaded texts share blocks, which hold only three texts in test builds.
+    for (how, cost, limit) in [("typed", typed, 500), ("received", received, 500), ("loaded", loaded, 800)] {
         let each = cost.retained / TEXTS as i64;
-        assert!(each < 500, "{how}: {each} bytes for each text");
+        assert!(each < limit, "{how}: {each} bytes for each text");
     }
 }

@@ -36,6 +36,35 @@ fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
 }
 
+/// These files have the tiny blocks of test builds, so that they are short and still have every kind of part.
+#[test]
+fn documents_in_blocks() {
+    let mut doc = Doc::new(id(1));
+    doc.transact(1_000, |tx| {
+        tx.list("numbers").push_all(-20..20);
+        tx.list("words").push_all(["a", "b", "c", "d"]);
+        tx.text("long").insert(0, &"a long text, ".repeat(9));
+        for n in 0..12 {
+            let mut card = tx.list("cards").into_push_map();
+            card.put("n", n);
+            card.text("title").insert(0, "grüße");
+        }
+    });
+    doc.set_author(id(2));
+    doc.transact(2_000, |tx| {
+        tx.list("numbers").move_to(3, 30);
+        tx.list("cards").delete(5);
+        tx.text("long").replace(2..6, "short");
+        tx.text("long").mark(0..7, "bold", true, Expand::After);
+    });
+    for (name, saved) in [("doc-10.bin", doc.save()), ("doc-10-shallow.bin", doc.save_shallow())] {
+        let file = if cfg!(debug_assertions) { frozen(name, &saved) } else { old(name) };
+        for loaded in [Doc::load(&file, id(9)), Doc::load_untrusted(&file, id(9))] {
+            assert_eq!((file[4], loaded.unwrap().rich_value()), (10, doc.rich_value()));
+        }
+    }
+}
+
 /// What a client of Yjs wrote and deleted.
 #[test]
 fn document_of_yjs() {

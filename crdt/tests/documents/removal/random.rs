@@ -201,7 +201,9 @@ fn edit_whole_records(Replica { doc, undo, .. }: &mut Replica, now: u64, choices
 
 /// Whether a value would show the same as a set, or is no list of plain values.
 fn is_sorted(value: &Value) -> bool {
-    let members = value.as_list().unwrap_or_default().iter().filter_map(Value::as_scalar);
+    let members = value.as_list().unwrap_or_default().iter();
+    let members =
+        members.filter_map(|member| if let Value::Scalar(plain) = member { Some(plain) } else { None });
     members.is_sorted_by(|a, b| a < b)
 }
 

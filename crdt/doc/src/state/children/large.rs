@@ -18,7 +18,7 @@ use crate::state::container::Container;
 use crate::state::path::Key;
 
 /// On average, a block has this many maps, lists and trees, or this many other entries.
-const NESTING_IN_BLOCK: u64 = small(64, 4) as u64;
+const NESTING_IN_BLOCK: u64 = small(32, 4) as u64;
 const OTHERS_IN_BLOCK: u64 = small(512, 8) as u64;
 /// A block in memory with fewer entries is not ended at a boundary. This bounds the number of blocks.
 const MIN_IN_BLOCK: usize = small(8, 2);

@@ -30,7 +30,7 @@ use crate::text::representation::Representation;
 use crate::text::{Text, small};
 
 /// The most bytes of a text that shares its block with others.
-const MAX_SHARING: usize = small(2048, 24);
+const MAX_SHARING: usize = small(2048, 48);
 /// The most bytes of an appended text, other than the order of a list.
 const MAX_APPENDED: usize = 2048;
 
@@ -238,5 +238,6 @@ fn decode_turns(
         }
         turns.push(Span { replica, after, to: *end });
     }
+    turns.shrink_to_fit();
     Ok(turns)
 }
