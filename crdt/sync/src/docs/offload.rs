@@ -13,6 +13,7 @@ use std::sync::Arc;
 use crdt_core::{ApplyError, Delta, ReplicaId, Span, VersionVector};
 
 use crate::docs::Docs;
+use crate::docs::pending::Buffered;
 use crate::docs::slot::{ApplyResult, LocalDelta, Resident, Waiting};
 use crate::io::Outputs;
 use crate::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_TRANSFER, Output};
@@ -87,7 +88,9 @@ impl<D: Document> Offload<D> {
         }
         let waiting = docs.get_mut(&doc)?.take_back(ticket, resident)?;
         let unapplied = ApplyError::Refused("the document was given back before the delta was applied");
-        let task = task.map(|task| (task.from, task.delta, task.done.unwrap_or(Err(unapplied))));
+        let task = task.map(|SlowDelta { from, delta, events, done, .. }| {
+            (Buffered { from, delta, failed_at: Some(events) }, done.unwrap_or(Err(unapplied)))
+        });
         Some(Returned { doc, waiting, edits, stored, task, is_lost: refused.is_some() })
     }
 
@@ -128,6 +131,8 @@ pub struct Offloaded<D> {
 pub(crate) struct SlowDelta {
     from: LinkId,
     delta: Delta,
+    /// How many events the document had when it was offloaded.
+    events: u64,
     latest: u64,
     /// Whether the delta is to be [verified](crdt_core::Replicated::verify) first.
     verify: bool,
@@ -135,8 +140,8 @@ pub(crate) struct SlowDelta {
 }
 
 impl SlowDelta {
-    pub(crate) fn new(from: LinkId, delta: Delta, latest: u64, verify: bool) -> Self {
-        SlowDelta { from, delta, latest, verify, done: None }
+    pub(crate) fn new(from: LinkId, delta: Delta, events: u64, latest: u64, verify: bool) -> Self {
+        SlowDelta { from, delta, events, latest, verify, done: None }
     }
 }
 
@@ -147,8 +152,8 @@ pub(crate) struct Returned {
     pub(crate) edits: Vec<LocalDelta>,
     /// New events that the store has already.
     pub(crate) stored: Vec<LocalDelta>,
-    /// The slow delta, with its link and the result of applying it.
-    pub(crate) task: Option<(LinkId, Delta, Result<ApplyResult, ApplyError>)>,
+    /// The slow delta as it would wait for its dependencies, and the result of applying it.
+    pub(crate) task: Option<(Buffered, Result<ApplyResult, ApplyError>)>,
     /// Whether it still contains a refused edit, because the rollback failed.
     pub(crate) is_lost: bool,
 }

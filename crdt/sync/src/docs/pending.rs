@@ -16,10 +16,26 @@ const OVERHEAD: usize = 1 << 10;
 /// deltas that wait for those will certainly be used.
 const MAX_TOTAL_BYTES: usize = 64 << 20;
 
-/// The waiting deltas of one document, with the links that delivered them.
+/// A waiting delta, with the link that delivered it.
+#[derive(Clone, Debug)]
+pub(crate) struct Buffered {
+    pub(crate) from: LinkId,
+    pub(crate) delta: Delta,
+    /// How many events the document had when an offloaded attempt found dependencies missing. Until it has
+    /// more, another attempt would only keep the document from the deltas that bring them.
+    pub(crate) failed_at: Option<u64>,
+}
+
+impl Buffered {
+    pub(crate) fn new(from: LinkId, delta: Delta) -> Self {
+        Buffered { from, delta, failed_at: None }
+    }
+}
+
+/// The waiting deltas of one document.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pending {
-    deltas: Vec<(LinkId, Delta)>,
+    deltas: Vec<Buffered>,
     bytes: usize,
 }
 
@@ -29,13 +45,13 @@ impl Pending {
     }
 
     pub(super) fn has_any_from(&self, link: LinkId) -> bool {
-        self.deltas.iter().any(|(from, _)| *from == link)
+        self.deltas.iter().any(|it| it.from == link)
     }
 
     /// Whether a waiting delta contains the last of these events.
     pub(super) fn contains(&self, events: &Span) -> bool {
         let reaches = |span: &Span| span.replica == events.replica && span.to >= events.to;
-        self.deltas.iter().any(|(_, delta)| delta.spans.iter().any(reaches))
+        self.deltas.iter().any(|it| it.delta.spans.iter().any(reaches))
     }
 }
 
@@ -55,11 +71,10 @@ impl PendingBudget {
     pub(crate) fn push(
         &mut self,
         pending: &mut Pending,
-        from: LinkId,
-        delta: Delta,
+        buffered: Buffered,
         in_transit: bool,
     ) -> Option<Delta> {
-        let size = delta.size() + OVERHEAD;
+        let size = buffered.delta.size() + OVERHEAD;
         let fits = if in_transit {
             // One atomic transfer may exceed the budget by itself.
             self.bytes + if size > MAX_TRANSFER { 0 } else { size } <= MAX_TOTAL_BYTES
@@ -67,26 +82,26 @@ impl PendingBudget {
             pending.bytes + size <= MAX_BYTES && self.bytes + size <= MAX_TOTAL_BYTES / 2
         };
         if !fits || pending.deltas.len() >= MAX_DELTAS {
-            return Some(delta);
+            return Some(buffered.delta);
         }
         self.bytes += size;
         pending.bytes += size;
-        pending.deltas.push((from, delta));
+        pending.deltas.push(buffered);
         None
     }
 
     /// Takes the deltas out of a buffer.
-    pub(crate) fn drain(&mut self, pending: &mut Pending) -> Vec<(LinkId, Delta)> {
+    pub(crate) fn drain(&mut self, pending: &mut Pending) -> Vec<Buffered> {
         self.bytes -= std::mem::take(&mut pending.bytes);
         std::mem::take(&mut pending.deltas)
     }
 
     /// Buffers a delta for the few seconds in which its authors are checked, unless it was sent before.
     pub(crate) fn hold(&mut self, pending: &mut Pending, from: LinkId, delta: Delta) {
-        if !pending.deltas.iter().any(|(link, held)| *link == from && held.spans == delta.spans) {
+        if !pending.deltas.iter().any(|held| held.from == from && held.delta.spans == delta.spans) {
             // It may be a long upload, for which the limit of one document is too low.
             let has_room = self.bytes + delta.size() <= MAX_TOTAL_BYTES / 2;
-            self.push(pending, from, delta, has_room);
+            self.push(pending, Buffered::new(from, delta), has_room);
         }
     }
 
@@ -107,8 +122,8 @@ impl PendingBudget {
             }
             let slot = docs.get_mut(doc).filter(|slot| !slot.is_in_transit());
             let Some(pending) = slot.and_then(DocSlot::pending) else { continue };
-            pending.deltas.retain(|(from, _)| *from != link);
-            let left = pending.deltas.iter().map(|(_, delta)| delta.size() + OVERHEAD).sum();
+            pending.deltas.retain(|it| it.from != link);
+            let left = pending.deltas.iter().map(|it| it.delta.size() + OVERHEAD).sum();
             self.bytes -= std::mem::replace(&mut pending.bytes, left) - left;
             docs.drop_if_unused(doc);
             any_removed |= !docs.is_here(doc);

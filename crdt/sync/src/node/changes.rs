@@ -12,6 +12,7 @@ use crdt_core::{Applied, ApplyError, Delta, Hlc, ReplicaId, Span};
 
 use crate::docs::DocSlot;
 use crate::docs::offload::{Offloaded, Returned, SlowDelta};
+use crate::docs::pending::Buffered;
 use crate::docs::slot::ApplyResult;
 use crate::link::{Capabilities, Fault};
 use crate::node::Node;
@@ -160,9 +161,10 @@ impl<D: Document> Node<D> {
             self.plumtree.record_local_source(now, &novel, &mut self.links, self.config.role);
             self.spread_change(now, &doc, delta, novel, None);
         }
-        if let Some((from, delta, done)) = task {
-            let taken = done.map(|result| self.after_apply(now, &doc, &delta, result, Some(from)));
-            let end = self.handle_apply_result(now, from, &doc, delta, taken.map(drop));
+        if let Some((slow, done)) = task {
+            let from = slow.from;
+            let taken = done.map(|result| self.after_apply(now, &doc, &slow.delta, result, Some(from)));
+            let end = self.handle_apply_result(now, &doc, slow, taken.map(drop));
             self.finish_deferred(now, from, &doc, end);
         }
         self.resume_waiting(now, &doc, waiting);
@@ -215,7 +217,7 @@ impl<D: Document> Node<D> {
         let weight = self.doc(doc).map_or(0, |doc| doc.weight(&delta));
         if weight > delta.body.len().max(FREE_WEIGHT) {
             let error = DecodeError::Limit { at: 0, what: "decompressed bytes for a delta of this size" };
-            return self.handle_apply_result(now, id, doc, delta, Err(error.into()));
+            return self.handle_apply_result(now, doc, Buffered::new(id, delta), Err(error.into()));
         }
         if !self.admit_atomic(id, doc, &delta) {
             return Ok(());
@@ -223,7 +225,7 @@ impl<D: Document> Node<D> {
         let Some(delta) = self.check_authors(now, id, doc, delta)? else { return Ok(()) };
         let Some(delta) = self.try_offload(now, id, doc, delta) else { return Ok(()) };
         let result = self.apply_delta(now, doc, &delta, Some(id));
-        self.handle_apply_result(now, id, doc, delta, result.map(drop))
+        self.handle_apply_result(now, doc, Buffered::new(id, delta), result.map(drop))
     }
 
     /// Whether atomic delivery allows a delta from a link to be applied now.
@@ -250,7 +252,8 @@ impl<D: Document> Node<D> {
         }
         let Some(offloaded) = self.lend(id) else { return Some(delta) };
         let latest = self.clock_skew.latest(now, self.config.max_drift);
-        let task = SlowDelta::new(from, delta, latest, self.verifies(Some(from)));
+        let events = self.docs.version(id).total();
+        let task = SlowDelta::new(from, delta, events, latest, self.verifies(Some(from)));
         self.offload.push(offloaded, task, &mut self.outputs);
         None
     }
@@ -382,22 +385,22 @@ impl<D: Document> Node<D> {
     fn handle_apply_result(
         &mut self,
         now: Millis,
-        id: LinkId,
         doc: &DocId,
-        delta: Delta,
+        tried: Buffered,
         result: Result<(), ApplyError>,
     ) -> Result<(), Fault> {
         let Err(error) = result else { return Ok(()) };
+        let (id, delta) = (tried.from, &tried.delta);
         match &error {
             ApplyError::Missing => {
                 // Events that depend on held-back ones are requested together with them.
                 if !delta.spans.iter().all(|span| self.clock_skew.holds_of(doc, span.replica)) {
-                    self.buffer_delta(id, doc, delta);
+                    self.buffer_delta(doc, tried);
                 }
                 return Ok(());
             }
             ApplyError::Early(stamps) => {
-                self.hold_back(now, id, doc, &delta, stamps);
+                self.hold_back(now, id, doc, delta, stamps);
                 return Ok(());
             }
             // The peer may be of a version with a later format or other limits. Nothing is wrong with the
@@ -408,7 +411,7 @@ impl<D: Document> Node<D> {
             // edits.
             ApplyError::Behind => {
                 if let Some(slot) = self.docs.get_mut(doc) {
-                    self.pending.keep_snapshot(slot, delta);
+                    self.pending.keep_snapshot(slot, tried.delta);
                 }
             }
             _ => {}
@@ -425,7 +428,8 @@ impl<D: Document> Node<D> {
     }
 
     /// Buffers a delta that cannot be applied yet. One that is dropped instead is requested again later.
-    fn buffer_delta(&mut self, id: LinkId, doc: &DocId, delta: Delta) {
+    fn buffer_delta(&mut self, doc: &DocId, buffered: Buffered) {
+        let id = buffered.from;
         let Some(slot) = self.docs.get_mut(doc) else { return };
         let (in_transit, atomic) = (slot.is_in_transit(), D::needs_atomic_delivery(slot.kind()));
         if !in_transit && !self.links.contains_key(&id) {
@@ -436,9 +440,9 @@ impl<D: Document> Node<D> {
             self.links.get_mut(&id).filter(|link| atomic && link.handshake.supports(Capabilities::ATOMIC));
         // With atomic delivery no dependency is on its way, and later deltas must not overtake this one.
         let dropped = if in_transit || atomic_link.is_none() {
-            self.pending.push(pending, id, delta, in_transit)
+            self.pending.push(pending, buffered, in_transit)
         } else {
-            Some(delta)
+            Some(buffered.delta)
         };
         if let Some(delta) = dropped
             && let Some(link) = atomic_link
@@ -480,9 +484,18 @@ impl<D: Document> Node<D> {
     }
 
     /// Retries buffered deltas. Their links may have closed, but their events are still valid.
-    pub(super) fn retry_deltas(&mut self, now: Millis, doc: &DocId, deltas: Vec<(LinkId, Delta)>) {
-        for (id, delta) in deltas {
-            let result = self.apply_or_buffer(now, id, doc, delta);
+    ///
+    /// A slow delta is offloaded only once for each version of its document. Otherwise two that lack their
+    /// dependencies would take turns with the document for ever, and nothing else would get it.
+    pub(super) fn retry_deltas(&mut self, now: Millis, doc: &DocId, deltas: Vec<Buffered>) {
+        for buffered in deltas {
+            let id = buffered.from;
+            let result = if buffered.failed_at.is_some_and(|events| events == self.docs.version(doc).total())
+            {
+                self.handle_apply_result(now, doc, buffered, Err(ApplyError::Missing))
+            } else {
+                self.apply_or_buffer(now, id, doc, buffered.delta)
+            };
             self.finish_deferred(now, id, doc, result);
         }
     }

@@ -1,13 +1,16 @@
 //! Tests of documents that are offloaded to other threads.
 
-use crdt_core::{ReplicaId, Replicated, VersionVector};
+use crdt_core::{Delta, ReplicaId, Replicated, VersionVector};
 use crdt_doc::Doc;
 
+use super::link_up;
 use crate::docs::offload::Offloaded;
 use crate::node::Node;
 use crate::{Config, DocId, Document, Input, Kind, LinkId, Output, Role};
 
 const LINK: LinkId = LinkId(1);
+/// The size from which a delta is slow, in tests that have both sizes.
+const SLOW: usize = 200;
 
 fn node(n: u128, aside_bytes: usize) -> Node<Doc> {
     let config = Config { aside_bytes, ..Config::new(ReplicaId::from_u128(n), "a node", Role::Daemon) };
@@ -58,6 +61,85 @@ fn what_takes_long_waits_for_its_turn_and_never_holds_up_others() {
     };
     assert_eq!([asides(), asides(), asides()], [2, 1, 0]);
     assert!(docs.iter().all(|doc| b.version(doc) == a.version(doc)));
+}
+
+/// Deltas of one author, each of which depends on the one before. `true` stands for one of at least [`SLOW`] bytes.
+fn chain(doc: &DocId, sizes: &[bool]) -> Vec<Delta> {
+    let mut author = node(9, usize::MAX);
+    let write = |(n, is_slow): (usize, &bool)| {
+        let numbers = (1..=if *is_slow { SLOW } else { 1 }).map(|it| (it * it * (n + 7)).to_string());
+        let value = String::from_iter(numbers);
+        let delta = author.edit(0, doc, Kind::DOC, |doc| {
+            let before = doc.version().clone();
+            doc.transact(0, |tx| tx.put(format!("key {n}").as_str(), value.as_str()));
+            doc.delta_since(&before)
+        });
+        let delta = delta.unwrap();
+        assert_eq!(delta.body.len() >= SLOW, *is_slow);
+        delta
+    };
+    sizes.iter().enumerate().map(write).collect()
+}
+
+/// Applies slow deltas until the node has no more, and returns how many attempts that took.
+fn work_off(node: &mut Node<Doc>) -> usize {
+    let mut attempts = 0;
+    while let Some(mut offloaded) = node.next_aside() {
+        attempts += 1;
+        assert!(attempts < 100, "the document is offloaded again and again");
+        offloaded.work();
+        node.give_back(0, offloaded);
+    }
+    attempts
+}
+
+/// Regression test: each of two such deltas had the other one retried when it came back, so the document stayed
+/// offloaded for good, and the delta that they waited for was never applied.
+#[test]
+fn slow_deltas_that_lack_their_dependencies_leave_the_document_available() {
+    let doc: DocId = "a".parse().unwrap();
+    let deltas = chain(&doc, &[false, true, true]);
+    let mut node = node(1, SLOW);
+    link_up(&mut node, LINK);
+    node.open(&doc, Kind::DOC).unwrap();
+    for delta in &deltas[1..] {
+        node.handle_delta(0, LINK, &doc, Kind::DOC, delta.clone()).unwrap();
+        assert_eq!(work_off(&mut node), 1);
+    }
+    // Work that adds no events, such as a read, is no reason for another attempt.
+    let lent = node.lend(&doc).unwrap();
+    node.give_back(0, lent);
+    assert_eq!(work_off(&mut node), 0);
+
+    node.handle_delta(0, LINK, &doc, Kind::DOC, deltas[0].clone()).unwrap();
+    work_off(&mut node);
+    assert!(deltas.iter().all(|delta| delta.is_known_to(node.docs.version(&doc))));
+    assert_eq!(node.pending.bytes(), 0);
+}
+
+/// Four deltas of any sizes arrive in any order, each while the document is in the node or offloaded.
+#[test]
+fn slow_deltas_are_applied_in_whatever_order_they_arrive() {
+    let doc: DocId = "a".parse().unwrap();
+    let bits = |bits: u8| [0, 1, 2, 3].map(|at| bits >> at & 1 == 1);
+    let orders = (0..256_usize).map(|n| [0, 2, 4, 6].map(|at| n >> at & 3));
+    let orders = Vec::from_iter(orders.filter(|order| (0..4).all(|n| order.contains(&n))));
+    for sizes in (0..16).map(bits) {
+        let deltas = chain(&doc, &sizes);
+        for (order, pauses) in orders.iter().flat_map(|order| (8..16).map(move |n| (order, bits(n)))) {
+            let mut node = node(1, SLOW);
+            link_up(&mut node, LINK);
+            node.open(&doc, Kind::DOC).unwrap();
+            for (n, pauses_after) in order.iter().zip(pauses) {
+                node.handle_delta(0, LINK, &doc, Kind::DOC, deltas[*n].clone()).unwrap();
+                if pauses_after {
+                    work_off(&mut node);
+                }
+            }
+            let has_all = deltas.iter().all(|delta| delta.is_known_to(node.docs.version(&doc)));
+            assert!(has_all && node.pending.bytes() == 0, "{sizes:?}, {order:?}, {pauses:?}");
+        }
+    }
 }
 
 /// All deltas are applied elsewhere and return at random times; meanwhile both sides write, and the disk
