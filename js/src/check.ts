@@ -1,5 +1,6 @@
 // Checks the types of arguments before they reach WebAssembly, which would convert a wrong one silently.
 
+import { pack, setEntry } from './packed.js'
 import type { Scalar, Shape, Value } from './types.js'
 
 export const MAX_INDEX = 0x7fff_ffff
@@ -101,28 +102,46 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-/** Returns a copy of the value, so that no getter or proxy runs while WebAssembly reads it. */
+/** Returns a copy of the value, so that no getter or proxy runs while it is packed. */
 export function checkValue(value: unknown, name: string, depth = 0): Value {
   if (isScalar(value)) return checkScalar(value, name)
   if (depth > MAX_DEPTH) throw new RangeError(`the value contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
   if (Array.isArray(value)) {
-    return Array.from(value, (element, index) => checkValue(element, `${name}[${String(index)}]`, depth + 1))
+    return Array.from(value, (element, index) => (isAlwaysValid(element) ? element : checkValue(element, `${name}[${String(index)}]`, depth + 1)))
   }
   if (!isPlainObject(value)) throw wrongType(name, 'JSON, a bigint or a Uint8Array', value)
-  const entries = Object.entries(value).filter(([, field]) => field !== undefined)
-  return Object.fromEntries(entries.map(([key, field]) => [key, checkValue(field, `${name}.${key}`, depth + 1)]))
+  const copy = {}
+  for (const [key, field] of Object.entries(value)) {
+    if (field !== undefined) setEntry(copy, key, isAlwaysValid(field) ? field : checkValue(field, `${name}.${key}`, depth + 1))
+  }
+  return copy
 }
 
-export function checkObject(value: unknown, name: string): Record<string, Value> {
+/** Such a value needs no name for an error. */
+function isAlwaysValid(value: unknown): value is string | number | boolean {
+  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
+}
+
+export function packValue(value: unknown, name: string): Uint8Array {
+  return pack(checkValue(value, name))
+}
+
+export function packObject(value: unknown, name: string): Uint8Array {
+  return pack(checkObject(value, name))
+}
+
+function checkObject(value: unknown, name: string): Record<string, Value> {
   if (!isPlainObject(value)) throw wrongType(name, 'a plain object', value)
   return checkValue(value, name) as Record<string, Value>
 }
 
-/** Returns the rules of a shape, each as its name, its pattern and perhaps a field. */
-export function checkShape(shape: Shape | undefined): string[][] {
-  if (shape === undefined) return []
+const NO_RULES = pack([])
+
+/** Packs the rules of a shape, each as its name, its pattern and perhaps a field. */
+export function packShape(shape: Shape | undefined): Uint8Array {
+  if (shape === undefined) return NO_RULES
   if (!isPlainObject(shape)) throw new TypeError('the argument after a value must be its shape; to write several values, make a call for each')
-  return Object.entries(checkObject(shape, 'shape')).flatMap(([rule, patterns]) => {
+  const rules = Object.entries(checkObject(shape, 'shape')).flatMap(([rule, patterns]) => {
     const name = `shape.${rule}`
     if (rule === 'key' || rule === 'tag') {
       return Object.entries(checkObject(patterns, name)).map(([pattern, field]) => [rule, pattern, checkString(field, name)])
@@ -130,4 +149,5 @@ export function checkShape(shape: Shape | undefined): string[][] {
     if (!Array.isArray(patterns)) throw wrongType(name, 'an array of patterns', patterns)
     return patterns.map((pattern) => [rule, checkString(pattern, `a pattern of ${name}`)])
   })
+  return pack(rules)
 }

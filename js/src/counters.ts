@@ -1,6 +1,6 @@
 // The counters that stand alone, outside a document. Their bytes are those of Rust's `Replica` and `Change`.
 
-import { checkBytes, checkFunction, checkInteger, checkObject, checkString, wrongType } from './check.js'
+import { checkBytes, checkFunction, checkInteger, packObject, checkString, wrongType } from './check.js'
 import { CounterKind, RawCounter } from './generated/bindings.js'
 import { Listeners } from './listeners.js'
 import { authorOf } from './replica-id.js'
@@ -79,7 +79,7 @@ export abstract class ReplicatedCounter {
 
   /** What a replica at this version lacks; by default, everything. */
   deltaSince(version: Version = {}): Uint8Array {
-    return this.raw.deltaSince(checkObject(version, 'version'))
+    return this.raw.deltaSince(packObject(version, 'version'))
   }
 
   /** Applies a delta or a snapshot of a counter of the same kind. It must come from a source that you trust. */

@@ -1,11 +1,12 @@
-import { checkBytes, checkObject, checkOptions, checkShape, checkString, wrongType } from './check.js'
+import { checkBytes, checkOptions, checkString, packObject, packShape, wrongType } from './check.js'
 import { Engine } from './engine.js'
 import { RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
+import { pack } from './packed.js'
 import { authorOf, newReplicaId } from './replica-id.js'
-import { rulesOf } from './schema/containers.js'
+import { packRules } from './schema/containers.js'
 import { checkSchema, Schema, type InitOf, type MapSchema } from './schema/schema.js'
-import type { Change, Conflict, Patch, Shape, Storable, Unsubscribe, Version } from './types.js'
+import type { Change, Conflict, Patch, Shape, Storable, Unsubscribe, Value, Version } from './types.js'
 
 export interface DocOptions {
   /** The replica id, a UUID. It is random by default. Two documents that write under one id corrupt each other. */
@@ -21,11 +22,11 @@ function originOf(options: TransactOptions): string {
   return checkString(checkOptions(options, ['origin']).origin ?? '', 'origin')
 }
 
-/** Checks initial content against its schema. Returns it with the rules of the shape that the schema stands for. */
-function withRules(content: unknown, schema: unknown): [unknown, string[][]] {
+/** Checks initial content against its schema. Packs it, and the rules of the shape that the schema stands for. */
+function withRules(content: unknown, schema: unknown): [Uint8Array, Uint8Array] {
   const { behaviour } = checkSchema(schema, 'schema', 'an object or record schema', ['map'])
   const checked = behaviour.check(content, 'content')
-  return [checked, rulesOf(behaviour, checked)]
+  return [pack(checked as Value), packRules(behaviour, checked)]
 }
 
 /** A JSON-like document whose values are CRDTs. It is its own outermost map. An edit outside `transact` is a transaction by itself. */
@@ -66,7 +67,7 @@ export class Doc extends MapHandle {
   initialize<Of extends MapSchema>(content: InitOf<Of>, schema: Of): boolean
   initialize<Data extends object>(content: Data & Storable<Data>, shape?: Shape): boolean
   initialize(content: unknown, types?: Shape | MapSchema): boolean {
-    const [value, rules] = types instanceof Schema ? withRules(content, types) : [checkObject(content, 'content'), checkShape(types)]
+    const [value, rules] = types instanceof Schema ? withRules(content, types) : [packObject(content, 'content'), packShape(types)]
     const hasAdded = this.engine.raw.initialize(value, rules)
     this.engine.updated('remote')
     return hasAdded
@@ -98,8 +99,8 @@ export class Doc extends MapHandle {
   }
 
   /** What a replica at this version lacks; by default, everything. */
-  deltaSince(version?: Version): Uint8Array {
-    return this.engine.raw.deltaSince(version === undefined ? undefined : checkObject(version, 'version'))
+  deltaSince(version: Version = {}): Uint8Array {
+    return this.engine.raw.deltaSince(packObject(version, 'version'))
   }
 
   /**
@@ -132,11 +133,11 @@ export class Doc extends MapHandle {
 
   /** A copy of the document as it was at a version. */
   at(version: Version): Doc {
-    return new Doc(this.engine.raw.at(checkObject(version, 'version'), newReplicaId()))
+    return new Doc(this.engine.raw.at(packObject(version, 'version'), newReplicaId()))
   }
 
   /** The patches that lead from one version to another, which may also be earlier or concurrent. */
   diff(from: Version, to: Version = this.version): Patch[] {
-    return this.engine.raw.diff(checkObject(from, 'from'), checkObject(to, 'to')) as Patch[]
+    return this.engine.raw.diff(packObject(from, 'from'), packObject(to, 'to')) as Patch[]
   }
 }

@@ -8,18 +8,46 @@ import type { Change, Unsubscribe } from './types.js'
 const NOT_ASYNC = 'a transaction must not be async'
 
 export class Engine {
-  readonly raw: RawDoc
+  readonly #raw: RawDoc
+  readonly #commits = new Set<(changes: readonly Change[]) => void>()
   readonly #changes = new Listeners<Change>()
   readonly #updates = new Listeners<'local' | 'remote'>()
   /** The calls of listeners that are due, in order. */
   readonly #due: (() => void)[] = []
   #afterTransaction: (() => void)[] = []
   #unreported = 0
+  #revision = 0
+  #isClosed = false
+  /** The saved document, while WebAssembly does not hold it. */
+  #unloaded: Uint8Array | undefined
   #isInTransaction = false
   #isNotifying = false
 
   constructor(raw: RawDoc) {
-    this.raw = raw
+    this.#raw = raw
+  }
+
+  /** The document. One that has been unloaded is loaded again. */
+  get raw(): RawDoc {
+    if (this.#unloaded !== undefined) {
+      this.#raw.reload(this.#unloaded)
+      this.#unloaded = undefined
+      this.#observe()
+    }
+    return this.#raw
+  }
+
+  get isUnloaded(): boolean {
+    return this.#unloaded !== undefined
+  }
+
+  /** It grows whenever the content may have changed. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  get isInTransaction(): boolean {
+    return this.#isInTransaction
   }
 
   /** Whether no transaction is open, and every change has reached all listeners. */
@@ -54,8 +82,9 @@ export class Engine {
 
   /** Must follow each call that may have changed `raw`. */
   updated(source: 'local' | 'remote'): void {
+    this.#revision++
     if (this.#isInTransaction) return
-    if (this.#changes.size > 0) this.#queueChanges()
+    if (this.#isObserved) this.#queueChanges()
     else if (this.#updates.size === 0) return
 
     // A listener may edit. All listeners hear of that after they have heard of the changes before it.
@@ -69,7 +98,9 @@ export class Engine {
   }
 
   #queueChanges(): void {
-    for (const change of this.raw.takeChanges() as Change[]) {
+    const changes = this.#raw.takeChanges() as Change[]
+    for (const update of this.#commits) update(changes)
+    for (const change of changes) {
       this.#unreported++
       this.#due.push(() => {
         this.#unreported--
@@ -89,11 +120,39 @@ export class Engine {
     const remove = this.#changes.add((change) => {
       if (hasStarted) listener(change)
     })
-    this.raw.observe(true)
+    this.#observe()
     return () => {
       remove()
-      this.raw.observe(this.#changes.size > 0)
+      this.#observe()
     }
+  }
+
+  /** Passes on the changes up to the present state, before any code of the app can edit or read it. `update` must not run such code. */
+  onCommit(update: (changes: readonly Change[]) => void): Unsubscribe {
+    this.#commits.add(update)
+    this.#observe()
+    return () => {
+      this.#commits.delete(update)
+      this.#observe()
+    }
+  }
+
+  get #isObserved(): boolean {
+    return this.#changes.size > 0 || this.#commits.size > 0
+  }
+
+  #observe(): void {
+    this.#raw.observe(this.#isObserved)
+  }
+
+  /** Gives the memory in WebAssembly back, which the garbage collector does not feel and may take long to free. */
+  close(): void {
+    this.#isClosed = true
+    this.unloadIfClosed()
+  }
+
+  unloadIfClosed(): void {
+    if (this.#isClosed) this.#unloaded ??= this.#raw.unload()
   }
 
   /** Calls the listener whenever the version may have advanced, even if nothing visible has changed. It costs no patches. */

@@ -3,6 +3,7 @@
 import { checkString, isPlainObject, wrongType } from './check.js'
 import { copyOf } from './equal.js'
 import type { TreeRow } from './handles/structure.js'
+import { setEntry } from './packed.js'
 import type { Patch, Value } from './types.js'
 
 function checkFit(fits: boolean, patch: Patch): asserts fits {
@@ -15,9 +16,13 @@ function checkFit(fits: boolean, patch: Patch): asserts fits {
  */
 export function applyPatch(content: Record<string, Value>, patch: Patch): void {
   if (!isPlainObject(content)) throw wrongType('content', 'a plain object', content)
-  const keys = checkString(patch.path, 'patch.path').split('/').slice(1)
+  const keys = keysOf(checkString(patch.path, 'patch.path'))
   checkFit(keys.length > 0, patch)
-  applyBelow(content, keys.map((key) => key.replaceAll('~1', '/').replaceAll('~0', '~')), patch)
+  applyBelow(content, keys, patch)
+}
+
+export function keysOf(pointer: string): string[] {
+  return pointer.split('/').slice(1).map((key) => key.replaceAll('~1', '/').replaceAll('~0', '~'))
 }
 
 /** Returns the new value, and whether a map keeps it. Nothing changes before the last check. */
@@ -33,8 +38,7 @@ function applyBelow(value: unknown, [key, ...rest]: string[], patch: Patch): [un
   checkFit(isPlainObject(map), patch)
   const hadKey = Object.hasOwn(map, key)
   const [child, isKept] = applyBelow(hadKey ? map[key] : undefined, rest, patch)
-  // An assignment would take the key `__proto__` for the prototype.
-  if (isKept) Object.defineProperty(map, key, { value: child, enumerable: true, writable: true, configurable: true })
+  if (isKept) setEntry(map, key, child)
   else Reflect.deleteProperty(map, key)
   return [map, isKept || (hadKey ? Object.keys(map).length > 0 : value !== undefined)]
 }

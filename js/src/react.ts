@@ -6,6 +6,7 @@ import { checkPresence, wrongType } from './check.js'
 import { isEqual } from './equal.js'
 import { Handle } from './handles/handle.js'
 import { open, SyncedDoc, type OpenOptions, type Status } from './open.js'
+import { Snapshot } from './snapshot/snapshot.js'
 import type { Presence, PresenceState, Unsubscribe } from './types.js'
 
 /** Both fields are undefined while the document is loading. */
@@ -52,6 +53,11 @@ function storeOf<Value>(
     // React subscribes after it has rendered, and must see a change in between.
     get: () => (isListening ? value : keep(read())),
   }
+}
+
+function contentStore<Content>(handle: Handle<Content>): Store<Content> {
+  const snapshot = new Snapshot<Content>(handle)
+  return { subscribe: (onChange) => snapshot.follow(onChange), get: () => snapshot.get() }
 }
 
 /** A store that keeps a document open for as long as it has a subscriber. */
@@ -103,14 +109,17 @@ export function useOpen(options: OpenOptions | undefined): Opened {
   return useSyncExternalStore(store.subscribe, store.get, () => LOADING)
 }
 
-/** The content of a container, or of a whole document. The component renders again only when that content changes. */
+/**
+ * The content of a container, or of a whole document. The component renders again only when that content changes, and the parts that
+ * have not changed are the same objects as before.
+ */
 export function useValue<Content>(handle: Handle<Content>): Content
 export function useValue<Content>(handle: Handle<Content> | undefined): Content | undefined
 export function useValue<Content>(handle: Handle<Content> | undefined): Content | undefined {
   if (handle !== undefined && !(handle instanceof Handle)) throw wrongType('handle', 'a Doc or a handle, such as doc.list(key)', handle)
   // Each call of `doc.list(key)` returns a new handle, so the dependencies are what the handle refers to.
   const store = useMemo<Store<Content | undefined>>(
-    () => (handle === undefined ? constant(undefined) : storeOf(handle.toJSON.bind(handle), handle.subscribe.bind(handle))),
+    () => (handle === undefined ? constant(undefined) : contentStore(handle)),
     [handle?.engine, handle?.location, handle?.constructor],
   )
   return useSyncExternalStore(store.subscribe, store.get, store.get)

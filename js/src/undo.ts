@@ -63,6 +63,7 @@ export class UndoManager {
   /** Stops tracking, and drops the steps. */
   destroy(): void {
     this.#engine.raw.destroyUndo(this.#number)
+    this.#engine.unloadIfClosed()
   }
 
   #run(command: UndoCommand): boolean {

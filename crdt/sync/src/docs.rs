@@ -132,7 +132,7 @@ impl<D: Document> Docs<D> {
     }
 
     pub(crate) fn sketch(&self) -> Option<&Sketch> {
-        self.sketch.as_ref()
+        self.sketch.as_ref().filter(|_| !D::IS_CLIENT_ONLY)
     }
 
     pub(crate) fn feed(&self) -> &ChangeFeed {
@@ -152,7 +152,9 @@ impl<D: Document> Docs<D> {
 
     fn find(&self, id: &DocId) -> Option<(&DocId, &DocSlot<D>)> {
         match self.here.get_key_value(id) {
-            None if self.index.has_on_disk_near(id.place()) => self.lookups.find(id, || self.look_up(id)),
+            None if !D::IS_CLIENT_ONLY && self.index.has_on_disk_near(id.place()) => {
+                self.lookups.find(id, || self.look_up(id))
+            }
             found => found,
         }
     }
@@ -175,7 +177,7 @@ impl<D: Document> Docs<D> {
 
     /// Moves the name and version of a document that was only on disk into memory.
     fn load_name(&mut self, id: &DocId) {
-        if !self.index.has_on_disk_near(id.place()) || self.here.contains_key(id) {
+        if D::IS_CLIENT_ONLY || !self.index.has_on_disk_near(id.place()) || self.here.contains_key(id) {
             return;
         }
         self.get(id);
@@ -283,7 +285,8 @@ impl<D: Document> Docs<D> {
             self.here.range(DocId::before(item.key())..).take_while(|(id, _)| id.place() == place);
         let here = there.find(|(id, slot)| slot.item(id).as_ref() == Some(item)).map(|(id, _)| id.clone());
         here.or_else(|| {
-            let disk = self.disk.as_ref().filter(|_| self.index.has_on_disk_near(place))?;
+            let disk =
+                self.disk.as_ref().filter(|_| !D::IS_CLIENT_ONLY && self.index.has_on_disk_near(place))?;
             let mut rows = disk.between("", place..=place).unwrap_or_default().into_iter();
             let row = rows.find(|row| catalogue::item(row).as_ref() == Some(item))?;
             self.looked_up(row).map(|(id, _)| id.clone())
@@ -323,7 +326,7 @@ impl<D: Document> Docs<D> {
 
     /// The documents that are only on disk and whose names start with `prefix`.
     fn on_disk_with_prefix(&self, prefix: &str) -> impl Iterator<Item = Entry> {
-        let mut next = (self.index.on_disk() > 0).then(String::new);
+        let mut next = (!D::IS_CLIENT_ONLY && self.index.on_disk() > 0).then(String::new);
         let pages = std::iter::from_fn(move || {
             let (rows, more) = self.read_page(prefix, &next.take()?);
             next = more;

@@ -231,7 +231,9 @@ impl<D: Document> Node<D> {
 
     /// Ends a call that may have changed documents: frees memory, and lets links become ready.
     fn settle(&mut self, now: Millis) {
-        self.docs.evict_idle(now, self.config.cache_bytes);
+        if !D::IS_CLIENT_ONLY {
+            self.docs.evict_idle(now, self.config.cache_bytes);
+        }
         self.mark_links_dirty();
     }
 
@@ -254,7 +256,7 @@ impl<D: Document> Node<D> {
         self.closed_traffic.add(peer.role, *link.wire.traffic());
         self.plumtree.handle_link_down(now, id, &mut self.links);
         // The client may have reconnected already.
-        if peer.role == Role::Client && self.links.to(peer.id).next().is_none() {
+        if !D::IS_CLIENT_ONLY && peer.role == Role::Client && self.links.to(peer.id).next().is_none() {
             let subject = link.authors.subject();
             self.presences.end_all_of(
                 now,

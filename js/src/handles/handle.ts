@@ -1,7 +1,9 @@
 import { checkFunction, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
-import { copyOf, isEqual } from '../equal.js'
+import { copyOf } from '../equal.js'
 import { Expected } from '../generated/bindings.js'
+import { isWithin } from '../snapshot/position.js'
+import { Snapshot, type Reader, type Source } from '../snapshot/snapshot.js'
 import type { Change, Unsubscribe } from '../types.js'
 
 /** Where the ids of list elements and tree nodes begin in an address. `js/wasm/src/address.rs` describes addresses. */
@@ -13,10 +15,6 @@ const GENERATION = /~=\d+/g
 /** The part of an address that leads to a key. */
 export function segment(key: string): string {
   return `/${checkString(key, 'key').replaceAll('~', '~0').replaceAll('/', '~1')}`
-}
-
-function isWithin(path: string, outer: string): boolean {
-  return path === outer || path.startsWith(`${outer}/`)
 }
 
 /**
@@ -54,32 +52,32 @@ export abstract class Handle<Content> {
   /** Calls the listener with the content, at once and after each change of it. */
   subscribe(listener: (content: Content) => void): Unsubscribe {
     checkFunction(listener, 'listener')
-    let content = this.toJSON()
+    const snapshot = new Snapshot<Content>(this)
     // The listener gets a copy, because it may change what it gets.
-    const refresh = (): void => {
-      const next = this.toJSON()
-      if (!isEqual(next, content)) listener(copyOf((content = next)))
+    const report = (): void => {
+      listener(copyOf(snapshot.get()))
     }
-    const stopListening = this.engine.onChange((change) => {
-      if (this.mayBeAffectedBy(change)) refresh()
-    })
-    // `onChange` does not report the rest of a transaction that is open now.
-    const stopWaiting = this.engine.onUpdate(() => {
-      stopWaiting()
-      refresh()
-    })
-    if (this.engine.isSettled) stopWaiting()
-    const unsubscribe = (): void => {
-      stopListening()
-      stopWaiting()
-    }
+    const unsubscribe = snapshot.follow(report)
     try {
-      listener(copyOf(content))
+      report()
     } catch (error) {
       unsubscribe()
       throw error
     }
     return unsubscribe
+  }
+
+  /** @internal */
+  get source(): Source {
+    return { load: () => this.toJSON() }
+  }
+
+  /**
+   * The source of a map, list or tree, which patches can update.
+   * @internal
+   */
+  protected patchedSource(expected: Expected, reader: Reader, empty: unknown): Source {
+    return { load: () => this.read(expected), reader: { read: (stored, readPart) => reader.read(stored ?? empty, readPart) } }
   }
 
   /**

@@ -1,8 +1,10 @@
 // Maps, lists and trees. They share a file because each can contain the others.
 
-import { checkArray, checkIndex, checkObject, checkScalar, checkShape, checkString, checkValue, isScalar } from '../check.js'
+import { checkArray, checkIndex, checkScalar, checkString, checkValue, isScalar, packObject, packShape, packValue } from '../check.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
+import { pack } from '../packed.js'
 import { checkSchema, type Schema } from '../schema/schema.js'
+import { UNTYPED, type Source } from '../snapshot/snapshot.js'
 import type { Input, Scalar, Shape, Storable, Value } from '../types.js'
 import { Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
@@ -31,6 +33,11 @@ export class MapHandle extends Handle<Record<string, Value>> {
     return (this.read(Expected.Map) ?? {}) as Record<string, Value>
   }
 
+  /** @internal */
+  override get source(): Source {
+    return this.patchedSource(Expected.Map, UNTYPED, {})
+  }
+
   /** A typed handle for this map. It writes nothing. */
   as<Typed>(schema: Schema<unknown, unknown, Typed, 'map'>): Typed {
     checkSchema(schema, 'schema', 'an object or record schema', ['map'])
@@ -44,13 +51,13 @@ export class MapHandle extends Handle<Record<string, Value>> {
   put<Data extends object>(key: string, value: Input | (Data & Storable<Data>), shape?: Shape): void {
     const { raw } = this.engine
     if (isScalar(value) && shape === undefined) raw.mapPut(this.address, checkString(key, 'key'), checkScalar(value, 'value'))
-    else raw.mapPutValue(this.address, segment(key), checkValue(value, 'value'), checkShape(shape))
+    else raw.mapPutValue(this.address, segment(key), packValue(value, 'value'), packShape(shape))
     this.engine.updated('local')
   }
 
   /** Changes the content to this object. Only the differences become edits, so concurrent edits of other parts stay. */
   reconcile<Data extends object>(value: Data & Storable<Data>, shape?: Shape): void {
-    this.engine.raw.reconcile(this.address, checkObject(value, 'value'), checkShape(shape))
+    this.engine.raw.reconcile(this.address, packObject(value, 'value'), packShape(shape))
     this.engine.updated('local')
   }
 
@@ -155,8 +162,22 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
     return (this.read(Expected.List) ?? []) as Element[]
   }
 
+  /** @internal */
+  override get source(): Source {
+    return this.patchedSource(Expected.List, UNTYPED, [])
+  }
+
   insert(index: number, value: Element, shape?: Shape): void {
-    this.engine.raw.listInsert(this.address, checkIndex(index, 'index'), checkValue(value, 'value'), checkShape(shape))
+    this.#insert(checkIndex(index, 'index'), pack([checkValue(value, 'value')]), shape)
+  }
+
+  /** Inserts many elements at once, which is faster than a call for each. The shape is that of one element. */
+  insertAll(index: number, values: readonly Element[], shape?: Shape): void {
+    this.#insert(checkIndex(index, 'index'), packValue(checkArray(values, 'values'), 'values'), shape)
+  }
+
+  #insert(index: number, values: Uint8Array, shape: Shape | undefined): void {
+    this.engine.raw.listInsert(this.address, index, values, packShape(shape))
     this.engine.updated('local')
   }
 
@@ -166,13 +187,13 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
 
   /** Replaces an element. */
   put(index: number, value: Element, shape?: Shape): void {
-    this.engine.raw.listPut(this.address, checkIndex(index, 'index'), checkValue(value, 'value'), checkShape(shape))
+    this.engine.raw.listPut(this.address, checkIndex(index, 'index'), packValue(value, 'value'), packShape(shape))
     this.engine.updated('local')
   }
 
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
   reconcile(values: readonly Element[], shape?: Shape): void {
-    this.engine.raw.reconcile(this.address, checkValue(checkArray(values, 'values'), 'values'), checkShape(shape))
+    this.engine.raw.reconcile(this.address, packValue(checkArray(values, 'values'), 'values'), packShape(shape))
     this.engine.updated('local')
   }
 
@@ -226,5 +247,10 @@ export class TreeHandle extends TreeBase<Record<string, Value>> {
 
   toJSON(): TreeRow[] {
     return (this.read(Expected.Tree) ?? []) as TreeRow[]
+  }
+
+  /** @internal */
+  override get source(): Source {
+    return this.patchedSource(Expected.Tree, UNTYPED, [])
   }
 }

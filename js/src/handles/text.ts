@@ -1,4 +1,4 @@
-import { checkIndex, checkInteger, checkObject, checkRange, checkScalar, checkString } from '../check.js'
+import { checkIndex, checkInteger, checkRange, checkScalar, checkString, packObject } from '../check.js'
 import type { Attributes, Cursor, Expand, Scalar, Span } from '../types.js'
 import { cursorAt, positionOf, type Neighbour } from './cursors.js'
 import { Handle } from './handle.js'
@@ -41,7 +41,7 @@ export class TextHandle extends Handle<string> {
     checkString(text, 'text')
     const { raw } = this.engine
     if (attributes === undefined) raw.textReplace(this.address, index, index, text)
-    else raw.textInsertWith(this.address, index, text, checkObject(attributes, 'attributes'), checkObject(expand, 'expand'))
+    else raw.textInsertWith(this.address, index, text, packObject(attributes, 'attributes'), packObject(expand, 'expand'))
     this.engine.updated('local')
   }
 

@@ -2,10 +2,12 @@
 
 import { checkIndex, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
-import { Expected, Leaf, Nested } from '../generated/bindings.js'
+import { Expected, Leaf } from '../generated/bindings.js'
 import { Handle, segment } from '../handles/handle.js'
 import { MapHandle } from '../handles/nested.js'
 import { ListBase, TreeBase, type TreeRow } from '../handles/structure.js'
+import type { Source } from '../snapshot/snapshot.js'
+import { packTyped } from './containers.js'
 import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Schema } from './schema.js'
 
 /** A plain value. Of concurrent writes, the latest wins. */
@@ -54,10 +56,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** Replaces the value under a key. Of concurrent writes, the latest wins as a whole. */
   put<Key extends keyof Of & string>(key: Key, value: InitOf<Of[Key]>): void {
     const { behaviour } = this.field(key)
-    const checked = behaviour.check(value, key)
-    this.engine.transact(() => {
-      behaviour.replace(this.untyped, key, checked, this.at(key))
-    })
+    behaviour.replace(this.untyped, key, behaviour.check(value, key))
   }
 
   /** Deletes a key, together with concurrent edits inside its value. */
@@ -68,6 +67,11 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
 
   toJSON(): Content {
     return this.#schema.behaviour.read(this.read(Expected.Map)) as Content
+  }
+
+  /** @internal */
+  override get source(): Source {
+    return this.patchedSource(Expected.Map, this.#schema.behaviour, {})
   }
 
   /** The same map without a schema, which also has the keys that the schema does not know. */
@@ -117,15 +121,15 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<Record<strin
   }
 }
 
-const NESTED_KINDS = { map: 'Map', list: 'List', text: 'Text' } as const
-
 /** A list whose elements all have one schema. An element of another type reads as empty, so the indices stay right. */
 export class TypedListHandle<Element extends ElementSchema> extends ListBase<Infer<Element>> {
+  readonly #schema: Schema
   readonly #element: ElementSchema
 
   /** @internal */
-  constructor(engine: Engine, address: string, element: Element) {
+  constructor(engine: Engine, address: string, schema: Schema, element: Element) {
     super(engine, address)
+    this.#schema = schema
     this.#element = element
   }
 
@@ -141,16 +145,21 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
   insert(index: number, value: InitOf<Element>): HandleOf<Element> {
-    const { kind, behaviour } = this.#element
-    const checked = behaviour.check(value, 'value')
-    checkIndex(index, 'index')
-    return this.engine.transact(() => {
-      if (kind === 'plain') this.engine.raw.listInsert(this.address, index, checked, [])
-      else this.engine.raw.listInsertNested(this.address, index, Nested[NESTED_KINDS[kind]])
-      const handle = this.at(index)
-      if (kind !== 'plain') behaviour.fill(handle, checked)
-      return handle
-    })
+    this.#insert(index, [this.#element.behaviour.check(value, 'value')])
+    // A listener may move the element.
+    const handle = this.at(index)
+    this.engine.updated('local')
+    return handle
+  }
+
+  /** Inserts many elements at once, which is faster than a call for each. */
+  insertAll(index: number, values: readonly InitOf<Element>[]): void {
+    this.#insert(index, this.#schema.behaviour.check(values, 'values'))
+    this.engine.updated('local')
+  }
+
+  #insert(index: number, elements: unknown): void {
+    this.engine.raw.insertTyped(this.address, checkIndex(index, 'index'), packTyped(this.#schema.behaviour, elements))
   }
 
   push(value: InitOf<Element>): HandleOf<Element> {
@@ -158,17 +167,24 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
   }
 
   toJSON(): Infer<Element>[] {
-    return ((this.read(Expected.List) ?? []) as unknown[]).map((stored) => this.#element.behaviour.read(stored))
+    return this.#schema.behaviour.read(this.read(Expected.List)) as Infer<Element>[]
+  }
+
+  /** @internal */
+  override get source(): Source {
+    return this.patchedSource(Expected.List, this.#schema.behaviour, [])
   }
 }
 
 /** A tree whose nodes all have one schema. The parent `null` is the top. */
 export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data>> {
+  readonly #schema: Schema
   readonly #data: Schema
 
   /** @internal */
-  constructor(engine: Engine, address: string, data: Data) {
+  constructor(engine: Engine, address: string, schema: Schema, data: Data) {
     super(engine, address)
+    this.#schema = schema
     this.#data = data
   }
 
@@ -178,7 +194,7 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
     const checked = behaviour.check(data, 'data')
     return this.engine.transact(() => {
       const node = this.createNode(parent, index)
-      behaviour.fill(this.data(node), checked)
+      this.engine.raw.fillTyped(this.dataAddress(node), packTyped(behaviour, checked))
       return node
     })
   }
@@ -189,7 +205,11 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
   }
 
   toJSON(): TreeRow<Infer<Data>>[] {
-    const rows = (this.read(Expected.Tree) ?? []) as TreeRow[]
-    return rows.map(({ id, depth, data }) => ({ id, depth, data: this.#data.behaviour.read(data) }))
+    return this.#schema.behaviour.read(this.read(Expected.Tree)) as TreeRow<Infer<Data>>[]
+  }
+
+  /** @internal */
+  override get source(): Source {
+    return this.patchedSource(Expected.Tree, this.#schema.behaviour, [])
   }
 }

@@ -1,16 +1,21 @@
 // The schemas of texts, and of the containers that hold only plain values.
 
 import { checkArray, checkBoolean, checkInteger, checkString } from '../check.js'
-import { Leaf, Nested } from '../generated/bindings.js'
-import type { Handle } from '../handles/handle.js'
+import { Leaf } from '../generated/bindings.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from '../handles/leaves.js'
 import { TextHandle } from '../handles/text.js'
+import { Tag, type Packer } from '../packed.js'
 import type { Scalar } from '../types.js'
-import { collectionWrites, keep, noInitialContent } from './containers.js'
+import { noInitialContent, replaceCollection } from './containers.js'
 import { checkSchema, Schema, type Behaviour, type PlainSchema } from './schema.js'
 
 function isInteger(stored: unknown): boolean {
   return Number.isInteger(stored) || typeof stored === 'bigint'
+}
+
+function packLeaf(leaf: Leaf, writes: readonly Scalar[], out: Packer): void {
+  out.byte(Tag.Leaf).byte(leaf).length(writes.length)
+  for (const value of writes) out.value(value)
 }
 
 /** A string that people edit together. */
@@ -23,9 +28,8 @@ export function text(): Schema<string, string, TextHandle, 'text'> {
     open: (engine, address) => new TextHandle(engine, address),
     isEmpty: (input) => input === '',
     addRules: (_, pattern, rules) => rules.set(pattern, 'text'),
-    fill: (handle, input) => {
-      if (input === '') keep(handle, Nested.Text)
-      else handle.insert(0, input)
+    pack: (input, out) => {
+      out.byte(Tag.Text).string(input)
     },
     replace: (map, key, input) => {
       map.put(key, input, { text: [''] })
@@ -43,9 +47,9 @@ export function counter(): Schema<number, number, CounterHandle, 'keyed'> {
     open: (engine, address) => new CounterHandle(engine, address, Leaf.Counter),
     isEmpty: () => false,
     addRules: (_, pattern, rules) => rules.set(pattern, 'counter'),
-    fill: (handle, input) => {
+    pack: (input, out) => {
       // A counter exists only after something was added to it.
-      for (const amount of input === 0 ? [1, -1] : [input]) handle.add(amount)
+      packLeaf(Leaf.Counter, input === 0 ? [1, -1] : [input], out)
     },
     replace: (map, key, input) => {
       map.put(key, input, { counter: [''] })
@@ -67,13 +71,16 @@ function flagOf(leaf: Leaf): FlagSchema {
       // A shape cannot name a disable-wins flag, which continues from the plain boolean.
       if (leaf === Leaf.Flag) rules.set(pattern, 'flag')
     },
-    fill: (handle, input) => {
-      if (input) handle.set(true)
+    pack: (input, out) => {
+      packLeaf(leaf, input ? [true] : [], out)
     },
     // Replacing a flag would turn its merge rule into that of a plain value.
-    replace: (map, key, input, handle) => {
-      if (map.get(key) !== (handle.value || undefined)) map.delete(key)
-      handle.set(input)
+    replace: (map, key, input) => {
+      const flag = leaf === Leaf.Flag ? map.flag(key) : map.disableWinsFlag(key)
+      map.engine.transact(() => {
+        if (map.get(key) !== (flag.value || undefined)) map.delete(key)
+        flag.set(input)
+      })
     },
   })
 }
@@ -101,12 +108,15 @@ function extreme(leaf: Leaf): ExtremeSchema {
     addRules: (_, pattern) => {
       throw noInitialContent(pattern, 'a max or min register')
     },
-    fill: (handle, input) => {
-      handle.set(input)
+    pack: (input, out) => {
+      packLeaf(leaf, [input], out)
     },
-    replace: (map, key, input, handle) => {
-      map.delete(key)
-      handle.set(input)
+    replace: (map, key, input) => {
+      const register = leaf === Leaf.Max ? map.max(key) : map.min(key)
+      map.engine.transact(() => {
+        map.delete(key)
+        register.set(input)
+      })
     },
   })
 }
@@ -123,11 +133,10 @@ export function min(): ExtremeSchema {
 
 type CollectionSchema<Entry, Typed> = Schema<Entry[], readonly Entry[], Typed, 'keyed'>
 
-function collection<Entry, Typed extends Handle<unknown>>(
+function collection<Entry extends Scalar, Typed>(
   leaf: Leaf,
   entry: PlainSchema<Entry>,
   open: Behaviour<unknown, unknown, Typed>['open'],
-  add: (handle: Typed, entry: Entry) => void,
 ): CollectionSchema<Entry, Typed> {
   checkSchema(entry, 'the entry', 'the schema of a plain value', ['plain'])
   const { behaviour } = entry
@@ -142,25 +151,16 @@ function collection<Entry, Typed extends Handle<unknown>>(
       if (leaf === Leaf.Set) rules.set(pattern, 'set')
       else if (leaf !== Leaf.RemoveWinsSet && input.length > 0) throw noInitialContent(pattern, 'a log or a multi-value register')
     },
-    ...collectionWrites(
-      'List',
-      (input: readonly Entry[]) => input.length === 0,
-      (handle: Typed, input) => {
-        for (const value of input) add(handle, value)
-      },
-    ),
+    isEmpty: (input) => input.length === 0,
+    pack: (input, out) => {
+      packLeaf(leaf, input, out)
+    },
+    replace: replaceCollection,
   })
 }
 
 function setOf<Member extends Scalar>(leaf: Leaf, member: PlainSchema<Member>): CollectionSchema<Member, SetHandle<Member>> {
-  return collection(
-    leaf,
-    member,
-    (engine, address) => new SetHandle(engine, address, leaf, member.behaviour),
-    (handle, value) => {
-      handle.add(value)
-    },
-  )
+  return collection(leaf, member, (engine, address) => new SetHandle(engine, address, leaf, member.behaviour))
 }
 
 /** A sorted set. If a member is added and deleted concurrently, it stays. */
@@ -175,24 +175,10 @@ export function removeWinsSet<Member extends Scalar>(member: PlainSchema<Member>
 
 /** Entries that can only be appended. */
 export function log<Entry extends Scalar>(entry: PlainSchema<Entry>): CollectionSchema<Entry, LogHandle<Entry>> {
-  return collection(
-    Leaf.Log,
-    entry,
-    (engine, address) => new LogHandle(engine, address, Leaf.Log, entry.behaviour),
-    (handle, value) => {
-      handle.append(value)
-    },
-  )
+  return collection(Leaf.Log, entry, (engine, address) => new LogHandle(engine, address, Leaf.Log, entry.behaviour))
 }
 
 /** A register that keeps all concurrent writes until the next one. If it is created from several values, it has the last. */
 export function multiValue<Entry extends Scalar>(entry: PlainSchema<Entry>): CollectionSchema<Entry, MultiValueHandle<Entry>> {
-  return collection(
-    Leaf.MultiValue,
-    entry,
-    (engine, address) => new MultiValueHandle(engine, address, Leaf.MultiValue, entry.behaviour),
-    (handle, value) => {
-      handle.set(value)
-    },
-  )
+  return collection(Leaf.MultiValue, entry, (engine, address) => new MultiValueHandle(engine, address, Leaf.MultiValue, entry.behaviour))
 }

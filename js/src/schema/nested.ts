@@ -3,7 +3,9 @@
 import { checkArray, checkIndex, isPlainObject, wrongType } from '../check.js'
 import { segment } from '../handles/handle.js'
 import type { TreeRow } from '../handles/structure.js'
-import { collectionWrites, noInitialContent } from './containers.js'
+import { setEntry, Tag } from '../packed.js'
+import { readAnew } from '../snapshot/snapshot.js'
+import { noInitialContent, replaceCollection } from './containers.js'
 import { ObjectHandle, RecordHandle, TypedListHandle, TypedTreeHandle, type Fields, type ObjectContent, type ObjectInit } from './handles.js'
 import { checkSchema, Schema, type ElementSchema, type Infer, type InitOf, type MapSchema } from './schema.js'
 
@@ -11,6 +13,13 @@ import { checkSchema, Schema, type ElementSchema, type Infer, type InitOf, type 
 function entriesOf(input: unknown, name: string): [string, unknown][] {
   if (!isPlainObject(input)) throw wrongType(name, 'a plain object', input)
   return Object.entries(input).filter(([, value]) => value !== undefined)
+}
+
+/** Checks the properties that are not undefined, and returns their copies. */
+function checkEntries(input: unknown, name: string, fieldAt: (key: string) => Schema): Record<string, unknown> {
+  const checked = {}
+  for (const [key, value] of entriesOf(input, name)) setEntry(checked, key, fieldAt(key).behaviour.check(value, `${name}.${key}`))
+  return checked
 }
 
 export type ObjectSchema<Of extends Fields> = Schema<ObjectContent<Of>, ObjectInit<Of>, ObjectHandle<Of>, 'map'>
@@ -26,25 +35,22 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
   const schema: ObjectSchema<Of> = new Schema('map', {
     depth: 1 + Math.max(0, ...Array.from(all.values(), (field) => field.behaviour.depth)),
     accepts: isPlainObject,
-    read: (stored) => {
-      const valueAt = (key: string): unknown => (isPlainObject(stored) && Object.hasOwn(stored, key) ? stored[key] : undefined)
-      return Object.fromEntries(Array.from(all, ([key, field]) => [key, field.behaviour.read(valueAt(key))])) as ObjectContent<Of>
+    read: (stored, readPart = readAnew) => {
+      const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
+      for (const [key, field] of all) setEntry(content, key, readPart(field.behaviour, Object.hasOwn(entries, key) ? entries[key] : undefined))
+      return content as ObjectContent<Of>
     },
-    check: (input, name) => {
-      const entries = entriesOf(input, name).map(([key, value]) => [key, fieldAt(key).behaviour.check(value, `${name}.${key}`)])
-      return Object.fromEntries(entries) as ObjectInit<Of>
-    },
+    check: (input, name) => checkEntries(input, name, fieldAt) as ObjectInit<Of>,
     open: (engine, address) => new ObjectHandle<Of>(engine, address, schema, fieldAt),
     addRules: (input, pattern, rules) => {
       for (const [key, value] of Object.entries(input)) fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
     },
-    ...collectionWrites(
-      'Map',
-      (input: ObjectInit<Of>) => Object.entries(input).every(([key, value]) => fieldAt(key).behaviour.isEmpty(value)),
-      (handle: ObjectHandle<Of>, input) => {
-        for (const [key, field] of all) if (Object.hasOwn(input, key)) field.behaviour.fill(handle.at(key), input[key])
-      },
-    ),
+    isEmpty: (input) => Object.keys(input).every((key) => fieldAt(key).behaviour.isEmpty(input[key])),
+    pack(input, out) {
+      out.byte(Tag.Map).byte(0).byte(Number(this.isEmpty(input))).length(Object.keys(input).length)
+      for (const [key, field] of all) if (Object.hasOwn(input, key)) field.behaviour.pack(input[key], out.string(key))
+    },
+    replace: replaceCollection,
   })
   return schema
 }
@@ -59,26 +65,26 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
   const schema: RecordSchema<Entry> = new Schema('map', {
     depth: 1 + behaviour.depth,
     accepts: isPlainObject,
-    read: (stored) => {
-      const entries = Object.entries(isPlainObject(stored) ? stored : {}).filter(([, value]) => behaviour.accepts(value))
-      return Object.fromEntries(entries.map(([key, value]) => [key, behaviour.read(value)]))
+    read: (stored, readPart = readAnew) => {
+      const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
+      for (const key of Object.keys(entries)) {
+        const value = entries[key]
+        if (behaviour.accepts(value)) setEntry(content, key, readPart(behaviour, value))
+      }
+      return content
     },
-    check: (input, name) => Object.fromEntries(entriesOf(input, name).map(([key, value]) => [key, behaviour.check(value, `${name}.${key}`)])),
+    check: (input, name) => checkEntries(input, name, () => entry),
     open: (engine, address) => new RecordHandle<Entry>(engine, address, schema, () => entry),
     addRules: (input, pattern, rules) => {
       for (const value of Object.values(input)) behaviour.addRules(value, `${pattern}/*`, rules)
     },
-    ...collectionWrites(
-      'Map',
-      (input: RecordInit<Entry>) => Object.values(input).every((value) => behaviour.isEmpty(value)),
-      (handle: RecordHandle<Entry>, input) => {
-        for (const [key, value] of Object.entries(input)) {
-          behaviour.fill(handle.at(key), value)
-          // An entry without content, such as a disabled flag, would leave no key.
-          if (!handle.untyped.has(key)) handle.put(key, value)
-        }
-      },
-    ),
+    isEmpty: (input) => Object.values(input).every((value) => behaviour.isEmpty(value)),
+    pack(input, out) {
+      const entries = Object.entries(input)
+      out.byte(Tag.Map).byte(1).byte(Number(this.isEmpty(input))).length(entries.length)
+      for (const [key, value] of entries) behaviour.pack(value, out.string(key))
+    },
+    replace: replaceCollection,
   })
   return schema
 }
@@ -88,23 +94,23 @@ export type ListSchema<Element extends ElementSchema> = Schema<Infer<Element>[],
 /** A list whose elements can be moved. They are plain values, texts, lists, objects or records. */
 export function list<Element extends ElementSchema>(element: Element): ListSchema<Element> {
   const { behaviour } = checkSchema(element, 'the element', 'the schema of a plain value, text, list, object or record', ['plain', 'text', 'list', 'map'])
-  return new Schema('list', {
+  const schema: ListSchema<Element> = new Schema('list', {
     depth: 1 + behaviour.depth,
     accepts: Array.isArray,
-    read: (stored) => (Array.isArray(stored) ? stored.map((value) => behaviour.read(value)) : []),
+    read: (stored, readPart = readAnew) => (Array.isArray(stored) ? stored.map((value) => readPart(behaviour, value)) : []),
     check: (input, name) => Array.from(checkArray(input, name), (value, index) => behaviour.check(value, `${name}[${String(index)}]`)),
-    open: (engine, address) => new TypedListHandle(engine, address, element),
+    open: (engine, address) => new TypedListHandle(engine, address, schema, element),
     addRules: (input, pattern, rules) => {
       for (const value of input) behaviour.addRules(value, `${pattern}/*`, rules)
     },
-    ...collectionWrites(
-      'List',
-      (input: readonly InitOf<Element>[]) => input.length === 0,
-      (handle: TypedListHandle<Element>, input) => {
-        for (const value of input) handle.push(value)
-      },
-    ),
+    isEmpty: (input) => input.length === 0,
+    pack: (input, out) => {
+      out.byte(Tag.Array).length(input.length)
+      for (const value of input) behaviour.pack(value, out)
+    },
+    replace: replaceCollection,
   })
+  return schema
 }
 
 /** A tree is created from rows like those that it reads as. Its nodes get new ids. */
@@ -120,10 +126,13 @@ function isRow(stored: unknown): stored is TreeRow {
 export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
   const { behaviour } = checkSchema(data, 'the data', 'an object or record schema', ['map'])
   const accepts = (stored: unknown): stored is TreeRow[] => Array.isArray(stored) && stored.every(isRow)
-  return new Schema('keyed', {
+  const rowReader = {
+    read: ({ id, depth, data: stored }: TreeRow, readPart = readAnew) => ({ id, depth, data: readPart(behaviour, stored) }),
+  }
+  const schema: TreeSchema<Data> = new Schema('keyed', {
     depth: 1 + behaviour.depth,
     accepts,
-    read: (stored) => (accepts(stored) ? stored.map((row) => ({ id: row.id, depth: row.depth, data: behaviour.read(row.data) })) : []),
+    read: (stored, readPart = readAnew) => (accepts(stored) ? stored.map((row) => readPart(rowReader, row)) : []),
     check: (input, name) => {
       let deepest = 0
       return Array.from(checkArray(input, name), (row, index) => {
@@ -135,17 +144,16 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
         return { depth, data: behaviour.check(row.data, `${rowName}.data`) }
       })
     },
-    open: (engine, address) => new TypedTreeHandle(engine, address, data),
+    open: (engine, address) => new TypedTreeHandle(engine, address, schema, data),
     addRules: (rows, pattern) => {
       if (rows.length > 0) throw noInitialContent(pattern, 'a tree')
     },
-    ...collectionWrites(
-      'List',
-      (rows: TreeInit<Data>) => rows.length === 0,
-      (handle: TypedTreeHandle<Data>, rows) => {
-        const ancestors: string[] = []
-        for (const row of rows) ancestors[row.depth] = handle.create(row.data, ancestors[row.depth - 1] ?? null)
-      },
-    ),
+    isEmpty: (rows) => rows.length === 0,
+    pack: (rows, out) => {
+      out.byte(Tag.Tree).length(rows.length)
+      for (const row of rows) behaviour.pack(row.data, out.length(row.depth))
+    },
+    replace: replaceCollection,
   })
+  return schema
 }

@@ -29,8 +29,8 @@ function plain<Type extends Scalar>({ expected, is, convert = (stored) => stored
     open: (engine, address) => new ValueHandle(engine, address, schema),
     isEmpty: () => false,
     addRules: () => undefined,
-    fill: (handle, input) => {
-      handle.set(input)
+    pack: (input, out) => {
+      out.value(input)
     },
     replace: (map, key, input) => {
       map.put(key, input)

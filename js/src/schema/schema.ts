@@ -3,6 +3,8 @@
 import { MAX_DEPTH, wrongType } from '../check.js'
 import type { Engine } from '../engine.js'
 import type { MapHandle } from '../handles/nested.js'
+import type { Packer } from '../packed.js'
+import type { ReadPart } from '../snapshot/snapshot.js'
 import type { ValueHandle } from './handles.js'
 
 /** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
@@ -15,7 +17,7 @@ export interface Behaviour<Content, Init, Typed> {
   /** Whether a stored value has this type. Its parts need not. */
   accepts(stored: unknown): boolean
   /** Converts a stored value, or `undefined`. Whatever has another type reads as empty. */
-  read(stored: unknown): Content
+  read(stored: unknown, readPart?: ReadPart): Content
   /** Throws unless all of the input fits, and returns a copy. It precedes the first edit, so that a failed call writes nothing. */
   check(input: unknown, name: string): Init
   open(engine: Engine, address: string): Typed
@@ -23,10 +25,10 @@ export interface Behaviour<Content, Init, Typed> {
   isEmpty(input: Init): boolean
   /** Adds the rules, by their patterns, with which initial content gets this type. Throws if initial content cannot have it. */
   addRules(input: Init, pattern: string, rules: Map<string, string>): void
-  /** Writes checked input into an empty field, with the same edits that an app would make through the handle. */
-  fill(handle: Typed, input: Init): void
+  /** Packs checked input with the types of its containers, for `js/wasm/src/typed.rs`. */
+  pack(input: Init, out: Packer): void
   /** Writes checked input in place of the value under a key. */
-  replace(map: MapHandle, key: string, input: Init, handle: Typed): void
+  replace(map: MapHandle, key: string, input: Init): void
 }
 
 /** Describes a field: what it reads as, what it can be created from, and its handle. */

@@ -98,6 +98,12 @@ export class Connection {
     this.#events.onChange()
   }
 
+  /** Frees the session. It must follow `stop`. */
+  close(): void {
+    this.#session?.free()
+    this.#session = undefined
+  }
+
   /** Sends the edits that the document has got, and this presence value. */
   send(presence: string | undefined): void {
     const [session, link] = [this.#session, this.#link]

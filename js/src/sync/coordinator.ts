@@ -132,9 +132,14 @@ export class Coordinator {
       this.#suspend()
       this.#lifetime.abort()
       this.#schedule()
-      await this.#persistence.close().catch((error: unknown) => {
+      this.#connection?.close()
+      try {
+        await this.#persistence.close()
+      } catch (error) {
         if (this.#replica.unsynced > 0) throw error
-      })
+      } finally {
+        this.#replica.close()
+      }
     })
     return this.#closing
   }

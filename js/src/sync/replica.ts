@@ -9,6 +9,7 @@ export class Replica {
   readonly #engine: Engine
   readonly #outbox = new RawOutbox()
   #isImporting = false
+  #unsynced = 0
 
   /** `onEdit` is called when the app has edited the document, or has applied a delta to it. */
   constructor(engine: Engine, onEdit: () => void) {
@@ -29,7 +30,14 @@ export class Replica {
   }
 
   get unsynced(): number {
-    return this.#outbox.unsynced(this.#engine.raw)
+    // The status of a closed document must not load it again.
+    if (!this.#engine.isUnloaded) this.#unsynced = this.#outbox.unsynced(this.#engine.raw)
+    return this.#unsynced
+  }
+
+  close(): void {
+    this.#unsynced = this.unsynced
+    this.#engine.close()
   }
 
   has(spans: Spans): boolean {

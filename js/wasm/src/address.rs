@@ -146,7 +146,7 @@ impl<'a> Place<'a> {
         &self.pointer
     }
 
-    fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         self.steps.len()
     }
 

@@ -2,12 +2,12 @@
 
 use std::sync::mpsc::{Receiver, channel};
 
-use crdt::Doc;
-use crdt::doc::{Candidate, Change, Conflict, Origin, Patch, Rule, Subscription, TreePatch};
+use crdt::doc::{Candidate, Change, Conflict, Origin, Patch, Rule, Scalar, Subscription, TreePatch};
 use crdt::text::TextPatch;
+use crdt::{Doc, Dot};
 use wasm_bindgen::JsValue;
 
-use crate::convert::{array, dot_to_js, object, scalar_to_js, value_to_js};
+use crate::pack::{Field, Pack, Packer, With};
 
 /// The name of a variant that `crdt` has gained since this file was last updated.
 const UNKNOWN: &str = "unknown";
@@ -27,74 +27,68 @@ impl ChangeQueue {
     }
 
     pub(crate) fn take(&mut self, doc: &Doc) -> JsValue {
-        array(
-            self.0
-                .iter()
-                .flat_map(|(_, changes)| changes.try_iter())
-                .map(|change| change_to_js(&change, doc)),
-        )
+        let changes = self.0.iter().flat_map(|(_, changes)| changes.try_iter());
+        Packer::build(|out| out.array_of(changes, |change, out| pack_change(&change, doc, out)))
     }
 }
 
-fn change_to_js(change: &Change, doc: &Doc) -> JsValue {
+fn pack_change(change: &Change, doc: &Doc, out: &mut Packer) {
     let (source, origin) = match &change.origin {
         Origin::Local(origin) => ("local", origin.as_str()),
         Origin::Undo => ("undo", ""),
         _ => ("remote", ""),
     };
-    object([
-        ("source", source.into()),
-        ("origin", origin.into()),
-        ("authors", array(change.authors.iter().map(|author| author.to_string().into()))),
-        ("patches", array(change.patches.iter().map(patch_to_js))),
-        ("conflicts", array(change.conflicts.iter().map(|conflict| conflict_to_js(conflict, doc)))),
-    ])
+    out.object(&[
+        ("source", &source),
+        ("origin", &origin),
+        ("authors", &With(|out| out.array(&change.authors))),
+        ("patches", &change.patches),
+        ("conflicts", &With(|out| pack_conflicts(&change.conflicts, doc, out))),
+    ]);
 }
 
-pub(crate) fn patch_to_js(patch: &Patch) -> JsValue {
-    let (kind, fields): (&str, Vec<(&str, JsValue)>) = match patch {
-        Patch::Text { patch: TextPatch::Insert { pos, text }, .. } => {
-            ("insert", vec![("index", pos.utf16().into()), ("text", text.into())])
+impl Pack for Patch {
+    fn pack(&self, out: &mut Packer) {
+        let path = self.path();
+        let mut write = |kind: &str, fields: &[Field<'_>]| {
+            out.object(&[&[("type", &kind as &dyn Pack), ("path", &path)], fields].concat());
+        };
+        let id = |node: &Option<Dot>| node.map_or(Scalar::Null, |node| Scalar::Str(node.to_string()));
+        match self {
+            Patch::Text { patch: TextPatch::Insert { pos, text }, .. } => {
+                write("insert", &[("index", &pos.utf16()), ("text", text)]);
+            }
+            Patch::Text { patch: TextPatch::Delete { pos, len }, .. } => {
+                write("delete", &[("index", &pos.utf16()), ("length", &len.utf16())]);
+            }
+            Patch::Mark { range, key, value, .. } => {
+                let (from, to) = (range.start.utf16(), range.end.utf16());
+                write("mark", &[("from", &from), ("to", &to), ("key", key), ("value", value)]);
+            }
+            Patch::List { index, removed, inserted, .. } => {
+                write("splice", &[("index", index), ("removed", removed), ("inserted", inserted)]);
+            }
+            Patch::Tree { patch: TreePatch::Create { node, parent, index, data }, .. } => {
+                write(
+                    "createNode",
+                    &[("node", node), ("parent", &id(parent)), ("index", index), ("data", data)],
+                );
+            }
+            Patch::Tree { patch: TreePatch::Move { node, parent, index }, .. } => {
+                write("moveNode", &[("node", node), ("parent", &id(parent)), ("index", index)]);
+            }
+            Patch::Tree { patch: TreePatch::Remove { node }, .. } => write("removeNode", &[("node", node)]),
+            Patch::Value { value, .. } => write("put", &[("value", value)]),
+            _ => write(UNKNOWN, &[]),
         }
-        Patch::Text { patch: TextPatch::Delete { pos, len }, .. } => {
-            ("delete", vec![("index", pos.utf16().into()), ("length", len.utf16().into())])
-        }
-        Patch::Mark { range, key, value, .. } => {
-            let (from, to) = (range.start.utf16().into(), range.end.utf16().into());
-            let value = value.as_ref().map_or(JsValue::UNDEFINED, scalar_to_js);
-            ("mark", vec![("from", from), ("to", to), ("key", key.into()), ("value", value)])
-        }
-        Patch::List { index, removed, inserted, .. } => {
-            let inserted = array(inserted.iter().map(value_to_js));
-            (
-                "splice",
-                vec![("index", (*index).into()), ("removed", (*removed).into()), ("inserted", inserted)],
-            )
-        }
-        Patch::Tree { patch, .. } => tree_fields(patch),
-        Patch::Value { value, .. } => {
-            ("put", vec![("value", value.as_ref().map_or(JsValue::UNDEFINED, value_to_js))])
-        }
-        _ => (UNKNOWN, Vec::new()),
-    };
-    object([("type", kind.into()), ("path", patch.path().into())].into_iter().chain(fields))
-}
-
-fn tree_fields(patch: &TreePatch) -> (&'static str, Vec<(&'static str, JsValue)>) {
-    let place = |node, parent, index: usize| {
-        vec![("node", dot_to_js(Some(node))), ("parent", dot_to_js(parent)), ("index", index.into())]
-    };
-    match patch {
-        TreePatch::Create { node, parent, index, data } => {
-            ("createNode", [place(*node, *parent, *index), vec![("data", value_to_js(data))]].concat())
-        }
-        TreePatch::Move { node, parent, index } => ("moveNode", place(*node, *parent, *index)),
-        TreePatch::Remove { node } => ("removeNode", vec![("node", dot_to_js(Some(*node)))]),
-        _ => (UNKNOWN, Vec::new()),
     }
 }
 
-pub(crate) fn conflict_to_js(conflict: &Conflict, doc: &Doc) -> JsValue {
+pub(crate) fn pack_conflicts(conflicts: &[Conflict], doc: &Doc, out: &mut Packer) {
+    out.array_of(conflicts, |conflict, out| pack_conflict(conflict, doc, out));
+}
+
+fn pack_conflict(conflict: &Conflict, doc: &Doc, out: &mut Packer) {
     let rule = match conflict.rule {
         Rule::Later => "lastWriterWins",
         Rule::Circle => "cycle",
@@ -104,21 +98,30 @@ pub(crate) fn conflict_to_js(conflict: &Conflict, doc: &Doc) -> JsValue {
         Rule::ResetTwice => "resetTwice",
         _ => UNKNOWN,
     };
+    let to_utf16 = |pos| doc.text(&conflict.path).map_or(pos, |text| text.char_to_utf16(pos));
     let mark = conflict.mark.as_ref().map(|mark| {
-        let to_utf16 = |pos| doc.text(&conflict.path).map_or(pos, |text| text.char_to_utf16(pos)).into();
-        let (from, to) = (to_utf16(mark.range.start), to_utf16(mark.range.end));
-        ("mark", object([("key", mark.key.as_str().into()), ("from", from), ("to", to)]))
+        let (key, from, to) = (mark.key.as_str(), to_utf16(mark.range.start), to_utf16(mark.range.end));
+        With(move |out| out.object(&[("key", &key), ("from", &from), ("to", &to)]))
     });
-    let fields = [
-        ("path", conflict.path.as_str().into()),
-        ("rule", rule.into()),
-        ("winner", candidate_to_js(&conflict.winner)),
-        ("losers", array(conflict.losers.iter().map(candidate_to_js))),
+    let mut fields: Vec<Field<'_>> = vec![
+        ("path", &conflict.path),
+        ("rule", &rule),
+        ("winner", &conflict.winner),
+        ("losers", &conflict.losers),
     ];
-    object(fields.into_iter().chain(mark).chain(conflict.item.map(|item| ("item", dot_to_js(Some(item))))))
+    if let Some(mark) = &mark {
+        fields.push(("mark", mark));
+    }
+    if let Some(item) = &conflict.item {
+        fields.push(("item", item));
+    }
+    out.object(&fields);
 }
 
-fn candidate_to_js(candidate: &Candidate) -> JsValue {
-    let fields = [("value", scalar_to_js(&candidate.value)), ("author", candidate.author.to_string().into())];
-    object(fields.into_iter().chain(candidate.stamp.map(|stamp| ("time", (stamp.millis() as f64).into()))))
+impl Pack for Candidate {
+    fn pack(&self, out: &mut Packer) {
+        let time = self.stamp.map(|stamp| stamp.millis() as f64);
+        let fields: [Field<'_>; 3] = [("value", &self.value), ("author", &self.author), ("time", &time)];
+        out.object(if time.is_some() { &fields } else { &fields[..2] });
+    }
 }

@@ -1,14 +1,15 @@
 //! Maps and lists.
 
-use crdt::doc::{Scalar, Value};
-use js_sys::Array;
+use crdt::doc::{ListMut, Scalar, Value};
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Target, of_record};
-use crate::convert::{array, scalar_from_js, value_from_js, value_to_js};
+use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, check_position, range_error, type_error};
-use crate::values::shape_from_js;
+use crate::pack::to_js;
+use crate::unpack::Unpacker;
+use crate::values::unpack_shape;
 
 /// The containers that can be elements of a list, or be kept while they are empty.
 #[wasm_bindgen]
@@ -17,6 +18,10 @@ pub enum Nested {
     Map,
     List,
     Text,
+}
+
+pub(crate) fn insert_scalars(list: &mut ListMut<'_>, index: usize, values: Vec<Scalar>) {
+    values.into_iter().zip(index..).for_each(|(value, index)| list.insert(index, value));
 }
 
 #[wasm_bindgen]
@@ -32,7 +37,7 @@ impl RawDoc {
                 })
             })?;
         }
-        Ok(array(keys.iter().map(JsValue::from)))
+        Ok(to_js(&keys))
     }
 
     #[wasm_bindgen(js_name = mapPut)]
@@ -65,12 +70,6 @@ impl RawDoc {
         of_record(&self.read(), address)
     }
 
-    /// Empties a key for a value that replaces its old one, and that is then written through handles.
-    #[wasm_bindgen(js_name = beginReplacement)]
-    pub fn begin_replacement(&mut self, address: &str) -> Result<()> {
-        self.edit(address, Target::Shown, &mut |slot| slot.key().map(|(map, key)| map.begin_replacement(key)))
-    }
-
     /// Keeps the container at an address while it is empty.
     pub fn create(&mut self, address: &str, kind: Nested) -> Result<()> {
         self.edit(address, Target::Shown, &mut |slot| {
@@ -95,24 +94,23 @@ impl RawDoc {
             let list = doc.at_pointer(pointer);
             list.list_len().and_then(|_| list.at(index).value())
         })?;
-        Ok(value.as_ref().map_or(JsValue::UNDEFINED, value_to_js))
+        Ok(to_js(&value))
     }
 
+    /// Inserts the elements of an array.
     #[wasm_bindgen(js_name = listInsert)]
-    pub fn list_insert(&mut self, address: &str, index: usize, value: &JsValue, rules: &Array) -> Result<()> {
+    pub fn list_insert(&mut self, address: &str, index: usize, values: &[u8], shape: &[u8]) -> Result<()> {
         let len = self.list_length(address)?;
         check_position(index, len)?;
-        match value_from_js(value)? {
-            Value::Scalar(mut scalar) if rules.length() == 0 => {
-                self.edit(address, Target::List, &mut |slot| {
-                    slot.list()?.insert(index, std::mem::take(&mut scalar));
-                    Ok(())
-                })
-            }
-            value => {
-                self.insert_value(address, (index < len).then_some(index), &value, &shape_from_js(rules)?)
-            }
+        let (values, shape) = (Unpacker::new(values).each(Unpacker::value)?, unpack_shape(shape)?);
+        if shape.is_some() || values.iter().any(|value| !matches!(value, Value::Scalar(_))) {
+            return self.insert_values(address, (index < len).then_some(index), &values, shape);
         }
+        let scalar = |value| if let Value::Scalar(scalar) = value { Some(scalar) } else { None };
+        let mut scalars: Vec<Scalar> = values.into_iter().filter_map(scalar).collect();
+        self.edit(address, Target::List, &mut |slot| {
+            slot.list().map(|mut list| insert_scalars(&mut list, index, std::mem::take(&mut scalars)))
+        })
     }
 
     /// Inserts an empty container.

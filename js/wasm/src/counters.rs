@@ -7,9 +7,11 @@ use crdt::replica::{Change, Replica};
 use crdt::{ReplicaId, VersionVector};
 use wasm_bindgen::prelude::*;
 
-use crate::convert::{MAX_SAFE_INTEGER, parse_replica, version_from_js, version_to_js};
+use crate::convert::{MAX_SAFE_INTEGER, parse_replica};
 use crate::doc::now;
 use crate::error::{Result, error, range_error, type_error};
+use crate::pack::to_js;
+use crate::unpack::Unpacker;
 
 /// The first bytes of what `Replica::save` writes.
 const SNAPSHOT_MAGIC: &[u8] = b"CRDR";
@@ -142,7 +144,7 @@ impl RawCounter {
     }
 
     pub fn version(&self) -> JsValue {
-        version_to_js(self.seen())
+        to_js(self.seen())
     }
 
     pub fn save(&self) -> Vec<u8> {
@@ -150,8 +152,8 @@ impl RawCounter {
     }
 
     #[wasm_bindgen(js_name = deltaSince)]
-    pub fn delta_since(&self, version: &JsValue) -> Result<Vec<u8>> {
-        let since = version_from_js(version)?;
+    pub fn delta_since(&self, version: &[u8]) -> Result<Vec<u8>> {
+        let since = Unpacker::new(version).version()?;
         Ok(any_kind!(&self.state, replica => replica.delta_since(&since).to_bytes()))
     }
 

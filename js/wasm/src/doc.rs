@@ -4,15 +4,17 @@ use std::cell::{Ref, RefCell, RefMut};
 use std::rc::Rc;
 
 use crdt::doc::{DeltaBuffer, OpenTransaction, Tx};
-use crdt::{Delta, Doc, Replicated, VersionVector};
+use crdt::{Delta, Doc, ReplicaId, Replicated};
 use js_sys::Date;
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Edit, Place, Target, pointer_of};
 use crate::changes::ChangeQueue;
-use crate::convert::{parse_replica, version_from_js, version_to_js};
+use crate::convert::parse_replica;
 use crate::error::{Result, error, range_error};
+use crate::pack::to_js;
 use crate::undo::UndoManagers;
+use crate::unpack::Unpacker;
 
 /// The first bytes of what `Doc::save` writes.
 const SNAPSHOT_MAGIC: &[u8] = b"CRDT";
@@ -32,6 +34,10 @@ type Transaction<'t> = &'t mut dyn FnMut(&mut Tx<'_>) -> Result<()>;
 
 pub(crate) fn now() -> u64 {
     Date::now() as u64
+}
+
+fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc> {
+    Doc::load(bytes, author).map_err(|cause| error(format_args!("cannot load the document: {cause}")))
 }
 
 impl RawDoc {
@@ -108,8 +114,7 @@ impl RawDoc {
     }
 
     pub fn load(bytes: &[u8], author: &str) -> Result<RawDoc> {
-        let doc = Doc::load(bytes, parse_replica(author)?);
-        doc.map(RawDoc::of).map_err(|cause| error(format_args!("cannot load the document: {cause}")))
+        load(bytes, parse_replica(author)?).map(RawDoc::of)
     }
 
     pub fn fork(&self, author: &str) -> Result<RawDoc> {
@@ -161,16 +166,33 @@ impl RawDoc {
     }
 
     pub fn version(&self) -> JsValue {
-        version_to_js(self.read().version())
+        to_js(self.read().version())
     }
 
     pub fn save(&self) -> Result<Vec<u8>> {
         Ok(self.settled()?.save())
     }
 
+    /// Frees the content, and returns it as bytes for `reload`. Undo steps are not saved, so a document that has an undo
+    /// manager stays.
+    pub fn unload(&mut self) -> Option<Vec<u8>> {
+        let mut doc = self.settled().ok().filter(|_| self.undo.is_empty())?;
+        let bytes = doc.save();
+        *doc = Doc::new(doc.author());
+        Some(bytes)
+    }
+
+    /// Changes are not collected afterwards, until `observe` is called.
+    pub fn reload(&mut self, bytes: &[u8]) -> Result<()> {
+        let loaded = load(bytes, self.read().author())?;
+        self.observe(false);
+        *self.doc.borrow_mut() = loaded;
+        Ok(())
+    }
+
     #[wasm_bindgen(js_name = deltaSince)]
-    pub fn delta_since(&self, version: &JsValue) -> Result<Vec<u8>> {
-        let since = if version.is_undefined() { VersionVector::new() } else { version_from_js(version)? };
+    pub fn delta_since(&self, version: &[u8]) -> Result<Vec<u8>> {
+        let since = Unpacker::new(version).version()?;
         Ok(self.settled()?.delta_since(&since).to_bytes())
     }
 
@@ -181,9 +203,7 @@ impl RawDoc {
             error(format_args!("cannot apply the delta: {cause}"))
         });
         let delta = if bytes.starts_with(SNAPSHOT_MAGIC) {
-            Doc::load(bytes, crdt::ReplicaId::MIN)
-                .map_err(|cause| invalid(&cause))?
-                .delta_since(doc.version())
+            Doc::load(bytes, ReplicaId::MIN).map_err(|cause| invalid(&cause))?.delta_since(doc.version())
         } else {
             Delta::from_bytes(bytes).map_err(|cause| invalid(&cause))?
         };

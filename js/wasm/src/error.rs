@@ -18,6 +18,10 @@ pub(crate) fn range_error(message: impl Display) -> JsValue {
     js_sys::RangeError::new(&message.to_string()).into()
 }
 
+pub(crate) fn not_a_scalar() -> JsValue {
+    type_error("expected null, a boolean, a number, a string or a Uint8Array")
+}
+
 /// Checks that a position lies within something of this length, or at its end.
 pub(crate) fn check_position(position: usize, len: usize) -> Result<()> {
     if position > len {

@@ -2,10 +2,11 @@
 
 use wasm_bindgen::prelude::*;
 
-use crate::changes::patch_to_js;
-use crate::convert::{array, parse_replica, version_from_js};
+use crate::convert::parse_replica;
 use crate::doc::RawDoc;
 use crate::error::{Result, range_error};
+use crate::pack::to_js;
+use crate::unpack::Unpacker;
 
 #[wasm_bindgen]
 impl RawDoc {
@@ -15,14 +16,16 @@ impl RawDoc {
     }
 
     /// A copy of the document as it was at a version.
-    pub fn at(&self, version: &JsValue, author: &str) -> Result<RawDoc> {
-        let past = self.settled()?.at(&version_from_js(version)?).map_err(range_error)?;
+    pub fn at(&self, version: &[u8], author: &str) -> Result<RawDoc> {
+        let past = self.settled()?.at(&Unpacker::new(version).version()?).map_err(range_error)?;
         Ok(RawDoc::of(past.fork(parse_replica(author)?)))
     }
 
-    pub fn diff(&self, from: &JsValue, to: &JsValue) -> Result<JsValue> {
-        let patches =
-            self.settled()?.diff(&version_from_js(from)?, &version_from_js(to)?).map_err(range_error)?;
-        Ok(array(patches.iter().map(patch_to_js)))
+    pub fn diff(&self, from: &[u8], to: &[u8]) -> Result<JsValue> {
+        let patches = self
+            .settled()?
+            .diff(&Unpacker::new(from).version()?, &Unpacker::new(to).version()?)
+            .map_err(range_error)?;
+        Ok(to_js(&patches))
     }
 }

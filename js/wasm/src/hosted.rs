@@ -28,15 +28,19 @@ impl Hosted {
             known.clone_from(doc.borrow().version());
         }
     }
-
-    fn read<R>(&self, read: impl FnOnce(&dyn Replicated) -> R) -> R {
-        match self {
-            Hosted::Doc(doc, _) => read(&*doc.borrow()),
-            Hosted::Deleted(tombstone) => read(tombstone),
-        }
-    }
 }
 
+/// Calls a method of the document or its tombstone. A trait object would keep all their methods in the module.
+macro_rules! forward {
+    ($hosted:ident.$method:ident($($argument:ident),*)) => {
+        match $hosted {
+            Hosted::Doc(doc, _) => doc.borrow().$method($($argument),*),
+            Hosted::Deleted(tombstone) => tombstone.$method($($argument),*),
+        }
+    };
+}
+
+/// A session neither verifies the daemon's deltas nor limits their timestamps, so it needs no methods for that.
 impl Replicated for Hosted {
     fn version(&self) -> &VersionVector {
         match self {
@@ -46,40 +50,28 @@ impl Replicated for Hosted {
     }
 
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        self.read(|doc| doc.delta_between(since, until))
+        forward!(self.delta_between(since, until))
     }
 
     fn is_behind(&self, since: &VersionVector) -> bool {
-        self.read(|doc| doc.is_behind(since))
+        forward!(self.is_behind(since))
     }
 
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
-        self.read(|doc| doc.step(since, events))
+        forward!(self.step(since, events))
     }
 
     fn whole_step(&self, since: &VersionVector, events: u64) -> VersionVector {
-        self.read(|doc| doc.whole_step(since, events))
+        forward!(self.whole_step(since, events))
     }
 
     fn dependencies(&self, delta: &Delta) -> VersionVector {
-        self.read(|doc| doc.dependencies(delta))
-    }
-
-    fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
-        self.read(|doc| doc.verify(delta))
-    }
-
-    fn part_until(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
-        self.read(|doc| doc.part_until(delta, latest_ms))
+        forward!(self.dependencies(delta))
     }
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
-        self.apply_until(delta, u64::MAX)
-    }
-
-    fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
         let applied = match self {
-            Hosted::Doc(doc, _) => doc.borrow_mut().apply_until(delta, latest_ms),
+            Hosted::Doc(doc, _) => doc.borrow_mut().apply(delta),
             Hosted::Deleted(tombstone) => tombstone.apply(delta),
         };
         self.catch_up();
@@ -88,6 +80,8 @@ impl Replicated for Hosted {
 }
 
 impl Document for Hosted {
+    const IS_CLIENT_ONLY: bool = true;
+
     /// A session has only the document that it was given, and perhaps its tombstone.
     fn create(kind: Kind, _: ReplicaId) -> Option<Self> {
         (kind == Kind::DELETED).then(|| Hosted::Deleted(Deleted::default()))

@@ -4,9 +4,10 @@ use crdt::doc::{FlagMut, MapMut, Scalar, SetMut, Value};
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Place, Slot, Target, other_type};
-use crate::convert::{array, integer_to_js, scalar_from_js, scalar_to_js};
+use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, type_error};
+use crate::pack::{Packer, to_js};
 use crate::values::is_empty_collection;
 
 #[wasm_bindgen]
@@ -25,6 +26,17 @@ pub enum Leaf {
 }
 
 impl Leaf {
+    /// The variant that has this number in JavaScript.
+    pub(crate) fn from_byte(number: u8) -> Option<Leaf> {
+        use Leaf::*;
+        let all = [Plain, MultiValue, Counter, Set, RemoveWinsSet, Flag, DisableWinsFlag, Max, Min, Log];
+        all.into_iter().find(|leaf| *leaf as u8 == number)
+    }
+
+    pub(crate) fn is_flag(self) -> bool {
+        matches!(self, Leaf::Flag | Leaf::DisableWinsFlag)
+    }
+
     fn set<'m>(self, map: &'m mut MapMut<'_>, key: &str) -> SetMut<'m> {
         if self == Leaf::Set { map.set(key) } else { map.rw_set(key) }
     }
@@ -55,7 +67,7 @@ impl Leaf {
             })
     }
 
-    fn write(self, map: &mut MapMut<'_>, key: &str, value: Scalar) -> Result<()> {
+    pub(crate) fn write(self, map: &mut MapMut<'_>, key: &str, value: Scalar) -> Result<()> {
         match (self, value) {
             (Leaf::Plain, value) => map.put(key, value),
             (Leaf::MultiValue, value) => map.offer(key, value),
@@ -114,11 +126,11 @@ impl RawDoc {
         self.peek_entry(address, &mut |map, key| {
             content = match leaf {
                 Leaf::Plain | Leaf::MultiValue => JsValue::UNDEFINED,
-                Leaf::Counter => integer_to_js(map.counter(key).get()),
-                Leaf::Set | Leaf::RemoveWinsSet => array(leaf.set(map, key).iter().map(scalar_to_js)),
+                Leaf::Counter => to_js(&map.counter(key).get()),
+                Leaf::Set | Leaf::RemoveWinsSet => Packer::build(|out| out.array(leaf.set(map, key).iter())),
                 Leaf::Flag | Leaf::DisableWinsFlag => leaf.flag(map, key).get().into(),
-                Leaf::Max | Leaf::Min => leaf.extreme(map, key).map_or(JsValue::UNDEFINED, integer_to_js),
-                Leaf::Log => array(map.log(key).iter().map(scalar_to_js)),
+                Leaf::Max | Leaf::Min => to_js(&leaf.extreme(map, key)),
+                Leaf::Log => Packer::build(|out| out.array(map.log(key).iter())),
             }
         })?;
         Ok(content)

@@ -4,14 +4,14 @@
 
 use crdt::VersionVector;
 use crdt::sync::{Config, DocId, Input, Interest, Kind, LinkId, Mux, Node, Output, Role};
-use js_sys::Uint8Array;
+use js_sys::Array;
 use wasm_bindgen::prelude::*;
 
-use crate::convert::{array, object};
 use crate::doc::RawDoc;
 use crate::error::{Result, type_error};
 use crate::hosted::Hosted;
 use crate::outbox::RawOutbox;
+use crate::pack::{Field, Pack, Packer};
 use crate::spans::decode_version;
 
 #[wasm_bindgen]
@@ -145,7 +145,9 @@ impl RawSession {
     /// Why the daemon does not accept the edits, for as long as that lasts.
     pub fn withholding(&self) -> JsValue {
         self.mux.node(&self.name).withholding(self.link, &self.name).map_or(JsValue::UNDEFINED, |why| {
-            object([("isClockSkew", why.is_clock_skew.into()), ("reason", why.reason.as_str().into())])
+            Packer::build(|out| {
+                out.object(&[("isClockSkew", &why.is_clock_skew), ("reason", &why.reason.as_str())])
+            })
         })
     }
 
@@ -156,9 +158,10 @@ impl RawSession {
         outbox.set_read_only(matches!(self.permission(), Permission::Read));
         let is_deleted = node.kind(&self.name) == Some(Kind::DELETED);
         let refusal = if node.is_incompatible(self.link, &self.name) { "otherKind" } else { "refused" };
-        let mut events = Vec::new();
-        let mut push = |kind: &str, fields: Vec<(&str, JsValue)>| {
-            events.push(object([("type", kind.into())].into_iter().chain(fields)));
+        let events = Array::new();
+        let push = |kind: &str, fields: &[Field<'_>]| {
+            events
+                .push(&Packer::build(|out| out.object(&[&[("type", &kind as &dyn Pack)], fields].concat())));
         };
         while let Some(output) = self.mux.poll_output() {
             match output {
@@ -166,19 +169,18 @@ impl RawSession {
                 Output::Changed { .. } | Output::Acked { .. } if is_deleted => {}
                 Output::Changed { novel, from: Some(_), .. } => {
                     outbox.mark_received(&novel);
-                    push("changed", Vec::new());
+                    push("changed", &[]);
                 }
                 Output::Acked { version, .. } => outbox.mark_acknowledged(&version),
-                Output::Deleted { .. } => push("deleted", Vec::new()),
+                Output::Deleted { .. } => push("deleted", &[]),
                 Output::Presence { from, value, .. } => {
-                    let value = value.map_or(JsValue::UNDEFINED, |bytes| Uint8Array::from(&bytes[..]).into());
-                    push("presence", vec![("from", from.to_string().into()), ("value", value)]);
+                    push("presence", &[("from", &from), ("value", &value.as_deref())]);
                 }
-                Output::Refused { reason, .. } => push(refusal, vec![("reason", reason.into())]),
-                Output::Close { reason, .. } => push("close", vec![("reason", reason.into())]),
+                Output::Refused { reason, .. } => push(refusal, &[("reason", &reason)]),
+                Output::Close { reason, .. } => push("close", &[("reason", &reason)]),
                 _ => {}
             }
         }
-        array(events)
+        events.into()
     }
 }

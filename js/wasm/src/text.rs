@@ -1,14 +1,17 @@
 //! Texts, their marks, and cursors. All positions count UTF-16 code units.
 
-use crdt::doc::{Attributes, Cursor, Expand, Scalar, TextMut};
+use crdt::doc::{Cursor, Expand, Scalar, TextMut};
 use crdt::text::{Side, Text};
 use crdt::{Doc, ReplicaId};
+use js_sys::{Array, Object};
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Target, root_key};
-use crate::convert::{array, entries, object, scalar_from_js, scalar_to_js};
+use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, type_error};
+use crate::pack::{Packer, to_js};
+use crate::unpack::Unpacker;
 
 /// The author and the pointer of the text in a document that exists only for one read.
 const SCRATCH_AUTHOR: ReplicaId = ReplicaId::from_u128(u128::MAX);
@@ -38,10 +41,6 @@ fn parse_expand(name: &str) -> Result<Expand> {
             "expand must be \"none\", \"before\", \"after\" or \"both\", not {name:?}"
         ))),
     }
-}
-
-fn attributes_to_js(attributes: &Attributes<'_>) -> JsValue {
-    object(attributes.iter().map(|(key, value)| (key, scalar_to_js(value))))
 }
 
 impl RawDoc {
@@ -114,21 +113,18 @@ impl RawDoc {
         address: &str,
         index: usize,
         inserted: &str,
-        attributes: &JsValue,
-        expands: &JsValue,
+        attributes: &[u8],
+        expands: &[u8],
     ) -> Result<()> {
-        let mut marks: Vec<(String, Scalar)> = Vec::new();
-        let mut rules: Vec<(String, Expand)> = Vec::new();
-        for (key, value) in entries(attributes)? {
-            marks.push((key, scalar_from_js(&value)?));
-        }
-        for (key, rule) in entries(expands)? {
-            rules.push((key, parse_expand(&rule.as_string().unwrap_or_default())?));
+        let marks = Unpacker::new(attributes).fields()?;
+        let mut rules: Vec<(&str, Expand)> = Vec::new();
+        for (key, rule) in Unpacker::new(expands).fields()? {
+            rules.push((key, parse_expand(if let Scalar::Str(name) = &rule { name } else { "" })?));
         }
         let expand =
-            |key: &str| rules.iter().find(|(name, _)| name == key).map_or(Expand::After, |(_, rule)| *rule);
+            |key: &str| rules.iter().find(|(name, _)| *name == key).map_or(Expand::After, |(_, rule)| *rule);
         self.edit_text(address, index, &mut |text| {
-            let marks = marks.iter().map(|(key, value)| (key.as_str(), value.clone()));
+            let marks = marks.iter().map(|(key, value)| (*key, value.clone()));
             text.insert_with_utf16(index, inserted, marks, expand);
         })
     }
@@ -162,14 +158,13 @@ impl RawDoc {
         check_position(to, self.text_length(address)?)?;
         let spans = self.inspect_text(address, |doc, pointer| {
             let spans = doc.spans_in_utf16(pointer, from..to)?;
-            Some(array(spans.map(|span| {
-                object([
-                    ("text", span.to_string().into()),
-                    ("attributes", attributes_to_js(span.attributes())),
-                ])
-            })))
+            Some(Packer::build(|out| {
+                out.array_of(spans, |span, out| {
+                    out.object(&[("text", &span.to_string()), ("attributes", span.attributes())]);
+                });
+            }))
         })?;
-        Ok(spans.unwrap_or_else(|| array([])))
+        Ok(spans.unwrap_or_else(|| Array::new().into()))
     }
 
     /// The attributes that text typed at this position would get.
@@ -177,9 +172,9 @@ impl RawDoc {
     pub fn text_attributes_for_insert(&self, address: &str, index: usize) -> Result<JsValue> {
         check_position(index, self.text_length(address)?)?;
         let found = self.inspect(address, |doc, pointer| {
-            doc.attributes_for_insert_utf16(pointer, index).as_ref().map(attributes_to_js)
+            doc.attributes_for_insert_utf16(pointer, index).map(|attributes| to_js(&attributes))
         })?;
-        Ok(found.unwrap_or_else(|| object::<&str>([])))
+        Ok(found.unwrap_or_else(|| Object::new().into()))
     }
 
     /// A cursor in a text or list; `None` if that has never been written.

@@ -6,9 +6,10 @@ use crdt::tree::Position;
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Target, other_type};
-use crate::convert::{array, dot_to_js, parse_dot};
+use crate::convert::parse_dot;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, range_error};
+use crate::pack::to_js;
 use crate::values::is_empty_collection;
 
 impl RawDoc {
@@ -53,8 +54,8 @@ impl RawDoc {
     #[wasm_bindgen(js_name = treeChildren)]
     pub fn tree_children(&self, address: &str, parent: Option<String>) -> Result<JsValue> {
         let parent = parent.map(|parent| self.existing(address, &parent)).transpose()?;
-        let children = self.view(address, |tree| array(tree.children(parent).map(Some).map(dot_to_js)))?;
-        Ok(children.unwrap_or_else(|| array([])))
+        let children = self.view(address, |tree| tree.children(parent).collect::<Vec<_>>())?;
+        Ok(to_js(&children.unwrap_or_default()))
     }
 
     #[wasm_bindgen(js_name = treeParent)]

@@ -19,6 +19,10 @@ pub(crate) struct UndoManagers {
 }
 
 impl UndoManagers {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
     /// Lets the newest manager that tracks this origin record.
     pub(crate) fn select_for(&mut self, origin: &str, doc: &mut Doc) {
         if self.all.is_empty() {

@@ -1,15 +1,15 @@
 //! Reads and writes whole values.
 
-use crdt::doc::{MapMut, Shape, Value, ValueError, ValueErrorKind};
+use crdt::doc::{MapMut, Scalar, Shape, Value, ValueError, ValueErrorKind};
 use crdt::{Doc, ReplicaId};
-use js_sys::Array;
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Place, Slot, Target, other_type, unescape};
-use crate::changes::conflict_to_js;
-use crate::convert::{array, value_from_js, value_to_js};
+use crate::changes::pack_conflicts;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, range_error, type_error};
+use crate::pack::{Packer, to_js};
+use crate::unpack::{Unpacker, malformed};
 
 /// The type of value that a read accepts.
 #[wasm_bindgen]
@@ -40,21 +40,40 @@ fn value_error(error: ValueError) -> JsValue {
     }
 }
 
-/// Builds a shape from an array of `[rule, pattern, field]`.
-pub(crate) fn shape_from_js(rules: &Array) -> Result<Shape> {
-    rules.iter().map(JsCast::unchecked_into::<Array>).try_fold(Shape::new(), |shape, parts| {
-        let [rule, pattern, field] = [0, 1, 2].map(|index| parts.get(index).as_string().unwrap_or_default());
-        Ok(match rule.as_str() {
-            "text" => shape.text(&pattern),
-            "counter" => shape.counter(&pattern),
-            "flag" => shape.flag(&pattern),
-            "set" => shape.set(&pattern),
-            "atomic" => shape.atomic(&pattern),
-            "key" => shape.key(&pattern, &field),
-            "tag" => shape.tag(&pattern, &field),
+/// Builds a shape from an array of `[rule, pattern, field]`; `None` if that is empty.
+pub(crate) fn unpack_shape(rules: &[u8]) -> Result<Option<Shape>> {
+    Unpacker::new(rules).each(Unpacker::value)?.iter().try_fold(None::<Shape>, |shape, parts| {
+        let Value::List(parts) = parts else { return Err(malformed()) };
+        let [rule, pattern, field] = [0, 1, 2].map(|index| match parts.get(index) {
+            Some(Value::Scalar(Scalar::Str(part))) => part.as_str(),
+            _ => "",
+        });
+        let shape = shape.unwrap_or_default();
+        Ok(Some(match rule {
+            "text" => shape.text(pattern),
+            "counter" => shape.counter(pattern),
+            "flag" => shape.flag(pattern),
+            "set" => shape.set(pattern),
+            "atomic" => shape.atomic(pattern),
+            "key" => shape.key(pattern, field),
+            "tag" => shape.tag(pattern, field),
             _ => return Err(type_error(format_args!("a shape has no rule {rule:?}"))),
-        })
+        }))
     })
+}
+
+fn unpack_with_shape(value: &[u8], rules: &[u8]) -> Result<(Value, Shape)> {
+    Ok((Unpacker::new(value).value()?, unpack_shape(rules)?.unwrap_or_default()))
+}
+
+/// How many levels lie below a value.
+fn depth_of(value: &Value) -> usize {
+    let below = match value {
+        Value::Scalar(_) => None,
+        Value::List(elements) => elements.iter().map(depth_of).max(),
+        Value::Map(entries) => entries.values().map(depth_of).max(),
+    };
+    below.map_or(0, |below| below + 1)
 }
 
 type Write<'w> = &'w dyn Fn(&mut MapMut<'_>) -> std::result::Result<(), ValueError>;
@@ -67,13 +86,13 @@ impl RawDoc {
         })
     }
 
-    /// Inserts into a list, by default at its end.
-    pub(crate) fn insert_value(
+    /// Inserts into a list, by default at its end. If one value is refused, none is inserted.
+    pub(crate) fn insert_values(
         &mut self,
         address: &str,
         index: Option<usize>,
-        value: &Value,
-        shape: &Shape,
+        values: &[Value],
+        shape: Option<Shape>,
     ) -> Result<()> {
         let place = Place::for_edit(&self.read(), address, Target::List)?;
         let is_taken = {
@@ -84,12 +103,15 @@ impl RawDoc {
         if is_taken && !place.is_under_key() {
             return Err(other_type(place.pointer()));
         }
-        let last = index.map_or("/-".to_owned(), |index| format!("/{index}"));
-        if is_taken {
-            // The list takes the place of that value, so first try whether the write would succeed.
-            let path = format!("{}{last}", place.pointer());
+        let may_fail = |value| shape.is_some() || place.depth() + 1 + depth_of(value) > Doc::MAX_DEPTH;
+        // A write checks only its own value, so the others are tried first. So is one whose list replaces another type.
+        let doubtful: Vec<&Value> =
+            values.iter().skip(usize::from(!is_taken)).filter(|value| may_fail(value)).collect();
+        let shape = shape.unwrap_or_default();
+        for value in doubtful {
+            let path = format!("{}/-", place.pointer());
             let trial = &mut |slot: Slot<'_, '_>| {
-                slot.with_map(|map| map.put_value_with(&path, value, shape).map_err(value_error))
+                slot.with_map(|map| map.put_value_with(&path, value, &shape).map_err(value_error))
             };
             RawDoc::of(Doc::new(ReplicaId::MIN)).edit("", Target::Map, trial)?;
         }
@@ -98,7 +120,10 @@ impl RawDoc {
             if is_taken {
                 map.create_list(&unescape(&list[1..]));
             }
-            map.insert_value_with(&format!("{list}{last}"), value, shape)
+            values.iter().enumerate().try_for_each(|(offset, value)| {
+                let last = index.map_or("-".to_owned(), |index| (index + offset).to_string());
+                map.insert_value_with(&format!("{list}/{last}"), value, &shape)
+            })
         })
     }
 }
@@ -118,7 +143,7 @@ impl RawDoc {
             };
             fits.then(|| found.value())?
         })?;
-        Ok(value.as_ref().map_or(JsValue::UNDEFINED, value_to_js))
+        Ok(to_js(&value))
     }
 
     pub fn exists(&self, address: &str) -> Result<bool> {
@@ -127,22 +152,22 @@ impl RawDoc {
 
     /// Replaces the value under a key, which is given as a JSON pointer.
     #[wasm_bindgen(js_name = mapPutValue)]
-    pub fn map_put_value(&mut self, address: &str, key: &str, value: &JsValue, rules: &Array) -> Result<()> {
-        let (value, shape) = (value_from_js(value)?, shape_from_js(rules)?);
+    pub fn map_put_value(&mut self, address: &str, key: &str, value: &[u8], rules: &[u8]) -> Result<()> {
+        let (value, shape) = unpack_with_shape(value, rules)?;
         let map = Place::for_edit(&self.read(), address, Target::Map)?;
         self.write(&map, &|map| map.put_value_with(key, &value, &shape))
     }
 
     #[wasm_bindgen(js_name = listPut)]
-    pub fn list_put(&mut self, address: &str, index: usize, value: &JsValue, rules: &Array) -> Result<()> {
+    pub fn list_put(&mut self, address: &str, index: usize, value: &[u8], rules: &[u8]) -> Result<()> {
         check_index(index, self.list_length(address)?)?;
-        let (value, shape) = (value_from_js(value)?, shape_from_js(rules)?);
+        let (value, shape) = unpack_with_shape(value, rules)?;
         let (map, list) = Place::for_edit(&self.read(), address, Target::List)?.in_enclosing_map();
         self.write(&map, &|map| map.put_value_with(&format!("{list}/{index}"), &value, &shape))
     }
 
-    pub fn reconcile(&mut self, address: &str, value: &JsValue, rules: &Array) -> Result<()> {
-        let (value, shape) = (value_from_js(value)?, shape_from_js(rules)?);
+    pub fn reconcile(&mut self, address: &str, value: &[u8], rules: &[u8]) -> Result<()> {
+        let (value, shape) = unpack_with_shape(value, rules)?;
         let place = Place::for_edit(&self.read(), address, Target::Shown)?;
         // A map under a key is written through that key, so that it replaces another type and stays if it is empty.
         let is_own_map = matches!(value, Value::Map(_)) && !place.is_under_key();
@@ -150,13 +175,13 @@ impl RawDoc {
         self.write(&map, &|map| map.reconcile_with(&path, &value, &shape))
     }
 
-    pub fn initialize(&mut self, content: &JsValue, rules: &Array) -> Result<bool> {
-        let (content, shape) = (value_from_js(content)?, shape_from_js(rules)?);
+    pub fn initialize(&mut self, content: &[u8], rules: &[u8]) -> Result<bool> {
+        let (content, shape) = unpack_with_shape(content, rules)?;
         self.settled()?.initialize_with(&content, &shape).map_err(value_error)
     }
 
     pub fn conflicts(&self) -> JsValue {
         let doc = self.read();
-        array(doc.conflicts().iter().map(|conflict| conflict_to_js(conflict, &doc)))
+        Packer::build(|out| pack_conflicts(&doc.conflicts(), &doc, out))
     }
 }

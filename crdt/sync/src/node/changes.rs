@@ -185,7 +185,9 @@ impl<D: Document> Node<D> {
             return Ok(());
         }
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        if !link.passes_gate(doc, kind, &delta, &self.docs, self.config.role, &mut self.outputs) {
+        if !D::IS_CLIENT_ONLY
+            && !link.passes_gate(doc, kind, &delta, &self.docs, self.config.role, &mut self.outputs)
+        {
             return Ok(());
         }
         let version = match self.docs.get_or_create(doc, kind, &self.config) {
@@ -244,7 +246,8 @@ impl<D: Document> Node<D> {
         id: &DocId,
         delta: Delta,
     ) -> Option<Delta> {
-        let is_slow = delta.body.len() >= self.config.aside_bytes && self.offload.has_room();
+        let is_slow =
+            !D::IS_CLIENT_ONLY && delta.body.len() >= self.config.aside_bytes && self.offload.has_room();
         if !is_slow || self.version(id).is_some_and(|version| delta.is_known_to(version)) {
             return Some(delta);
         }
@@ -396,7 +399,7 @@ impl<D: Document> Node<D> {
                 }
                 return Ok(());
             }
-            ApplyError::Early(stamps) => {
+            ApplyError::Early(stamps) if !D::IS_CLIENT_ONLY => {
                 self.hold_back(now, id, doc, &delta, stamps);
                 return Ok(());
             }

@@ -203,6 +203,9 @@ impl<D: Document> Node<D> {
     }
 
     fn sender_on(&self, id: LinkId, doc: &DocId, ids: impl Iterator<Item = ReplicaId>) -> Option<Sender> {
+        if D::IS_CLIENT_ONLY {
+            return None;
+        }
         self.author_checks.sender_on(id, doc, ids, self.docs.author(), &self.links, &self.presences)
     }
 

@@ -151,7 +151,9 @@ impl<D: Document> Node<D> {
                     );
                 }
             }
-            Frame::Broadcast { doc, author, number, hops, data } if link.handshake.is_daemon() => {
+            Frame::Broadcast { doc, author, number, hops, data }
+                if !D::IS_CLIENT_ONLY && link.handshake.is_daemon() =>
+            {
                 let broadcast =
                     Broadcast::new(link.wire.doc_at(doc)?.0, link.wire.replica_at(author)?, number, data);
                 self.broadcasts.handle_broadcast(id, broadcast, hops, links, config, outputs);

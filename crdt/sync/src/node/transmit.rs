@@ -62,6 +62,9 @@ impl<D: Document> Node<D> {
         let Node { config, outputs, docs, links, progress, .. } = self;
         let Some(link) = links.get_mut(&id) else { return Ok(()) };
         match task {
+            Task::Question | Task::Broadcast if D::IS_CLIENT_ONLY => {
+                return Err("this client sends no queries or broadcasts".into());
+            }
             Task::Interest => link.scope.stage_interest(&config.interest, &mut link.wire),
             Task::Writable => link.scope.stage_writable(&config.interest, &mut link.wire),
             Task::Resume => link.transfers.stage_resume(&mut link.wire)?,

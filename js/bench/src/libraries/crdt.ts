@@ -9,7 +9,7 @@ function replicaOf(doc: Doc): Replica {
       text.splice(index, length, inserted)
     },
     insertItems(index, items) {
-      for (const item of items) list.insert(index++, item)
+      list.insertAll(index, items)
     },
     put(key, value) {
       map.put(key, value)

@@ -28,7 +28,11 @@ fn main() -> Result<()> {
         .generate(&out)?;
 
     let file = out.join("bindings_bg.wasm");
-    let bytes = reorder::sort_functions(&fs::read(&file)?)?;
+    let mut bytes = fs::read(&file)?;
+    // A profiler needs the names of the functions.
+    if !env::args().any(|argument| argument == "--names") {
+        bytes = reorder::sort_functions(&bytes)?;
+    }
     let compressed = gzip(&bytes)?;
     let base64 = data_encoding::BASE64.encode(&compressed);
     fs::write(out.join("module.js"), format!("export default '{base64}'\n"))?;
@@ -65,6 +69,8 @@ fn rustc_flags(crate_dir: &Path) -> Vec<String> {
     // By itself, `opt-level = "z"` does not even inline the small functions of iterators. With this threshold, the module
     // is about as fast as with "s", and much smaller.
     let mut flags = vec!["-Cllvm-args=-inline-threshold=40".to_owned()];
+    // These names include the type arguments, by which similar functions are then sorted.
+    flags.push("-Csymbol-mangling-version=v0".to_owned());
     // Panic messages name source files, and should not reveal where the package was built.
     let repository = crate_dir.ancestors().nth(2).map(PathBuf::from);
     for directory in [repository, env::var_os("CARGO_HOME").map(PathBuf::from)].into_iter().flatten() {

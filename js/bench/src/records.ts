@@ -1,0 +1,25 @@
+// The records workload. Each library gets a process of its own, so that its memory can be measured.
+
+import { execFileSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+
+import type { Figures } from './records/run.js'
+import { comparison, header, row } from './table.js'
+
+const ROWS: [keyof Figures, string][] = [
+  ['create', 'Create them, ms'],
+  ['read', 'Read them all, ms'],
+  ['memory', 'Memory, MB'],
+  ['render', 'One edit to a React render of the collection, ms'],
+]
+
+/** The libraries that have this workload. */
+export const RECORD_LIBRARIES = ['crdt', 'yjs']
+
+export function printRecords(names: readonly string[]): void {
+  const script = fileURLToPath(new URL('records/run.js', import.meta.url))
+  const options = { encoding: 'utf8', env: { ...process.env, NODE_ENV: 'production' } } as const
+  const all = names.map((name) => JSON.parse(execFileSync(process.execPath, ['--expose-gc', script, name], options)) as Figures)
+  console.log(header(['10,000 typed records', ...names, 'Ratio']))
+  for (const [key, title] of ROWS) console.log(row([title, ...comparison(all.map((figures) => ({ ms: figures[key], isStopped: false })))]))
+}

@@ -1,0 +1,192 @@
+// The format in which a whole value crosses into or out of WebAssembly in one call. `pack.rs` and `unpack.rs` in `js/wasm/src` are
+// the other side.
+//
+// A value is a tag and its content. Numbers have eight bytes and lengths four, least significant first. A string is a length and
+// UTF-8. On the way out, the length counts UTF-16 code units instead, and all strings arrive joined, so that they are decoded at once.
+
+import type { Value } from './types.js'
+
+export enum Tag {
+  Undefined,
+  Null,
+  False,
+  True,
+  Number,
+  Bigint,
+  String,
+  /** A length, and the bytes. */
+  Bytes,
+  /** A count, and the elements. */
+  Array,
+  /** A count, and a string and a value for each entry. */
+  Object,
+  // The others name the containers of a schema, and only go in.
+  /** A string. */
+  Text,
+  /** The `Leaf` as a byte, a count, and the scalars that are written to it. */
+  Leaf,
+  /** A byte each for whether it is a record and whether it is empty, and then the content of an `Object`. */
+  Map,
+  /** A count, and a length for the depth and a `Map` for the data of each node. */
+  Tree,
+}
+
+/** Up to this length, a loop copies ASCII faster than a call of the encoder. */
+const SHORT_STRING = 48
+const KEPT_BYTES = 1 << 16
+
+const encoder = new TextEncoder()
+
+/** Writes values that have been checked and copied, so no code of the app runs meanwhile. */
+export class Packer {
+  static #shared = new Packer()
+  #bytes = new Uint8Array(1024)
+  #view = new DataView(this.#bytes.buffer)
+  #end = 0
+
+  /** The bytes of the value that `write` packs. */
+  static build(write: (out: Packer) => void): Uint8Array {
+    const out = Packer.#shared
+    out.#end = 0
+    write(out)
+    if (out.#bytes.length <= KEPT_BYTES) return out.#bytes.slice(0, out.#end)
+    Packer.#shared = new Packer()
+    return out.#bytes.subarray(0, out.#end)
+  }
+
+  byte(byte: number): this {
+    const at = this.#take(1)
+    this.#bytes[at] = byte
+    return this
+  }
+
+  length(length: number): this {
+    const at = this.#take(4)
+    this.#view.setUint32(at, length, true)
+    return this
+  }
+
+  string(string: string): this {
+    const start = this.#take(4 + string.length * 3) + 4
+    let length = 0
+    if (string.length <= SHORT_STRING) {
+      for (let code; length < string.length && (code = string.charCodeAt(length)) < 0x80; ) this.#bytes[start + length++] = code
+    }
+    if (length < string.length) length = encoder.encodeInto(string, this.#bytes.subarray(start)).written
+    this.#view.setUint32(start - 4, length, true)
+    this.#end = start + length
+    return this
+  }
+
+  value(value: Value): void {
+    if (typeof value === 'string') this.byte(Tag.String).string(value)
+    else if (typeof value === 'boolean') this.byte(value ? Tag.True : Tag.False)
+    else if (value === null) this.byte(Tag.Null)
+    else if (typeof value === 'number') {
+      const at = this.byte(Tag.Number).#take(8)
+      this.#view.setFloat64(at, value, true)
+    } else if (typeof value === 'bigint') {
+      const at = this.byte(Tag.Bigint).#take(8)
+      this.#view.setBigInt64(at, value, true)
+    } else if (value instanceof Uint8Array) {
+      const at = this.byte(Tag.Bytes).length(value.length).#take(value.length)
+      this.#bytes.set(value, at)
+    } else if (Array.isArray(value)) {
+      this.byte(Tag.Array).length(value.length)
+      for (const element of value) this.value(element)
+    } else {
+      const entries = Object.entries(value)
+      this.byte(Tag.Object).length(entries.length)
+      for (const [key, field] of entries) this.string(key).value(field)
+    }
+  }
+
+  /** Returns the position of so many new bytes. It may replace the buffer. */
+  #take(count: number): number {
+    const at = this.#end
+    this.#end += count
+    if (this.#end > this.#bytes.length) {
+      const larger = new Uint8Array(Math.max(this.#end, this.#bytes.length * 2))
+      larger.set(this.#bytes)
+      this.#bytes = larger
+      this.#view = new DataView(larger.buffer)
+    }
+    return at
+  }
+}
+
+/** Packs what `checkValue` has returned. */
+export function pack(value: Value): Uint8Array {
+  return Packer.build((out) => {
+    out.value(value)
+  })
+}
+
+/** Adds a property to a plain object. An assignment would take the key `__proto__` for the prototype. */
+export function setEntry(object: Record<string, unknown>, key: string, value: unknown): void {
+  if (key in Object.prototype) Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true })
+  else object[key] = value
+}
+
+class Unpacker {
+  readonly #view: DataView
+  readonly #strings: string
+  #at: number
+  #inStrings = 0
+
+  constructor(bytes: Uint8Array, strings: string) {
+    this.#view = new DataView(bytes.buffer)
+    this.#at = bytes.byteOffset
+    this.#strings = strings
+  }
+
+  value(): unknown {
+    const tag: Tag = this.#view.getUint8(this.#take(1))
+    switch (tag) {
+      case Tag.Null:
+        return null
+      case Tag.False:
+      case Tag.True:
+        return tag === Tag.True
+      case Tag.Number:
+        return this.#view.getFloat64(this.#take(8), true)
+      case Tag.Bigint:
+        return this.#view.getBigInt64(this.#take(8), true)
+      case Tag.String:
+        return this.#string()
+      case Tag.Bytes: {
+        const length = this.#length()
+        return new Uint8Array(this.#view.buffer, this.#take(length), length).slice()
+      }
+      case Tag.Array: {
+        const elements = []
+        for (let count = this.#length(); count > 0; count--) elements.push(this.value())
+        return elements
+      }
+      case Tag.Object: {
+        const object = {}
+        for (let count = this.#length(); count > 0; count--) setEntry(object, this.#string(), this.value())
+        return object
+      }
+      default:
+        return undefined
+    }
+  }
+
+  #take(count: number): number {
+    return (this.#at += count) - count
+  }
+
+  #length(): number {
+    return this.#view.getUint32(this.#take(4), true)
+  }
+
+  #string(): string {
+    return this.#strings.slice(this.#inStrings, (this.#inStrings += this.#length()))
+  }
+}
+
+/** WebAssembly calls this with a view of its memory. */
+export function unpack(bytes: Uint8Array, strings: string): unknown {
+  return new Unpacker(bytes, strings).value()
+}

@@ -1,0 +1,177 @@
+import { isPlainObject } from '../check.js'
+import type { Engine } from '../engine.js'
+import { isEqual } from '../equal.js'
+import { setEntry } from '../packed.js'
+import type { Change, Patch, Unsubscribe } from '../types.js'
+import { Draft } from './draft.js'
+import { afterSplice, isWithin } from './position.js'
+import { share } from './share.js'
+
+/** Turns a stored value into the content that the app gets. It turns each part of it with `readPart`. */
+export interface Reader<Content = unknown> {
+  read(stored: unknown, readPart?: ReadPart): Content
+}
+
+export type ReadPart = <Content>(reader: Reader<Content>, stored: unknown) => Content
+
+export const readAnew: ReadPart = (reader, stored) => reader.read(stored)
+
+/** The reader of values without a schema. */
+export const UNTYPED: Reader = {
+  read(stored, readPart = readAnew) {
+    if (Array.isArray(stored)) return stored.map((element) => readPart(UNTYPED, element))
+    if (!isPlainObject(stored)) return stored instanceof Uint8Array ? stored.slice() : stored
+    const content = {}
+    for (const key of Object.keys(stored)) setEntry(content, key, readPart(UNTYPED, stored[key]))
+    return content
+  },
+}
+
+/** What a snapshot reads. Without `reader`, patches do not describe the stored value, and it is read again after each. */
+export interface Source {
+  load(): unknown
+  reader?: Reader
+}
+
+/** What a snapshot needs from a handle. */
+interface Subject {
+  readonly engine: Engine
+  readonly address: string
+  readonly path: string | undefined
+  readonly source: Source
+  mayBeAffectedBy(change: Change): boolean
+}
+
+/** Some patches take time in proportion to their container, so more than these are slower than reading it again. */
+const MAX_PATCHES = 200
+
+/** The content of a container. Each part of it stays the same object until something in that part changes. */
+export class Snapshot<Content> {
+  readonly #handle: Subject
+  readonly #source: Source
+  /** The content of each part of `#stored`. The app never gets a stored part, so that it cannot spoil what patches apply to. */
+  readonly #contents = new WeakMap<object, unknown>()
+  #stored: unknown
+  #content: Content | undefined
+  #hasNewStored = true
+  /** Where the container is after the patches so far; undefined if it has been removed. */
+  #pointer: string | undefined
+  /** The revision of the document that `#stored` shows; undefined if it has to be read again. */
+  #revision: number | undefined
+  /** Whether `#stored` was read inside the open transaction, whose patches it therefore partly has. */
+  #isAhead = false
+  #followers = 0
+  #stopFollowing: Unsubscribe | undefined
+
+  constructor(handle: Subject) {
+    this.#handle = handle
+    this.#source = handle.source
+  }
+
+  get(): Content {
+    if (this.#revision === undefined || (this.#followers === 0 && this.#revision !== this.#handle.engine.revision)) this.#load()
+    if (this.#hasNewStored) {
+      const content = this.#readPart(this.#source.reader ?? UNTYPED, this.#stored) as Content
+      // A change may concern only what a schema leaves out.
+      if (!isEqual(content, this.#content)) this.#content = content
+      this.#hasNewStored = false
+    }
+    return this.#content as Content
+  }
+
+  /** Keeps the snapshot up to date from patches, and calls the listener whenever `get` may return something else. */
+  follow(listener: () => void): Unsubscribe {
+    const { engine } = this.#handle
+    this.get()
+    this.#isAhead ||= engine.isInTransaction
+    if (this.#followers++ === 0) this.#stopFollowing = engine.onCommit(this.#update.bind(this))
+    let [shown, isFollowing] = [this.#content, true]
+    const refresh = (): void => {
+      if (Object.is(shown, this.get())) return
+      shown = this.#content
+      listener()
+    }
+    const stopListening = engine.onChange(refresh)
+    // `onChange` does not report the rest of a transaction that is open now.
+    const stopWaiting = engine.onUpdate(() => {
+      stopWaiting()
+      refresh()
+    })
+    if (engine.isSettled) stopWaiting()
+    return () => {
+      stopListening()
+      stopWaiting()
+      if (isFollowing && --this.#followers === 0) this.#stopFollowing?.()
+      isFollowing = false
+    }
+  }
+
+  readonly #readPart = <Part>(reader: Reader<Part>, stored: unknown): Part => {
+    if (typeof stored !== 'object' || stored === null) return reader.read(stored)
+    let content = this.#contents.get(stored) as Part | undefined
+    if (content === undefined) this.#contents.set(stored, (content = reader.read(stored, this.#readPart)))
+    return content
+  }
+
+  #load(): void {
+    const { engine, path } = this.#handle
+    const loaded = this.#source.load()
+    this.#store(this.#stored === undefined ? loaded : share(this.#stored, loaded))
+    this.#pointer = path
+    this.#revision = engine.revision
+    this.#isAhead = engine.isInTransaction
+  }
+
+  #store(stored: unknown): void {
+    this.#hasNewStored ||= !Object.is(stored, this.#stored)
+    this.#stored = stored
+  }
+
+  #update(changes: readonly Change[]): void {
+    const isCurrent = this.#revision !== undefined && !this.#isAhead && this.#applyAll(changes)
+    this.#revision = isCurrent ? this.#handle.engine.revision : undefined
+  }
+
+  /** Returns false if the patches do not tell what has become of the container. */
+  #applyAll(changes: readonly Change[]): boolean {
+    let pointer = this.#pointer
+    if (pointer === undefined) return !changes.some((change) => this.#handle.mayBeAffectedBy(change))
+    let [draft, count]: [Draft | undefined, number] = [undefined, 0]
+    /** A tree around the container whose rows have shifted, so that the pointer is unknown from there on. */
+    let tree: string | undefined
+    for (const { patches } of changes) {
+      for (const patch of patches) {
+        if (patch.type === 'mark') continue
+        if (tree !== undefined) {
+          if (isWithin(patch.path, tree) ? !this.#onlyShifts(patch, tree) : isWithin(tree, patch.path)) return false
+        } else if (isWithin(patch.path, pointer)) {
+          const path = patch.path.slice(pointer.length)
+          if (++count > MAX_PATCHES || !this.#canApply(patch, path)) return false
+          if (!(draft ??= new Draft(this.#stored)).apply(patch, path)) return false
+        } else if (isWithin(pointer, patch.path)) {
+          if (patch.type === 'splice') pointer = afterSplice(pointer, this.#handle.address, patch)
+          else if (this.#onlyShifts(patch, patch.path)) tree = patch.path
+          else return false
+          if (pointer === undefined) return false
+        }
+      }
+    }
+    this.#pointer = tree === undefined ? pointer : this.#handle.path
+    if (this.#pointer === undefined) return false
+    if (draft !== undefined) this.#store(draft.finish())
+    return true
+  }
+
+  /** Whether the patch changes no more than the rows at which the nodes of the address are in this tree. */
+  #onlyShifts(patch: Patch, tree: string): boolean {
+    if (patch.path !== tree || !('node' in patch) || !this.#handle.address.includes('/~@')) return false
+    return patch.type !== 'createNode' || !this.#handle.address.includes(patch.node)
+  }
+
+  /** A patch does not say which type of container it creates, and a handle reads only its own type. */
+  #canApply(patch: Patch, path: string): boolean {
+    const stored = this.#stored
+    const hasContent = Array.isArray(stored) ? stored.length > 0 : stored !== undefined
+    return this.#source.reader !== undefined && hasContent && (path !== '' || patch.type !== 'put')
+  }
+}

@@ -1,0 +1,228 @@
+//! [`Packer`]: hands a whole value to JavaScript in one call. `js/src/packed.ts` describes the format.
+
+use crdt::doc::{Attributes, Scalar, Value};
+use crdt::{Dot, ReplicaId, VersionVector};
+use wasm_bindgen::prelude::*;
+
+use crate::convert::MAX_SAFE_INTEGER;
+
+#[wasm_bindgen(raw_module = "../packed.js")]
+extern "C" {
+    fn unpack(bytes: &[u8], strings: &str) -> JsValue;
+}
+
+/// The first byte of each value. It is the same as `Tag` in `js/src/packed.ts`.
+pub(crate) mod tag {
+    pub(crate) const UNDEFINED: u8 = 0;
+    pub(crate) const NULL: u8 = 1;
+    pub(crate) const FALSE: u8 = 2;
+    pub(crate) const TRUE: u8 = 3;
+    pub(crate) const NUMBER: u8 = 4;
+    pub(crate) const BIGINT: u8 = 5;
+    pub(crate) const STRING: u8 = 6;
+    pub(crate) const BYTES: u8 = 7;
+    pub(crate) const ARRAY: u8 = 8;
+    pub(crate) const OBJECT: u8 = 9;
+    pub(crate) const TEXT: u8 = 10;
+    pub(crate) const LEAF: u8 = 11;
+    pub(crate) const MAP: u8 = 12;
+    pub(crate) const TREE: u8 = 13;
+}
+
+/// Something that JavaScript gets as plain data.
+pub(crate) trait Pack {
+    fn pack(&self, out: &mut Packer);
+}
+
+pub(crate) fn to_js(value: &dyn Pack) -> JsValue {
+    Packer::build(|out| value.pack(out))
+}
+
+pub(crate) type Field<'a> = (&'a str, &'a dyn Pack);
+
+#[derive(Default)]
+pub(crate) struct Packer {
+    bytes: Vec<u8>,
+    strings: String,
+}
+
+impl Packer {
+    /// The value that `write` packs.
+    pub(crate) fn build(write: impl FnOnce(&mut Packer)) -> JsValue {
+        let mut out = Packer::default();
+        write(&mut out);
+        unpack(&out.bytes, &out.strings)
+    }
+
+    /// An array with one value for each item, which `write` packs.
+    pub(crate) fn array_of<T>(&mut self, items: impl IntoIterator<Item = T>, write: impl Fn(T, &mut Packer)) {
+        self.counted(tag::ARRAY, items, write);
+    }
+
+    pub(crate) fn array(&mut self, items: impl IntoIterator<Item: Pack>) {
+        self.array_of(items, |item, out| item.pack(out));
+    }
+
+    pub(crate) fn object(&mut self, fields: &[Field<'_>]) {
+        self.entries(fields.iter().copied());
+    }
+
+    fn entries(&mut self, entries: impl IntoIterator<Item = (impl AsRef<str>, impl Pack)>) {
+        self.counted(tag::OBJECT, entries, |(key, value), out| {
+            out.string(key.as_ref());
+            value.pack(out);
+        });
+    }
+
+    fn counted<T>(&mut self, tag: u8, items: impl IntoIterator<Item = T>, write: impl Fn(T, &mut Packer)) {
+        self.bytes.push(tag);
+        let (start, mut count) = (self.bytes.len(), 0_u32);
+        self.length(0);
+        for item in items {
+            write(item, self);
+            count += 1;
+        }
+        self.bytes[start..start + 4].copy_from_slice(&count.to_le_bytes());
+    }
+
+    fn length(&mut self, length: usize) {
+        self.bytes.extend_from_slice(&(length as u32).to_le_bytes());
+    }
+
+    fn string(&mut self, string: &str) {
+        self.length(if string.is_ascii() { string.len() } else { string.encode_utf16().count() });
+        self.strings.push_str(string);
+    }
+
+    fn wide(&mut self, tag: u8, bytes: [u8; 8]) {
+        self.bytes.push(tag);
+        self.bytes.extend_from_slice(&bytes);
+    }
+}
+
+/// A value that a closure packs.
+pub(crate) struct With<F: Fn(&mut Packer)>(pub(crate) F);
+
+impl<F: Fn(&mut Packer)> Pack for With<F> {
+    fn pack(&self, out: &mut Packer) {
+        self.0(out);
+    }
+}
+
+impl<T: Pack + ?Sized> Pack for &T {
+    fn pack(&self, out: &mut Packer) {
+        (**self).pack(out);
+    }
+}
+
+impl<T: Pack> Pack for Option<T> {
+    fn pack(&self, out: &mut Packer) {
+        match self {
+            Some(value) => value.pack(out),
+            None => out.bytes.push(tag::UNDEFINED),
+        }
+    }
+}
+
+impl<T: Pack> Pack for Vec<T> {
+    fn pack(&self, out: &mut Packer) {
+        out.array(self);
+    }
+}
+
+impl Pack for bool {
+    fn pack(&self, out: &mut Packer) {
+        out.bytes.push(if *self { tag::TRUE } else { tag::FALSE });
+    }
+}
+
+impl Pack for f64 {
+    fn pack(&self, out: &mut Packer) {
+        out.wide(tag::NUMBER, self.to_le_bytes());
+    }
+}
+
+impl Pack for usize {
+    fn pack(&self, out: &mut Packer) {
+        (*self as f64).pack(out);
+    }
+}
+
+/// A number, or a bigint if a number would not be exact.
+impl Pack for i64 {
+    fn pack(&self, out: &mut Packer) {
+        if (-MAX_SAFE_INTEGER..=MAX_SAFE_INTEGER).contains(self) {
+            (*self as f64).pack(out);
+        } else {
+            out.wide(tag::BIGINT, self.to_le_bytes());
+        }
+    }
+}
+
+impl Pack for str {
+    fn pack(&self, out: &mut Packer) {
+        out.bytes.push(tag::STRING);
+        out.string(self);
+    }
+}
+
+impl Pack for String {
+    fn pack(&self, out: &mut Packer) {
+        self.as_str().pack(out);
+    }
+}
+
+impl Pack for [u8] {
+    fn pack(&self, out: &mut Packer) {
+        out.bytes.push(tag::BYTES);
+        out.length(self.len());
+        out.bytes.extend_from_slice(self);
+    }
+}
+
+impl Pack for Scalar {
+    fn pack(&self, out: &mut Packer) {
+        match self {
+            Scalar::Null => out.bytes.push(tag::NULL),
+            Scalar::Bool(value) => value.pack(out),
+            Scalar::Int(n) => n.pack(out),
+            Scalar::Float(n) => n.pack(out),
+            Scalar::Str(string) => string.pack(out),
+            Scalar::Bytes(bytes) => bytes[..].pack(out),
+        }
+    }
+}
+
+impl Pack for Value {
+    fn pack(&self, out: &mut Packer) {
+        match self {
+            Value::Scalar(scalar) => scalar.pack(out),
+            Value::List(elements) => elements.pack(out),
+            Value::Map(entries) => out.entries(entries),
+        }
+    }
+}
+
+impl Pack for Attributes<'_> {
+    fn pack(&self, out: &mut Packer) {
+        out.entries(self.iter());
+    }
+}
+
+impl Pack for Dot {
+    fn pack(&self, out: &mut Packer) {
+        self.to_string().pack(out);
+    }
+}
+
+impl Pack for ReplicaId {
+    fn pack(&self, out: &mut Packer) {
+        self.to_string().pack(out);
+    }
+}
+
+impl Pack for VersionVector {
+    fn pack(&self, out: &mut Packer) {
+        out.entries(self.iter().map(|(replica, seq)| (replica.to_string(), seq as f64)));
+    }
+}
