@@ -3,13 +3,14 @@
 import { checkFunction } from './check.js'
 import type { RawDoc } from './generated/bindings.js'
 import { Listeners } from './listeners.js'
+import { Batch } from './snapshot/batch.js'
 import type { Change, Unsubscribe } from './types.js'
 
 const NOT_ASYNC = 'a transaction must not be async'
 
 export class Engine {
   readonly #raw: RawDoc
-  readonly #commits = new Set<(changes: readonly Change[]) => void>()
+  readonly #commits = new Set<(batch: Batch) => void>()
   readonly #changes = new Listeners<Change>()
   readonly #updates = new Listeners<'local' | 'remote'>()
   /** The calls of listeners that are due, in order. */
@@ -99,7 +100,8 @@ export class Engine {
 
   #queueChanges(): void {
     const changes = this.#raw.takeChanges() as Change[]
-    for (const update of this.#commits) update(changes)
+    const batch = new Batch(changes)
+    for (const update of this.#commits) update(batch)
     for (const change of changes) {
       this.#unreported++
       this.#due.push(() => {
@@ -128,7 +130,7 @@ export class Engine {
   }
 
   /** Passes on the changes up to the present state, before any code of the app can edit or read it. `update` must not run such code. */
-  onCommit(update: (changes: readonly Change[]) => void): Unsubscribe {
+  onCommit(update: (batch: Batch) => void): Unsubscribe {
     this.#commits.add(update)
     this.#observe()
     return () => {

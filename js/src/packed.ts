@@ -6,30 +6,31 @@
 
 import type { Value } from './types.js'
 
-export enum Tag {
-  Undefined,
-  Null,
-  False,
-  True,
-  Number,
-  Bigint,
-  String,
+/** The first byte of each value. It is the same as `tag` in `pack.rs`. */
+export const Tag = {
+  Undefined: 0,
+  Null: 1,
+  False: 2,
+  True: 3,
+  Number: 4,
+  Bigint: 5,
+  String: 6,
   /** A length, and the bytes. */
-  Bytes,
+  Bytes: 7,
   /** A count, and the elements. */
-  Array,
+  Array: 8,
   /** A count, and a string and a value for each entry. */
-  Object,
+  Object: 9,
   // The others name the containers of a schema, and only go in.
   /** A string. */
-  Text,
+  Text: 10,
   /** The `Leaf` as a byte, a count, and the scalars that are written to it. */
-  Leaf,
+  Leaf: 11,
   /** A byte each for whether it is a record and whether it is empty, and then the content of an `Object`. */
-  Map,
+  Map: 12,
   /** A count, and a length for the depth and a `Map` for the data of each node. */
-  Tree,
-}
+  Tree: 13,
+} as const
 
 /** Up to this length, a loop copies ASCII faster than a call of the encoder. */
 const SHORT_STRING = 48
@@ -122,9 +123,11 @@ export function pack(value: Value): Uint8Array {
   })
 }
 
-/** Adds a property to a plain object. An assignment would take the key `__proto__` for the prototype. */
+const INHERITED = new Set(Object.getOwnPropertyNames(Object.prototype))
+
+/** Adds a property to a plain object. An assignment would take `__proto__` for the prototype, and fail if that is frozen. */
 export function setEntry(object: Record<string, unknown>, key: string, value: unknown): void {
-  if (key in Object.prototype) Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true })
+  if (INHERITED.has(key)) Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true })
   else object[key] = value
 }
 
@@ -141,7 +144,7 @@ class Unpacker {
   }
 
   value(): unknown {
-    const tag: Tag = this.#view.getUint8(this.#take(1))
+    const tag = this.#view.getUint8(this.#take(1))
     switch (tag) {
       case Tag.Null:
         return null

@@ -58,7 +58,7 @@ test('a snapshot equals its container after any edits, merges, undos and failed 
         () => [edits(other), doc.merge(other)],
         () => [other.merge(doc), edits(other), edits(doc), doc.merge(other)],
         () => random.pick([() => undo.undo(), () => undo.redo()])(),
-        () => assert.throws(() => doc.tryTransact(() => assert.fail([edits(doc), watch()] && failure)), failure),
+        () => assert.throws(() => doc.tryTransact(() => [edits(doc), watch(), assert.fail(failure)]), failure),
         () => {
           const stop = doc.onChange(() => [stop(), edits(doc), watch(), edits(doc)])
           doc.counter('pings').add()
@@ -125,6 +125,21 @@ test('with a snapshot for each row, an edit reads at most the rows that it conce
   assert.deepEqual(costOf(() => list.delete(30)), [1, [undefined]])
   assert.deepEqual(costOf(() => tree.move(nodes[19], nodes[0])), [0, []])
   assert.deepEqual(costOf(() => tree.data(nodes[5]).put('title', 'c')), [0, ['c']])
+})
+
+test('a large change updates the snapshots that it concerns, and reads only their collection', () => {
+  const doc = Doc.from({ list: rows(300), other: { a: 1 } })
+  const list = doc.list('list')
+  const handles = [list, doc.map('other'), ...rows(300).map(({ id }) => list.map(id))]
+  const snapshots = handles.map(follow)
+  const renameAll = title => handles.slice(3).forEach(row => row.put('title', title))
+  const check = () => assert.deepEqual(snapshots.map(snapshot => snapshot.get()), handles.map(handle => handle.toJSON()))
+  const [first] = snapshots[0].get()
+  assert.equal(callsDuring(() => doc.transact(() => renameAll('a'))).get, 1)
+  check()
+  doc.transact(() => [list.move(5, 200), renameAll('b')])
+  check()
+  assert.equal(snapshots[0].get()[0], first)
 })
 
 test('an app that sorts its snapshot in place does not spoil the next one', () => {

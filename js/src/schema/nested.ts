@@ -40,7 +40,7 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
       for (const [key, field] of all) setEntry(content, key, readPart(field.behaviour, Object.hasOwn(entries, key) ? entries[key] : undefined))
       return content as ObjectContent<Of>
     },
-    check: (input, name) => checkEntries(input, name, fieldAt) as ObjectInit<Of>,
+    check: (input, name) => checkEntries(input, name, fieldAt),
     open: (engine, address) => new ObjectHandle<Of>(engine, address, schema, fieldAt),
     addRules: (input, pattern, rules) => {
       for (const [key, value] of Object.entries(input)) fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)

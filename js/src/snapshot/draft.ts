@@ -1,15 +1,25 @@
 import { isPlainObject } from '../check.js'
+import { setEntry } from '../packed.js'
 import { applyPatch, keysOf } from '../patch.js'
 import type { Patch, Value } from '../types.js'
 import { share } from './share.js'
 
 type Container = Record<string, Value>
 
+/** This loop takes half as long as a spread for a large object. */
+function copyOfMap(map: Container): Container {
+  const copy = {}
+  for (const key of Object.keys(map)) setEntry(copy, key, map[key])
+  return copy
+}
+
 /** Applies patches to a value without changing it. Only the objects and arrays on their paths are copied, each once. */
 export class Draft {
   readonly #original: unknown
   readonly #holder: Container
   readonly #copies = new Set<unknown>()
+  /** For each copy of a map that still has the keys of its original, that original and the keys that patches have gone through. */
+  readonly #edited = new Map<unknown, { original: Container; keys: Set<string> }>()
 
   constructor(value: unknown) {
     this.#original = value
@@ -19,24 +29,47 @@ export class Draft {
   /** The path starts at the value. Returns false if the patch does not fit, or leaves nothing. */
   apply(patch: Patch, path: string): boolean {
     const whole = `/value${path}`
-    let parent = this.#holder
-    for (const key of keysOf(whole).slice(0, -1)) {
-      const child = Object.hasOwn(parent, key) ? parent[key] : undefined
-      if (!Array.isArray(child) && !isPlainObject(child)) break
-      if (!this.#copies.has(child)) this.#copies.add((parent[key] = Array.isArray(child) ? child.slice() : { ...child }))
-      parent = parent[key] as Container
-    }
+    const steps = this.#copyAlong(keysOf(whole))
     try {
       applyPatch(this.#holder, { ...patch, path: whole })
     } catch (error) {
       if (error instanceof RangeError) return false
       throw error
     }
+    for (const [parent, key] of steps) if (!Object.hasOwn(parent, key)) this.#edited.delete(parent)
     return this.#holder.value !== undefined
   }
 
   /** The new value, which shares all unchanged parts with the original. */
   finish(): unknown {
-    return share(this.#original, this.#holder.value)
+    return this.#settle(this.#original, this.#holder.value)
+  }
+
+  /** Returns each container on the path with its key. */
+  #copyAlong(keys: string[]): [Container, string][] {
+    const steps: [Container, string][] = []
+    let parent = this.#holder
+    for (const key of keys) {
+      steps.push([parent, key])
+      const child = Object.hasOwn(parent, key) ? parent[key] : undefined
+      if (child === undefined) this.#edited.delete(parent)
+      else this.#edited.get(parent)?.keys.add(key)
+      if (steps.length === keys.length || (!Array.isArray(child) && !isPlainObject(child))) break
+      if (!this.#copies.has(child)) {
+        this.#copies.add((parent[key] = Array.isArray(child) ? child.slice() : copyOfMap(child)))
+        if (!Array.isArray(child)) this.#edited.set(parent[key], { original: child, keys: new Set() })
+      }
+      parent = parent[key] as Container
+    }
+    return steps
+  }
+
+  /** Like `share`, but it does not look at the entries of a map that no patch has gone through. */
+  #settle(old: unknown, next: unknown): unknown {
+    const edited = this.#edited.get(next)
+    if (edited === undefined || edited.original !== old) return share(old, next)
+    const [{ original, keys }, copy] = [edited, next as Record<string, unknown>]
+    for (const key of keys) copy[key] = this.#settle(original[key], copy[key])
+    return [...keys].every((key) => Object.is(original[key], copy[key])) ? old : next
   }
 }

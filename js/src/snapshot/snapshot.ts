@@ -3,6 +3,7 @@ import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
 import { setEntry } from '../packed.js'
 import type { Change, Patch, Unsubscribe } from '../types.js'
+import type { Batch } from './batch.js'
 import { Draft } from './draft.js'
 import { afterSplice, isWithin } from './position.js'
 import { share } from './share.js'
@@ -41,9 +42,6 @@ interface Subject {
   readonly source: Source
   mayBeAffectedBy(change: Change): boolean
 }
-
-/** Some patches take time in proportion to their container, so more than these are slower than reading it again. */
-const MAX_PATCHES = 200
 
 /** The content of a container. Each part of it stays the same object until something in that part changes. */
 export class Snapshot<Content> {
@@ -127,33 +125,31 @@ export class Snapshot<Content> {
     this.#stored = stored
   }
 
-  #update(changes: readonly Change[]): void {
-    const isCurrent = this.#revision !== undefined && !this.#isAhead && this.#applyAll(changes)
+  #update(batch: Batch): void {
+    const isCurrent = this.#revision !== undefined && !this.#isAhead && this.#applyAll(batch)
     this.#revision = isCurrent ? this.#handle.engine.revision : undefined
   }
 
   /** Returns false if the patches do not tell what has become of the container. */
-  #applyAll(changes: readonly Change[]): boolean {
+  #applyAll(batch: Batch): boolean {
     let pointer = this.#pointer
-    if (pointer === undefined) return !changes.some((change) => this.#handle.mayBeAffectedBy(change))
-    let [draft, count]: [Draft | undefined, number] = [undefined, 0]
+    if (pointer === undefined) return !batch.changes.some((change) => this.#handle.mayBeAffectedBy(change))
+    const patches = batch.patchesFor(pointer)
+    if (patches === undefined) return false
+    let draft: Draft | undefined
     /** A tree around the container whose rows have shifted, so that the pointer is unknown from there on. */
     let tree: string | undefined
-    for (const { patches } of changes) {
-      for (const patch of patches) {
-        if (patch.type === 'mark') continue
-        if (tree !== undefined) {
-          if (isWithin(patch.path, tree) ? !this.#onlyShifts(patch, tree) : isWithin(tree, patch.path)) return false
-        } else if (isWithin(patch.path, pointer)) {
-          const path = patch.path.slice(pointer.length)
-          if (++count > MAX_PATCHES || !this.#canApply(patch, path)) return false
-          if (!(draft ??= new Draft(this.#stored)).apply(patch, path)) return false
-        } else if (isWithin(pointer, patch.path)) {
-          if (patch.type === 'splice') pointer = afterSplice(pointer, this.#handle.address, patch)
-          else if (this.#onlyShifts(patch, patch.path)) tree = patch.path
-          else return false
-          if (pointer === undefined) return false
-        }
+    for (const patch of patches) {
+      if (tree !== undefined) {
+        if (isWithin(patch.path, tree) ? !this.#onlyShifts(patch, tree) : isWithin(tree, patch.path)) return false
+      } else if (isWithin(patch.path, pointer)) {
+        const path = patch.path.slice(pointer.length)
+        if (!this.#canApply(patch, path) || !(draft ??= new Draft(this.#stored)).apply(patch, path)) return false
+      } else if (isWithin(pointer, patch.path)) {
+        if (patch.type === 'splice') pointer = afterSplice(pointer, this.#handle.address, patch)
+        else if (this.#onlyShifts(patch, patch.path)) tree = patch.path
+        else return false
+        if (pointer === undefined) return false
       }
     }
     this.#pointer = tree === undefined ? pointer : this.#handle.path

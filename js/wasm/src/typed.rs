@@ -89,10 +89,10 @@ impl<'a> Typed<'a> {
             return leaf.write(map, key, Scalar::Bool(!writes.is_empty()));
         }
         map.begin_replacement(key);
-        match self {
-            Typed::Map(_) => _ = map.create_map(key),
-            _ => _ = map.create_list(key),
+        if let Typed::Map(inner) = self {
+            return inner.fill(&mut map.create_map(key));
         }
+        map.create_list(key);
         self.fill(map, key)
     }
 

@@ -4,6 +4,7 @@
 //! without a plugin. It is compressed first, so that Base64 adds almost nothing to a compressed download.
 
 mod reorder;
+mod similarity;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -69,7 +70,7 @@ fn rustc_flags(crate_dir: &Path) -> Vec<String> {
     // By itself, `opt-level = "z"` does not even inline the small functions of iterators. With this threshold, the module
     // is about as fast as with "s", and much smaller.
     let mut flags = vec!["-Cllvm-args=-inline-threshold=40".to_owned()];
-    // These names include the type arguments, by which similar functions are then sorted.
+    // With these names, a profile shows the type arguments of each function.
     flags.push("-Csymbol-mangling-version=v0".to_owned());
     // Panic messages name source files, and should not reveal where the package was built.
     let repository = crate_dir.ancestors().nth(2).map(PathBuf::from);

@@ -1,7 +1,6 @@
 //! Orders the functions of a module so that it compresses well.
 //!
-//! gzip finds only repetitions that are within 32 KB of each other. Sorting by name puts the instances of a generic
-//! function, which differ little, next to each other.
+//! gzip finds only repetitions that are within 32 KB of each other, so similar functions have to be neighbours.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -9,14 +8,13 @@ use std::convert::Infallible;
 use anyhow::Result;
 use wasm_encoder::reencode::{Error, Reencode};
 use wasm_encoder::{CodeSection, FunctionSection, Module};
-use wasmparser::{
-    CodeSectionReader, CustomSectionReader, FunctionSectionReader, KnownCustom, Name, Parser, Payload,
-    TypeRef,
-};
+use wasmparser::{CodeSectionReader, CustomSectionReader, FunctionSectionReader, Parser, Payload, TypeRef};
 
-/// Returns the module with its functions sorted by name, and without custom sections such as the names.
+use crate::similarity::order_by_similarity;
+
+/// Returns the module with similar functions next to each other, and without custom sections such as the names.
 pub fn sort_functions(module: &[u8]) -> Result<Vec<u8>> {
-    let (mut imported, mut defined, mut names) = (0, 0, HashMap::new());
+    let (mut imported, mut bodies) = (0, Vec::new());
     for payload in Parser::new(0).parse_all(module) {
         match payload? {
             Payload::ImportSection(imports) => {
@@ -24,13 +22,11 @@ pub fn sort_functions(module: &[u8]) -> Result<Vec<u8>> {
                     imported += u32::from(matches!(import?.ty, TypeRef::Func(_)));
                 }
             }
-            Payload::FunctionSection(functions) => defined = functions.count(),
-            Payload::CustomSection(section) => names.extend(function_names(&section)?),
+            Payload::CodeSectionEntry(body) => bodies.push(body.as_bytes()),
             _ => {}
         }
     }
-    let mut order: Vec<u32> = (0..defined).collect();
-    order.sort_by_key(|function| names.get(&(imported + function)));
+    let order = order_by_similarity(&bodies);
     let new_indices = order.iter().map(|function| imported + function).zip(imported..).collect();
 
     let mut sorted = Module::new();
@@ -38,19 +34,6 @@ pub fn sort_functions(module: &[u8]) -> Result<Vec<u8>> {
     let sorted = sorted.finish();
     wasmparser::validate(&sorted)?;
     Ok(sorted)
-}
-
-fn function_names<'a>(section: &CustomSectionReader<'a>) -> Result<Vec<(u32, &'a str)>> {
-    let KnownCustom::Name(subsections) = section.as_known() else { return Ok(Vec::new()) };
-    let mut names = Vec::new();
-    for subsection in subsections {
-        if let Name::Function(functions) = subsection? {
-            for function in functions {
-                names.push(function.map(|function| (function.index, function.name))?);
-            }
-        }
-    }
-    Ok(names)
 }
 
 struct Reorder {
