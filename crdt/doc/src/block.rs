@@ -70,6 +70,14 @@ impl Block {
         reader.body.end().and(reader.rest.end()).map(|()| value)
     }
 
+    /// The decompressed size of this block and those nested in it.
+    pub(crate) fn unpacked_len(&self) -> Result<usize, DecodeError> {
+        let mut r = Reader::new(&self.0.own, &[]);
+        read_table(&mut r)?;
+        let own = Compressed::unpacked_len(&mut r)?;
+        self.0.nested.iter().try_fold(own, |len, nested| Ok(len.saturating_add(nested.unpacked_len()?)))
+    }
+
     /// Calls `f` with the runs of events in this block and those nested in it. Each run has at least one byte of
     /// content, and with `one_byte_each` each event has. A list that claims more is cut off.
     pub(crate) fn for_each_span(&self, one_byte_each: bool, f: &mut dyn FnMut(Span)) {

@@ -168,7 +168,7 @@ fn entropy(bytes: &[u8]) -> usize {
 }
 
 /// Whether `packed` bytes may decompress to `len` bytes.
-fn is_ratio_allowed(packed: usize, len: usize) -> bool {
+pub(crate) fn is_ratio_allowed(packed: usize, len: usize) -> bool {
     len <= packed.saturating_mul(if len <= LONG { MAX_RATIO } else { MAX_RATIO_OF_LONG })
 }
 

@@ -48,6 +48,15 @@ pub enum Scalar {
 }
 
 impl Scalar {
+    /// The length of a string or of bytes, and 0 for any other value.
+    pub(crate) fn content_len(&self) -> usize {
+        match self {
+            Scalar::Str(text) => text.len(),
+            Scalar::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        }
+    }
+
     /// The whole number equal to this floating point number, if there is one: others may have written it as that.
     pub(crate) fn as_whole(&self) -> Option<Scalar> {
         let Scalar::Float(x) = self else { return None };

@@ -1,8 +1,8 @@
 //! Large documents are saved in blocks and decoded lazily. The unindexed format, which is decoded at once, is the model.
 
-use crdt::codec::seal;
+use crdt::codec::{Writer, seal};
 use crdt::doc::{Expand, Rule, Tx};
-use crdt::{ApplyError, Doc, Replicated};
+use crdt::{ApplyError, Doc, Replicated, VersionVector};
 
 use crate::support::{Dice, doc, id, pull, whole};
 
@@ -116,7 +116,10 @@ fn an_edit_of_a_removed_element_of_a_run_is_reported() {
         alice.transact(1, |tx| tx.list("words").remove(index));
         bob.transact(1, |tx| match as_text {
             true => tx.list("words").text(index).unwrap().insert(1, "!"),
-            false => (0..3).for_each(|n| _ = tx.list("words").put(index, n)),
+            false => (0..30).for_each(|n| {
+                tx.list("words").put(index, n);
+                tx.put("between", n);
+            }),
         });
         carol.transact(1, |tx| tx.list("words").remove(4));
         pull(&mut alice, &bob);
@@ -126,6 +129,38 @@ fn an_edit_of_a_removed_element_of_a_run_is_reported() {
         assert_eq!(reported.losers[0].author, id(2), "element {index}");
         assert!(as_text || reported.winner.author == id(1), "element {index}");
     }
+}
+
+#[test]
+fn large_values_can_be_sent_one_at_a_time() {
+    let mut doc = doc(1);
+    doc.transact(0, |tx| tx.list("pages").push_all((0..9).map(|_| "x".repeat(70_000))));
+    let nothing = VersionVector::new();
+    assert!(doc.delta_between(&nothing, &doc.step(&nothing, 1)).body.len() < 71_000);
+}
+
+#[test]
+fn an_empty_document_with_a_history_passes_all_checks() {
+    let mut doc = doc(1);
+    doc.keep_history();
+    assert!(Doc::load_untrusted(&doc.save(), id(2)).unwrap().keeps_history());
+}
+
+#[test]
+fn blocks_that_unpack_to_too_much_together_are_refused() {
+    // Each section may have its ratio. The version has no replica, and the graph and the removals are empty.
+    let mut w = Writer::new();
+    w.raw(&[0; 6]);
+    let mut own = Writer::new();
+    own.u64(0);
+    for _ in 0..70 {
+        own.u64(1 << 20);
+        own.bytes(&[0; 1_024]);
+    }
+    w.bytes(&own.into_body());
+    w.u64(0);
+    let error = Doc::load_untrusted(&seal(b"CRDT", 10, &w.into_body()), id(2)).unwrap_err();
+    assert!(error.to_string().contains("compression ratio of the blocks"), "{error}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Maps and lists.
 
-use crdt::doc::{ListMut, Scalar, Value};
+use crdt::doc::{Scalar, Value};
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Target, of_record};
@@ -18,10 +18,6 @@ pub enum Nested {
     Map,
     List,
     Text,
-}
-
-pub(crate) fn insert_scalars(list: &mut ListMut<'_>, index: usize, values: Vec<Scalar>) {
-    values.into_iter().zip(index..).for_each(|(value, index)| list.insert(index, value));
 }
 
 #[wasm_bindgen]
@@ -109,7 +105,7 @@ impl RawDoc {
         let scalar = |value| if let Value::Scalar(scalar) = value { Some(scalar) } else { None };
         let mut scalars: Vec<Scalar> = values.into_iter().filter_map(scalar).collect();
         self.edit(address, Target::List, &mut |slot| {
-            slot.list().map(|mut list| insert_scalars(&mut list, index, std::mem::take(&mut scalars)))
+            slot.list().map(|mut list| list.insert_all(index, std::mem::take(&mut scalars)))
         })
     }
 

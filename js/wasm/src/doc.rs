@@ -173,6 +173,11 @@ impl RawDoc {
         Ok(self.settled()?.save())
     }
 
+    #[wasm_bindgen(js_name = saveCompatible)]
+    pub fn save_compatible(&self) -> Result<Vec<u8>> {
+        Ok(self.settled()?.save_compatible())
+    }
+
     /// Frees the content, and returns it as bytes for `reload`. Undo steps are not saved, so a document that has an undo
     /// manager stays.
     pub fn unload(&mut self) -> Option<Vec<u8>> {
@@ -203,7 +208,9 @@ impl RawDoc {
             error(format_args!("cannot apply the delta: {cause}"))
         });
         let delta = if bytes.starts_with(SNAPSHOT_MAGIC) {
-            Doc::load(bytes, ReplicaId::MIN).map_err(|cause| invalid(&cause))?.delta_since(doc.version())
+            Doc::load_whole(bytes, ReplicaId::MIN)
+                .map_err(|cause| invalid(&cause))?
+                .delta_since(doc.version())
         } else {
             Delta::from_bytes(bytes).map_err(|cause| invalid(&cause))?
         };

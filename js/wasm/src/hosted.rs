@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use crdt::codec::DecodeError;
 use crdt::doc::AnyDoc;
 use crdt::sync::{Deleted, Document, Kind};
 use crdt::{Applied, ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
@@ -81,6 +82,7 @@ impl Replicated for Hosted {
 
 impl Document for Hosted {
     const IS_CLIENT_ONLY: bool = true;
+    const HAS_RUNS: bool = true;
 
     /// A session has only the document that it was given, and perhaps its tombstone.
     fn create(kind: Kind, _: ReplicaId) -> Option<Self> {
@@ -96,5 +98,13 @@ impl Document for Hosted {
 
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
         AnyDoc::without_history(kind, delta)
+    }
+
+    fn with_runs(kind: Kind, delta: &Delta) -> Option<Delta> {
+        AnyDoc::with_runs(kind, delta)
+    }
+
+    fn without_runs(kind: Kind, delta: &mut Delta) -> Result<(), DecodeError> {
+        AnyDoc::without_runs(kind, delta)
     }
 }

@@ -6,7 +6,6 @@ use crdt::tree::Position;
 use wasm_bindgen::prelude::*;
 
 use crate::address::Target;
-use crate::collections::insert_scalars;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position};
 use crate::leaves::Leaf;
@@ -124,7 +123,7 @@ fn insert_elements(list: &mut ListMut<'_>, start: usize, elements: &[Typed<'_>])
             element => element.fill_map(&mut list.insert_map(index))?,
         }
     }
-    insert_scalars(list, start, scalars);
+    list.insert_all(start, scalars);
     Ok(())
 }
 

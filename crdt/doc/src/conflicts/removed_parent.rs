@@ -194,7 +194,7 @@ impl ConflictFinder<'_> {
     }
 
     /// Events that wrote earlier contents of an element, one of which its removal has ended.
-    fn earlier_contents(&self, list: &Path, element: Dot) -> Vec<Dot> {
+    fn earlier_contents(&self, list: &Path, element: Dot) -> BTreeSet<Dot> {
         let mut replacing = Vec::new();
         for (ty, offset) in [(ContainerType::Register, 0), (ContainerType::Present, 1)] {
             // A string that becomes a text is cleared by the event after its marker.
@@ -203,16 +203,18 @@ impl ConflictFinder<'_> {
                 left.for_each_dot(&mut |dot| replacing.push(Dot { seq: dot.seq + offset, ..dot }))
             });
         }
-        let replaced = replacing.into_iter().filter_map(|event| self.state.removals().of(event));
-        let mut contents: Vec<Dot> = replaced
-            .flat_map(DotRanges::iter_ranges)
-            .flat_map(|span| span.dots().take(MAX_REPLACED))
-            .collect();
+        // An entry of the log names only the last few values that were overwritten before.
+        let mut contents = BTreeSet::new();
+        while let Some(event) = replacing.pop() {
+            let replaced = self.state.removals().of(event).into_iter().flat_map(DotRanges::iter_ranges);
+            let replaced = replaced.flat_map(|span| span.dots().take(MAX_REPLACED));
+            replacing.extend(replaced.filter(|earlier| contents.insert(*earlier)));
+        }
         // The event before an element wrote its first content, unless the element is in a run of plain values.
         let next = Dot { seq: element.seq + 1, ..element };
         let is_in_run = self.state.texts().get(list).is_some_and(|order| order.place_of(next).is_some());
         if contents.is_empty() || !is_in_run {
-            contents.push(Dot { seq: element.seq.saturating_sub(1), ..element });
+            contents.insert(Dot { seq: element.seq.saturating_sub(1), ..element });
         }
         contents
     }

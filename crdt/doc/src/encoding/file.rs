@@ -8,8 +8,6 @@
 //! The content of a large document is [indexed](super::indexed). That of any other consists of
 //! [sections](super::sections), and its format number tells whether it is shallow.
 
-use std::sync::Arc;
-
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer, seal, unseal};
 use crdt_core::{ApplyError, ReplicaId, Span};
 
@@ -17,7 +15,6 @@ use super::indexed;
 use super::sections::{Form, decode_sections, encode_sections};
 use crate::compress::Compressed;
 use crate::state::State;
-use crate::state::blocks::File;
 
 const MAGIC: &[u8; 4] = b"CRDT";
 /// Older formats, still read, whose state does not use the compact encoding.
@@ -78,29 +75,30 @@ fn write_version(events: &[Span], shallow: bool, w: &mut Writer) {
     }
 }
 
+/// When the blocks of an indexed file are decoded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Decoding {
+    Lazy,
+    /// At once, so that a malformed block is an error.
+    Whole,
+}
+
 /// Decodes a file without a kept history.
-pub(crate) fn decode_file(bytes: &[u8], author: ReplicaId) -> Result<State, ApplyError> {
-    decode(bytes, author).map(|(state, _)| state)
-}
-
-/// Like [`decode_file`], but decodes and checks all blocks at once.
-pub(crate) fn decode_whole_file(bytes: &[u8], author: ReplicaId) -> Result<State, ApplyError> {
-    let (state, file) = decode(bytes, author)?;
-    let Some(file) = file else { return Ok(state) };
-    // The unindexed form has no directories that could be wrong, and its decoder compares the blocks with each other.
-    let unindexed = encode_unindexed(&state);
-    file.check()?;
-    decode_file(&unindexed, author)
-}
-
-/// Returns the state, and the file if it is indexed.
-fn decode(bytes: &[u8], author: ReplicaId) -> Result<(State, Option<Arc<File>>), ApplyError> {
+pub(crate) fn decode_file(bytes: &[u8], author: ReplicaId, decoding: Decoding) -> Result<State, ApplyError> {
     let (format, content) = unseal(MAGIC, PLAIN..=INDEXED, bytes)?;
     let mut r = Reader::new(content, &[]);
     if format == INDEXED {
         let shallow = bool::decode(&mut r)?;
-        let (state, file) = indexed::decode(author, read_version(&mut r, shallow)?, &mut r)?;
-        return Ok((state, Some(file)));
+        let events = read_version(&mut r, shallow)?;
+        if decoding == Decoding::Lazy {
+            return indexed::decode(author, events, &mut r).map(|(state, _)| state);
+        }
+        indexed::check_ratio(r.clone())?;
+        let (state, file) = indexed::decode(author, events, &mut r)?;
+        // The unindexed form has no directories that could be wrong, and its decoder compares the blocks with each other.
+        let unindexed = encode_unindexed(&state);
+        file.check()?;
+        return decode_file(&unindexed, author, decoding);
     }
     let form = Form {
         shallow: matches!(format, PLAIN_SHALLOW | PIECES | SHALLOW | EXPIRED),
@@ -108,7 +106,7 @@ fn decode(bytes: &[u8], author: ReplicaId) -> Result<(State, Option<Arc<File>>),
         short: format >= FORMAT,
     };
     let events = read_version(&mut r, form.shallow)?;
-    Ok((decode_sections(author, events, &mut r, form)?, None))
+    decode_sections(author, events, &mut r, form)
 }
 
 /// Reads each replica's id and the span of its events that are not garbage-collected.

@@ -16,7 +16,7 @@ use crdt_core::{ApplyError, ReplicaId, Span, VersionVector};
 use super::delta::{decode_dots, encode_dots};
 use super::sections::{check_heads, encode_graph, read_horizon};
 use crate::block::{Block, BlockReader, BlockWriter};
-use crate::compress::Compressed;
+use crate::compress::{Compressed, is_ratio_allowed};
 use crate::graph::{EventGraph, StoredGraph};
 use crate::state::State;
 use crate::state::blocks::{File, Origin};
@@ -59,6 +59,14 @@ pub(super) fn encode(state: &State, events: &[Span], w: &mut Writer) {
     out.body.u64(state.marked_texts().count() as u64);
     state.marked_texts().for_each(|path| path.encode(&mut out.body));
     out.finish().encode(w);
+}
+
+/// Checks that all blocks together are compressed no more than a single section may be. `r` is after the version.
+pub(super) fn check_ratio(mut r: Reader<'_>) -> Result<(), DecodeError> {
+    let packed = r.remaining();
+    Compressed::skip(&mut r).and(Compressed::skip(&mut r))?;
+    let is_allowed = is_ratio_allowed(packed, Block::decode(&mut r)?.unpacked_len()?);
+    if is_allowed { Ok(()) } else { Err(r.limit("compression ratio of the blocks")) }
 }
 
 /// Decodes what [`encode`] wrote. The file tells later whether any of its blocks was malformed.

@@ -4,7 +4,7 @@ use crdt_core::codec::DecodeError;
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 
 use super::Doc;
-use crate::encoding::file::{decode_file, decode_whole_file, encode_file, encode_unindexed};
+use crate::encoding::file::{Decoding, decode_file, encode_file, encode_unindexed};
 use crate::encoding::history::{is_file_with_history, seal_with_history, unseal_with_history};
 use crate::encoding::incremental::{encode_increment, read_increment};
 use crate::encoding::snapshot::encode_snapshot;
@@ -53,16 +53,17 @@ impl Doc {
         }
     }
 
-    /// Like [`save`](Self::save), but never in blocks, so that earlier releases can read the result.
+    /// Like [`save`](Self::save), but never in blocks, so that earlier releases can read the result. Those that
+    /// cannot keep a history need [`save_without_history`](Self::save_without_history).
     pub fn save_compatible(&self) -> Vec<u8> {
-        if self.history.is_some() { self.save() } else { encode_unindexed(&self.state) }
+        if self.history.is_some() { self.save() } else { self.save_without_history() }
     }
 
-    /// Serializes the document as [`save`](Self::save) would if it did not [keep its history](Self::keep_history).
+    /// Serializes the document as [`save_compatible`](Self::save_compatible) would if it did not [keep its history](Self::keep_history).
     /// Unlike the result of [`save_shallow`](Self::save_shallow), this one merges with every replica, and contains
     /// deleted text.
     pub fn save_without_history(&self) -> Vec<u8> {
-        encode_file(&self.state)
+        encode_unindexed(&self.state)
     }
 
     /// Serializes the document without its history: only the compressed content and the ids of its
@@ -103,8 +104,18 @@ impl Doc {
     /// # Errors
     /// [`ApplyError::Invalid`] if the bytes are damaged, are not a saved document, or have a newer format.
     pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
+        Doc::decode(bytes, author, Decoding::Lazy)
+    }
+
+    /// Like [`load`](Self::load), but decodes and checks all blocks at once.
+    #[doc(hidden)]
+    pub fn load_whole(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
+        Doc::decode(bytes, author, Decoding::Whole)
+    }
+
+    fn decode(bytes: &[u8], author: ReplicaId, decoding: Decoding) -> Result<Doc, ApplyError> {
         if !is_file_with_history(bytes) {
-            return decode_file(bytes, author).map(Doc::with_state);
+            return decode_file(bytes, author, decoding).map(Doc::with_state);
         }
         // A document does not accept events of its own author.
         let mut doc = Doc::new(ReplicaId::MIN);
@@ -116,13 +127,14 @@ impl Doc {
     /// Like [`load`](Self::load), but decodes and checks all blocks and the histories of all texts at once.
     ///
     /// # Errors
-    /// Those of [`load`](Self::load), and [`ApplyError::Invalid`] or [`ApplyError::Refused`] if any part is malformed.
+    /// Those of [`load`](Self::load), and [`ApplyError::Invalid`] or [`ApplyError::Refused`] if any part is malformed,
+    /// or if the blocks unpack to more than 64 MiB and to more than 8 times the size of the file.
     pub fn load_untrusted(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
-        let doc = match is_file_with_history(bytes) {
-            true => Doc::load(bytes, author)?,
-            false => Doc::with_state(decode_whole_file(bytes, author)?),
-        };
-        verify_state(&doc.state).map(|()| doc)
+        let doc = Doc::load_whole(bytes, author)?;
+        if !doc.version().is_empty() {
+            verify_state(&doc.state)?;
+        }
+        Ok(doc)
     }
 
     /// Saves incrementally: returns the changes since a version, as bytes to append to a file. Also available

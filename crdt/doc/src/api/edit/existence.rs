@@ -70,7 +70,8 @@ impl Place<'_> {
     /// Removes what is visible under a key of this map.
     pub(super) fn remove_key(&mut self, key: &str) {
         self.drop_losers(key);
-        for key in Key::all_named(&self.state().current_name(&self.path, key)) {
+        let name = self.state().current_name(&self.path, key);
+        for key in self.state().keys_named(&self.path, &name) {
             self.child(key).clear();
         }
     }
@@ -228,7 +229,7 @@ impl Place<'_> {
     }
 
     fn clear_generation(&mut self, name: &Name) {
-        for key in Key::all_named(name) {
+        for key in self.state().keys_named(&self.path, name) {
             let path = self.path.child(key);
             self.clear_texts(&path);
             if self.state().container(path.keys()).is_some() {
@@ -264,7 +265,9 @@ impl Place<'_> {
         let path = self.child(Key::new(key, ty)).path;
         let own = self.state().placeholder_of(&path).and(ty.placeholder());
         let name = self.state().current_name(&self.path, key);
-        let others: Vec<Key> = Key::all_named(&name)
+        let others: Vec<Key> = self
+            .state()
+            .keys_named(&self.path, &name)
             .filter(|other| other.ty != ty && Some(other.ty) != own)
             .filter(|other| self.state().is_visible(&self.path.child(other.clone())))
             .collect();

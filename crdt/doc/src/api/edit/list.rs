@@ -13,8 +13,9 @@ use crate::text::Text;
 use crate::undo::inverse::{ElementContent, Existence, Inverse};
 use crate::value::Scalar;
 
-/// The most elements that are inserted by one operation. A transfer cannot be divided within one.
+/// A run of elements ends at this many values, or bytes of values, because a transfer cannot be divided within one.
 const MAX_RUN: usize = 1024;
+const MAX_RUN_BYTES: usize = 64 << 10;
 
 /// Where an element of a list goes in its order.
 #[derive(Clone, Copy, Debug)]
@@ -266,7 +267,14 @@ impl ListMut<'_> {
     /// Inserts plain values in runs. All values of a run precede its placeholders, which are thus one text operation.
     fn insert_runs(&mut self, mut index: usize, values: &mut dyn Iterator<Item = Scalar>) {
         loop {
-            let run: Vec<Scalar> = (&mut *values).take(MAX_RUN).collect();
+            let (mut run, mut bytes) = (Vec::new(), 0);
+            while run.len() < MAX_RUN
+                && bytes < MAX_RUN_BYTES
+                && let Some(value) = values.next()
+            {
+                bytes += value.content_len();
+                run.push(value);
+            }
             if run.is_empty() {
                 return;
             }

@@ -340,11 +340,7 @@ impl Packer {
 /// Subtracts the weight of a container from `room`. Returns `None` if the container is heavier, or is of a type
 /// that is not packed.
 fn room_after(container: &Container, room: usize) -> Option<usize> {
-    let spend = |room: usize, value: &Scalar| match value {
-        Scalar::Str(text) => room.checked_sub(text.len()),
-        Scalar::Bytes(bytes) => room.checked_sub(bytes.len()),
-        _ => Some(room),
-    };
+    let spend = |room: usize, value: &Scalar| room.checked_sub(value.content_len());
     let room = match container {
         Container::Map(children) => return room_after_all(children, room),
         Container::List(list) if list.moved().next().is_none() => return room_after_all(list.items(), room),

@@ -1,0 +1,17 @@
+// Large documents are saved in blocks, which earlier releases cannot read.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Doc } from '@sync-daemon/crdt'
+
+const FORMAT = 4
+
+test('a large document loads and merges from both of its saved forms', () => {
+  const doc = Doc.from({ readings: Array.from({ length: 2_000 }, (_, n) => n) })
+  const files = [doc.save(), doc.saveCompatible()]
+  assert.deepEqual(files.map(file => file[FORMAT]), [10, 6])
+  for (const file of files) {
+    const merged = new Doc()
+    merged.apply(file)
+    assert.deepEqual([Doc.load(file).toJSON(), merged.toJSON()], [doc.toJSON(), doc.toJSON()])
+  }
+})
