@@ -421,3 +421,51 @@ fn a_record_without_an_id_is_recognized_in_another_list_but_not_under_another_ke
         json!({"bob": {"title": "a", "done": true}})
     );
 }
+
+#[test]
+fn collections_that_take_the_place_of_null_merge() {
+    #[derive(Serialize, Deserialize, Default, PartialEq, Debug)]
+    struct Card {
+        steps: Option<Vec<String>>,
+        tags: Option<BTreeSet<String>>,
+        votes: Option<BTreeMap<String, u8>>,
+        place: Option<(String, String)>,
+    }
+    let filled = |name: &str| Card {
+        steps: Some(vec![name.into()]),
+        tags: Some([name.into()].into()),
+        votes: Some([(name.into(), 1)].into()),
+        place: Some((name.into(), name.into())),
+    };
+    let shape = Shape::new().set("/tags");
+    for uses_update in [false, true] {
+        let (mut a, mut b) = pair(|tx| tx.reconcile("/card", &Card::default()).unwrap());
+        let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+        for (doc, name, now) in [(&mut a, "a", 1_000), (&mut b, "b", 2_000)] {
+            doc.transact(now, |tx| match uses_update {
+                true => tx.update("/card", |card: &mut Card| *card = filled(name)).unwrap(),
+                false => tx.reconcile_with("/card", &filled(name), &shape).unwrap(),
+            });
+        }
+        sync(&mut a, &mut b);
+        let both =
+            json!({"steps": ["a", "b"], "tags": ["a", "b"], "votes": {"a": 1, "b": 1}, "place": ["b", "b"]});
+        assert_eq!(b.hydrate::<Json>("/card").unwrap(), both);
+        undo.undo(&mut a, 3_000);
+        let (left, theirs) = (a.hydrate::<Card>("/card").unwrap(), filled("b"));
+        assert_eq!((left.steps, left.tags), (theirs.steps, theirs.tags));
+    }
+}
+
+#[test]
+fn undo_turns_a_collection_back_into_null() {
+    for filled in [json!(["x"]), json!({"x": 1})] {
+        let (mut a, _) = pair(|tx| tx.reconcile("/v", &json!(null)).unwrap());
+        let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+        a.transact(1_000, |tx| tx.reconcile("/v", &filled)).unwrap();
+        undo.undo(&mut a, 2_000);
+        assert_eq!(a.to_string(), r#"{"v":null}"#);
+        undo.redo(&mut a, 3_000);
+        assert_eq!(a.hydrate::<Json>("/v").unwrap(), filled);
+    }
+}
