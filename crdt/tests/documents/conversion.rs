@@ -258,6 +258,60 @@ fn a_reset_keeps_only_concurrent_additions() {
 }
 
 #[test]
+fn undo_does_not_subtract_what_a_reset_has_taken() {
+    for is_collected in [false, true] {
+        let (mut a, mut b) = pair(|tx| tx.counter("n").add(100));
+        let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+        a.transact(1_000, |tx| tx.counter("n").add(5));
+        pull(&mut b, &a);
+        b.transact(2_000, |tx| tx.counter("n").reset());
+        a.transact(2_000, |tx| tx.counter("n").add(2)); // concurrently
+        sync(&mut a, &mut b);
+        a.transact(3_000, |tx| tx.counter("n").add(1));
+        if is_collected {
+            a.forget(&a.version().clone());
+        }
+        for expected in [2, 0, 0] {
+            assert!(undo.undo(&mut a, 4_000));
+            assert_eq!(a.get("/n"), Some(expected.into()));
+        }
+        while undo.redo(&mut a, 5_000) {}
+        assert_eq!(a.get("/n"), Some(3.into()));
+    }
+}
+
+#[test]
+fn an_addition_can_be_undone_after_the_own_reset_that_took_it() {
+    let (mut a, _) = pair(|tx| tx.counter("n").add(100));
+    let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+    a.transact(1_000, |tx| tx.counter("n").add(5));
+    a.transact(2_000, |tx| tx.counter("n").reset());
+    for _ in 0..2 {
+        for expected in [105, 100] {
+            undo.undo(&mut a, 3_000);
+            assert_eq!(a.get("/n"), Some(expected.into()));
+        }
+        for expected in [105, 0] {
+            undo.redo(&mut a, 4_000);
+            assert_eq!(a.get("/n"), Some(expected.into()));
+        }
+    }
+}
+
+#[test]
+fn an_undone_addition_can_be_redone_after_a_reset() {
+    let (mut a, mut b) = pair(|tx| tx.counter("n").add(100));
+    let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+    a.transact(1_000, |tx| tx.counter("n").add(5));
+    undo.undo(&mut a, 2_000);
+    pull(&mut b, &a);
+    b.transact(3_000, |tx| tx.counter("n").reset());
+    pull(&mut a, &b);
+    undo.redo(&mut a, 4_000);
+    assert_eq!(a.get("/n"), Some(5.into()));
+}
+
+#[test]
 fn resets_that_have_seen_different_additions_are_a_conflict_until_the_next() {
     let (mut a, mut b) = pair(|tx| tx.counter("n").add(100));
     a.transact(1, |tx| tx.counter("n").add(1));

@@ -360,7 +360,7 @@ impl Place<'_> {
     }
 
     pub(crate) fn add(&mut self, n: i64) {
-        self.undoable(|place| Some(Inverse::subtract(place.container(), &place.path, n)));
+        self.undoable(|place| Some(Inverse::subtract(place.state(), &place.path, n)));
         self.mutate(|container, cx| {
             if let Container::Counter(counter) = container {
                 counter.add(n, cx);

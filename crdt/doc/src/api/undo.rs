@@ -27,7 +27,7 @@ use marks::reformat;
 /// |---|---|
 /// | deleted characters or elements | puts them back, around what others have inserted among them |
 /// | wrote a register | restores the earlier value, unless others have written the register since or concurrently |
-/// | added to a counter | subtracts as much |
+/// | added to a counter | subtracts as much, unless a reset has taken the addition |
 /// | added a member, or enabled a flag | takes that back, unless others have done the same |
 /// | created or replaced a record | removes or restores it, unless others have written into it |
 /// | appended to a log, or set a max or min register | does nothing |
@@ -256,11 +256,12 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             Some(value) if ids.is_rebase() => place.offer(value),
             value => place.revert_offer(value, ids.authors()),
         }),
-        Inverse::Subtract { path, n } => with_place(tx, &path, ids, |mut place| {
-            if let Some(n) = n.checked_neg().filter(|_| place.container().is_some()) {
-                place.add(n);
+        Inverse::Subtract { path, n, event } => {
+            let mut counter = tx.place(&ids.path(&path));
+            if counter.state().pointer(counter.path()).is_some() {
+                counter.revert_addition(n, event, ids);
             }
-        }),
+        }
         Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
         Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
             let Some(Container::Counter(counter)) = place.container() else { return };

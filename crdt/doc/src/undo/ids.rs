@@ -34,6 +34,10 @@ pub(crate) struct IdMap {
     authors: Vec<ReplicaId>,
     /// The events by which undos have restored what others wrote.
     on_behalf: DotRanges,
+    /// The resets of counters that have been undone.
+    undone_resets: DotRanges,
+    /// The events by which undos have taken back additions to counters.
+    subtractions: DotRanges,
     /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
     is_rebase: bool,
 }
@@ -97,6 +101,23 @@ impl IdMap {
     /// Records that these events have restored the content of another replica.
     pub(crate) fn note_on_behalf(&mut self, events: Span) {
         self.on_behalf.insert_span(events);
+    }
+
+    pub(crate) fn is_undone_reset(&self, reset: Dot) -> bool {
+        self.undone_resets.contains(reset)
+    }
+
+    pub(crate) fn note_undone_reset(&mut self, reset: Dot) {
+        self.undone_resets.insert(reset);
+    }
+
+    /// Whether an undo has taken back an addition to a counter by this event.
+    pub(crate) fn is_subtraction(&self, event: Dot) -> bool {
+        self.subtractions.contains(event)
+    }
+
+    pub(crate) fn note_subtraction(&mut self, event: Dot) {
+        self.subtractions.insert(event);
     }
 
     pub(crate) fn is_rebase(&self) -> bool {

@@ -38,8 +38,8 @@ pub(crate) enum Inverse {
     Offer { path: Path, value: Option<Scalar> },
     /// Adds to a counter.
     Add { path: Path, n: i64 },
-    /// Takes back an addition, unless its counter has been removed.
-    Subtract { path: Path, n: i64 },
+    /// Takes back the addition or reset that `event` has made, unless its counter has been removed or reset since.
+    Subtract { path: Path, n: i64, event: Dot },
     /// Removes a counter that is back at zero, unless another replica has added to it.
     RemoveZero { path: Path },
     /// Adds a member to a set, or removes it.
@@ -204,10 +204,10 @@ impl Inverse {
         }
     }
 
-    /// The inverse of adding `n` to a counter, which may not exist yet.
-    pub(crate) fn subtract(counter: Option<&Container>, path: &Path, n: i64) -> Inverse {
-        let subtract = Inverse::Subtract { path: path.clone(), n };
-        match counter {
+    /// The inverse of the next event, which adds `n` to a counter that may not exist yet.
+    pub(crate) fn subtract(state: &State, path: &Path, n: i64) -> Inverse {
+        let subtract = Inverse::Subtract { path: path.clone(), n, event: state.next_event(1) };
+        match state.container(path.keys()) {
             Some(_) => subtract,
             None => Inverse::All(vec![subtract, Inverse::RemoveZero { path: path.clone() }]),
         }

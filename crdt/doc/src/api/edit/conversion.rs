@@ -4,7 +4,7 @@
 //! replicas make it. A text or counter also starts a generation of its key that the plain value determines. Replicas
 //! that have seen different values then write to different generations, and the later value wins as a whole.
 
-use crdt_core::{Dot, Hlc, VersionVector};
+use crdt_core::{Dot, Hlc, ReplicaId, VersionVector};
 
 use super::{Place, TextMut, Tx};
 use crate::api::doc::derived::derive;
@@ -137,22 +137,23 @@ impl Place<'_> {
     }
 
     fn write_copy(&mut self, path: &Path, parents: &VersionVector, fill: &dyn Fn(Place<'_>)) -> bool {
-        self.write_derived(Family::new(Purpose::Conversion, &path.to_bytes()), path, parents, fill)
+        self.write_derived(Family::new(Purpose::Conversion, &path.to_bytes()), path, parents, fill).is_some()
     }
 
-    /// Adds the derived events that `fill` makes at a path. Returns whether the document has them now.
+    /// Adds the derived events that `fill` makes at a path. Returns their author, if the document has them now.
     pub(super) fn write_derived(
         &mut self,
         family: Family,
         path: &Path,
         parents: &VersionVector,
         fill: &dyn Fn(Place<'_>),
-    ) -> bool {
+    ) -> Option<ReplicaId> {
         let events = derive(family, parents, &|tx: &mut Tx<'_>| fill(tx.0.0.at(path.clone())));
         if let Some((recorder, state)) = self.doc.recording().filter(|_| !path.is_text()) {
             recorder.touch(path, recorder.before(path, state.root()));
         }
-        self.doc.add_derived(&events).is_ok()
+        self.doc.add_derived(&events).ok()?;
+        events.spans.first().map(|span| span.replica)
     }
 
     /// Makes the edits of a conversion. An undo may revert them only if this replica has written one of the `sources`,

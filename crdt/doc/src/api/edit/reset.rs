@@ -9,6 +9,7 @@ use super::Place;
 use super::conversion::version_of;
 use crate::derived::{Family, Purpose};
 use crate::state::container::Container;
+use crate::undo::ids::IdMap;
 use crate::undo::inverse::Inverse;
 
 impl Place<'_> {
@@ -16,16 +17,62 @@ impl Place<'_> {
     pub(crate) fn reset(&mut self) {
         self.convert_integer();
         let Some(Container::Counter(counter)) = self.container() else { return };
-        let (sum, path, mut events) = (counter.get(), self.path.clone(), Vec::new());
-        self.state().for_each_event(&path, &mut |event| events.push(event));
-        let is_reset = |event: &Dot| Purpose::of(event.replica) == Some(Purpose::Reset);
-        let (resets, additions): (Vec<Dot>, Vec<Dot>) = events.into_iter().partition(is_reset);
+        let (sum, path) = (counter.get(), self.path.clone());
+        let (resets, additions) = self.resets_and_additions();
         let family = Family::of_reset(&path.to_bytes(), &resets);
         let subtract = |mut counter: Place<'_>| counter.add(sum.saturating_neg());
-        if sum != 0 && self.write_derived(family, &path, &version_of(additions), &subtract) {
-            self.undoable(|_| Some(Inverse::Subtract { path, n: sum.saturating_neg() }));
+        if sum != 0
+            && let Some(author) = self.write_derived(family, &path, &version_of(additions), &subtract)
+        {
+            let event = Dot::new(author, 1);
+            self.undoable(|_| Some(Inverse::Subtract { path, n: sum.saturating_neg(), event }));
             // This event depends on the garbage collection horizon, which the derived one does not.
             self.doc.editing().0.write_empty_event();
         }
     }
+
+    /// Takes back the `n` that `event` has added to the counter at this place, unless a reset has done so already.
+    pub(crate) fn revert_addition(&mut self, n: i64, event: Dot, ids: &mut IdMap) {
+        let Some(opposite) = n.checked_neg().filter(|_| self.container().is_some()) else { return };
+        // A redone addition is a new one, whatever was reset while it was undone.
+        if !ids.is_subtraction(event) {
+            if self.is_taken_by_reset(n, event, ids) {
+                return;
+            }
+            if is_reset(&event) {
+                ids.note_undone_reset(event);
+            } else {
+                ids.note_subtraction(self.state().next_event(1));
+            }
+        }
+        self.add(opposite);
+    }
+
+    fn is_taken_by_reset(&self, n: i64, event: Dot, ids: &IdMap) -> bool {
+        let (graph, sum) = (self.state().graph(), self.state().count(&self.path));
+        let has_taken = |reset: Dot| {
+            if graph.forgotten().contains(reset) {
+                // If the order of the two is no longer known, the counter has to hold what the undo takes.
+                graph.forgotten().contains(event) && if n > 0 { sum < n } else { sum > n }
+            } else if is_reset(&event) {
+                graph.saw(reset, event)
+            } else {
+                // The parents of a reset are the latest additions that it has subtracted.
+                let covers = |parent: &Dot| parent.replica == event.replica && parent.seq >= event.seq;
+                graph.parents(reset).iter().any(covers)
+            }
+        };
+        let (resets, _) = self.resets_and_additions();
+        resets.into_iter().filter(|reset| *reset != event && !ids.is_undone_reset(*reset)).any(has_taken)
+    }
+
+    fn resets_and_additions(&self) -> (Vec<Dot>, Vec<Dot>) {
+        let mut events = Vec::new();
+        self.state().for_each_event(&self.path, &mut |event| events.push(event));
+        events.into_iter().partition(is_reset)
+    }
+}
+
+fn is_reset(event: &Dot) -> bool {
+    Purpose::of(event.replica) == Some(Purpose::Reset)
 }
