@@ -117,9 +117,12 @@ impl ConflictFinder<'_> {
             changes.added.iter().filter_map(|made| Placed::new(made, text)).collect();
         let from = placed.iter().map(|placed| placed.start.pos).min().unwrap_or_default();
         let to = placed.iter().map(|placed| placed.end.pos).max().unwrap_or_default();
-        let is_new = |dots: &BTreeSet<Dot>| placed.iter().any(|placed| dots.contains(&placed.dot));
+        let new: DotRanges = placed.iter().map(|placed| placed.dot).collect();
         let found = self.mark_conflicts(path, from..to).into_iter();
-        found.filter(|(_, dots)| is_new(dots)).map(|(conflict, _)| conflict).collect()
+        found
+            .filter(|(_, dots)| dots.iter().any(|dot| new.contains(*dot)))
+            .map(|(conflict, _)| conflict)
+            .collect()
     }
 
     /// The conflicts in a register, disable-wins flag or remove-wins set. With `new_events`, conflicts

@@ -32,6 +32,7 @@ pub(super) fn conflicts(
     let mut sweep = Sweep::new(index.between(from, to, text), range);
     let mut seen = BTreeMap::new();
     let mut found: Vec<Overlap<'_>> = Vec::new();
+    let mut last_of_key: BTreeMap<&str, usize> = BTreeMap::new();
     while !sweep.is_done() {
         let from = sweep.at();
         let here: Vec<(&str, Vec<Placed<'_>>)> =
@@ -39,13 +40,15 @@ pub(super) fn conflicts(
         sweep.step();
         for (key, marks) in here.into_iter().filter(|(_, marks)| marks.len() > 1) {
             let goes_on = |met: &&mut Overlap<'_>| {
-                met.key == key
-                    && met.range.end == from
+                met.range.end == from
                     && met.marks.iter().map(|placed| placed.dot).eq(marks.iter().map(|placed| placed.dot))
             };
-            match found.iter_mut().rev().find(goes_on) {
+            match last_of_key.get(key).and_then(|last| found.get_mut(*last)).filter(goes_on) {
                 Some(met) => met.range.end = sweep.at(),
-                None => found.push(Overlap { key, range: from..sweep.at(), marks }),
+                None => {
+                    last_of_key.insert(key, found.len());
+                    found.push(Overlap { key, range: from..sweep.at(), marks });
+                }
             }
         }
     }

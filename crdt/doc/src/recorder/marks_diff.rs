@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crdt_core::util::sort::{LeanCollect, LeanSort};
-use crdt_core::util::sorted_map::collect_small;
 use crdt_core::{Dot, Span};
 
 use crate::change::Patch;
+use crate::state::marks::MarkChanges;
 use crate::state::marks::index::{Index, Placed, Rank};
 use crate::state::marks::sweep::{Sweep, runs};
-use crate::state::marks::{MarkChanges, MarkEntry};
 use crate::text::Text;
 use crate::value::Scalar;
 
@@ -39,15 +38,32 @@ pub(super) fn patches(
     for range in &new {
         note_all(text, index, range.clone(), &mut found);
     }
-    let mut changed: BTreeMap<&str, Vec<Range<usize>>> = BTreeMap::new();
+    let added: BTreeSet<Dot> = changes.added.iter().map(|(dot, _)| *dot).lean_collect();
+    let mut changed: BTreeMap<&str, Vec<Placed<'_>>> = BTreeMap::new();
     for made in changes.added.iter().chain(&changes.removed) {
-        if let Some(Placed { start, end, .. }) = Placed::new(made, text) {
-            changed.entry(&made.1.key).or_default().push(start.pos..end.pos.max(start.pos));
+        if let Some(placed) = Placed::new(made, text).filter(|placed| placed.start.pos < placed.end.pos) {
+            changed.entry(&made.1.key).or_default().push(placed);
         }
     }
-    for (key, ranges) in changed {
-        for range in without(&union(ranges), &new) {
-            note_key(text, index, changes, (key, range), &mut found);
+    for (key, mut marks) in changed {
+        marks.lean_sort_unstable_by_key(|placed| placed.start.pos);
+        let mut rest = marks.as_slice();
+        for range in union(marks.iter().map(|placed| placed.start.pos..placed.end.pos).collect()) {
+            let (within, later) = rest.split_at(rest.partition_point(|placed| placed.start.pos < range.end));
+            rest = later;
+            if without(range.clone(), &new).is_empty() {
+                continue;
+            }
+            let now: Vec<Placed<'_>> =
+                index.between(Rank::before(range.start), Rank::behind(range.end), text).collect();
+            let before = now.iter().chain(within).filter(|placed| !added.contains(&placed.dot)).copied();
+            let before = runs(before, range.clone(), key);
+            for (range, value) in differences(&before, &runs(now.into_iter(), range, key)) {
+                found
+                    .entry(key)
+                    .or_default()
+                    .extend(without(range, &new).into_iter().map(|part| (part, value)));
+            }
         }
     }
     into_patches(pointer, text, found)
@@ -66,29 +82,17 @@ fn note_all<'a>(text: &'a Text, index: &'a Index, range: Range<usize>, found: &m
     }
 }
 
-/// Notes where in a range the value of a key changed.
-fn note_key<'a>(
-    text: &'a Text,
-    index: &'a Index,
-    changes: &'a MarkChanges,
-    (key, range): (&'a str, Range<usize>),
-    found: &mut Found<'a>,
-) {
-    let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
-    let added: BTreeSet<Dot> = changes.added.iter().map(|(dot, _)| *dot).lean_collect();
-    let kept = index.between(from, to, text).filter(|placed| !added.contains(&placed.dot));
-    let gone = changes.removed.iter().filter_map(|made: &MarkEntry| Placed::new(made, text));
-    let before = runs(kept.chain(gone), range.clone(), key);
-    let now = runs(index.between(from, to, text), range.clone(), key);
-    let ends = before.iter().chain(&now).flat_map(|(range, _)| [range.start, range.end]);
-    let cuts: BTreeSet<usize> = collect_small(ends.chain([range.start, range.end]));
-    let cuts: Vec<usize> = cuts.into_iter().collect();
-    for (from, to) in cuts.iter().zip(cuts.iter().skip(1)) {
-        let value = value_at(&now, *from);
-        if value != value_at(&before, *from) {
-            found.entry(key).or_default().push((*from..*to, value));
-        }
-    }
+/// The ranges in which two lists of runs differ, each with its value in the second.
+fn differences<'a>(
+    before: &[(Range<usize>, &'a Scalar)],
+    now: &[(Range<usize>, &'a Scalar)],
+) -> Vec<(Range<usize>, Option<&'a Scalar>)> {
+    let mut cuts: Vec<usize> =
+        before.iter().chain(now).flat_map(|(range, _)| [range.start, range.end]).collect();
+    cuts.lean_sort_unstable();
+    cuts.dedup();
+    let parts = cuts.iter().zip(cuts.iter().skip(1)).map(|(from, to)| (*from..*to, value_at(now, *from)));
+    parts.filter(|(range, value)| *value != value_at(before, range.start)).collect()
 }
 
 fn value_at<'a>(runs: &[(Range<usize>, &'a Scalar)], pos: usize) -> Option<&'a Scalar> {
@@ -131,18 +135,15 @@ fn union(mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
     out
 }
 
-/// The parts of some ranges that are in no hole; both are sorted, without overlaps.
-fn without(ranges: &[Range<usize>], holes: &[Range<usize>]) -> Vec<Range<usize>> {
-    let mut out = Vec::new();
-    for range in ranges {
-        let mut from = range.start;
-        let first = holes.partition_point(|hole| hole.end <= range.start);
-        for hole in holes.iter().skip(first).take_while(|hole| hole.start < range.end) {
-            out.push(from..hole.start.max(from));
-            from = hole.end;
-        }
-        out.push(from..range.end.max(from));
+/// The parts of a range that are in no hole. The holes are sorted, without overlaps.
+fn without(range: Range<usize>, holes: &[Range<usize>]) -> Vec<Range<usize>> {
+    let (mut out, mut from) = (Vec::new(), range.start);
+    let first = holes.partition_point(|hole| hole.end <= range.start);
+    for hole in holes[first..].iter().take_while(|hole| hole.start < range.end) {
+        out.push(from..hole.start);
+        from = hole.end;
     }
+    out.push(from..range.end);
     out.retain(|range| !range.is_empty());
     out
 }

@@ -213,15 +213,10 @@ impl MarkChanges {
         self.added.is_empty() && self.removed.is_empty()
     }
 
-    /// Adds later changes; marks that were added and removed again are dropped.
+    /// Adds later changes. A mark that was added and removed again is in both lists.
     pub(crate) fn extend(&mut self, later: MarkChanges) {
-        for gone in later.removed {
-            match self.added.iter().rposition(|(dot, _)| *dot == gone.0) {
-                Some(at) => drop(self.added.swap_remove(at)),
-                None => self.removed.push(gone),
-            }
-        }
         self.added.extend(later.added);
+        self.removed.extend(later.removed);
     }
 }
 

@@ -183,7 +183,7 @@ impl Index {
     /// Removes a mark.
     pub(crate) fn remove(&mut self, (dot, mark): &MarkEntry, text: &Text) {
         if let Some(start) = Rank::of(&mark.start, text) {
-            self.root.remove(*dot, &start, text);
+            self.root.remove(*dot, (&start, mark.end), text);
         }
         if self.root.len() == 0 {
             self.root = Block::default();
@@ -289,8 +289,8 @@ impl Block {
         Some(Block::of(rest, text))
     }
 
-    /// Removes a mark that starts at a place; returns whether it was here.
-    fn remove(&mut self, dot: Dot, start: &Rank, text: &Text) -> bool {
+    /// Removes a mark with this start and end; returns whether it was here.
+    fn remove(&mut self, dot: Dot, (start, end): (&Rank, Cursor), text: &Text) -> bool {
         let was_here = match &mut self.entries {
             Entries::Marks(marks) => {
                 let place = marks.iter().position(|(other, _)| *other == dot);
@@ -300,14 +300,14 @@ impl Block {
                 // Several blocks may have marks that start there.
                 let first = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1) - 1;
                 let last = blocks.partition_point(|block| block.starts(start, text).is_le());
-                let place = (first..last).find(|place| blocks[*place].remove(dot, start, text));
+                let place = (first..last).find(|place| blocks[*place].remove(dot, (start, end), text));
                 if let Some(place) = place.filter(|place| blocks[*place].len() == 0) {
                     blocks.remove(place);
                 }
                 place.is_some()
             }
         };
-        if was_here {
+        if was_here && self.reach == end {
             self.measure(text);
         }
         was_here
