@@ -78,7 +78,7 @@ impl CausalContext {
 
     /// Adds a run of events.
     pub fn insert_span(&mut self, span: Span) {
-        let nothing_beyond = self.beyond.runs(span.replica).is_empty();
+        let nothing_beyond = !self.beyond.has_replica(span.replica);
         if !(nothing_beyond && self.version.follow(span)) {
             self.beyond.insert_span(span);
             self.beyond.settle(span.replica, &mut self.version);

@@ -1,6 +1,7 @@
 //! [`DotRanges`], a set of dots stored as sorted ranges for each replica.
 
 mod by_replica;
+mod runs;
 
 use alloc::format;
 use core::fmt;
@@ -12,6 +13,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
 use by_replica::ByReplica;
+use runs::Runs;
 
 /// A set of dots, stored for each replica as sorted ranges that neither touch nor overlap.
 ///
@@ -30,12 +32,6 @@ pub struct DotRanges {
     /// No replica has an empty list of runs.
     ranges: ByReplica,
 }
-
-/// The events `after + 1 ..= to` of a replica, as `(after, to)`.
-type Run = (u64, u64);
-
-/// Sorted; they neither touch nor overlap.
-type Runs = SmallVec<[Run; 1]>;
 
 impl DotRanges {
     /// Creates an empty set.
@@ -70,22 +66,21 @@ impl DotRanges {
     #[doc(hidden)]
     #[inline]
     pub fn run_from(&self, dot: Dot) -> Option<u64> {
-        let runs = self.runs(dot.replica);
-        let run = runs.get(runs.partition_point(|r| r.1 < dot.seq))?;
-        (run.0 < dot.seq).then_some(run.1)
+        let (after, to) = self.ranges.get(dot.replica)?.ending_from(dot.seq).next()?;
+        (after < dot.seq).then_some(to)
     }
 
     /// The dot of a set with exactly one.
     pub(crate) fn only_dot(&self) -> Option<Dot> {
         let (replica, runs) = self.ranges.iter().next().filter(|_| self.ranges.len() == 1)?;
-        let [(after, to)] = runs.as_slice() else { return None };
-        (after + 1 == *to).then_some(Dot::new(replica, *to))
+        let (after, to) = runs.only()?;
+        (after + 1 == to).then_some(Dot::new(replica, to))
     }
 
-    /// The runs of one replica.
+    /// Whether the set has a dot of this replica.
     #[inline]
-    pub(super) fn runs(&self, replica: ReplicaId) -> &[Run] {
-        self.ranges.get(replica).map_or(&[], |runs| runs)
+    pub(super) fn has_replica(&self, replica: ReplicaId) -> bool {
+        self.ranges.get(replica).is_some()
     }
 
     /// Adds a dot.
@@ -98,16 +93,14 @@ impl DotRanges {
 
     /// Adds a run of dots, and merges it with the ranges that it touches.
     ///
-    /// This takes `O(log ranges)` time if the run comes after all other runs of its replica. Otherwise, the
-    /// later runs have to be shifted. To add many unordered runs, [collect](FromIterator) them into a set and
-    /// pass that to [`extend`](Self::extend).
+    /// This takes `O(log ranges)` time, and shifts at most a few hundred other runs.
     pub fn insert_span(&mut self, span: Span) {
         if span.after >= span.to {
             return;
         }
         match self.ranges.get_mut(span.replica) {
-            Some(runs) => insert_run(runs, span.after, span.to),
-            None => self.ranges.insert(span.replica, SmallVec::from_buf([(span.after, span.to)])),
+            Some(runs) => runs.insert((span.after, span.to)),
+            None => self.ranges.insert(span.replica, Runs::One((span.after, span.to))),
         }
     }
 
@@ -127,7 +120,7 @@ impl DotRanges {
 
     fn extend_runs(&mut self, replica: ReplicaId, runs: &Runs) {
         match self.ranges.get_mut(replica) {
-            Some(ours) => extend_runs(ours, runs),
+            Some(ours) => ours.extend(runs),
             None => self.ranges.insert(replica, runs.clone()),
         }
     }
@@ -141,11 +134,9 @@ impl DotRanges {
     /// The parts of a run that are in the set, in order.
     #[doc(hidden)]
     pub fn parts(&self, span: Span) -> impl Iterator<Item = Span> + '_ {
-        let runs = self.runs(span.replica);
-        let from = runs.partition_point(|r| r.1 <= span.after);
-        let part =
-            move |&(after, to): &Run| Span { after: after.max(span.after), to: to.min(span.to), ..span };
-        runs.iter().skip(from).take_while(move |r| r.0 < span.to).map(part)
+        let runs = self.ranges.get(span.replica).map(|runs| runs.ending_from(span.after.saturating_add(1)));
+        let runs = runs.unwrap_or_default().take_while(move |(after, _)| *after < span.to);
+        runs.map(move |(after, to)| Span { after: after.max(span.after), to: to.min(span.to), ..span })
     }
 
     /// Returns the dots that are in both sets (the intersection), in `O(ranges · log ranges)` time.
@@ -173,7 +164,7 @@ impl DotRanges {
     pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
         self.ranges
             .iter()
-            .flat_map(|(replica, ranges)| ranges.iter().map(move |&(after, to)| Span { replica, after, to }))
+            .flat_map(|(replica, ranges)| ranges.iter().map(move |(after, to)| Span { replica, after, to }))
     }
 
     /// Returns `true` if `version` contains every dot of the set.
@@ -207,45 +198,11 @@ impl DotRanges {
 
 /// Moves the runs without a gap before them into `version`; returns whether none is left.
 fn settle(replica: ReplicaId, runs: &mut Runs, version: &mut VersionVector) -> bool {
-    let seen = version.get(replica);
-    let done = runs.partition_point(|r| r.0 <= seen);
-    if let Some(last) = done.checked_sub(1).and_then(|i| runs.get(i)) {
-        // Runs do not touch, so only the last of those that start in `version` can extend beyond it.
-        version.advance(replica, last.1);
-        runs.drain(..done);
+    // Runs do not touch, so only the last of those that start in `version` can extend beyond it.
+    if let Some((_, to)) = runs.drop_starting_until(version.get(replica)) {
+        version.advance(replica, to);
     }
-    runs.is_empty()
-}
-
-/// Up to this many are inserted one by one; more are merged in one pass.
-const FEW: usize = 8;
-
-/// Inserts a run, and merges it with those that it touches.
-fn insert_run(runs: &mut Runs, mut after: u64, mut to: u64) {
-    let first = runs.partition_point(|r| r.1 < after);
-    let last = first + runs[first..].partition_point(|r| r.0 <= to);
-    if first == last {
-        runs.insert(first, (after, to));
-    } else {
-        after = after.min(runs[first].0);
-        to = to.max(runs[last - 1].1);
-        runs[first] = (after, to);
-        runs.drain(first + 1..last);
-    }
-}
-
-fn extend_runs(runs: &mut Runs, other: &Runs) {
-    if other.len() <= FEW {
-        other.iter().for_each(|&(after, to)| insert_run(runs, after, to));
-    } else {
-        runs.extend_from_slice(other);
-        runs.lean_sort(); // two sorted lists
-        runs.dedup_by(|next, kept| {
-            let touch = next.0 <= kept.1;
-            kept.1 = if touch { kept.1.max(next.1) } else { kept.1 };
-            touch
-        });
-    }
+    runs.iter().next().is_none()
 }
 
 /// Collects spans in `O(n log n)` time. They may overlap and come in any order.
@@ -290,7 +247,7 @@ impl Encode for DotRanges {
             w.replica(replica);
             w.u64(ranges.len() as u64);
             let mut end = 0;
-            for &(after, to) in ranges {
+            for (after, to) in ranges.iter() {
                 w.u64(after - end);
                 w.u64(to - after - 1);
                 end = to;
@@ -327,7 +284,7 @@ impl Decode for DotRanges {
 
 fn decode_runs(r: &mut Reader<'_>) -> Result<Runs, DecodeError> {
     let n = r.count(2)?;
-    let mut ranges = Runs::with_capacity(n);
+    let mut ranges: SmallVec<[(u64, u64); 1]> = SmallVec::with_capacity(n);
     for i in 0..n {
         let end = ranges.last().map_or(0, |last| last.1);
         let (gap, less_one) = (r.u64()?, r.u64()?);
@@ -336,7 +293,11 @@ fn decode_runs(r: &mut Reader<'_>) -> Result<Runs, DecodeError> {
         let to = after.checked_add(less_one).and_then(|n| n.checked_add(1)).filter(|to| *to <= Dot::MAX_SEQ);
         ranges.push((after, to.ok_or_else(|| r.invalid("dot range exceeds the maximum sequence number"))?));
     }
-    if ranges.is_empty() { Err(r.invalid("a replica has no dot ranges")) } else { Ok(ranges) }
+    match *ranges {
+        [] => Err(r.invalid("a replica has no dot ranges")),
+        [run] => Ok(Runs::One(run)),
+        _ => Ok(Runs::Flat(ranges.into_vec())),
+    }
 }
 
 #[cfg(test)]

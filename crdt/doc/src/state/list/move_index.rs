@@ -4,24 +4,41 @@
 //! without an element. They are called *ghosts*, and list indexes must skip them. Placeholders never change
 //! their relative order, so the ghosts are kept sorted, and a binary search counts those before a position.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+mod ghosts;
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use crdt_core::util::sort::LeanCollect;
 use crdt_core::{Dot, ReplicaId, Span};
 
 use crate::text::Text;
+use ghosts::Ghosts;
 
 /// The placeholders that moves have touched, and the ghosts among them.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct MoveIndex {
     /// By placeholder and element: whether the element is there.
     all: BTreeMap<(Dot, Dot), bool>,
     /// The ghosts that are visible in the order, sorted by it; updated when needed.
-    ghosts: OnceLock<Vec<Dot>>,
-    /// The value of `ghosts` before the latest changes.
-    before: Vec<Dot>,
+    ghosts: OnceLock<Ghosts>,
+    /// The value of `ghosts` before the latest changes, which the update takes over.
+    outdated: Mutex<Ghosts>,
     /// The placeholders that may have become ghosts since, or may no longer be any.
     changed: BTreeSet<Dot>,
+}
+
+impl Clone for MoveIndex {
+    fn clone(&self) -> Self {
+        // Another thread may be updating the ghosts, so the clone finds them anew unless they are ready.
+        let ghosts = self.ghosts.clone();
+        let placeholders = self.all.keys().map(|(placeholder, _)| *placeholder);
+        let changed = match ghosts.get() {
+            Some(_) => BTreeSet::new(),
+            None => placeholders.filter(|placeholder| self.at(*placeholder).is_none()).lean_collect(),
+        };
+        MoveIndex { all: self.all.clone(), ghosts, outdated: Mutex::default(), changed }
+    }
 }
 
 impl MoveIndex {
@@ -57,25 +74,26 @@ impl MoveIndex {
 
     fn note(&mut self, placeholder: Dot) {
         if let Some(ghosts) = self.ghosts.take() {
-            self.before = ghosts;
+            *self.outdated() = ghosts;
             self.changed.clear();
         }
         self.changed.insert(placeholder);
     }
 
-    /// The ghosts that are visible in the order, sorted by it. `O(log n)` for each that changed since the last call,
-    /// and a copy of the others.
-    fn ghosts(&self, order: &Text) -> &[Dot] {
+    fn outdated(&self) -> MutexGuard<'_, Ghosts> {
+        self.outdated.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The ghosts that are visible in the order. Costs a search for each that changed since the last call.
+    fn ghosts(&self, order: &Text) -> &Ghosts {
         self.ghosts.get_or_init(|| {
-            let stays = |ghost: &&Dot| !self.changed.contains(*ghost);
-            let mut all: Vec<Dot> = self.before.iter().filter(stays).copied().collect();
-            for ghost in self.changed.iter().filter(|placeholder| self.at(**placeholder).is_none()) {
-                if let Some(pos) = order.position_of(*ghost) {
-                    let at = all.partition_point(|other| order.position_of(*other) < Some(pos));
-                    all.insert(at, *ghost);
-                }
-            }
-            all
+            let mut ghosts = std::mem::take(&mut *self.outdated());
+            ghosts.remove_all(&self.changed, order);
+            let is_ghost = |placeholder: &Dot| {
+                self.at(*placeholder).is_none() && order.position_of(*placeholder).is_some()
+            };
+            self.changed.iter().copied().filter(is_ghost).for_each(|ghost| ghosts.insert(ghost, order));
+            ghosts
         })
     }
 
@@ -86,25 +104,16 @@ impl MoveIndex {
 
     /// How many elements precede a position in the order. `O(log n · log g)` with `g` ghosts.
     pub(crate) fn before(&self, order: &Text, pos: usize) -> usize {
-        let ghosts = self.ghosts(order).partition_point(|ghost| order.position_of(*ghost) < Some(pos));
+        let ghosts = self.ghosts(order).count_while(|_, ghost| order.position_of(ghost) < Some(pos));
         pos.saturating_sub(ghosts)
     }
 
     /// The position in the order of the element at `index`; past the end, the end. Costs the same as
     /// [`before`](Self::before).
     pub(crate) fn position(&self, order: &Text, index: usize) -> usize {
-        let ghosts = self.ghosts(order);
-        let (index, mut low, mut high) = (index.min(order.len()), 0, ghosts.len());
+        let index = index.min(order.len());
         // The `i`-th ghost has `i` ghosts before it; everything else before it is an element.
-        while low < high {
-            let middle = low.midpoint(high);
-            let pos = ghosts.get(middle).and_then(|ghost| order.position_of(*ghost));
-            if pos.is_some_and(|pos| pos <= index + middle) {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        (index + low).min(order.len())
+        let precedes = |i, ghost| order.position_of(ghost).is_some_and(|pos| pos <= index + i);
+        (index + self.ghosts(order).count_while(precedes)).min(order.len())
     }
 }

@@ -1,0 +1,96 @@
+//! [`Ghosts`]: the placeholders of a list that have no element, in the order of the list.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use crdt_core::Dot;
+
+use crate::text::Text;
+
+/// A block with more ghosts than this is split.
+const MAX_BLOCK: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 2 } else { 512 };
+
+/// The ghosts in blocks, so that a change shifts only a few of them. No block is empty.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Ghosts(Vec<Block>);
+
+#[derive(Clone, Debug)]
+struct Block {
+    /// The number of ghosts in earlier blocks.
+    before: usize,
+    ghosts: Vec<Dot>,
+}
+
+impl Ghosts {
+    pub(super) fn len(&self) -> usize {
+        self.0.last().map_or(0, |last| last.before + last.ghosts.len())
+    }
+
+    /// The number of ghosts for which `holds` is true, given their index. They must precede all others.
+    pub(super) fn count_while(&self, holds: impl Fn(usize, Dot) -> bool) -> usize {
+        let (block, at) = self.last_block_where(holds);
+        self.0.get(block).map_or(0, |block| block.before + at)
+    }
+
+    /// The block of the last ghost for which `holds` is true, or else the first, and how many such ghosts it has.
+    fn last_block_where(&self, holds: impl Fn(usize, Dot) -> bool) -> (usize, usize) {
+        let index = self.0.partition_point(|block| holds(block.before, block.ghosts[0])).saturating_sub(1);
+        let Some(Block { before, ghosts }) = self.0.get(index) else { return (0, 0) };
+        let (mut low, mut high) = (0, ghosts.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            if holds(before + middle, ghosts[middle]) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        (index, low)
+    }
+
+    /// The place behind a placeholder, or where it would be.
+    fn place_behind(&self, placeholder: Dot, order: &Text) -> (usize, usize) {
+        self.last_block_where(|_, ghost| order.order(ghost, placeholder).is_some_and(Ordering::is_le))
+    }
+
+    /// Adds a ghost that is not here.
+    pub(super) fn insert(&mut self, ghost: Dot, order: &Text) {
+        let (index, at) = self.place_behind(ghost, order);
+        let Some(block) = self.0.get_mut(index) else {
+            return self.0.push(Block { before: 0, ghosts: vec![ghost] });
+        };
+        block.ghosts.insert(at, ghost);
+        if block.ghosts.len() > MAX_BLOCK {
+            let ghosts = block.ghosts.split_off(MAX_BLOCK / 2);
+            self.0.insert(index + 1, Block { before: 0, ghosts });
+        }
+        self.recount();
+    }
+
+    /// Removes those of the placeholders that are here.
+    pub(super) fn remove_all(&mut self, placeholders: &BTreeSet<Dot>, order: &Text) {
+        // Garbage collection may have dropped some from the order, and a search cannot pass those.
+        if placeholders.len() > self.len() || placeholders.iter().any(|dot| order.place_of(*dot).is_none()) {
+            self.0.iter_mut().for_each(|block| block.ghosts.retain(|ghost| !placeholders.contains(ghost)));
+            return self.recount();
+        }
+        for placeholder in placeholders {
+            let (index, behind) = self.place_behind(*placeholder, order);
+            if let Some((block, at)) = self.0.get_mut(index).zip(behind.checked_sub(1))
+                && block.ghosts[at] == *placeholder
+            {
+                block.ghosts.remove(at);
+                self.recount();
+            }
+        }
+    }
+
+    fn recount(&mut self) {
+        let mut before = 0;
+        self.0.retain_mut(|block| {
+            block.before = before;
+            before += block.ghosts.len();
+            !block.ghosts.is_empty()
+        });
+    }
+}
