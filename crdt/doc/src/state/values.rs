@@ -38,7 +38,15 @@ impl State {
     /// The values of the elements of the list at a path, in order.
     fn element_values(&self, path: &Path, list: Option<&List>) -> Vec<Value> {
         let Some(order) = self.texts.get(path).filter(|order| !order.is_empty()) else { return Vec::new() };
-        // One pass over the contents is faster than a search for each element.
+        // One pass over the contents is faster than a search for each element, unless most are of removed ones.
+        let many = 16 * order.len();
+        if list.is_some_and(|list| list.items().len() > many) || self.texts_below(path).nth(many).is_some() {
+            return self
+                .elements(path)
+                .into_iter()
+                .map(|element| self.element_value(path, element))
+                .collect();
+        }
         let mut shown: Vec<(Dot, Option<Value>)> = Vec::with_capacity(order.len());
         self.for_each_child(path, list.map(List::items), &mut |key, container| {
             if let Some(element) = key.item_name()

@@ -94,6 +94,23 @@ impl Sequence {
         runs.map(|run| Stretch { first: run.first(), len: run.len(), deleted: run.deleted() })
     }
 
+    /// The visible runs in order. Passing any number of chunks without one takes a single search.
+    pub(super) fn visible_stretches(&self) -> impl Iterator<Item = Stretch> + '_ {
+        let runs = self.visible_chunks().flat_map(|chunk| &chunk.runs).filter(|run| !run.deleted());
+        runs.map(|run| Stretch { first: run.first(), len: run.len(), deleted: false })
+    }
+
+    fn visible_chunks(&self) -> impl Iterator<Item = &Chunk> {
+        let mut passed = 0;
+        std::iter::from_fn(move || {
+            (passed < self.tree.total().chars()).then(|| {
+                let chunk = &self.chunks[self.tree.find(Unit::Chars, passed + 1).0];
+                passed += chunk.chars;
+                chunk
+            })
+        })
+    }
+
     // ---- characters ----
 
     /// The place of a character.

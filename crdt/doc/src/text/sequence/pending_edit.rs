@@ -111,7 +111,7 @@ impl PendingEdit {
     pub(in crate::text) fn ids<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = Id> + use<'a> {
         let view = self.view(core);
         let shown = || {
-            let visible = core.sequence.stretches().filter(|stretch| !stretch.deleted);
+            let visible = core.sequence.visible_stretches();
             visible.flat_map(|run| (0..run.len as u64).map(move |n| run.first.plus(n)))
         };
         let added = (0..view.len).map(|n| self.character(n));
