@@ -239,6 +239,11 @@ impl Cx {
         self.shares_rights = shared;
     }
 
+    /// Whether the author may spend the rights of its whole site.
+    pub(crate) fn shares_rights(&self) -> bool {
+        self.shares_rights
+    }
+
     /// Whether the author may spend the rights of `holder`.
     pub(crate) fn holds_rights_of(&self, holder: ReplicaId) -> bool {
         holder == self.author || self.shares_rights && holder.has_site(self.author)

@@ -25,19 +25,26 @@ pub use pos_neg::PnCounter;
 /// Where changes came out of order an earlier event of a replica may be there too, until it is known to have ended: were
 /// it left out for the later one, and that one then removed, nobody could tell whether it is to be shown.
 #[derive(Clone, Default, Debug)]
-struct Totals<N> {
+struct Totals<N: Total> {
     entries: SortedMap<Dot, N>,
     /// What the last totals come to, so that reading costs nothing.
     sum: i128,
+    /// What else follows from the last totals.
+    index: N::Index,
 }
 
 /// What one replica counted.
 trait Total: Clone + Default + PartialEq + Debug {
+    type Index: Clone + Default + Debug;
+
     /// What it adds to the sum. Within 65 bits, so no sum of totals runs over.
     fn net(&self) -> i128;
+
+    /// Adds the total of a replica to the index if `sign` is 1, and takes it out if that is -1.
+    fn count(&self, _replica: ReplicaId, _sign: i128, _index: &mut Self::Index) {}
 }
 
-impl<N: PartialEq> PartialEq for Totals<N> {
+impl<N: Total> PartialEq for Totals<N> {
     fn eq(&self, other: &Self) -> bool {
         self.entries == other.entries
     }
@@ -46,9 +53,13 @@ impl<N: PartialEq> PartialEq for Totals<N> {
 impl<N: Total> Totals<N> {
     /// Takes entries that are sorted by dot.
     fn new(entries: Vec<(Dot, N)>) -> Self {
-        let mut totals = Totals { entries: SortedMap::from_sorted(entries), sum: 0 };
-        totals.sum = totals.lasts().map(|(_, total)| total.net()).sum();
-        totals
+        let totals = Totals { entries: SortedMap::from_sorted(entries), ..Totals::default() };
+        let (mut sum, mut index) = (0, N::Index::default());
+        for (dot, total) in totals.lasts() {
+            sum += total.net();
+            total.count(dot.replica, 1, &mut index);
+        }
+        Totals { sum, index, ..totals }
     }
 
     /// The entries of a replica.
@@ -80,19 +91,30 @@ impl<N: Total> Totals<N> {
             total = self.entries.remove(&dot).unwrap_or_default();
         }
         self.sum -= total.net();
+        total.count(cx.author(), -1, &mut self.index);
         f(&mut total);
         self.sum += total.net();
+        total.count(cx.author(), 1, &mut self.index);
         self.entries.insert(cx.add(), total);
     }
 
     /// Inserts or removes an entry, and updates the sum.
     fn set(&mut self, dot: Dot, total: Option<N>) {
-        self.sum -= self.last(dot.replica).map_or(0, Total::net);
+        self.count_last(dot.replica, -1);
         match total {
             Some(total) => self.entries.insert(dot, total),
             None => self.entries.remove(&dot),
         };
-        self.sum += self.last(dot.replica).map_or(0, Total::net);
+        self.count_last(dot.replica, 1);
+    }
+
+    fn count_last(&mut self, replica: ReplicaId, sign: i128) {
+        if let Some((_, total)) =
+            self.entries.range(Dot::new(replica, 0)..=Dot::new(replica, u64::MAX)).next_back()
+        {
+            self.sum += sign * total.net();
+            total.count(replica, sign, &mut self.index);
+        }
     }
 
     /// Joins a large counter, in one pass over both.
@@ -169,7 +191,7 @@ impl<N: Total> DotStore for Totals<N> {
     }
 }
 
-impl<N: Encode> Encode for Totals<N> {
+impl<N: Total + Encode> Encode for Totals<N> {
     fn encode(&self, w: &mut Writer) {
         w.u64(self.entries.len() as u64);
         for (dot, total) in self.entries.iter() {

@@ -22,8 +22,8 @@ use super::{Total, Totals};
 /// | transfer 2 to C | take 2 | both apply, and A cannot spend the transferred rights again |
 ///
 /// The counter cannot be cleared, because other replicas may be using their rights. For the same reason, a
-/// map does not remove a key that holds a bounded counter. Each operation takes time proportional to the
-/// number of replicas, and of pairs of them that have transferred rights.
+/// map does not remove a key that holds a bounded counter. Each operation takes `O(log replicas)` time, and as
+/// much again for each replica to which its author has transferred rights.
 ///
 /// Source: Balegas and others, "Extending eventually consistent cloud databases for enforcing numeric
 /// invariants", 2015, which builds on the escrow method of O'Neil, 1986.
@@ -61,9 +61,35 @@ struct Account {
     sent: BTreeMap<ReplicaId, u64>,
 }
 
+impl Account {
+    /// The rights that it leaves to its replica, without those that others have sent.
+    fn kept(&self) -> i128 {
+        self.net() - self.sent.values().map(|n| i128::from(*n)).sum::<i128>()
+    }
+}
+
+/// The sums that spare an operation the pass over all accounts, of which each start of an app leaves one.
+#[derive(Clone, Default, Debug)]
+struct Balances {
+    /// The rights that were sent to each replica.
+    received: BTreeMap<ReplicaId, i128>,
+    /// The rights of each site, by its least id. A debt is negative.
+    sites: BTreeMap<ReplicaId, i128>,
+}
+
 impl Total for Account {
+    type Index = Balances;
+
     fn net(&self) -> i128 {
         i128::from(self.added) - i128::from(self.taken)
+    }
+
+    fn count(&self, replica: ReplicaId, sign: i128, balances: &mut Balances) {
+        *balances.sites.entry(ReplicaId::MIN.at_site(replica)).or_default() += sign * self.kept();
+        for (to, n) in &self.sent {
+            *balances.received.entry(*to).or_default() += sign * i128::from(*n);
+            *balances.sites.entry(ReplicaId::MIN.at_site(*to)).or_default() += sign * i128::from(*n);
+        }
     }
 }
 
@@ -177,38 +203,33 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     /// assert_eq!((stock.value().rights(shop), stock.value().debt(shop)), (5, 0));
     /// ```
     pub fn debt(&self, replica: ReplicaId) -> u64 {
-        at_least_zero(self.balance_of(|holder| holder == replica).saturating_neg())
+        at_least_zero(self.balance(replica).saturating_neg())
     }
 
     /// Like [`debt`](Self::debt), for a [site](Self::site_rights). [`overspent`](Self::overspent) has an example.
     pub fn site_debt(&self, site: ReplicaId) -> u64 {
-        at_least_zero(self.balance_of(|holder| holder.has_site(site)).saturating_neg())
+        at_least_zero(self.site_balance(site).saturating_neg())
     }
 
     /// Returns the rights of `replica`: the amount that it may subtract.
     pub fn rights(&self, replica: ReplicaId) -> u64 {
-        at_least_zero(self.balance_of(|holder| holder == replica))
+        at_least_zero(self.balance(replica))
     }
 
     /// Returns the rights of a site, which all of its replica ids share. In a document of a `Peer`, pass
     /// `Peer::site`; the rights of a single id mean nothing there, because each start takes a new one.
     pub fn site_rights(&self, site: ReplicaId) -> u64 {
-        at_least_zero(self.balance_of(|holder| holder.has_site(site)))
+        at_least_zero(self.site_balance(site))
     }
 
-    /// The combined rights of a group of replicas, or minus its debt. One of them may have spent those of another.
-    fn balance_of(&self, is_in_group: impl Fn(ReplicaId) -> bool) -> i128 {
-        let mut rights: i128 = 0;
-        for (dot, account) in self.0.lasts() {
-            let is_own = is_in_group(dot.replica);
-            if is_own {
-                rights = rights.saturating_add(account.net());
-            }
-            for (_, n) in account.sent.iter().filter(|(to, _)| is_in_group(**to) != is_own) {
-                rights = rights.saturating_add(if is_own { -i128::from(*n) } else { i128::from(*n) });
-            }
-        }
-        rights
+    /// The rights of a replica, or minus its debt.
+    fn balance(&self, replica: ReplicaId) -> i128 {
+        self.0.last(replica).map_or(0, Account::kept) + self.0.index.received.get(&replica).unwrap_or(&0)
+    }
+
+    /// The combined rights of the replicas of a site, or minus its debt. One of them may have spent those of another.
+    fn site_balance(&self, site: ReplicaId) -> i128 {
+        self.0.index.sites.get(&ReplicaId::MIN.at_site(site)).copied().unwrap_or(0)
     }
 
     /// Iterates over each replica's additions minus its subtractions, in order of replica id.
@@ -219,7 +240,7 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     }
 
     fn check(&self, want: u64, cx: &Cx) -> Result<(), NotEnoughRights> {
-        let have = at_least_zero(self.balance_of(|holder| cx.holds_rights_of(holder)));
+        let have = if cx.shares_rights() { self.site_rights(cx.author()) } else { self.rights(cx.author()) };
         if want > have { Err(NotEnoughRights { have, want }) } else { Ok(()) }
     }
 
@@ -295,5 +316,51 @@ impl Decode for Account {
             sent.insert(to, n);
         }
         Ok(Account { added, taken, sent })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::Replica;
+    use proptest::prelude::*;
+
+    /// Two sites with two replicas each.
+    fn id(n: usize) -> ReplicaId {
+        ReplicaId::from_u128(((n as u128 / 2) << 64) + n as u128 + 1)
+    }
+
+    fn balance_by_scan(counter: &BoundedCounter, is_in_group: impl Fn(ReplicaId) -> bool) -> i128 {
+        let if_in_group = |replica, n: i128| if is_in_group(replica) { n } else { 0 };
+        let balance = |(dot, account): (&Dot, &Account)| {
+            let moved = |(to, n): (&ReplicaId, &u64)| {
+                if_in_group(*to, (*n).into()) - if_in_group(dot.replica, (*n).into())
+            };
+            if_in_group(dot.replica, account.net()) + account.sent.iter().map(moved).sum::<i128>()
+        };
+        counter.0.lasts().map(balance).sum()
+    }
+
+    proptest! {
+        #[test]
+        fn balances_equal_the_sums_over_all_accounts(
+            steps in prop::collection::vec((0..4_usize, 0..5_u8, 0..4_usize, 1..40_u64), 1..60),
+        ) {
+            let mut replicas: [Replica<BoundedCounter>; 4] = core::array::from_fn(|n| Replica::new(id(n)));
+            let mut changes = alloc::vec![replicas[0].edit(0, |stock, cx| stock.add(50, cx))];
+            for (who, what, to, n) in steps {
+                let replica = &mut replicas[who];
+                match what {
+                    0 => changes.push(replica.edit(0, |stock, cx| stock.add(n, cx))),
+                    1 => changes.push(replica.edit(0, |stock, cx| _ = stock.take(n / 4, cx))),
+                    2 => changes.push(replica.edit(0, |stock, cx| _ = stock.transfer(n / 4, id(to), cx))),
+                    _ => _ = replica.apply(&changes[n as usize % changes.len()]),
+                }
+                for (stock, at) in (0..4).map(|n| (replica.value(), id(n))) {
+                    prop_assert_eq!(stock.balance(at), balance_by_scan(stock, |holder| holder == at));
+                    prop_assert_eq!(stock.site_balance(at), balance_by_scan(stock, |holder| holder.has_site(at)));
+                }
+            }
+        }
     }
 }

@@ -58,6 +58,8 @@ impl GCounter {
 }
 
 impl Total for u64 {
+    type Index = ();
+
     fn net(&self) -> i128 {
         i128::from(*self)
     }

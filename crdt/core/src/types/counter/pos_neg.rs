@@ -73,6 +73,8 @@ impl PnCounter {
 }
 
 impl Total for (u64, u64) {
+    type Index = ();
+
     fn net(&self) -> i128 {
         i128::from(self.0) - i128::from(self.1)
     }
