@@ -104,7 +104,7 @@ impl<'a> Replay<'a> {
     /// The patches from one version to a later one.
     pub(crate) fn diff(&self, versions: [&VersionVector; 2]) -> Result<Vec<Patch>, HistoryError> {
         versions.into_iter().try_for_each(|version| self.check(version))?;
-        self.history.timeline().diff(*self, versions)
+        self.history.timelines().diff(*self, versions)
     }
 
     /// The history without what precedes `before`.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
-use super::timeline::TimelineSlot;
+use super::timeline::Timelines;
+use crate::encoding::dependencies::dependencies;
 use crate::encoding::history::Step;
 use crate::encoding::snapshot::encode_snapshot;
 use crate::merge::diff::Diff;
@@ -25,7 +26,7 @@ pub(crate) struct History {
     is_announced: bool,
     /// Whether this replica already had events when it began or trimmed the history.
     starts_late: bool,
-    timeline: TimelineSlot,
+    timelines: Timelines,
 }
 
 impl History {
@@ -101,6 +102,19 @@ impl History {
         indexes.into_iter().filter_map(|index| self.step(index))
     }
 
+    /// Extends a version by a step, and by the steps that it depends on.
+    pub(super) fn with_dependencies(&self, mut version: VersionVector, step: Step) -> VersionVector {
+        let mut open = vec![step];
+        while let Some(Step { delta, .. }) = open.pop() {
+            let mut needed = dependencies(&delta);
+            delta.spans.iter().for_each(|span| _ = needed.advance(span.replica, span.to));
+            let new: Vec<Span> = needed.since(&version).collect();
+            new.iter().for_each(|span| _ = version.advance(span.replica, span.to));
+            open.extend(self.steps_ending_in(&new).filter(|other| other.delta.spans != delta.spans));
+        }
+        version
+    }
+
     /// Extends a version that contains some step only in part, so that it contains that step and all before it.
     pub(super) fn round_up(&self, mut version: VersionVector) -> VersionVector {
         let is_cut = |Step { delta, .. }: &Step| {
@@ -123,7 +137,7 @@ impl History {
         self.is_announced = true;
     }
 
-    pub(super) fn timeline(&self) -> &TimelineSlot {
-        &self.timeline
+    pub(super) fn timelines(&self) -> &Timelines {
+        &self.timelines
     }
 }

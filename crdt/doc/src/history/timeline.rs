@@ -4,6 +4,10 @@
 //! A patch has positions, which depend on the whole text or list at the time, so it can only be computed on a
 //! document at that version. The timeline replays the history once, as far as it is asked to, and keeps the
 //! patches of each step. The diff of two versions that it has passed through is a slice of those patches.
+//!
+//! Replicas that edit concurrently pass through different versions. The first timeline takes the steps in the order in
+//! which they arrived here. A further one is made for an author whose versions it misses, and takes them in that
+//! author's order.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,42 +19,69 @@ use crate::change::Patch;
 use crate::observers::Observers;
 use crate::state::State;
 
-/// The timeline of a history, once a diff has needed it. A clone of the history starts without.
-#[derive(Debug, Default)]
-pub(super) struct TimelineSlot(Mutex<Option<Box<Timeline>>>);
+/// The most timelines that a history keeps. Each holds a copy of the document.
+const MAX_TIMELINES: usize = 8;
 
-impl Clone for TimelineSlot {
+/// The timelines that diffs have needed, the last used first. A clone of the history starts without.
+#[derive(Debug, Default)]
+pub(super) struct Timelines(Mutex<Vec<Timeline>>);
+
+impl Clone for Timelines {
     fn clone(&self) -> Self {
-        TimelineSlot::default()
+        Timelines::default()
     }
 }
 
-impl TimelineSlot {
-    fn lock(&self) -> MutexGuard<'_, Option<Box<Timeline>>> {
+impl Timelines {
+    fn lock(&self) -> MutexGuard<'_, Vec<Timeline>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The patches from one version to a later one. If concurrent edits lead the timeline past one of them, it is
-    /// replaced by one that passes through both.
+    /// The patches from one version to a later one.
     pub(super) fn diff(
         &self,
         replay: Replay<'_>,
         versions: [&VersionVector; 2],
     ) -> Result<Vec<Patch>, HistoryError> {
-        let mut timeline = self.lock().take().unwrap_or_else(|| Timeline::new(replay.history));
-        let mut patches = timeline.diff(replay, versions);
-        if matches!(patches, Ok(None)) {
-            timeline = Timeline::new(replay.history);
-            patches = timeline.diff(replay, versions);
-        }
-        *self.lock() = Some(timeline);
-        patches?.ok_or(HistoryError::NeverWas)
+        let mut timelines = std::mem::take(&mut *self.lock());
+        let patches = diff_on_any(&mut timelines, replay, versions);
+        *self.lock() = timelines;
+        patches
     }
+}
+
+/// If concurrent edits have led all timelines past one of the versions, this adds one that passes through both.
+fn diff_on_any(
+    timelines: &mut Vec<Timeline>,
+    replay: Replay<'_>,
+    [from, to]: [&VersionVector; 2],
+) -> Result<Vec<Patch>, HistoryError> {
+    let author = to.since(from).next().map(|span| span.replica);
+    let own = timelines.iter().position(|timeline| timeline.author == author);
+    // Extending the timeline of another author leads it past that author's versions, so a new one is preferred.
+    let has_room = own.is_none() && timelines.len() < MAX_TIMELINES;
+    let is_usable = |index: &usize| Some(*index) != own && (!has_room || timelines[*index].author.is_none());
+    let others: Vec<usize> = (0..timelines.len()).filter(is_usable).collect();
+    for index in own.into_iter().chain(others) {
+        if let Some(patches) = timelines[index].diff(replay, [from, to])? {
+            timelines[..=index].rotate_right(1);
+            return Ok(patches);
+        }
+    }
+    let author = author.filter(|_| !timelines.is_empty());
+    if let Some(own) = own {
+        timelines.remove(own);
+    }
+    timelines.truncate(MAX_TIMELINES - 1);
+    timelines.insert(0, Timeline::new(replay.history, author));
+    timelines[0].diff(replay, [from, to])?.ok_or(HistoryError::NeverWas)
 }
 
 /// One sequence of versions through a history, with the patches between them.
 #[derive(Debug)]
 struct Timeline {
+    /// The author through whose versions it passes; `None` for those of this replica.
+    author: Option<ReplicaId>,
     /// The state at the last version.
     past: State,
     /// Collects the patches of `past`.
@@ -75,13 +106,14 @@ struct Point {
 }
 
 impl Timeline {
-    fn new(history: &History) -> Box<Self> {
+    fn new(history: &History, author: Option<ReplicaId>) -> Self {
         let mut observers = Observers::default();
         // No diff includes the start of a history, whose patches would copy the whole document.
         if !history.starts_late() {
             observers.record_patches();
         }
-        Box::new(Timeline {
+        Timeline {
+            author,
             past: State::new(ReplicaId::MIN),
             observers,
             end: VersionVector::new(),
@@ -89,7 +121,7 @@ impl Timeline {
             points: vec![Point::default()],
             reached: BTreeMap::new(),
             anchor: (VersionVector::new(), 0),
-        })
+        }
     }
 
     /// The patches from one version to a later one; `None` if the timeline cannot pass through both.
@@ -116,6 +148,22 @@ impl Timeline {
     }
 
     fn extend(&mut self, replay: Replay<'_>, version: &VersionVector) -> Result<(), HistoryError> {
+        let own = self.author.map(|replica| Span {
+            replica,
+            after: self.end.get(replica),
+            to: version.get(replica),
+        });
+        for step in replay.history.steps_ending_in(own.as_slice()) {
+            let after_step = replay.history.with_dependencies(self.end.clone(), step);
+            // The last call reports a failure, if that concerns `version`.
+            if !version.covers(&after_step) || self.replay_to(replay, &after_step).is_err() {
+                break;
+            }
+        }
+        self.replay_to(replay, version)
+    }
+
+    fn replay_to(&mut self, replay: Replay<'_>, version: &VersionVector) -> Result<(), HistoryError> {
         let Timeline { past, observers, end, patches, points, reached, .. } = self;
         let result = replay.run(past, observers, [end, version], |observers, _, new| {
             observers.record_patches();
@@ -175,7 +223,7 @@ mod tests {
         let doc = Doc::load(&doc.save(), ReplicaId::from_u128(3)).unwrap();
         assert_eq!(doc.diff(&versions[38], &versions[39]).unwrap().len(), 1);
 
-        let mut timeline = doc.history().unwrap().timeline().lock().take().unwrap();
+        let mut timeline = doc.history().unwrap().timelines().lock().pop().unwrap();
         for index in (0..40).map(|n| n * 7 % 40) {
             let point = timeline.find(&versions[index]).unwrap();
             assert_eq!(point.patches, index + 1);

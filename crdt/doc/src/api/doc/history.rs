@@ -142,8 +142,8 @@ impl Doc {
     /// If `to` includes `from`, these are the patches of each transaction in between, in order. The first such call
     /// replays the history up to `to`, and keeps the patches and a copy of the document in memory. After that, a call
     /// takes time proportional to the changes between its versions, however old they are, plus that of replaying what
-    /// is newer than all earlier calls. The exception is a version that only other replicas had, because they received
-    /// concurrent edits in another order. It may need a new replay, unless it follows the versions of the earlier calls.
+    /// is newer than all earlier calls. A replica that received concurrent edits in another order had other versions,
+    /// which may need a replay and a copy of their own. Up to eight of these are kept.
     ///
     /// If `to` is earlier than `from` or concurrent with it, both versions are rebuilt as by [`at`](Self::at) and
     /// compared. Texts, lists and trees get patches only where they differ.
