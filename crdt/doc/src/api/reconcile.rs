@@ -16,7 +16,7 @@
 //! | `matching.rs` | which new list element continues which old one |
 //! | `identity.rs`, `likeness.rs` | the id and the hash of a list element, and what two elements have in common |
 //! | `text.rs` | `TextMut::set` and `diff_text` |
-//! | `diff.rs` | the diff of two sequences |
+//! | `diff.rs`, `long_diff.rs` | the diff of two sequences, and how long ones are divided for it |
 
 #[cfg(feature = "serde")]
 mod changes;
@@ -33,6 +33,7 @@ mod initial;
 mod likeness;
 #[cfg(feature = "serde")]
 mod list;
+mod long_diff;
 #[cfg(feature = "serde")]
 mod map;
 #[cfg(feature = "serde")]
@@ -60,3 +61,5 @@ pub use matching::{ElementMatch, match_elements, match_elements_by};
 #[cfg(feature = "serde")]
 pub use shape::Shape;
 pub use text::diff_text;
+
+pub(crate) use diff::longest_ascending;

@@ -16,6 +16,12 @@ impl Hunk {
         Hunk { old: 0..old.len(), new: 0..new.len() }
     }
 
+    /// Turns positions in a part of the sequences into positions in the whole.
+    pub(super) fn within(self, part: &Hunk) -> Hunk {
+        let shift = |range: Range<usize>, by: usize| range.start + by..range.end + by;
+        Hunk { old: shift(self.old, part.old.start), new: shift(self.new, part.new.start) }
+    }
+
     /// Drops the items that both ranges start with, and those that both end with.
     pub(super) fn trimmed<T: PartialEq>(&self, old: &[T], new: &[T]) -> Hunk {
         let (old, new) = (&old[self.old.clone()], &new[self.new.clone()]);
@@ -45,4 +51,22 @@ pub(super) fn hunks(old: &[u64], new: &[u64]) -> Vec<Hunk> {
         }
     }
     hunks
+}
+
+/// The indexes of a longest subsequence whose items strictly ascend. `O(n log n)`.
+pub(crate) fn longest_ascending(items: &[usize]) -> Vec<usize> {
+    // `ends[n]` is the index of the least item that ends a subsequence of `n + 1` items.
+    let (mut ends, mut previous) = (Vec::<usize>::new(), Vec::with_capacity(items.len()));
+    for (index, item) in items.iter().enumerate() {
+        let length = ends.partition_point(|end| items[*end] < *item);
+        previous.push(ends[..length].last().copied());
+        match ends.get_mut(length) {
+            Some(end) => *end = index,
+            None => ends.push(index),
+        }
+    }
+    let mut indexes: Vec<usize> =
+        std::iter::successors(ends.last().copied(), |index| previous[*index]).collect();
+    indexes.reverse();
+    indexes
 }

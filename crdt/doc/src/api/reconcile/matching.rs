@@ -17,7 +17,7 @@ use std::mem::discriminant;
 
 use crdt_core::util::sort::LeanSort;
 
-use super::diff::hunks;
+use super::diff::{hunks, longest_ascending};
 use super::identity::{Identity, Ids};
 use super::likeness::{Clue, Profile, Rank};
 use crate::convert::node::{ListKind, Node};
@@ -349,20 +349,9 @@ fn candidates(elements: &Unmatched, clues: &dyn Fn(usize, usize) -> Vec<Clue>) -
 /// For each new element, whether it can stay where it is. These elements form a longest increasing subsequence
 /// of the sources, so the others take the fewest moves.
 pub(super) fn staying(sources: &[Option<usize>]) -> Vec<bool> {
-    // `ends[k]` is the element with the lowest source that ends a subsequence of `k + 1` elements.
-    let mut ends: Vec<usize> = Vec::new();
-    let mut previous = vec![None; sources.len()];
-    for (index, source) in sources.iter().enumerate().filter(|(_, source)| source.is_some()) {
-        let len = ends.partition_point(|end| sources[*end] < *source);
-        previous[index] = ends[..len].last().copied();
-        match ends.get_mut(len) {
-            Some(end) => *end = index,
-            None => ends.push(index),
-        }
-    }
+    let (indexes, old): (Vec<usize>, Vec<usize>) =
+        sources.iter().enumerate().filter_map(|(index, source)| Some((index, (*source)?))).unzip();
     let mut stays = vec![false; sources.len()];
-    for index in std::iter::successors(ends.last().copied(), |index| previous[*index]) {
-        stays[index] = true;
-    }
+    longest_ascending(&old).into_iter().for_each(|nth| stays[indexes[nth]] = true);
     stays
 }

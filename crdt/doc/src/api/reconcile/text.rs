@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::diff::{Hunk, hunks};
+use super::long_diff::long_hunks;
 use crate::api::edit::TextMut;
 
 /// The longest run of letters that counts as one word. A longer run is compared character by character.
@@ -18,7 +19,7 @@ const MAX_REFINED: usize = 1_000;
 impl TextMut<'_> {
     /// Changes the text to `new` by inserting and deleting only where the two differ. The characters that stay
     /// keep their marks and cursors, and concurrent edits among them merge as usual. An equal string writes
-    /// nothing.
+    /// nothing. A long passage that has little in common with the old one replaces it as a whole.
     ///
     /// The call reads the whole text. If an editor tells you what has changed, [`replace`](Self::replace) is
     /// faster and exact.
@@ -70,7 +71,7 @@ fn changed_words(old: &[char], new: &[char]) -> Vec<Hunk> {
         old: old_starts[hunk.old.start]..old_starts[hunk.old.end],
         new: new_starts[hunk.new.start]..new_starts[hunk.new.end],
     };
-    hunks(&old_words, &new_words).into_iter().map(in_chars).collect()
+    long_hunks(&old_words, &new_words).into_iter().map(in_chars).collect()
 }
 
 /// Splits a range into words and single other characters. Returns a number for each, which is the same for
@@ -105,8 +106,5 @@ fn changed_chars(old: &[char], new: &[char], words: &Hunk) -> Vec<Hunk> {
     if 2 * fine.iter().map(|hunk| hunk.old.len() + hunk.new.len()).sum::<usize>() > total {
         return vec![middle];
     }
-    let shift = |range: Range<usize>, by: usize| range.start + by..range.end + by;
-    let in_text =
-        |hunk: Hunk| Hunk { old: shift(hunk.old, middle.old.start), new: shift(hunk.new, middle.new.start) };
-    fine.into_iter().map(in_text).collect()
+    fine.into_iter().map(|hunk| hunk.within(&middle)).collect()
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crdt_core::Dot;
 use crdt_core::tree::NodeId;
 
+use crate::api::reconcile::longest_ascending;
 use crate::change::TreePatch;
 use crate::read::tree::TreeView;
 
@@ -13,20 +14,8 @@ pub(super) fn kept(old: &[Dot], new: &[Dot]) -> Vec<(usize, usize)> {
     let old_index: BTreeMap<Dot, usize> = old.iter().copied().zip(0..).collect();
     let common: Vec<(usize, usize)> =
         new.iter().zip(0..).filter_map(|(id, at_new)| Some((*old_index.get(id)?, at_new))).collect();
-    // The longest increasing subsequence. `ends[n]` is the item that ends the best one of length n + 1 so far.
-    let (mut ends, mut previous) = (Vec::<usize>::new(), Vec::new());
-    for (item, (at_old, _)) in common.iter().enumerate() {
-        let length = ends.partition_point(|end| common[*end].0 < *at_old);
-        previous.push(ends[..length].last().copied());
-        match ends.get_mut(length) {
-            Some(end) => *end = item,
-            None => ends.push(item),
-        }
-    }
-    let backwards = std::iter::successors(ends.last().copied(), |item| previous[*item]);
-    let mut kept: Vec<_> = backwards.map(|item| common[item]).collect();
-    kept.reverse();
-    kept
+    let in_old: Vec<usize> = common.iter().map(|(at_old, _)| *at_old).collect();
+    longest_ascending(&in_old).into_iter().map(|item| common[item]).collect()
 }
 
 /// The patches that give `old` the nodes and the shape of `new`.
