@@ -43,6 +43,32 @@ pub(crate) fn assert_flat<S>(what: &str, n: usize, setup: impl Fn(usize) -> S, s
     }
 }
 
+/// Asserts that `work` allocates at most twenty times as often, and twenty times as many bytes, for the size `10 * n`
+/// as for `n`. That leaves room for a logarithm and for the steps in which vectors grow.
+#[track_caller]
+pub(crate) fn assert_linear<S>(
+    what: &str,
+    n: usize,
+    setup: impl Fn(usize) -> S,
+    work: impl Fn(&mut S, usize),
+) {
+    let [small, large] = [n, 10 * n].map(|size| {
+        let mut state = setup(size);
+        cost(|| work(&mut state, size))
+    });
+    for (unit, small, large) in
+        [("allocations", small.allocations, large.allocations), ("bytes", small.bytes, large.bytes)]
+    {
+        assert!(large <= 20 * small, "{what}: {small} {unit} at size {n}, but {large} at size {}", 10 * n);
+    }
+}
+
+#[test]
+#[should_panic(expected = "square: 100 bytes at size 10, but 10000 at size 100")]
+fn quadratic_work_is_detected() {
+    assert_linear("square", 10, |_| Vec::new(), |bytes, n| *bytes = vec![0_u8; n * n]);
+}
+
 #[test]
 #[should_panic(expected = "copy: 100 bytes at size 100, but 1000 at size 1000")]
 fn a_step_that_copies_its_input_is_detected() {

@@ -3,7 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 mod allocations;
+mod bulk;
 mod edits;
+mod long_lived;
 mod set_patches;
 
 mod compact;
