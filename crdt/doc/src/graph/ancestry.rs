@@ -4,13 +4,17 @@
 //! therefore kept and resumed, and a new author takes over the search of an author that it depends on. A long
 //! session follows each parent about once for each concurrent author.
 //!
-//! Most queries need no search, because the previous answer or a recent parent settles them.
+//! Most queries need no search, because the previous answer or a recent parent settles them. Once many authors have
+//! needed one, the clocks of `ancestry/clocks.rs` settle most of the rest.
+
+mod clocks;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::{EventGraph, Parents};
+use clocks::Clocks;
 
 /// The searches may together name this many replicas before all but the current one are dropped.
 const MAX_REACHED: usize = 1 << 16;
@@ -23,6 +27,9 @@ const RECENT_PARENTS: usize = 64;
 /// With more authors than this, searches use the graph's landmarks.
 const FEW_AUTHORS: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 1 } else { 128 };
 
+/// Clocks are kept once this many authors have a search. For fewer, the searches cost less.
+const CLOCKS_FROM: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 1 } else { 6 };
+
 /// A cache of searches, by author. It must be cleared when events that it was asked about are not added to the graph.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ancestry {
@@ -31,6 +38,7 @@ pub(crate) struct Ancestry {
     reached: usize,
     /// The last answer: an event, and the latest event of another replica that it is known to have seen.
     last: Option<(Dot, Dot)>,
+    clocks: Option<Box<Clocks>>,
 }
 
 /// What an author is known to have seen.
@@ -52,8 +60,20 @@ impl Ancestry {
         if self.last.is_some_and(|(asked, seen)| covers(event, asked) && covers(seen, other)) {
             return true;
         }
+        if self.clocks.as_ref().is_some_and(|clocks| clocks.confirm(event, other)) {
+            return true;
+        }
         self.last = self.find(graph, new, event, other).map(|seen| (event, seen));
         self.last.is_some()
+    }
+
+    /// Takes note of a run of new events, which speeds up later queries. Runs must come in causal order.
+    #[inline]
+    pub(crate) fn note(&mut self, run: &Span, new: &Parents) {
+        if let Some(clocks) = self.clocks.as_mut().filter(|_| run.after < run.to) {
+            let first = Dot::new(run.replica, run.after + 1);
+            new.0.get(&first).into_iter().for_each(|parents| clocks.add(first, parents));
+        }
     }
 
     /// An event that the author of `event` had seen, and that is `other` or a later one of its replica.
@@ -110,6 +130,9 @@ impl Ancestry {
         }
         self.reached += search.len();
         self.searches.insert(from.replica, search);
+        if self.searches.len() >= CLOCKS_FROM {
+            self.clocks.get_or_insert_default();
+        }
         seen
     }
 
@@ -280,12 +303,38 @@ mod tests {
                 questions.sort_by_key(|[event, _]| *event);
             }
             let (graph, mut ancestry) = (all.graph(), Ancestry::default());
+            ancestry.clocks = (!in_causal_order).then(Box::default);
+            events.iter().for_each(|event| ancestry.note(&Span::from(*event), graph.all_parents()));
             for [event, other] in questions.into_iter().map(|pair| pair.map(|i| events[i])) {
                 if event.replica != other.replica {
                     prop_assert_eq!(ancestry.saw(graph, &Parents::default(), event, other), graph.saw(event, other));
                 }
             }
         }
+    }
+
+    #[test]
+    fn clocks_spare_many_concurrent_authors_their_searches() {
+        let mut docs: Vec<Doc> = (1..=12).map(|n| Doc::new(ReplicaId::from_u128(n))).collect();
+        let mut all = Doc::new(ReplicaId::from_u128(99));
+        let (mut ancestry, mut events) =
+            (Ancestry { clocks: Some(Box::default()), ..Ancestry::default() }, Vec::new());
+        for turn in 0..120 {
+            let (at, from) = (turn % 12, (turn * 5 + turn / 12) % 12);
+            let delta = docs[from].delta_since(docs[at].version());
+            docs[at].apply(&delta).unwrap();
+            docs[at].transact(0, |tx| tx.counter("n").add(1));
+            all.apply(&docs[at].delta_since(all.version())).unwrap();
+            let (event, graph) = (docs[at].graph().heads()[0], all.graph());
+            ancestry.note(&Span::from(event), graph.all_parents());
+            let is_seen =
+                |other: &&Dot| other.replica != event.replica && docs[at].version().contains(**other);
+            for other in events.iter().filter(is_seen) {
+                assert!(ancestry.saw(graph, &Parents::default(), event, *other));
+            }
+            events.push(event);
+        }
+        assert!(ancestry.searches.is_empty());
     }
 
     /// An app writes under a new id at each start. One search is passed along, and does not start again for each id.

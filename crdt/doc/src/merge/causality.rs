@@ -26,10 +26,21 @@ pub(super) fn check(
     texts: &[(Path, Ops<'_>)],
 ) -> Result<(), ApplyError> {
     // The usual case: nothing was written concurrently.
-    if matches!(ordered, [run] if graph.is_seen_by(run, parents)) {
+    if let [run] = ordered
+        && graph.is_seen_by(run, parents)
+    {
+        ancestry.note(run, parents);
         return Ok(());
     }
-    let mut saw = |event: Dot, named: Dot| ancestry.saw(graph, parents, event, named);
+    let (mut unnoted, mut noted) = (ordered.iter(), None::<&Span>);
+    let mut saw = |event: Dot, named: Dot| {
+        while noted.is_none_or(|run| run.replica != event.replica || run.to < event.seq)
+            && let Some(run) = unnoted.next()
+        {
+            ancestry.note(noted.insert(run), parents);
+        }
+        ancestry.saw(graph, parents, event, named)
+    };
     let all_seen = if let [(_, ops)] = texts {
         let mut saw_names = |at: Dot, op: &Op<'_>| {
             let [first, second] = foreign_references(at, op);
@@ -55,6 +66,7 @@ pub(super) fn check(
         };
         ordered.iter().flat_map(of_run).all(|(event, named)| saw(event, named))
     };
+    unnoted.for_each(|run| ancestry.note(run, parents));
     if all_seen { Ok(()) } else { Err(HIDDEN_DEPENDENCY) }
 }
 
