@@ -102,7 +102,7 @@ fn measure(operation: &Operation, size: usize) -> anyhow::Result<Cost> {
     let mut batch = || {
         let began = Instant::now();
         let in_time = (0..BATCH).take_while(|i| i % 10 != 1 || began.elapsed() < BATCH_LIMIT);
-        let (count, took) = timed(|| in_time.map(|_| session.step(operation.run)).count());
+        let (count, took) = timed(|| in_time.map(|_| session.step(operation.run)).sum::<usize>());
         us(took) / count as f64
     };
     batch();

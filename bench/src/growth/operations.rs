@@ -1,5 +1,6 @@
 //! The operations of the growth table, and the documents that they work on.
 
+use std::collections::BTreeMap;
 use std::hint::black_box;
 
 use crdt::doc::{Expand, Tx};
@@ -8,7 +9,7 @@ use crdt::tree::Position;
 use crdt::{Doc, Replicated};
 
 use super::session::Session;
-use crate::random::{id, replica};
+use crate::random::{Random, id, replica};
 
 /// One row of the table.
 pub(super) struct Operation {
@@ -45,11 +46,40 @@ pub(super) const OPERATIONS: &[Operation] = &[
         s.edit(|tx| tx.list("notes").map(i).expect("a note").text("body").insert(0, "x"));
         black_box(s.local.diff(&before, s.local.version()).expect("a kept version"));
     }),
+    operation(
+        "writers-diff",
+        "Edit on both replicas and get the `diff` of each, after n edits",
+        notes_with_history,
+        |s, i| {
+            let before = s.local.version().clone();
+            let afterwards =
+                s.edit_both(|tx| tx.list("notes").map(i).expect("a note").text("body").insert(0, "x"));
+            for after in &afterwards {
+                black_box(s.local.diff(&before, after).expect("a kept version"));
+            }
+        },
+    ),
     operation("marks-type", "Type in a text with n marks", marked_text, |s, i| {
         s.edit(|tx| tx.text("text").insert(8 * i, "x"));
     }),
     operation("marks-add", "Add a mark to n marks", marked_text, |s, i| {
         s.edit(|tx| tx.text("text").mark(8 * i..8 * i + 6, "italic", true, Expand::After));
+    }),
+    operation(
+        "marks-many",
+        "Add n / 100 marks in one transaction and undo that, for each mark",
+        marked_text,
+        |s, _| {
+            let count = s.size / BULK;
+            s.edit(|tx| italicize(tx, count));
+            s.undo();
+            s.count_as(count);
+        },
+    ),
+    operation("text-replace", "Rewrite a text of n words with `set`, for each word", words, |s, _| {
+        let new = prose(s.size, s.steps + 1);
+        s.edit(|tx| tx.text("text").set(&new));
+        s.count_as(s.size);
     }),
     operation("cursor", "Find a cursor whose character was deleted, among n", text, |s, i| {
         let cursor = s.local.cursor("text", i, Side::Before).expect("a text");
@@ -83,6 +113,18 @@ pub(super) const OPERATIONS: &[Operation] = &[
     }),
     operation("list-remove", "Remove from a list of n", list, |s, i| {
         s.edit(|tx| tx.list("list").remove(i));
+    }),
+    operation("list-clear", "Fill, shuffle and empty a list of n, for each element", list, |s, _| {
+        let mut rows: Vec<usize> = (0..s.size).collect();
+        s.edit(|tx| tx.reconcile("/rows", &rows)).expect("a list");
+        rows.sort_by_key(|row| id(*row));
+        s.edit(|tx| tx.reconcile("/rows", &rows)).expect("a list");
+        s.edit(|tx| tx.reconcile("/rows", &rows[..0])).expect("a list");
+        s.count_as(s.size);
+    }),
+    operation("list-queue", "Reconcile a list of 10 records, after n have come and gone", jobs, |s, _| {
+        let oldest = s.size + s.steps;
+        s.edit(|tx| write_jobs(tx, oldest));
     }),
     operation("set", "Remove one of n members, and add it again", set, |s, i| {
         s.edit(|tx| tx.set("set").remove(i as i64));
@@ -132,6 +174,9 @@ pub(super) const OPERATIONS: &[Operation] = &[
             s.edit(|tx| tx.put("opened", -1));
         },
     ),
+    operation("bounded-counter", "Take from a bounded counter after n restarts", past_writers, |s, _| {
+        s.stock().restart_and_take();
+    }),
 ];
 
 /// A document after one transaction for each number below `n`.
@@ -161,6 +206,24 @@ fn marked_text(n: usize) -> Doc {
         text.insert(8 * i, "one two ");
         text.mark(8 * i..8 * i + 3, "bold", true, Expand::After);
     })
+}
+
+/// A large transaction changes one in this many parts of a document.
+const BULK: usize = 100;
+
+fn italicize(tx: &mut Tx<'_>, count: usize) {
+    let mut text = tx.text("text");
+    (0..count).for_each(|i| text.mark(8 * i..8 * i + 6, "italic", true, Expand::After));
+}
+
+/// Random words, which differ with the edition.
+fn prose(words: usize, edition: usize) -> String {
+    let mut random = Random::new(edition as u64);
+    (0..words).map(|_| format!("w{:x} ", random.below(5_000))).collect()
+}
+
+fn words(n: usize) -> Doc {
+    build(1, |tx, _| tx.text("text").insert(0, &prose(n, 0)))
 }
 
 fn add_note(tx: &mut Tx<'_>, i: usize) {
@@ -201,6 +264,15 @@ fn advance_queue(tx: &mut Tx<'_>, oldest: usize) {
 
 fn queue(n: usize) -> Doc {
     extend(records(QUEUED), n, advance_queue)
+}
+
+fn write_jobs(tx: &mut Tx<'_>, oldest: usize) {
+    let jobs: Vec<_> = (oldest..oldest + QUEUED).map(|id| BTreeMap::from([("id", id)])).collect();
+    tx.reconcile("/jobs", &jobs).expect("a list");
+}
+
+fn jobs(n: usize) -> Doc {
+    build(n, write_jobs)
 }
 
 fn list(n: usize) -> Doc {

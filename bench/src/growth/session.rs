@@ -3,9 +3,11 @@
 use std::hint::black_box;
 
 use anyhow::ensure;
+use crdt::counter::BoundedCounter;
 use crdt::doc::{Subscription, Tx, UndoManager, UndoOptions};
 use crdt::tree::NodeId;
-use crdt::{Delta, Doc, Replicated};
+use crdt::typed::TypedDoc;
+use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 
 use crate::random::{Random, replica};
 
@@ -21,6 +23,9 @@ pub(super) struct Session {
     pub(super) steps: usize,
     /// The nodes that the tree had at the start, in the order of its rows.
     pub(super) nodes: Vec<NodeId>,
+    /// The number of parts of the running operation, by which its time is divided.
+    parts: usize,
+    stock: Option<Stock>,
     random: Random,
     now: u64,
 }
@@ -41,16 +46,29 @@ impl Session {
             remote,
             size,
             steps: 0,
+            parts: 1,
+            stock: None,
             random: Random::new(3),
             now: 1_800_000_000_000,
         }
     }
 
-    /// Runs an operation, which gets a random number below half the size.
-    pub(super) fn step(&mut self, operation: fn(&mut Session, usize)) {
+    /// Runs an operation, which gets a random number below half the size. Returns the number of its parts.
+    pub(super) fn step(&mut self, operation: fn(&mut Session, usize)) -> usize {
         let random = self.random.below(self.size / 2);
         operation(self, random);
         self.steps += 1;
+        std::mem::replace(&mut self.parts, 1)
+    }
+
+    /// Reports the time of the running operation for each of its parts, because their number grows with the size.
+    pub(super) fn count_as(&mut self, parts: usize) {
+        self.parts = parts;
+    }
+
+    /// A bounded counter after as many restarts as the size says. The first call builds it.
+    pub(super) fn stock(&mut self) -> &mut Stock {
+        self.stock.get_or_insert_with(|| Stock::new(self.size))
     }
 
     /// A time at which a new undo step starts.
@@ -67,11 +85,14 @@ impl Session {
         result
     }
 
-    /// Makes a transaction on each replica, and then exchanges them.
-    pub(super) fn edit_both(&mut self, edit: impl Fn(&mut Tx<'_>)) {
+    /// Makes a transaction on each replica, and then exchanges them. Returns their versions before the exchange.
+    pub(super) fn edit_both(&mut self, edit: impl Fn(&mut Tx<'_>)) -> [VersionVector; 2] {
         self.remote.transact(self.now, &edit);
+        let remote = self.remote.version().clone();
         self.edit(edit);
+        let local = self.local.version().clone();
         send(&self.remote, &mut self.local);
+        [local, remote]
     }
 
     /// Undoes the last local transaction, and sends that to the remote replica.
@@ -84,6 +105,30 @@ impl Session {
     pub(super) fn check(&self) -> anyhow::Result<()> {
         ensure!(self.local.value() == self.remote.value(), "the replicas differ");
         Ok(())
+    }
+}
+
+/// A bounded counter, which needs a typed document.
+pub(super) struct Stock {
+    doc: TypedDoc,
+    starts: usize,
+}
+
+impl Stock {
+    fn new(restarts: usize) -> Self {
+        let mut doc = TypedDoc::new(replica(0));
+        doc.set_site(ReplicaId::from_u128(9 << 100));
+        doc.update(0, |stock: &mut BoundedCounter, cx| stock.add(1 << 40, cx)).expect("a counter");
+        let mut stock = Stock { doc, starts: 0 };
+        (0..restarts).for_each(|_| stock.restart_and_take());
+        stock
+    }
+
+    pub(super) fn restart_and_take(&mut self) {
+        self.starts += 1;
+        self.doc.set_author(replica(self.starts));
+        let taken = self.doc.update(0, |stock: &mut BoundedCounter, cx| stock.take(1, cx));
+        taken.expect("a counter").expect("enough rights");
     }
 }
 
