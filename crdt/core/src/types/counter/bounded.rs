@@ -354,7 +354,7 @@ mod tests {
                     0 => changes.push(replica.edit(0, |stock, cx| stock.add(n, cx))),
                     1 => changes.push(replica.edit(0, |stock, cx| _ = stock.take(n / 4, cx))),
                     2 => changes.push(replica.edit(0, |stock, cx| _ = stock.transfer(n / 4, id(to), cx))),
-                    _ => _ = replica.apply(&changes[n as usize % changes.len()]),
+                    _ => replica.apply(&changes[n as usize % changes.len()]),
                 }
                 for (stock, at) in (0..4).map(|n| (replica.value(), id(n))) {
                     prop_assert_eq!(stock.balance(at), balance_by_scan(stock, |holder| holder == at));
