@@ -3,8 +3,10 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 mod allocations;
+mod bulk;
 mod edits;
 mod files;
+mod long_lived;
 mod set_patches;
 
 mod compact;
