@@ -81,6 +81,10 @@ pub struct AutomergeDoc {
 /// So many operations a change may have whatever is there.
 const FREE_OPERATIONS: u64 = 1 << 20;
 
+/// Automerge needs hundreds of bytes for each operation of the changes that it applies together. So it gets them
+/// in batches of this many operations, or of a sixteenth of all, because each batch goes through its objects again.
+const BATCH_OPERATIONS: usize = 1 << 18;
+
 #[derive(Clone)]
 struct Entry {
     dot: Dot,
@@ -271,6 +275,12 @@ impl AutomergeDoc {
         Change::try_from(&entry.bytes[..]).ok()
     }
 
+    /// How many operations all changes have together.
+    #[doc(hidden)]
+    pub fn operations(&self) -> u64 {
+        self.operations
+    }
+
     pub(crate) fn lineage(&mut self) -> &mut Lineage {
         &mut self.lineage
     }
@@ -291,9 +301,18 @@ impl AutomergeDoc {
     fn take_in(&mut self, changes: Vec<Change>) -> Result<(), ApplyError> {
         let doc = &mut self.doc;
         let heads: Vec<ChangeHash> = changes.iter().map(Change::hash).collect();
-        let given = changes.clone();
+        let limit = BATCH_OPERATIONS.max(changes.iter().map(|change| change.len() / 16).sum());
         let result = guarded(|| {
-            doc.apply_changes(given).map_err(|error| error.to_string())?;
+            let (mut batch, mut operations) = (Vec::new(), 0);
+            for change in &changes {
+                if operations >= limit {
+                    doc.apply_changes(std::mem::take(&mut batch)).map_err(|error| error.to_string())?;
+                    operations = 0;
+                }
+                operations += change.len();
+                batch.push(change.clone());
+            }
+            doc.apply_changes(batch).map_err(|error| error.to_string())?;
             let taken = heads.iter().all(|hash| doc.get_change_meta_by_hash(hash).is_some());
             if taken { Ok(()) } else { Err("Automerge did not apply all changes".to_owned()) }
         });

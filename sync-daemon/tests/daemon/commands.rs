@@ -4,12 +4,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use automerge::{AutoCommit, ROOT, ReadDoc};
+use crdt::{Doc, ReplicaId};
 use serde_json::{Value, json};
 use sync_daemon::Peer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{Finished, JSON, Server, note, program, send};
+use crate::support::{BINARY, Finished, JSON, Server, note, program, send};
 
 async fn run(to: SocketAddr, line: &str) -> Finished {
     program(&Vec::from_iter(line.split(' '))).to(to).run().await
@@ -175,4 +177,44 @@ async fn invalid_and_cross_site_requests_write_nothing() {
         assert_eq!(String::from_utf8_lossy(&start), format!("HTTP/1.1 {status}"), "{headers}");
     }
     assert_eq!(peer.status().await.unwrap().documents, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn put_passes_on_sets_keys_and_plain_strings() {
+    let server = Server::start().await;
+    let file = server.dir.path().join("content.json");
+    let put = async |line: &str, content: Value| {
+        std::fs::write(&file, content.to_string()).unwrap();
+        let args = Vec::from_iter(line.split(' ').chain(["--file", file.to_str().unwrap()]));
+        program(&args).to(server.address).run().await
+    };
+    let line = "put notes/a --set tags --key /rows/*/sku";
+    put(line, json!({"tags": ["b", "a", "b"], "rows": [{"sku": 1, "name": "tea"}]})).await.success();
+    assert_eq!(server.get("notes/a").await.json()["tags"], json!(["a", "b"]));
+
+    // The record with another key is a new one, which an offline edit of the old one does not reach.
+    let saved = server.get("notes/a?format=native").await.body;
+    let mut offline = Doc::load(&saved, ReplicaId::from_u128(7)).unwrap();
+    offline.transact(1, |tx| {
+        tx.set("tags").insert("c");
+        tx.put_value("/rows/0/done", &true).unwrap();
+    });
+    put(line, json!({"tags": ["a"], "rows": [{"sku": 2, "name": "tea"}]})).await.success();
+    server.send("POST notes/a", &[BINARY], offline.save()).await;
+    let merged = json!({"tags": ["a", "c"], "rows": [{"sku": 2, "name": "tea"}]});
+    assert_eq!(server.get("notes/a").await.json(), merged);
+
+    put(line, json!({"rows": [{"name": "tea"}]})).await.fails(1, "sku");
+    put(line, json!({"tags": [{}]})).await.fails(1, "a set needs a list of plain values");
+    put("put notes/a --key /rows", json!({})).await.fails(1, "/rows/*/sku");
+    assert_eq!(server.get("notes/a").await.json(), merged);
+
+    server.send("PUT notes/b?kind=automerge", &[JSON], "{}").await;
+    put("put notes/b --strings plain --text body", json!({"body": "a", "title": "b"})).await.success();
+    let doc = AutoCommit::load(&server.get("notes/b?format=native").await.body).unwrap();
+    assert_eq!(
+        ["body", "title"].map(|key| doc.get(ROOT, key).unwrap().unwrap().0.is_object()),
+        [true, false]
+    );
+    assert_eq!(server.send("PUT notes/b?strings=text", &[JSON], "{}").await.status, 400);
 }

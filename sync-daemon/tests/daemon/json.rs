@@ -2,6 +2,7 @@
 //! has the same edits over HTTP, with automerge-repo clients.
 
 mod edits;
+mod pieces;
 mod random;
 mod restore;
 mod rules;

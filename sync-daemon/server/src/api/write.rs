@@ -42,9 +42,9 @@ pub(super) use pipeline::{Write, over_quota, writable_doc};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed())
-        .taking(&["kind", "text", "counter", "set", "key", "disks", "wait", "lease", "fence"]),
+        .taking(&["kind", "text", "counter", "set", "key", "disks", "wait", "lease", "fence", "strings"]),
     route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed())
-        .taking(&["text", "counter", "set", "key", "disks", "wait", "lease", "fence"]),
+        .taking(&["text", "counter", "set", "key", "disks", "wait", "lease", "fence", "strings"]),
     route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
         .taking(&["kind", "disks", "wait", "lease", "fence"]),
     route(Put, Prefix("/v1/initial/"), Token, |r| put_initial(r).map(either).boxed())
@@ -69,7 +69,7 @@ pub(super) fn either(handled: Handled) -> Response {
 
 /// Creates the document, or reconciles it to the JSON value in the body.
 async fn put(request: Request) -> Handled {
-    put_json(request, JsonEdit::parse_put).await
+    put_json(request, JsonEdit::parse_put_lazily).await
 }
 
 /// Gives the document the initial content in the body, and creates it if necessary.
@@ -129,7 +129,7 @@ async fn write_json(mut request: Request, write: Write, parse: Parse, creates: O
     Ok(write.run(edit.creating(creates).holding(permit)).await?.respond())
 }
 
-/// Reads `?text=`, `?counter=`, `?set=` and `?key=`.
+/// Reads `?text=`, `?counter=`, `?set=`, `?key=` and `?strings=`.
 fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     let mut options = JsonOptions::default();
     type Rule = fn(JsonOptions, &str) -> JsonOptions;
@@ -156,6 +156,11 @@ fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
             ));
         };
         options = options.key(list, &field.replace("~1", "/").replace("~0", "~"));
+    }
+    match request.query("strings").as_deref() {
+        None => {}
+        Some("plain") => options = options.plain_strings(),
+        Some(_) => return Err(Problem::parameter("strings", "plain")),
     }
     options.check()?;
     Ok(options)

@@ -34,12 +34,17 @@ pub(super) fn transact<E>(
     doc.edit(|doc| {
         let result = edit(doc);
         if result.is_ok() {
-            doc.commit_with(CommitOptions::default().with_time((now / 1000).cast_signed()));
+            commit(doc, now);
         } else {
             doc.rollback();
         }
         result
     })
+}
+
+/// Makes the pending edits a change with the time `now`, in milliseconds.
+pub(super) fn commit(doc: &mut AutoCommit, now: u64) {
+    doc.commit_with(CommitOptions::default().with_time((now / 1000).cast_signed()));
 }
 
 /// Edits `doc` so that it has the content of `old`.

@@ -8,6 +8,7 @@
 //! | `parse.rs` | JSON text, and the checks of a new value |
 //! | `patch.rs` | what PUT, a merge patch and a JSON patch do to a draft |
 //! | `initial.rs` | initial content, which needs no draft |
+//! | `pieces.rs` | a large PUT, which is never parsed as a whole |
 //! | `draft.rs`, `commit.rs` | the draft, and how it is written |
 //! | `convert.rs` | JSON to a document's values and back |
 //! | `options.rs` | which new values become texts, counters and sets, and the keys of lists |
@@ -23,6 +24,7 @@ mod initial;
 mod options;
 mod parse;
 mod patch;
+mod pieces;
 mod target;
 
 use crdt::Replicated;
@@ -33,6 +35,7 @@ use serde_json::Value as Json;
 pub use convert::to_json as from_value;
 pub use error::{JsonError, JsonErrorKind};
 pub use options::JsonOptions;
+use pieces::LongObject;
 use target::Target;
 
 /// A change to a document, given as JSON.
@@ -47,6 +50,9 @@ pub enum JsonEdit {
     JsonPatch(json_patch::Patch),
     /// The [initial content](crdt::Doc::initialize) of a `Doc`.
     Initial(Json),
+    /// The new content, which is parsed while it is written.
+    #[doc(hidden)]
+    LongPut(LongObject),
 }
 
 impl JsonEdit {
@@ -56,6 +62,13 @@ impl JsonEdit {
     /// The text is not JSON, is nested too deeply, or has an integer that would be rounded.
     pub fn parse_put(text: &[u8]) -> Result<Self, JsonError> {
         parse::json(text).map(JsonEdit::Put)
+    }
+
+    /// Like [`parse_put`](Self::parse_put), but keeps a long text as it is, so that writing it takes far less memory.
+    /// Some of its errors are then left to [`write()`].
+    #[doc(hidden)]
+    pub fn parse_put_lazily(text: &[u8]) -> Result<Self, JsonError> {
+        LongObject::new(text).map_or_else(|| Self::parse_put(text), |object| Ok(JsonEdit::LongPut(object)))
     }
 
     /// Parses the initial content of a document.
@@ -119,11 +132,14 @@ pub fn write_if(
     options.check()?;
     let is_new = doc.version().is_empty();
     let mut apply = |target: &mut dyn Target| {
-        let (draft, copied) = patch::draft(target, edit, options)?;
-        if !admit(copied) {
-            return Ok(());
+        let is_written = matches!(edit, JsonEdit::LongPut(object) if object.put(target, options)?);
+        if !is_written {
+            let (draft, copied) = patch::draft(target, edit, options)?;
+            if !admit(copied) {
+                return Ok(());
+            }
+            commit::commit(&draft, target, options)?;
         }
-        commit::commit(&draft, target, options)?;
         if is_new && !matches!(edit, JsonEdit::JsonPatch(_)) {
             target.create_if_empty();
         }
@@ -139,7 +155,7 @@ pub fn write_if(
         (AnyDoc::Doc(doc), _) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx))),
         #[cfg(feature = "gateways")]
         (AnyDoc::Automerge(doc), _) => {
-            super::automerge::transact(doc, now, |doc| apply(&mut automerge::AutomergeTarget::new(doc)))
+            super::automerge::transact(doc, now, |doc| apply(&mut automerge::AutomergeTarget::new(doc, now)))
         }
         #[cfg(feature = "gateways")]
         (AnyDoc::Yjs(_), _) => {
@@ -147,11 +163,14 @@ pub fn write_if(
         }
         _ => unsupported("a typed document cannot be edited as JSON; use the commands add and rm, or an app"),
     };
-    match (result, edit) {
+    let is_put_back = || match edit {
+        JsonEdit::Put(json) => read(doc) == *json,
+        JsonEdit::LongPut(object) => parse::json(object.text()).is_ok_and(|json| read(doc) == json),
+        _ => false,
+    };
+    match result {
         // Clients can nest a document more deeply than JSON may, and what was read can always be put back.
-        (Err(error), JsonEdit::Put(json)) if error.kind() == JsonErrorKind::TooDeep && read(doc) == *json => {
-            Ok(())
-        }
-        (result, _) => result,
+        Err(error) if error.kind() == JsonErrorKind::TooDeep && is_put_back() => Ok(()),
+        result => result,
     }
 }

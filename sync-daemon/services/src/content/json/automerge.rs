@@ -1,6 +1,7 @@
 //! An automerge document as the [`Target`] of a JSON edit.
 //!
-//! New strings become texts, which is what Automerge's JavaScript clients read and write as strings.
+//! New strings become texts, which is what Automerge's JavaScript clients read and write as strings. A text
+//! takes an operation for each character, so the options can ask for plain strings instead.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,16 +14,36 @@ use super::options::Rule;
 use super::target::{Outline, Source, Target, check_shape, not_found};
 use super::{JsonError, JsonErrorKind, JsonOptions};
 use crate::content::automerge::node::{Content, Node};
-use crate::content::automerge::{Error, Slot, insert, paste, retain, set_text};
+use crate::content::automerge::{Error, Slot, commit, insert, paste, retain, set_text};
+
+/// Appending starts another change after this many operations, because each takes 200 bytes until it is committed.
+const CHANGE_OPERATIONS: usize = 1 << 16;
 
 pub(super) struct AutomergeTarget<'a> {
     doc: &'a mut AutoCommit,
+    now: u64,
     copies: BTreeMap<PointerBuf, Node>,
 }
 
 impl<'a> AutomergeTarget<'a> {
-    pub(super) fn new(doc: &'a mut AutoCommit) -> Self {
-        AutomergeTarget { doc, copies: BTreeMap::new() }
+    pub(super) fn new(doc: &'a mut AutoCommit, now: u64) -> Self {
+        AutomergeTarget { doc, now, copies: BTreeMap::new() }
+    }
+
+    fn commit_if_full(&mut self) {
+        if self.doc.pending_ops() >= CHANGE_OPERATIONS {
+            commit(self.doc, self.now);
+        }
+    }
+
+    /// The map, list or text at a path.
+    fn object(&self, path: &Pointer) -> Result<ObjId, JsonError> {
+        if path.is_root() {
+            return Ok(ROOT);
+        }
+        let Slot { parent, prop } = self.slot(path)?;
+        let found = self.doc.get(parent, prop).map_err(Error::from)?;
+        found.map(|(_, id)| id).ok_or_else(|| not_found(path))
     }
 
     /// The slot of any path but the root.
@@ -103,6 +124,38 @@ impl Target for AutomergeTarget<'_> {
     fn insert(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError> {
         let (list, index) = self.element(path)?;
         Ok(insert(self.doc, &list, index, vec![create(value, &options.at(path))])?)
+    }
+
+    fn append(&mut self, path: &Pointer, more: &Value, options: &JsonOptions) -> Result<(), JsonError> {
+        let (object, options) = (self.object(path)?, options.at(path));
+        match more {
+            Value::List(items) if items.is_empty() => {}
+            Value::List(items) => {
+                self.commit_if_full();
+                let len = self.doc.length(&object);
+                let values = (len..).zip(items).map(|(index, item)| create(item, &options.below(index)));
+                insert(self.doc, &object, len, values.collect())?;
+            }
+            Value::Map(entries) => {
+                for (key, entry) in entries {
+                    self.commit_if_full();
+                    Slot::new(&object, key).put(self.doc, create(entry, &options.below(key)))?;
+                }
+            }
+            Value::Scalar(_) => {
+                let mut chars = more.as_str().unwrap_or_default().chars();
+                while !chars.as_str().is_empty() {
+                    self.commit_if_full();
+                    let part: String = chars.by_ref().take(CHANGE_OPERATIONS).collect();
+                    self.doc.splice_text(&object, self.doc.length(&object), 0, &part).map_err(Error::from)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn wants_string_appended(&self, path: &Pointer, options: &JsonOptions) -> bool {
+        !options.at(path).wants_plain_string()
     }
 
     fn remove(&mut self, path: &Pointer) -> Result<(), JsonError> {
@@ -270,6 +323,9 @@ fn create(value: &Value, options: &JsonOptions) -> hydrate::Value {
         Value::Scalar(Scalar::Int(n)) if options.selects(Rule::Counter) => ScalarValue::counter(*n).into(),
         Value::Scalar(Scalar::Int(n)) => ScalarValue::Int(*n).into(),
         Value::Scalar(Scalar::Float(x)) => ScalarValue::F64(*x).into(),
+        Value::Scalar(Scalar::Str(string)) if options.wants_plain_string() => {
+            ScalarValue::from(string.as_str()).into()
+        }
         Value::Scalar(Scalar::Str(string)) => hydrate::Value::text(TextEncoding::UnicodeCodePoint, string),
         Value::Scalar(Scalar::Bytes(bytes)) => ScalarValue::Bytes(bytes.clone()).into(),
         Value::List(items) => items

@@ -16,6 +16,20 @@ pub(super) fn commit(root: &Draft, target: &mut dyn Target, options: &JsonOption
     writer.write(root, Pointer::root())
 }
 
+/// Gives a key or an existing element a new value that has been checked, unless it has one with the same JSON.
+pub(super) fn set(
+    target: &mut dyn Target,
+    path: &Pointer,
+    mut value: Value,
+    options: &JsonOptions,
+) -> Result<(), JsonError> {
+    let is_same = target.value(path)?.is_some_and(|old| {
+        convert::keep_equivalent(&mut value, &old);
+        old == value
+    });
+    if is_same { Ok(()) } else { target.set(path, &value, options) }
+}
+
 struct Writer<'a> {
     target: &'a mut dyn Target,
     options: &'a JsonOptions,
@@ -31,8 +45,8 @@ impl Writer<'_> {
             Some(origin) if origin.is_copy => self.target.copy(&origin.path)?,
             None if parent.is_none_or(|parent| parent.origin().is_some()) => {
                 let value = match draft.to_json(self.target)? {
-                    Json::Object(entries) if path.is_root() => convert::to_map(&entries),
-                    json => convert::to_value(&json),
+                    Json::Object(entries) if path.is_root() => convert::to_map(entries),
+                    json => convert::to_value(json),
                 };
                 if !self.options.is_empty() {
                     self.target.check(path, &value, matches!(parent, Some(Draft::List(_))), self.options)?;
@@ -70,12 +84,8 @@ impl Writer<'_> {
     }
 
     fn write_new(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
-        let mut value = self.take_new_value(path)?;
-        let old = self.target.value(path)?;
-        old.iter().for_each(|old| convert::keep_equivalent(&mut value, old));
-        if old.as_ref() != Some(&value) {
-            self.target.set(path, &value, self.options)?;
-        }
+        let value = self.take_new_value(path)?;
+        set(self.target, path, value, self.options)?;
         self.fill_in_copies(draft, path)
     }
 

@@ -7,7 +7,7 @@ use crdt::doc::{ElementMatch, Scalar, Value, match_elements};
 use data_encoding::HEXLOWER;
 use serde_json::{Map, Value as Json};
 
-const BYTES: &str = "$bytes";
+pub(super) const BYTES: &str = "$bytes";
 
 /// The JSON of a value, as `GET` shows it.
 pub fn to_json(value: Value) -> Json {
@@ -23,20 +23,20 @@ pub fn to_json(value: Value) -> Json {
     }
 }
 
-pub(super) fn to_value(json: &Json) -> Value {
+pub(super) fn to_value(json: Json) -> Value {
     match json {
         Json::Null => Scalar::Null.into(),
-        Json::Bool(bool) => (*bool).into(),
+        Json::Bool(bool) => bool.into(),
         Json::Number(n) => n.as_i64().map_or_else(|| n.as_f64().into(), Value::from),
         Json::String(string) => string.into(),
-        Json::Array(items) => Value::List(items.iter().map(to_value).collect()),
-        Json::Object(entries) => as_bytes(entries).map_or_else(|| to_map(entries), Value::from),
+        Json::Array(items) => Value::List(items.into_iter().map(to_value).collect()),
+        Json::Object(entries) => as_bytes(&entries).map_or_else(|| to_map(entries), Value::from),
     }
 }
 
 /// Converts an object that is a map even if it looks like bytes, such as the root.
-pub(super) fn to_map(entries: &Map<String, Json>) -> Value {
-    Value::Map(entries.iter().map(|(key, entry)| (key.clone(), to_value(entry))).collect())
+pub(super) fn to_map(entries: Map<String, Json>) -> Value {
+    Value::Map(entries.into_iter().map(|(key, entry)| (key, to_value(entry))).collect())
 }
 
 pub(super) fn as_bytes(entries: &Map<String, Json>) -> Option<Vec<u8>> {

@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use super::{JsonError, JsonOptions, convert, parse, patch, target};
 
 pub(super) fn write(doc: &mut Doc, json: &Json, options: &JsonOptions) -> Result<(), JsonError> {
-    let content = convert::to_map(patch::check_root(json)?);
+    let content = convert::to_map(patch::check_root(json)?.clone());
     parse::check(json, Pointer::root())?;
     doc.initialize_with(&content, &options.shape()).map(drop).map_err(target::invalid)
 }

@@ -18,6 +18,7 @@ const MAX_PATTERNS: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub struct JsonOptions {
     rules: BTreeSet<(Rule, String)>,
+    has_plain_strings: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -63,6 +64,18 @@ impl JsonOptions {
         self.rule(Rule::Key(field.to_owned()), pattern)
     }
 
+    /// Stores the new strings of an automerge document as plain values, as a `Doc` does, unless [`text`](Self::text)
+    /// selects them. JavaScript reads such a value as an `ImmutableString`.
+    ///
+    /// ```
+    /// # use sync_daemon_services::content::json::JsonOptions;
+    /// assert!(JsonOptions::default().plain_strings().text("/body").check().is_ok());
+    /// ```
+    #[must_use]
+    pub fn plain_strings(self) -> Self {
+        JsonOptions { has_plain_strings: true, ..self }
+    }
+
     fn rule(mut self, rule: Rule, pattern: &str) -> Self {
         // The paths of the command line have no leading slash.
         let slash = if pattern.starts_with('/') { "" } else { "/" };
@@ -103,7 +116,7 @@ impl JsonOptions {
                 rules.insert((rule.clone(), rest.to_owned()));
             }
         }
-        JsonOptions { rules }
+        JsonOptions { rules, ..*self }
     }
 
     /// The rules for the value at which the patterns start.
@@ -117,6 +130,17 @@ impl JsonOptions {
         self.own_rules().any(|rule| *rule == wanted)
     }
 
+    /// Whether a new string at which the patterns start is a plain value in an automerge document.
+    #[cfg(feature = "gateways")]
+    pub(super) fn wants_plain_string(&self) -> bool {
+        self.has_plain_strings && !self.selects(Rule::Text)
+    }
+
+    /// Whether a pattern may select a list element by its position.
+    pub(super) fn names_an_index(&self) -> bool {
+        self.rules.iter().flat_map(|(_, pattern)| pattern.split('/')).any(|key| key.parse::<usize>().is_ok())
+    }
+
     /// The field that identifies the elements of the list at which the patterns start.
     pub(super) fn key_field(&self) -> Option<&str> {
         self.own_rules()
@@ -128,7 +152,7 @@ impl JsonOptions {
     pub(super) fn only(&self, keep: fn(&Rule, &str) -> bool) -> Option<Self> {
         let rules: BTreeSet<_> =
             self.rules.iter().filter(|(rule, pattern)| keep(rule, pattern)).cloned().collect();
-        (!rules.is_empty()).then_some(JsonOptions { rules })
+        (!rules.is_empty()).then_some(JsonOptions { rules, ..*self })
     }
 
     pub(super) fn is_empty(&self) -> bool {

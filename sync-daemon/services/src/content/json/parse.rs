@@ -14,7 +14,7 @@ const MAX_OPERATIONS: usize = 10_000;
 const MAX_QUOTED: usize = 40;
 
 pub(super) fn json(text: &[u8]) -> Result<Json, JsonError> {
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let text = without_mark(text);
     if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
         return Err(JsonError::new(JsonErrorKind::Malformed, "the JSON is in UTF-16; convert it to UTF-8"));
     }
@@ -25,6 +25,11 @@ pub(super) fn json(text: &[u8]) -> Result<Json, JsonError> {
     })?;
     check_long_integers(text)?;
     Ok(json)
+}
+
+/// Removes the byte order mark of UTF-8.
+pub(super) fn without_mark(text: &[u8]) -> &[u8] {
+    text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
 pub(super) fn operations(json: Json) -> Result<Patch, JsonError> {

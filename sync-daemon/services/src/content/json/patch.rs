@@ -8,7 +8,7 @@ use json_patch::{PatchOperation, TestOperation};
 use serde_json::{Map, Value as Json};
 
 use super::draft::{Draft, Element, not_a_container};
-use super::parse::check;
+use super::parse::{self, check};
 use super::target::{Outline, Source, not_found};
 use super::{JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert};
 
@@ -40,6 +40,7 @@ pub(super) fn draft(
             return Err(JsonError::new(JsonErrorKind::InvalidValue, reason));
         }
         JsonEdit::Put(json) | JsonEdit::Initial(json) => patcher.add_json(Pointer::root(), json)?,
+        JsonEdit::LongPut(object) => patcher.add_json(Pointer::root(), &parse::json(object.text())?)?,
         JsonEdit::MergePatch(patch) => {
             check_root(patch)?;
             check(patch, Pointer::root())?;
@@ -123,7 +124,7 @@ impl Patcher<'_> {
     }
 
     fn admit(&mut self, json: &Json, path: &Pointer) -> Result<(), JsonError> {
-        self.copied += size(&convert::to_value(json));
+        self.copied += size(&convert::to_value(json.clone()));
         if self.copied > MAX_COPIED {
             let reason = format!("the patch copies and moves more than {} MiB", MAX_COPIED >> 20);
             return Err(JsonError::new(JsonErrorKind::TooLarge, reason));

@@ -44,6 +44,13 @@ pub(super) trait Target: Source {
     /// Inserts a list element.
     fn insert(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError>;
 
+    /// Adds elements to a list, entries with new keys to a map, or characters to a text. The earlier edits may be
+    /// committed, so nothing may refuse the edit after this.
+    fn append(&mut self, path: &Pointer, more: &Value, options: &JsonOptions) -> Result<(), JsonError>;
+
+    /// Whether a long new string takes less memory if it starts empty, and gets its characters from [`append`](Self::append).
+    fn wants_string_appended(&self, path: &Pointer, options: &JsonOptions) -> bool;
+
     fn remove(&mut self, path: &Pointer) -> Result<(), JsonError>;
 
     /// Moves a list element, so that it has the index `to` afterwards.
@@ -108,6 +115,22 @@ impl Target for DocTarget<'_, '_> {
 
     fn insert(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError> {
         self.tx.insert_value_with(path.as_str(), value, &shape_at(path, options)).map_err(invalid)
+    }
+
+    fn append(&mut self, path: &Pointer, more: &Value, options: &JsonOptions) -> Result<(), JsonError> {
+        match (more, self.outline(path)) {
+            (Value::List(items), Outline::List(len)) => (len..)
+                .zip(items)
+                .try_for_each(|(index, item)| self.insert(&path.with_trailing_token(index), item, options)),
+            (Value::Map(entries), _) => entries
+                .iter()
+                .try_for_each(|(key, entry)| self.set(&path.with_trailing_token(key), entry, options)),
+            _ => Err(not_found(path)),
+        }
+    }
+
+    fn wants_string_appended(&self, _: &Pointer, _: &JsonOptions) -> bool {
+        false
     }
 
     fn remove(&mut self, path: &Pointer) -> Result<(), JsonError> {

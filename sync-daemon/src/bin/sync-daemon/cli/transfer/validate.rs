@@ -80,5 +80,5 @@ fn check_json(name: &DocId, text: &[u8], options: &JsonOptions) -> anyhow::Resul
         "JSON cannot be imported as the Yjs document {name}; import a native file, or use --prefix to make a Doc"
     );
     let mut doc = AnyDoc::create(kind, crdt::ReplicaId::from_u128(1)).context("its kind is not supported")?;
-    Ok(json::write(&mut doc, 0, &JsonEdit::parse_put(text)?, options)?)
+    Ok(json::write(&mut doc, 0, &JsonEdit::parse_put_lazily(text)?, options)?)
 }

@@ -38,6 +38,9 @@ pub(super) struct FileArgs {
     /// Match the elements of an array by this field, as in /rows/*/sku
     #[arg(long, requires = "file", value_name = "POINTER")]
     key: Vec<String>,
+    /// Store the new strings of an automerge document as plain values, unless --text selects them
+    #[arg(long, requires = "file", value_name = "KIND", value_parser = ["plain"])]
+    strings: Option<String>,
 }
 
 pub(super) async fn put(doc: &str, args: FileArgs, write: WriteArgs) -> anyhow::Result<u8> {
@@ -49,7 +52,7 @@ pub(super) async fn put(doc: &str, args: FileArgs, write: WriteArgs) -> anyhow::
     } else if args.patch {
         (Method::PATCH, "application/json-patch+json", JsonEdit::parse_json_patch(&text))
     } else {
-        (Method::PUT, "application/json", JsonEdit::parse_put(&text))
+        (Method::PUT, "application/json", JsonEdit::parse_put_lazily(&text))
     };
     parsed.with_context(|| format!("cannot use {source}"))?;
 
@@ -64,16 +67,16 @@ impl FileArgs {
     fn query(&self) -> String {
         let rules =
             [("text", &self.text), ("counter", &self.counter), ("set", &self.set), ("key", &self.key)];
-        let parameters = rules
-            .into_iter()
-            .flat_map(|(name, pointers)| pointers.iter().map(move |pointer| (name, pointer)))
-            .enumerate();
-        let parameter = |(index, (name, pointer)): (usize, (&str, &String))| {
+        let patterns = rules.into_iter().flat_map(|(name, pointers)| {
             // The other paths of the command line have no leading slash.
-            let pointer = encode_percent(pointer.strip_prefix('/').unwrap_or(pointer));
-            format!("{}{name}=/{pointer}", if index == 0 { '?' } else { '&' })
-        };
-        parameters.map(parameter).collect()
+            let pointers = pointers.iter().map(|pointer| pointer.strip_prefix('/').unwrap_or(pointer));
+            pointers.map(move |pointer| format!("{name}=/{}", encode_percent(pointer)))
+        });
+        let parameters = patterns.chain(self.strings.iter().map(|kind| format!("strings={kind}")));
+        parameters
+            .enumerate()
+            .map(|(index, it)| format!("{}{it}", if index == 0 { '?' } else { '&' }))
+            .collect()
     }
 }
 
