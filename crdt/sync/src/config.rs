@@ -42,8 +42,8 @@ pub struct Config {
     /// An evicted document is known by name and version, and is loaded again when needed.
     pub cache_bytes: usize,
     /// The size, in bytes, from which peers' deltas are offloaded to another thread
-    /// ([`Output::Aside`](crate::Output::Aside)), so that other documents need not wait. `usize::MAX` turns
-    /// that off.
+    /// ([`Output::Aside`](crate::Output::Aside)), so that other documents need not wait. Each event counts as
+    /// at least 8 bytes. `usize::MAX` turns that off.
     #[doc(alias = "offload_bytes")]
     pub aside_bytes: usize,
     /// The tolerated clock skew, in ms. Events from peers with timestamps further ahead of the wall clock are

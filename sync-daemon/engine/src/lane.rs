@@ -34,6 +34,9 @@ const MAX_QUEUED_BYTES: usize = 32 << 10;
 /// Deltas of at least this many bytes are applied outside their lane, as that may take milliseconds, or even seconds.
 pub const OFFLOAD_BYTES: usize = 128 << 10;
 
+/// Work on this many events is done outside their lane, however few bytes they take.
+pub const OFFLOAD_EVENTS: u64 = 1 << 13;
+
 /// The part of an interest that concerns one lane.
 pub(crate) fn part(interest: &Interest, number: usize) -> Interest {
     Lane { number: number as u8, of: Lane::COUNT }.part(interest)

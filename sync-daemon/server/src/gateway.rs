@@ -30,6 +30,7 @@ use sync_daemon_engine::wire::{Code, Refusal};
 use sync_daemon_store::throttle::warn_throttled;
 use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
+use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 /// The longest message: a whole document may come in one.
@@ -72,6 +73,13 @@ fn log_refusal(client: &str, refusal: &Refusal) {
         }
         _ => warn_throttled!(client, reason, "denied a client access to a document"),
     }
+}
+
+/// A timer that first fires after one period, and does not make up for missed ones.
+fn every(period: Duration) -> Interval {
+    let mut timer = tokio::time::interval_at(Instant::now() + period, period);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    timer
 }
 
 /// The presence of a client of this daemon, as others see it: its id, the clock of its last message, and that message; `None`

@@ -26,15 +26,17 @@ use tokio::sync::Semaphore;
 #[cfg(not(feature = "simulation"))]
 const BACKLOG: u32 = 4096;
 
-/// Runs long work in a separate thread, at most one per processor at a time. `None` if it panicked.
+/// Runs long work in a separate thread. `None` if it panicked.
+///
+/// One more job runs at a time than there are processors, so that one long job never makes the others wait.
 pub async fn offload<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Option<R> {
     #[cfg(feature = "simulation")]
     return Some(work());
     #[cfg(not(feature = "simulation"))]
     {
-        static PROCESSORS: LazyLock<Semaphore> =
-            LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, Into::into)));
-        let _one = PROCESSORS.acquire().await.ok()?;
+        static TURNS: LazyLock<Semaphore> =
+            LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from) + 1));
+        let _one = TURNS.acquire().await.ok()?;
         tokio::task::spawn_blocking(work).await.ok()
     }
 }

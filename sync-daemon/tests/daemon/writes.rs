@@ -5,6 +5,7 @@ mod conditions;
 mod errors;
 mod hints;
 mod idempotency;
+mod large;
 mod limits;
 mod parameters;
 mod yjs_json;

@@ -2,6 +2,7 @@
 //! `tests/clients` tests the original clients.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crdt::codec::Writer;
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message as Frame;
 
-use crate::support::{PATIENCE, daemon, new_keys, until, url, within};
+use crate::support::{PATIENCE, Process, daemon, free_address, get, new_keys, until, url, within};
 
 /// An app that types at the end of a text named `t`. Its letters do not refer to those of others, so they appear in the order of
 /// clients.
@@ -52,8 +53,12 @@ impl Client {
     }
 
     async fn at(peer: &Peer, path: &str, number: u8) -> Client {
-        let stream = TcpStream::connect(peer.local_addr().unwrap()).await.unwrap();
-        let (ws, _) = tokio_tungstenite::client_async(url(peer) + path, stream).await.unwrap();
+        Client::at_address(peer.local_addr().unwrap(), path, number).await
+    }
+
+    async fn at_address(address: SocketAddr, path: &str, number: u8) -> Client {
+        let stream = TcpStream::connect(address).await.unwrap();
+        let (ws, _) = tokio_tungstenite::client_async(format!("ws://{address}{path}"), stream).await.unwrap();
         let doc = YjsDoc::new(ReplicaId::from_u128(number.into()));
         let (synced, others) = (false, BTreeMap::new());
         Client { number, typed: 0, ws, doc, synced, others, name: vec![], unsaved: 0, refused: 0 }
@@ -556,4 +561,51 @@ async fn a_client_of_hocuspocus_that_uses_a_long_name_is_sent_away() {
         let frame = within("an answer", client.ws.next()).await;
         assert_eq!(matches!(frame, Some(Ok(Frame::Binary(_)))), stays);
     }
+}
+
+/// Two clients take turns, each typing as soon as it has the other's letter, so the document is busy.
+#[tokio::test]
+async fn gathered_edits_reach_everyone_and_are_on_disk_when_they_are_confirmed() {
+    let dir = tempfile::tempdir().unwrap();
+    let address = free_address();
+    let mut process = Process::start(dir.path(), address, &[]).await;
+    let mut clients = Vec::new();
+    for number in 1..=3 {
+        let mut client = Client::at_address(address, "/hocuspocus", number).await;
+        client.name = b"\x04room".into();
+        client.ask().await;
+        client.until(|client| client.synced && client.unsaved == 0).await;
+        clients.push(client);
+    }
+    for turn in 0..20 {
+        clients[turn % 2].write(b"ab"[turn % 2]).await;
+        clients[1 - turn % 2].until(|client| client.doc.version().total() > turn as u64).await;
+    }
+    let text = "a".repeat(10) + &"b".repeat(10);
+    for client in &mut clients {
+        client.shows(&text).await;
+        client.until(|client| client.unsaved == 0).await;
+    }
+    process.kill();
+    let _process = Process::start(dir.path(), address, &[]).await;
+    assert_eq!(get(address, "yjs/room").await.json()["t"], text);
+}
+
+/// The second of two edits that follow each other is still being gathered when the daemon is told to stop.
+#[tokio::test]
+async fn a_daemon_that_stops_saves_the_edits_that_it_has_gathered() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = PeerConfig { data_dir: Some(dir.path().into()), ..daemon("n1", &[]) };
+    let peer = Peer::start(config.clone()).await.unwrap();
+    let mut clients = [Client::connect(&peer, 1).await, Client::connect(&peer, 2).await];
+    for client in &mut clients {
+        client.until(|client| client.synced).await;
+    }
+    for client in &mut clients {
+        client.write(b'a').await;
+    }
+    let both = clients[0].doc.version().clone().merged(clients[1].doc.version());
+    within("both edits", peer.wait_covers(&"yjs/room".parse().unwrap(), &both)).await.unwrap();
+    peer.shutdown().await;
+    assert_eq!(read(&Peer::start(config).await.unwrap()).await, r#"{"t":"aa"}"#);
 }

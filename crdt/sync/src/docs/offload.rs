@@ -179,9 +179,28 @@ impl<D: Document> Offloaded<D> {
     /// node's cached encodings of the document are dropped, so that new peers get it as it is now.
     pub fn rewrite<R>(&mut self, f: impl FnOnce(&mut D) -> R) -> R {
         let result = self.edit(f);
-        self.resident.delta_cache = Default::default();
+        (self.resident.delta_cache, self.resident.prepared) = Default::default();
         self.resident.journal.rewrite(&self.resident.doc);
         result
+    }
+
+    /// Whether the document has grown so much that the node encodes all of it when it gets it back.
+    #[doc(hidden)]
+    pub fn needs_snapshot(&self) -> bool {
+        let taken = self.task.iter().filter_map(|task| task.done.as_ref()?.as_ref().ok()?.1.as_ref());
+        let deltas = self.edits.iter().chain(&self.stored).map(|(delta, _)| delta).chain(taken);
+        let bytes = deltas.map(|delta| self.resident.doc.weight(delta)).sum();
+        self.refused.is_none() && self.resident.outgrows(bytes)
+    }
+
+    /// Does that encoding now, if it is needed. Only a rollback may change the document afterwards.
+    #[doc(hidden)]
+    pub fn prepare_snapshot(&mut self) {
+        if self.needs_snapshot() {
+            let first_edit = self.edits().find(|delta| self.resident.is_whole(delta)).cloned();
+            let encode = || Arc::new(self.resident.doc.delta_since(&VersionVector::new()));
+            self.resident.prepared = Some(first_edit.unwrap_or_else(encode));
+        }
     }
 
     /// The deltas of the edits that were made since the document was offloaded. The node stores and sends them
@@ -215,6 +234,7 @@ impl<D: Document> Offloaded<D> {
             before.lower(span.replica, span.after);
         }
         self.edits.truncate(keep);
+        self.resident.prepared = None;
         self.refused = Some(before);
     }
 

@@ -60,6 +60,8 @@ pub(crate) struct Resident<D> {
     /// The encoded size of its events, and of those added since.
     encoded: usize,
     added: usize,
+    /// A snapshot of the present state that was encoded while the document was offloaded.
+    pub(crate) prepared: Option<Arc<Delta>>,
     /// Whether it was used since it was last considered for eviction.
     used: bool,
     /// Whether the app has opened it, so that it stays even while empty.
@@ -125,6 +127,7 @@ impl<D: Document> DocSlot<D> {
             refused_snapshot: None,
             encoded,
             added: 0,
+            prepared: None,
             used: true,
             opened: false,
             doc,
@@ -509,12 +512,23 @@ impl<D: Document> Resident<D> {
 
     /// Encodes a snapshot, which also measures the document's size.
     pub(crate) fn encode_snapshot(&mut self) {
-        let whole = Arc::new(self.doc.delta_since(&VersionVector::new()));
+        let prepared = self.prepared.take().filter(|whole| self.is_whole(whole));
+        let whole = prepared.unwrap_or_else(|| Arc::new(self.doc.delta_since(&VersionVector::new())));
         self.journal.compact(&whole);
         (self.encoded, self.added) = (self.doc.weight(&whole), 0);
         if self.total >= LARGE_EVENTS {
             self.delta_cache.put(whole, || Some(self.doc.version().clone()));
         }
+    }
+
+    /// Whether a delta of this document has all its events.
+    pub(crate) fn is_whole(&self, delta: &Delta) -> bool {
+        events(&delta.spans) == self.doc.version().total()
+    }
+
+    /// Whether the document is measured again once it has grown by this many bytes.
+    pub(crate) fn outgrows(&self, bytes: usize) -> bool {
+        self.added + bytes > self.encoded.max(MEASURE_AFTER)
     }
 
     /// A large delta that was encoded for a peer with the same version. Newer events must be sent after it.
@@ -527,7 +541,7 @@ impl<D: Document> Resident<D> {
     /// time.
     fn grow(&mut self, bytes: usize) {
         self.added += bytes;
-        if self.added > self.encoded.max(MEASURE_AFTER) {
+        if self.outgrows(0) {
             self.encode_snapshot();
         }
     }

@@ -244,7 +244,9 @@ impl<D: Document> Node<D> {
         id: &DocId,
         delta: Delta,
     ) -> Option<Delta> {
-        let is_slow = delta.body.len() >= self.config.aside_bytes && self.offload.has_room();
+        // A few bytes can stand for a long run of events.
+        let cost = delta.body.len().max(delta.events().min(1 << 24) as usize * 8);
+        let is_slow = cost >= self.config.aside_bytes && self.offload.has_room();
         if !is_slow || self.version(id).is_some_and(|version| delta.is_known_to(version)) {
             return Some(delta);
         }

@@ -107,6 +107,12 @@ impl<D: Document> Node<D> {
         self.docs.memory()
     }
 
+    /// Roughly how many bytes of memory a document takes.
+    #[doc(hidden)]
+    pub fn memory_of(&self, id: &DocId) -> usize {
+        self.docs.get(id).map_or(0, DocSlot::memory)
+    }
+
     /// A peer's snapshot that was [refused](crate::Output::Refused): the peer has
     /// garbage-collected events that this replica lacks, and this replica has edits
     /// that the peer lacks. Rebase those edits on the snapshot, then

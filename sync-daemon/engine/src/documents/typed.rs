@@ -184,7 +184,7 @@ impl Documents {
         let (id, (answer, result)) = (doc.clone(), oneshot::channel());
         let begin = move |driver: &mut Driver, now| {
             let exists = driver.node.doc(&id).is_some();
-            driver.work_in(now, &id, false, |lent| lent.edit(|doc| read(doc)), answer);
+            driver.read_in(now, &id, |doc| read(doc), answer);
             exists
         };
         if !self.with_doc(doc, begin).await? {

@@ -43,6 +43,7 @@ use crate::quota::Quotas;
 use crate::wire::Wire;
 use connections::Connections;
 use departures::Departures;
+use gathering::Gathering;
 use id_users::IdTracker;
 use lag::Lag;
 use membership::Membership;
@@ -65,6 +66,7 @@ mod work;
 // Its parts.
 mod connections;
 mod departures;
+mod gathering;
 mod id_users;
 mod lag;
 mod membership;
@@ -203,6 +205,7 @@ pub struct Driver {
     ids: IdTracker,
     outbox: Outbox,
     offloader: Offloader,
+    gathering: Gathering,
     batch: WriteBatch,
     write_ahead: WriteAhead,
     repair: Repair,
@@ -240,6 +243,7 @@ impl Driver {
             ids: IdTracker::new(clock, quotas.clone(), setup.is_read_only),
             outbox: setup.outbox.saved_to(store.clone()),
             offloader: Offloader::new(commands.clone()),
+            gathering: Gathering::default(),
             batch: WriteBatch::default(),
             dropped_edits: setup.dropped_edits,
             write_ahead: WriteAhead::default(),
@@ -326,6 +330,7 @@ impl Driver {
             self.follower.as_ref().map(|follower| follower.deadline()),
             self.ids.deadline(),
             self.departures.deadline(),
+            self.gathering.deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -365,6 +370,7 @@ impl Driver {
         tokio::task::unconstrained(async { self.transmit() }).await;
         self.handle_outputs();
         self.lag.send_probes(&self.node);
+        self.end_due_gatherings(self.now());
         self.append_batch().await;
         self.append_guarded().await;
         self.flush_follower();
@@ -393,6 +399,7 @@ impl Driver {
     }
 
     async fn stop(mut self) {
+        self.end_due_gatherings(Millis::MAX);
         self.flush().await;
         self.finish_storing().await;
         self.outbox.flush().await;

@@ -14,7 +14,7 @@ use sync_daemon_engine::net::budget::Budget;
 use sync_daemon_engine::status::describe;
 use sync_daemon_services::builtin;
 use sync_daemon_services::content::native;
-use sync_daemon_services::decision::linearizable::{is_large, read_stored};
+use sync_daemon_services::decision::linearizable::read_stored;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::version_token::Token;
 use tokio::sync::oneshot;
@@ -160,10 +160,8 @@ impl Read {
             let _ = reply.send(not_modified(&etag));
             return Ok(version);
         }
-        // Converting a Yjs document is slow, because the order of its items has to be computed first.
-        let is_slow = kind == Some(Kind::YJS) || is_large(driver, &id);
         let encode = move |doc: &mut AnyDoc| self.encode(doc, &etag).unwrap_or_else(|refusal| *refusal);
-        driver.work_in(now, &id, is_slow, move |lent| lent.edit(encode), reply);
+        driver.read_in(now, &id, encode, reply);
         Ok(version)
     }
 

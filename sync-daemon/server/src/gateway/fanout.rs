@@ -79,11 +79,14 @@ async fn version(documents: &Documents, doc: &DocId) -> Option<VersionVector> {
     documents.version(doc).await.ok()
 }
 
-/// Waits until the number of events in a document differs from `events`; `false` if that can no longer be known.
+/// Waits until the number of events in a document differs from `events`, and it has finished gathering edits; `false` if
+/// that can no longer be known.
 async fn changed(documents: &Documents, doc: &DocId, events: u64) -> bool {
     let changed = when(documents, doc, move |_, doc| {
         let doc = doc.clone();
-        Box::new(move |driver| driver.node.version(&doc).map_or(0, VersionVector::total) != events)
+        Box::new(move |driver| {
+            !driver.is_gathering(&doc) && driver.node.version(&doc).map_or(0, VersionVector::total) != events
+        })
     });
     match changed.await {
         Ok(changed) => changed.await.is_ok(),

@@ -22,11 +22,11 @@ use sync_daemon_services::auth::{Authenticator, Denied};
 use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, Interval};
 use tokio_tungstenite::WebSocketStream;
 
 use super::yjs::{self, Rooms, Source, Way};
-use super::{admit, log_refusal};
+use super::{admit, every, log_refusal};
 use crate::caller::Caller;
 
 /// The name of the library, for the log.
@@ -151,6 +151,8 @@ struct About {
     /// The room of the message in progress.
     room: Option<Room>,
     granted: watch::Receiver<Granted>,
+    /// One timer serves all calls of `next`, which is called again after each message to the client.
+    look: Interval,
 }
 
 impl About {
@@ -164,15 +166,19 @@ impl Source for About {
         // The caller may cancel this call at any time, and a message may arrive after the token was revoked.
         self.check_token()?;
         self.room = None;
-        let next = tokio::time::timeout(LOOK_EVERY, self.messages.recv()).await;
+        let next = tokio::select! {
+            biased;
+            message = self.messages.recv() => Some(message),
+            _ = self.look.tick() => None,
+        };
         self.check_token()?;
         match next {
-            Ok(Some((message, room))) => {
+            Some(Some((message, room))) => {
                 self.room = Some(room);
                 Ok(Some(message))
             }
-            Ok(None) => Err(Ok("the client closed the document".to_owned())),
-            Err(_) => Ok(None),
+            Some(None) => Err(Ok("the client closed the document".to_owned())),
+            None => Ok(None),
         }
     }
 
@@ -294,8 +300,8 @@ impl Client {
         }
         let ((sender, messages), (grants, granted)) = (mpsc::channel(MAX_WAITING), watch::channel(granted));
         self.open.insert(name.clone(), Open { messages: sender, granted: grants });
-        let (documents, rooms, mut about) =
-            (self.documents.clone(), Arc::clone(&self.rooms), About { messages, room: None, granted });
+        let (documents, rooms) = (self.documents.clone(), Arc::clone(&self.rooms));
+        let mut about = About { messages, room: None, granted, look: every(LOOK_EVERY) };
         self.talks.spawn(async move {
             let end = yjs::converse(&mut about, way, &documents, &rooms, &doc).await;
             // The token is no longer valid, or the peer is stopping, which not all of its lanes have done yet.

@@ -3,6 +3,7 @@
 
 mod awareness;
 mod guard;
+mod pace;
 mod quota;
 mod rooms;
 mod session;
@@ -24,20 +25,21 @@ use sync_daemon_engine::authors::{Identity, refusal_reason, report_refusal};
 use sync_daemon_engine::conn::{End, Incoming, Pipe};
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::documents::loading::Loading;
-use sync_daemon_engine::lane::OFFLOAD_BYTES;
 use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
 use tokio::io::AsyncRead;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, Semaphore, broadcast, oneshot};
-use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::{EncodedUpdate, FOR_ALL};
-use super::{AT_ONCE, hocuspocus, when_saved};
+use super::{AT_ONCE, every, hocuspocus, when_saved};
 use crate::gateway::own_ids::OwnIds;
 use crate::services::READ_ONLY;
 use awareness::Seat;
+use pace::Pace;
 use quota::Payer;
 use session::{Behind, Deleted, Input, NOTHING, Reply, Session};
 
@@ -47,8 +49,6 @@ pub(crate) use rooms::Rooms;
 const ALIVE: Duration = Duration::from_secs(12);
 /// The time between two [ticks](Input::Tick) of a session.
 const TICK: Duration = Duration::from_secs(1);
-/// A document with this many events is encoded for a new client outside its lane.
-const ASIDE_EVENTS: u64 = 1 << 18;
 /// How many bytes of large updates may wait for clients to read them, for all together; one counts as at most a quarter of that.
 const MAX_SENDING: usize = 512 << 20;
 static SENDING: Semaphore = Semaphore::const_new(MAX_SENDING);
@@ -86,15 +86,15 @@ pub(super) async fn converse(
     let payer = Payer { allowance, subject: source.subject(&way.wire) };
     payer.enter(doc)?;
     let deleted = rooms.deleted_in(doc);
-    let (mut seat, news) = rooms.enter(documents, doc, deleted);
-    let end = Client { documents, way, doc, deleted, payer }.talk(source, &mut seat, news).await;
+    let (mut seat, pace, news) = rooms.enter(documents, doc, deleted);
+    let end = Client { documents, way, doc, deleted, payer, pace }.talk(source, &mut seat, news).await;
     rooms.leave(documents, doc, seat).await;
     end
 }
 
 /// The source of a client's messages about a document.
 pub(super) trait Source: Send {
-    /// The next message, or `None` after some seconds without one. Cancel safe.
+    /// The next message, or `None` every few seconds. Cancel safe.
     fn next(&mut self) -> impl Future<Output = Result<Option<Bytes>, End>> + Send;
 
     /// The last message was processed, and no longer takes up room.
@@ -173,6 +173,7 @@ struct Client<'a> {
     doc: &'a DocId,
     deleted: Deleted,
     payer: Payer,
+    pace: Pace,
 }
 
 /// A change to a document, as a message for all clients.
@@ -377,7 +378,15 @@ impl Client<'_> {
         let documents = self.documents.clone();
         let ((answer, handled), id, payer) = (oneshot::channel(), self.doc.clone(), self.payer.clone());
         let subject = identity.as_ref().and_then(|identity| identity.subject.clone());
+        let is_edit = session.may_write()
+            && !inputs.is_empty()
+            && inputs.iter().all(|input| matches!(input, Input::Update(_)));
+        let is_busy = is_edit && self.pace.record_edit(Instant::now());
         let handle = move |driver: &mut Driver, now| {
+            if is_busy {
+                driver.gather(now, &id);
+            }
+            session.set_awaits_news(is_edit && driver.is_gathering(&id));
             driver.inquire(now, &id, session.guard().doubts());
             session.guard().set_sender(identity.and_then(|identity| identity.sender(&driver.node, &id)));
             exchange_in(driver, now, &id, &payer, session, inputs, answer)
@@ -397,13 +406,6 @@ fn permission_denied(reason: &str) -> Vec<u8> {
     message.raw(&PERMISSION_DENIED);
     message.str(reason);
     message.into_body()
-}
-
-/// A timer that first fires after one period, and does not make up for missed ones.
-fn every(period: Duration) -> Interval {
-    let mut timer = tokio::time::interval_at(Instant::now() + period, period);
-    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    timer
 }
 
 /// Processes a message and those already received after it, since many cost little more than one. Returns how the connection
@@ -465,6 +467,7 @@ fn exchange_in(
         driver.node.edit(now, id, Kind::YJS, |_| ())?;
     }
     let asks = inputs.iter().any(|input| matches!(input, Input::Has(_)));
+    let lacking = driver.node.version(id).map_or(0, |version| session.lacking_events(version));
     let handle = move |doc: &mut YjsDoc| {
         over_quota.map_or(Ok(()), |over_quota| over_quota.refuse_new(doc, &inputs))?;
         match session.handle(doc, inputs) {
@@ -475,11 +478,11 @@ fn exchange_in(
             Err(error) => Err(Code::Invalid.because(error)),
         }
     };
-    let Some(version) = driver.node.version(id) else {
+    if driver.node.version(id).is_none() {
         let _ = answer.send(handle(&mut YjsDoc::new(ReplicaId::MIN)));
         return Ok(());
-    };
-    let is_long = written >= OFFLOAD_BYTES || asks && version.total() >= ASIDE_EVENTS;
+    }
+    let is_long = written >= OFFLOAD_BYTES || asks && driver.is_large(id) || lacking >= OFFLOAD_EVENTS;
     let work = move |lent: &mut Lent<AnyDoc>| {
         lent.edit(|doc| match (doc.kind(), doc.as_yjs_mut()) {
             (_, Some(doc)) => handle(doc),

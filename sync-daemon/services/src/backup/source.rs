@@ -38,8 +38,6 @@ use crate::versions::archive::{Export, Fault};
 const PAGE: usize = 256;
 /// A chunk ends with the document that takes it past this size.
 const CHUNK_BYTES: usize = 256 << 10;
-/// A document in memory with more events than this is encoded outside its lane.
-const MANY_EVENTS: u64 = 1_000;
 
 const STOPPING: &str = "the daemon is stopping";
 
@@ -340,13 +338,7 @@ async fn read_in_lane(documents: &Documents, doc: &DocId) -> Result<Option<Snaps
         let events = driver.node.version(&id).map_or(0, VersionVector::total);
         let name = id.clone();
         if events > 0 {
-            driver.work_in(
-                now,
-                &id,
-                events > MANY_EVENTS,
-                |lent| lent.edit(|doc| Snapshot::of(name, doc)),
-                reply,
-            );
+            driver.read_in(now, &id, |doc| Snapshot::of(name, doc), reply);
         }
     };
     documents.with_doc(doc, read).await.map_err(|_| STOPPING)?;

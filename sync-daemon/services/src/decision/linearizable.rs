@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crdt::Replicated;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Kind, OpenError};
+use crdt::sync::{DocId, OpenError};
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::lane::driver::Driver;
 use sync_daemon_engine::store_handle::MIN_PATIENCE;
@@ -42,8 +42,7 @@ pub async fn read_stored<R: Send + 'static, F: FnOnce(&mut AnyDoc) -> R + Send +
         } else if is_shared && !basis.is_stored() {
             return Ok(Found::Unsettled(read));
         }
-        let is_slow = driver.node.kind(&id) == Some(Kind::YJS) || is_large(driver, &id);
-        driver.work_in(now, &id, is_slow, |lent| lent.edit(read), answer);
+        driver.read_in(now, &id, read, answer);
         Ok(Found::Reading(basis))
     };
     let find = async {
@@ -66,12 +65,4 @@ pub async fn read_stored<R: Send + 'static, F: FnOnce(&mut AnyDoc) -> R + Send +
         }
     };
     documents.store().ask(patience, find).await
-}
-
-/// A document with this many events is too large to convert in its lane.
-const LARGE_EVENTS: u64 = 50_000;
-
-/// Whether work on the whole of this document would hold up its lane.
-pub fn is_large(driver: &Driver, doc: &DocId) -> bool {
-    driver.node.version(doc).is_some_and(|version| version.total() >= LARGE_EVENTS)
 }

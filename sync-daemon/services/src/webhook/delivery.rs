@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crdt::Replicated;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Kind, Millis};
+use crdt::sync::{DocId, Millis};
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
 use sync_daemon_engine::documents::Documents;
@@ -152,9 +152,8 @@ async fn read_durable(documents: &Documents, doc: &DocId) -> Result<(VersionToke
     documents.refresh(doc).await.map_err(|error| error.to_string())?;
     let (id, (reply, answer)) = (doc.clone(), oneshot::channel());
     let start_reading = move |driver: &mut Driver, now| {
-        let is_slow = driver.node.kind(&id) == Some(Kind::YJS);
         let read = |doc: &mut AnyDoc| (doc.version_with_heads(doc.version()), content(doc));
-        driver.work_in(now, &id, is_slow, move |lent| lent.edit(read), reply);
+        driver.read_in(now, &id, read, reply);
     };
     documents.with_doc(doc, start_reading).await.map_err(|error| error.to_string())?;
     let (version, content) = answer.await.map_err(|_| "it is missing or in quarantine".to_owned())?;

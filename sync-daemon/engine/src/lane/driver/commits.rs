@@ -1,8 +1,10 @@
 //! The driver's steps that pass changes to the store, and that follow when it has committed or refused them, or has failed.
 
-use crdt::VersionVector;
+use std::sync::Arc;
+
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Input, Lent, Millis};
+use crdt::sync::{DocId, Input, Kind, Lent, Millis};
+use crdt::{Delta, VersionVector};
 use sync_daemon_store::embedded::Store;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::storage::{Guard, Record, Storage, Violation};
@@ -26,6 +28,38 @@ impl Driver {
     pub fn fail_store(&self) {
         if let Some(store) = &self.store {
             store.state.fail("injected by a test".to_owned());
+        }
+    }
+
+    /// Lets the edits of a busy document wait for up to 10 ms, before they go to the store and to gateway clients.
+    pub fn gather(&mut self, now: Millis, doc: &DocId) {
+        self.gathering.begin(now, doc);
+    }
+
+    /// Whether the edits of a document are being [gathered](Self::gather). Its waiters are checked when that ends.
+    pub fn is_gathering(&self, doc: &DocId) -> bool {
+        self.gathering.includes(doc)
+    }
+
+    /// Queues a delta of the node for the store.
+    pub(super) fn queue_delta(&mut self, doc: DocId, kind: Kind, delta: Arc<Delta>) {
+        // Other members of a fleet get an edit only after its commit, so there it must not wait.
+        let due = if self.follower.is_some() { Some(delta) } else { self.gathering.hold(&doc, kind, delta) };
+        if let Some(delta) = due {
+            self.batch.push(doc, kind, delta);
+        }
+    }
+
+    pub(super) fn end_due_gatherings(&mut self, now: Millis) {
+        while let Some(doc) = self.gathering.pop_due(now) {
+            self.end_gathering(&doc);
+            self.waiters.mark_changed(doc);
+        }
+    }
+
+    fn end_gathering(&mut self, doc: &DocId) {
+        for (kind, delta) in self.gathering.end(doc) {
+            self.batch.push(doc.clone(), kind, delta);
         }
     }
 
@@ -120,6 +154,7 @@ impl Driver {
     /// Passes a change of a lent document to the store, and keeps the document until the store has decided.
     pub(super) fn write_ahead(&mut self, now: Millis, lent: Lent<AnyDoc>, change: Change, reply: Reply) {
         // The store must get earlier deltas first.
+        self.end_gathering(lent.id());
         self.handle_outputs();
         match self.write_ahead.add(&self.node, &mut self.batch, lent, change, reply) {
             Some(outcome) => self.end_write_ahead(now, outcome),

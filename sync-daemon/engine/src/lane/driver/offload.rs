@@ -88,12 +88,19 @@ impl Offloader {
     }
 
     /// Runs a job now, unless it is known to take `long` or the last one on its document was slow. Then it is offloaded.
+    /// So is the snapshot of a document that the job has made much larger.
     pub(super) fn run(&self, lent: Lent<AnyDoc>, long: bool, job: Job) -> Option<Finished> {
         if long || self.slow.contains(lent.id()) {
             self.offload(lent, job);
             return None;
         }
-        Some(Finished::on(lent, job))
+        let finished = Finished::on(lent, job);
+        if finished.lent.needs_snapshot() {
+            let Finished { lent, after, .. } = finished;
+            self.offload(lent, Box::new(|_| after));
+            return None;
+        }
+        Some(finished)
     }
 
     /// Records how long a job took, and returns its document and what is left to do.
@@ -114,6 +121,11 @@ impl Offloader {
         let commands = self.commands.clone();
         tokio::spawn(async move {
             let job = job.await;
+            let job: Job = Box::new(|lent| {
+                let after = job(lent);
+                lent.prepare_snapshot();
+                after
+            });
             let finished = platform::offload(move || Box::new(Finished::on(lent, job))).await;
             // A lane that has stopped does not take the document back.
             if let (Some(finished), Some(commands)) = (finished, commands.upgrade()) {

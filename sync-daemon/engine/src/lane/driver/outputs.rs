@@ -39,7 +39,7 @@ impl Driver {
                 Output::Aside { .. } => self.offload_next(),
                 Output::Store { doc, kind, delta } => {
                     self.quotas.record_stored(&doc, kind, delta.body.len());
-                    self.batch.push(doc, kind, delta);
+                    self.queue_delta(doc, kind, delta);
                 }
                 Output::Close { link, reason } => {
                     tracing::warn!(link = link.0, %reason, "closing a link");

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 
 use super::offload::After;
 use super::{Command, Driver};
-use crate::lane::OFFLOAD_BYTES;
+use crate::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 pub(super) use follower::Follower;
 use follower::{Commits, Effect, Losses, Unreadable};
 pub(super) use links::{Admission, LinkHolds};
@@ -241,7 +241,8 @@ impl Driver {
             match effect {
                 Effect::Known => {}
                 Effect::Apply(deltas) => {
-                    let is_long = deltas.iter().map(|delta| delta.body.len()).sum::<usize>() >= OFFLOAD_BYTES;
+                    let is_long = deltas.iter().map(|delta| delta.body.len()).sum::<usize>() >= OFFLOAD_BYTES
+                        || deltas.iter().any(|delta| delta.events() >= OFFLOAD_EVENTS);
                     self.run_job(now, doc, is_long, Box::new(|lent| apply_deltas(lent, deltas)));
                 }
                 Effect::Announce => self.learn(now, doc, kind, &version),

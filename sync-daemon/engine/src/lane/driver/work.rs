@@ -9,6 +9,10 @@ use tokio::sync::oneshot;
 
 use super::offload::{After, Edit, Finished, Job, Refuse};
 use super::{Command, Driver, Publish, Work};
+use crate::lane::OFFLOAD_EVENTS;
+
+/// A document that takes this much memory is large, however few events it has.
+const LARGE_MEMORY: usize = 512 << 10;
 
 impl Driver {
     /// Does work on a document, now or once it was read from the store.
@@ -92,6 +96,31 @@ impl Driver {
     /// Makes the next operation on a document run outside the lane.
     pub fn expect_slow(&mut self, id: &DocId) {
         self.offloader.expect_slow(id);
+    }
+
+    /// Whether going through all of a document would hold up its lane. The shortest request can do that, for example
+    /// by emptying a list.
+    pub fn is_large(&self, id: &DocId) -> bool {
+        let events = match self.node.doc(id) {
+            // One event is a change with any number of operations.
+            #[cfg(feature = "gateways")]
+            Some(AnyDoc::Automerge(doc)) => doc.operations(),
+            _ => self.node.version(id).map_or(0, VersionVector::total),
+        };
+        events >= OFFLOAD_EVENTS || self.node.memory_of(id) >= LARGE_MEMORY
+    }
+
+    /// Like [`work_in`](Self::work_in), for a function that may read the whole document.
+    pub fn read_in<R: Send + 'static>(
+        &mut self,
+        now: Millis,
+        id: &DocId,
+        read: impl FnOnce(&mut AnyDoc) -> R + Send + 'static,
+        answer: oneshot::Sender<R>,
+    ) {
+        // Converting a Yjs document is slow, because the order of its items has to be computed first.
+        let long = self.node.kind(id) == Some(Kind::YJS) || self.is_large(id);
+        self.work_in(now, id, long, |lent| lent.edit(read), answer);
     }
 
     /// Runs `work` on a document in memory, and answers when the node has the document back. The work is

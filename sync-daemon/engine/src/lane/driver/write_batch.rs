@@ -9,6 +9,7 @@ use sync_daemon_store::storage::Record;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::Node;
+use crate::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 
 #[derive(Default)]
 pub(super) struct WriteBatch {
@@ -46,10 +47,12 @@ impl WriteBatch {
     }
 
     /// Takes the records of the next document. Its deltas are merged if it is in memory, so that the store gets one
-    /// record instead of thousands.
+    /// record instead of thousands, unless one of them takes long to encode.
     pub(super) fn pop(&mut self, node: &Node) -> Option<impl Iterator<Item = Record> + use<>> {
         let (doc, (kind, mut deltas)) = self.docs.pop_first()?;
-        if let Some(held) = node.doc(&doc).filter(|_| deltas.len() > 1) {
+        let is_small =
+            |delta: &Arc<Delta>| delta.body.len() < OFFLOAD_BYTES && delta.events() < OFFLOAD_EVENTS;
+        if let Some(held) = node.doc(&doc).filter(|_| deltas.len() > 1 && deltas.iter().all(is_small)) {
             let mut before = held.version().clone();
             for span in deltas.iter().flat_map(|delta| &delta.spans) {
                 before.lower(span.replica, span.after);

@@ -112,7 +112,7 @@ impl Edit {
         if let Change::Native(update) = &self.change { Some(update) } else { None }
     }
 
-    /// Whether applying it is likely to take more than a millisecond.
+    /// Whether applying it is likely to take more than a millisecond, even in a small document.
     pub(super) fn is_slow(&self) -> bool {
         is_large(self.bytes)
             || self.update().is_some_and(native::may_be_slow)

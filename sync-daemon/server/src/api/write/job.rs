@@ -15,7 +15,6 @@ use sync_daemon_engine::lane::driver::{Driver, Publish};
 use sync_daemon_engine::quota::{Quotas, Reservation};
 use sync_daemon_services::content::native::{Doubts, Rules, kind_for};
 use sync_daemon_services::decision::Basis;
-use sync_daemon_services::decision::linearizable::is_large;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::storage::Guard;
 use tokio::sync::oneshot;
@@ -236,9 +235,7 @@ impl Job {
         // Someone else may have created the document while this one was being built.
         let built = self.built.take().filter(|_| driver.node.kind(&id).is_none());
         let is_new = built.is_some();
-        // After the daemon's first edit of a document, the lane knows how long one takes.
-        let is_first = driver.node.version(&id).is_none_or(|version| version.get(driver.node.author()) == 0);
-        if self.edit.is_slow() || is_first && is_large(driver, &id) {
+        if self.edit.is_slow() || driver.is_large(&id) {
             driver.expect_slow(&id);
         }
         let edit = move |doc: &mut AnyDoc| {

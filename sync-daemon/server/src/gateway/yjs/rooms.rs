@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 
 use super::News;
 use super::awareness::{Board, Seat, follow};
+use super::pace::Pace;
 use super::session::Deleted;
 use crate::gateway::fanout::{EncodedUpdate, Make, Publisher};
 use crate::services::KeepDeleted;
@@ -33,6 +34,7 @@ struct Room {
     open: usize,
     news: Publisher<News>,
     board: Arc<Board>,
+    pace: Pace,
     _follows: JoinSet<()>,
 }
 
@@ -44,7 +46,13 @@ impl Room {
             Deleted::Omitted => |doc, since| News::of(doc, since, Deleted::Omitted),
             Deleted::Included => |doc, since| News::of(doc, since, Deleted::Included),
         };
-        Room { open: 0, news: Publisher::of(documents, doc, make), board, _follows: follows }
+        Room {
+            open: 0,
+            news: Publisher::of(documents, doc, make),
+            board,
+            pace: Pace::default(),
+            _follows: follows,
+        }
     }
 }
 
@@ -68,7 +76,7 @@ impl Rooms {
         documents: &Documents,
         doc: &DocId,
         deleted: Deleted,
-    ) -> (Seat, broadcast::Receiver<EncodedUpdate<News>>) {
+    ) -> (Seat, Pace, broadcast::Receiver<EncodedUpdate<News>>) {
         if !self.carried.swap(true, Ordering::AcqRel) {
             let task = stir(Arc::clone(self), documents.events());
             self.tasks.spawn_essential("the relay of Yjs awareness", task);
@@ -76,7 +84,7 @@ impl Rooms {
         let mut rooms = self.rooms();
         let room = rooms.entry(doc.clone()).or_insert_with(|| Room::new(documents, doc, deleted));
         room.open += 1;
-        (Seat::at(&room.board), room.news.listen())
+        (Seat::at(&room.board), room.pace.next_client(), room.news.listen())
     }
 
     pub(super) async fn leave(&self, documents: &Documents, doc: &DocId, mut seat: Seat) {

@@ -111,6 +111,8 @@ pub(super) struct Session {
     wants_acks: bool,
     /// Whether other daemons may still provide the document, so that the client must not be told yet that it is in sync.
     is_loading: bool,
+    /// Whether the edits of others are being gathered, so that the client gets them with the next change for all.
+    awaits_news: bool,
     /// What the client has, once it has said so.
     has: Option<VersionVector>,
     /// Whether the client waits for an answer to that.
@@ -152,6 +154,15 @@ impl Session {
 
     pub(super) fn set_loading(&mut self, is_loading: bool) {
         self.is_loading = is_loading;
+    }
+
+    pub(super) fn set_awaits_news(&mut self, awaits_news: bool) {
+        self.awaits_news = awaits_news;
+    }
+
+    /// How many events of a version the client is known to lack.
+    pub(super) fn lacking_events(&self, version: &VersionVector) -> u64 {
+        self.has.iter().flat_map(|has| version.since(has)).map(|span| span.len()).fold(0, u64::saturating_add)
     }
 
     pub(super) fn is_loading(&self) -> bool {
@@ -370,7 +381,7 @@ impl Session {
     }
 
     fn difference(&self, doc: &YjsDoc) -> Option<Difference> {
-        let has = self.has.as_ref().filter(|_| !self.is_loading)?;
+        let has = self.has.as_ref().filter(|_| !self.is_loading && (self.asks || !self.awaits_news))?;
         let update = self.deleted.update_since(doc, has);
         let message = if self.asks {
             Some(Message::Answer(update.into()).to_bytes())
