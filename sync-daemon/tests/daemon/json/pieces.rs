@@ -95,8 +95,8 @@ fn a_fault_in_the_last_piece_refuses_all() {
 }
 
 #[test]
-fn long_automerge_texts_are_written_in_several_changes() {
-    let content = json!({"body": "é".repeat(140_000), "rows": rows()});
+fn a_long_automerge_text_is_written_and_applied_in_several_parts() {
+    let content = json!({"body": "é".repeat(350_000), "rows": rows()});
     let mut doc = empty(Kind::AUTOMERGE, 1);
     apply(&mut doc, JsonEdit::parse_put_lazily(content.to_string().as_bytes())).unwrap();
     assert!(doc.version().total() > 2);

@@ -18,6 +18,7 @@ const MAX_PATTERNS: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub struct JsonOptions {
     rules: BTreeSet<(Rule, String)>,
+    #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     has_plain_strings: bool,
 }
 
