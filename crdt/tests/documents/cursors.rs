@@ -104,6 +104,55 @@ fn a_word_typed_after_its_first_letter_is_not_mistaken_for_restored_text() {
     assert_eq!(range_of(&me.doc, &[cursor, last]), 0..4);
 }
 
+/// The cursors followed the retyped word until an undo restored the old one in two parts, which hid it from them.
+#[test]
+fn cursors_in_a_retyped_word_return_to_their_places_after_undo_and_redo() {
+    let mut me = User::new("word");
+    me.edit(1, |text| text.mark(0..1, "link", true, Expand::None));
+    let mut you = me.colleague();
+    let cursors = all_cursors(&me.doc, "note", 4);
+    me.edit(2, |text| text.clear());
+    me.edit(3, |text| text.insert(0, "word"));
+    let before = positions(&me.doc, &cursors);
+    for _ in 0..3 {
+        me.undo();
+        me.undo();
+        me.redo();
+        me.redo();
+        me.sync(&mut you);
+        assert_eq!([&me, &you].map(|user| positions(&user.doc, &cursors)), [before.clone(), before.clone()]);
+    }
+}
+
+/// The cursor went to the tombstones of the retyped word, which lie before the restored "o".
+#[test]
+fn a_cursor_leaves_a_retyped_word_that_is_undone() {
+    let mut me = User::new("word");
+    me.edit(1, |text| text.mark(0..1, "link", true, Expand::None));
+    let mut you = me.colleague();
+    let cursor = me.doc.cursor("note", 3, Side::Before).unwrap();
+    me.edit(2, |text| text.delete(2..4));
+    me.edit(3, |text| text.clear());
+    me.edit(4, |text| text.insert(0, "word"));
+    me.undo();
+    me.undo();
+    assert_eq!(me.sync(&mut you), "<link:w>o");
+    assert_eq!([me, you].map(|user| user.doc.position(&cursor).unwrap().1), [2, 2]);
+}
+
+/// The "b" and the "c" have consecutive ids, so "bc" behind the tombstone of the "b" was taken for a copy of both.
+#[test]
+fn characters_that_were_typed_apart_are_not_mistaken_for_one_restored_text() {
+    let mut me = User::new("a-b");
+    me.edit(1, |text| text.insert(1, "c"));
+    me.edit(2, |text| text.mark(3..4, "link", true, Expand::None));
+    let cursor = me.doc.cursor("note", 1, Side::Before).unwrap();
+    me.edit(3, |text| text.delete(1..2));
+    me.edit(4, |text| text.delete(2..3));
+    me.edit(5, |text| text.insert(2, "bc"));
+    assert_eq!(me.doc.position(&cursor).unwrap().1, 1);
+}
+
 #[test]
 fn cursors_return_with_a_restored_list_element_on_every_replica() {
     let mut me = User::new("");

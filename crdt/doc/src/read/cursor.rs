@@ -93,8 +93,17 @@ impl Cursor {
         };
         let Some(anchor) = self.at.anchor() else { return locate(None) };
         let latest = if is_list { ids.element(anchor) } else { ids.character(order.latest_copy(anchor)) };
-        if state.place_of(&path, latest).is_some_and(|(_, visible)| visible) {
+        let is_visible = |dot: &Dot| state.place_of(&path, *dot).is_some_and(|(_, visible)| visible);
+        if is_visible(&latest) {
             return locate(Some(latest));
+        }
+        // A text that was restored as a new one does not tell which of several copies is visible there.
+        if !is_list
+            && path != self.path
+            && let Some(copy) =
+                order.with_copies(anchor).iter().map(|dot| ids.character(*dot)).find(is_visible)
+        {
+            return locate(Some(copy));
         }
         let (deleted_in, deleted) = ids.lasting_copy(anchor, is_list).unwrap_or((&self.path, anchor));
         if *deleted_in == path {

@@ -104,12 +104,13 @@ impl Text {
         let Some(mut anchor) = cursor.anchor else { return self.position_of_anchor(cursor) };
         // A replacement is inserted after the character that it replaces, so this terminates.
         loop {
-            let (pos, visible) = place_of(self.latest_copy(anchor))?;
+            let (pos, visible) = self.place_of_latest(anchor, place_of)?;
             if visible || cursor.side == Side::Before {
                 return Some(pos + usize::from(visible && cursor.side == Side::After));
             }
             // A replacement that was undone may have been separated from the character since.
-            let is_adjacent = |first: Dot| place_of(self.latest_copy(first)).is_some_and(|(at, _)| at == pos);
+            let is_adjacent =
+                |first: Dot| self.place_of_latest(first, place_of).is_some_and(|(at, _)| at == pos);
             let replacements = self.replacements(anchor).into_iter().filter(|(first, _)| is_adjacent(*first));
             match replacements.max_by(|(a, _), (b, _)| self.order(*a, *b).unwrap_or(Ordering::Equal)) {
                 Some((_, last)) => anchor = last,

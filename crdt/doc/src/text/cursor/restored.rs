@@ -4,6 +4,10 @@
 //! insertion as an undo, so it is recognized by its place, by its content, and by the fact that its author had
 //! deleted the original. This works on every replica that has not garbage-collected the undo itself.
 //!
+//! Text that is typed again behind its tombstone, as happens where a mark ends, has the same events as an undo
+//! and counts as a copy too. A character can therefore have several copies behind different tombstones, and
+//! undoing and redoing may show any of them.
+//!
 //! The replacement of a single character is also inserted directly behind its tombstone. It is recognized by
 //! the fact that its author's previous event deleted that character.
 
@@ -20,6 +24,14 @@ use crate::text::sequence::pending_edit::PendingEdit;
 /// How many runs behind a tombstone are examined. Text that others inserted there may precede the copy.
 const MAX_RUNS: usize = 16;
 
+/// A copy of a deleted character.
+#[derive(Clone, Copy)]
+struct Restored {
+    copy: Dot,
+    /// The first character of the insertion that contains the copy.
+    first: Dot,
+}
+
 impl Text {
     /// The latest copy of a character that was deleted and restored any number of times; otherwise the
     /// character itself. If it was restored more than once from the same tombstone, a visible copy is preferred.
@@ -35,9 +47,61 @@ impl Text {
         // A copy is inserted after its original was deleted, so this terminates.
         while let Some(dot) = pending.pop() {
             all.push(dot);
-            pending.extend(self.restored(dot).into_iter().rev());
+            pending.extend(self.restored(dot).iter().rev().map(|restored| restored.copy));
         }
         all
+    }
+
+    /// The position of a visible copy of a character, or else of the tombstone that stands for it, and whether it
+    /// is visible. `place_of` tells the same about a single character.
+    pub(super) fn place_of_latest(
+        &self,
+        dot: Dot,
+        place_of: &dyn Fn(Dot) -> Option<(usize, bool)>,
+    ) -> Option<(usize, bool)> {
+        let (mut deleted, mut pending) = (Vec::new(), SmallVec::<[Dot; 2]>::from_slice(&[dot]));
+        while let Some(dot) = pending.pop() {
+            let (pos, visible) = place_of(dot)?;
+            if visible {
+                return Some((pos, true));
+            }
+            let copies = self.restored(dot);
+            pending.extend(copies.iter().rev().map(|restored| restored.copy));
+            deleted.push((dot, pos, copies));
+        }
+        // In reverse order, each character finds the positions of its copies on top of the stack.
+        let (core, mut positions) = (self.core(), Vec::new());
+        for (dot, own, copies) in deleted.into_iter().rev() {
+            let at = positions.split_off(positions.len() - copies.len());
+            // A copy is in use if there is text between it and the end of what was inserted with it.
+            let in_use = copies.iter().zip(at.iter().rev()).find(|(restored, pos)| {
+                let end = core.right_of_insertion(restored.first).and_then(place_of);
+                end.is_none_or(|(end, _)| **pos < end)
+            });
+            // Otherwise all text around the copies precedes the character, so the last position is the right one.
+            positions.push(in_use.map(|(_, pos)| *pos).unwrap_or_else(|| {
+                let is_superseded = copies.iter().any(|restored| self.is_superseded(dot, *restored));
+                at.iter().copied().chain(is_superseded.then_some(own)).max().unwrap_or(own)
+            }));
+        }
+        Some((positions.pop()?, false))
+    }
+
+    /// Whether the author of a copy of `deleted` has since put something among the tombstones between the two, as
+    /// an undo does that restores them once more.
+    fn is_superseded(&self, deleted: Dot, Restored { copy, first }: Restored) -> bool {
+        let (core, offset) = (self.core(), copy.seq - first.seq);
+        let ids = core.replicas.id(deleted).zip(core.replicas.id(copy));
+        let Some((last, copy)) = ids.filter(|_| offset > 1) else { return false };
+        let from = Id { seq: last.seq - offset + 1, ..last };
+        let is_later = |id: Id| id.replica == copy.replica && id.seq > copy.seq;
+        let is_between = |id: Id| id.replica == last.replica && (from.seq..last.seq).contains(&id.seq);
+        match self.pending() {
+            PendingEdit::Insert { first, left: Some(left), .. } if is_later(*first) && is_between(*left) => {
+                true
+            }
+            _ => core.any_run_between(from, last, is_later) == Some(true),
+        }
     }
 
     /// The first and last character of each text that has replaced just this character or a copy of it.
@@ -55,25 +119,27 @@ impl Text {
         found
     }
 
-    /// The copies that undos made directly of a deleted character. Costs the deleted runs that precede it in the
-    /// same insertion and, if there is a copy, the operations of its author since the deletion.
-    fn restored(&self, deleted: Dot) -> Vec<Dot> {
+    /// The copies that undos made directly of a deleted character, those behind the nearest tombstone first.
+    /// Costs the deleted runs that precede it in the same insertion and, for each copy, the operations of its
+    /// author since the deletion.
+    fn restored(&self, deleted: Dot) -> Vec<Restored> {
         let (core, mut copies) = (self.core(), Vec::new());
         let mut next = core.replicas.id(deleted);
-        // A copy splits the tombstones, so the first one is the last of its run, unless the copy is pending.
-        if let PendingEdit::Insert { first, left: Some(left), .. } = self.pending()
-            && next != Some(*left)
-            && self.position_of(deleted).is_none()
-        {
-            copies.extend(core.copy_of(deleted, core.dot(*left), core.dot(*first)));
-        }
-        while let Some(head) = next.filter(|_| copies.is_empty())
+        // The search goes on after a find, because a nearer copy must not hide one that a cursor has followed.
+        while let Some(head) = next
             && let Some(run) = core.sequence.find(head).and_then(|place| core.sequence.stretch(place))
             && run.deleted
         {
             let behind = self.inserted_behind(head).into_iter();
             copies.extend(behind.filter_map(|first| core.copy_of(deleted, core.dot(head), first)));
-            next = (run.first.seq > 1).then(|| run.first.before());
+            // A copy splits the tombstones, so the first one is the last of its run, unless the copy is pending.
+            if let PendingEdit::Insert { first, left: Some(left), .. } = self.pending()
+                && left.replica == head.replica
+                && (run.first.seq..head.seq).contains(&left.seq)
+            {
+                copies.extend(core.copy_of(deleted, core.dot(*left), core.dot(*first)));
+            }
+            next = core.typed_on_from(run.first);
         }
         copies
     }
@@ -109,7 +175,7 @@ impl Text {
 
 impl Core {
     /// The copy of `deleted`, if the insertion that starts with `first` restores the characters from `head` on.
-    fn copy_of(&self, deleted: Dot, head: Dot, first: Dot) -> Option<Dot> {
+    fn copy_of(&self, deleted: Dot, head: Dot, first: Dot) -> Option<Restored> {
         let offset = deleted.seq.checked_sub(head.seq).filter(|_| deleted.replica == head.replica)?;
         let span = |from: Dot| Span { replica: from.replica, after: from.seq - 1, to: from.seq + offset };
         let (_, Op::Insert { text: copy, len, .. }) = self.ops(span(first)).next()? else { return None };
@@ -133,7 +199,7 @@ impl Core {
             && !is_replacement()
             && was_deleted(head)
             && (offset == 0 || (was_deleted(deleted) && self.was_one_piece(head, deleted, first)?));
-        is_copy.then(|| Dot::new(first.replica, first.seq + offset))
+        is_copy.then(|| Restored { copy: Dot::new(first.replica, first.seq + offset), first })
     }
 
     /// Whether the author of the insertion `first`, which follows `head`, had put nothing among the characters
@@ -148,14 +214,36 @@ impl Core {
         if self.log.origins(first).1.is_some_and(separates) {
             return Some(false);
         }
-        let mut place = self.sequence.find(head.plus(1))?;
+        Some(!self.any_run_between(head.plus(1), last, separates)?)
+    }
+
+    /// Whether one of the runs from `from` up to `last`, which is left out, starts with a matching character.
+    fn any_run_between(&self, from: Id, last: Id, matches: impl Fn(Id) -> bool) -> Option<bool> {
+        let mut place = self.sequence.find(from)?;
         while let Some(id) = self.sequence.id(place).filter(|id| *id != last) {
-            if separates(id) {
-                return Some(false);
+            if matches(id) {
+                return Some(true);
             }
             place = self.sequence.settle(self.sequence.behind_run(place, Some(last)));
         }
-        Some(true)
+        Some(false)
+    }
+
+    /// The character before which an insertion was made.
+    fn right_of_insertion(&self, first: Dot) -> Option<Dot> {
+        self.log.origins(self.replicas.id(first)?).1.map(|right| self.dot(right))
+    }
+
+    /// The character of the preceding event, if this one was inserted directly behind it. Where the history no
+    /// longer tells, it is enough that the two are in that order.
+    fn typed_on_from(&self, id: Id) -> Option<Id> {
+        let previous = (id.seq > 1).then(|| id.before())?;
+        let left = self.log.origins(id).0.filter(|left| self.sequence.find(*left).is_some());
+        let follows = match left {
+            Some(left) => left == previous,
+            None => self.sequence.order(previous, id)?.is_lt(),
+        };
+        follows.then_some(previous)
     }
 
     /// The last character of the insertion that contains this one.
