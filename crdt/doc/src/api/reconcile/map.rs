@@ -7,9 +7,8 @@
 //!
 //! A value that takes the place of another one starts a generation of its key, so that it never merges with a
 //! concurrent replacement. So does a tuple or enum under a new key, unless its map is new and belongs to this write
-//! alone. Other values under a new key merge with those that are created there concurrently, and so do collections
-//! that take the place of null. A field's default is written with the zero timestamp, so that it loses against
-//! whatever another replica writes there.
+//! alone. Other values under a new key merge with those that are created there concurrently. A field's default is
+//! written with the zero timestamp, so that it loses against whatever another replica writes there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +50,10 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct:
     map.delete(key);
     match new {
         Node::Map(entries, absent, _) if !entries.is_empty() => {
-            let is_struct = has_id(entries) || matches!(absent, Absent::Keep { .. });
+            // Other apps may read a JSON object with an id as a struct.
+            let has_id =
+                ID_FIELDS.iter().any(|field| entries.get(*field).is_some_and(|id| id.as_scalar().is_some()));
+            let is_struct = has_id || matches!(absent, Absent::Keep { .. });
             if is_struct && !is_in_struct {
                 map.0.delete_key_on_undo(key);
             } else if entries.values().any(|field| field.as_scalar().is_some()) {
@@ -64,21 +66,6 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct:
             }
         }
         _ => create(map, key, new),
-    }
-}
-
-/// Other apps may read a JSON object with an id as a struct.
-fn has_id(entries: &Entries) -> bool {
-    ID_FIELDS.iter().any(|field| entries.get(*field).is_some_and(|id| id.as_scalar().is_some()))
-}
-
-/// Whether a value is a list, set or map whose parts are independent, unlike those of a struct, tuple or enum.
-fn is_collection(node: &Node) -> bool {
-    match node {
-        _ if node.is_indivisible() => false,
-        Node::Scalar(..) => false,
-        Node::List(..) => true,
-        Node::Map(entries, absent, _) => matches!(absent, Absent::Delete) && !has_id(entries),
     }
 }
 
@@ -188,7 +175,6 @@ pub(super) fn reconcile_entry(map: &mut MapMut<'_>, key: &str, old: Option<&Valu
     });
     match old {
         _ if is_updated => {}
-        Some(Value::Scalar(Scalar::Null)) if is_collection(new) => create_shared(map, key, new),
         Some(_) => replace(map, key, new),
         None => create_shared(map, key, new),
     }
