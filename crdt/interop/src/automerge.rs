@@ -12,7 +12,7 @@ mod rich;
 mod sync;
 mod validate;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -89,6 +89,8 @@ const BATCH_OPERATIONS: usize = 1 << 18;
 struct Entry {
     dot: Dot,
     bytes: Vec<u8>,
+    /// Whether it has so many operations that its transaction may go on in the next change of its author.
+    is_full: bool,
 }
 
 impl fmt::Debug for AutomergeDoc {
@@ -119,6 +121,11 @@ fn guarded<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, ApplyError> 
 }
 
 impl AutomergeDoc {
+    /// A change with this many operations is delivered together with the next change of its author, so a large
+    /// transaction can be committed in parts.
+    #[doc(hidden)]
+    pub const FULL_CHANGE: usize = 1 << 16;
+
     /// Creates an empty document that writes as `author`. No other replica may ever write under the same id.
     pub fn new(author: ReplicaId) -> Self {
         AutomergeDoc {
@@ -289,7 +296,11 @@ impl AutomergeDoc {
         let dot = dot(change);
         if !self.version.contains(dot) {
             let at = self.changes.len();
-            self.changes.push(Entry { dot, bytes: with_checksum(change) });
+            self.changes.push(Entry {
+                dot,
+                bytes: with_checksum(change),
+                is_full: change.len() >= Self::FULL_CHANGE,
+            });
             self.by_replica.entry(dot.replica).or_default().push(at);
             self.by_hash.insert(change.hash(), at);
             self.operations += change.len() as u64;
@@ -455,6 +466,23 @@ impl Replicated for AutomergeDoc {
         let mut until = since.meet(&self.version);
         for entry in self.entries_of(&lacking).take(usize::try_from(events.max(1)).unwrap_or(usize::MAX)) {
             until.advance(entry.dot.replica, entry.dot.seq);
+        }
+        until
+    }
+
+    fn whole_step(&self, since: &VersionVector, events: u64) -> VersionVector {
+        let lacking: Vec<Span> = self.version.since(since).collect();
+        let (mut until, mut unfinished) = (since.meet(&self.version), BTreeSet::new());
+        for (entry, taken) in self.entries_of(&lacking).zip(0..) {
+            if taken >= events.max(1) && unfinished.is_empty() {
+                break;
+            }
+            let Dot { replica, seq } = entry.dot;
+            until.advance(replica, seq);
+            match entry.is_full && seq < self.version.get(replica) {
+                true => unfinished.insert(replica),
+                false => unfinished.remove(&replica),
+            };
         }
         until
     }

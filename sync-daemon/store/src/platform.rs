@@ -30,13 +30,32 @@ const BACKLOG: u32 = 4096;
 ///
 /// One more job runs at a time than there are processors, so that one long job never makes the others wait.
 pub async fn offload<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Option<R> {
+    offload_in(Queue::Long, work).await
+}
+
+/// Jobs wait only for those in the same queue.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Queue {
+    /// Work that is usually short, but may turn out to be long.
+    Uncertain,
+    /// Work that is known to be long.
+    Long,
+}
+
+/// Like [`offload`], in a given queue.
+#[cfg_attr(feature = "simulation", allow(unused_variables))]
+pub async fn offload_in<R: Send + 'static>(
+    queue: Queue,
+    work: impl FnOnce() -> R + Send + 'static,
+) -> Option<R> {
     #[cfg(feature = "simulation")]
     return Some(work());
     #[cfg(not(feature = "simulation"))]
     {
-        static TURNS: LazyLock<Semaphore> =
-            LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from) + 1));
-        let _one = TURNS.acquire().await.ok()?;
+        static TURNS: LazyLock<[Semaphore; 2]> = LazyLock::new(|| {
+            [(); 2].map(|()| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from) + 1))
+        });
+        let _one = TURNS[queue as usize].acquire().await.ok()?;
         tokio::task::spawn_blocking(work).await.ok()
     }
 }

@@ -16,7 +16,7 @@ use crdt_core::{Span, VersionVector};
 
 use super::path::ContainerType;
 use crate::block::{Block, BlockReader, BlockWriter};
-use index::Index;
+use index::{Index, SpansOf};
 
 /// What one range holds.
 pub(super) trait Content: Default {
@@ -132,7 +132,7 @@ impl<K, C> Part<K, C> {
 /// Ranges of keys in order. They are addressed by their positions, which change when one is divided or removed.
 #[derive(Clone, Debug)]
 pub(super) struct Blocks<C: Content> {
-    #[expect(clippy::vec_box, reason = "inserting a range moves only pointers")]
+    /// They are boxed, so that inserting one moves only pointers.
     parts: Vec<Box<Part<C::Key, C>>>,
     origin: Option<Origin>,
     index: OnceLock<Box<Index<C::Key>>>,
@@ -243,12 +243,7 @@ impl<C: Content> Blocks<C> {
 
     /// The ranges that may hold the effects of these events. Events that were added after the first call are not
     /// covered until the index is [dropped](Self::drop_index). `spans_of` lists the events in a range.
-    pub(super) fn touched_by(
-        &self,
-        span: Span,
-        spans_of: &dyn Fn(usize, &mut dyn FnMut(Span)),
-        found: &mut dyn FnMut(usize),
-    ) {
+    pub(super) fn touched_by(&self, span: Span, spans_of: SpansOf<'_>, found: &mut dyn FnMut(usize)) {
         if self.len() <= 1 {
             return (0..self.len()).for_each(found);
         }

@@ -146,7 +146,9 @@ fn every_frozen_document_is_a_seed() {
     doc.forget(&crdt::Replicated::version(&doc).clone());
     doc.expire();
     doc.keep_history();
-    for saved in [whole, doc.save_shallow(), doc.save()] {
+    let mut large = Doc::new(ReplicaId::from_u128(1));
+    large.transact(0, |tx| tx.list("numbers").push_all(0..1_000));
+    for saved in [whole, doc.save_shallow(), doc.save(), large.save()] {
         newest = newest.max(saved[4]);
     }
     assert_eq!(formats, (2..=newest).collect());

@@ -32,7 +32,7 @@ pub(crate) struct DeltaCache {
     /// Large deltas, with their copies without attributions that are being sent to clients.
     plain: Vec<(Weak<Delta>, Weak<Delta>)>,
     /// The latest delta that was worth an attempt to shorten it, with the result.
-    runs: Option<Box<(Arc<Delta>, Option<Arc<Delta>>)>>,
+    runs: Option<(Arc<Delta>, Option<Arc<Delta>>)>,
 }
 
 impl DeltaCache {
@@ -73,7 +73,7 @@ impl DeltaCache {
             return delta;
         }
         self.runs.take_if(|last| last.0 != delta);
-        let last = self.runs.get_or_insert_with(|| Box::new((delta.clone(), convert(&delta).map(Arc::new))));
+        let last = self.runs.get_or_insert_with(|| (delta.clone(), convert(&delta).map(Arc::new)));
         last.1.clone().unwrap_or(delta)
     }
 

@@ -692,5 +692,5 @@ fn talk_in(
         });
         Talk { session, guard, standing, outcome: Outcome { is_saved: was_saved && !wrote, reply, exceeded } }
     };
-    driver.work_in(now, &id, long || driver.is_large(&id), talk, answer);
+    driver.work_in(now, &id, long, talk, answer);
 }

@@ -100,6 +100,7 @@ fn a_long_automerge_text_is_written_and_applied_in_several_parts() {
     let mut doc = empty(Kind::AUTOMERGE, 1);
     apply(&mut doc, JsonEdit::parse_put_lazily(content.to_string().as_bytes())).unwrap();
     assert!(doc.version().total() > 2);
+    assert_eq!(&doc.whole_step(&crdt::VersionVector::new(), 1), doc.version());
     assert!(read(&fork(&doc, 2)) == content);
 }
 

@@ -8,6 +8,9 @@ use crate::state::dot_column::DotColumn;
 /// Stands for no range, after the last event of a replica.
 const NONE: u32 = u32::MAX;
 
+/// Lists the events in the range at a position.
+pub(in crate::state) type SpansOf<'a> = &'a dyn Fn(usize, &mut dyn FnMut(Span));
+
 /// Records each event from which a replica's effects are in another range. A list that was appended to therefore
 /// needs one entry for each range.
 #[derive(Clone, Debug)]
@@ -20,7 +23,7 @@ pub(super) struct Index<K> {
 }
 
 impl<K> Index<K> {
-    pub(super) fn new(starts: Vec<Option<K>>, spans_of: &dyn Fn(usize, &mut dyn FnMut(Span))) -> Self {
+    pub(super) fn new(starts: Vec<Option<K>>, spans_of: SpansOf<'_>) -> Self {
         let mut spans = Vec::new();
         for range in 0..starts.len() {
             spans_of(range, &mut |span| spans.push((span, range as u32)));

@@ -3,7 +3,7 @@
 //! The node lends the document out for the duration. Other work on that document waits until it is back.
 
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crdt::doc::{AnyDoc, Rollback};
 use crdt::sync::{DocId, Document, Kind, Lent, OpenError};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_store::error::PeerError;
-use sync_daemon_store::platform;
+use sync_daemon_store::platform::{self, Queue};
 use sync_daemon_store::storage::Read;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -69,29 +69,30 @@ impl Finished {
 
 /// Decides where a lane's jobs run. The offloaded ones come back as [`Command::Offloaded`].
 pub(super) struct Offloader {
-    /// The documents on which the last operation was slow.
-    slow: BTreeSet<DocId>,
+    /// The documents whose next job is offloaded, usually because the last one was slow.
+    slow: BTreeMap<DocId, Queue>,
     commands: mpsc::WeakSender<Command>,
 }
 
 impl Offloader {
     pub(super) fn new(commands: mpsc::WeakSender<Command>) -> Self {
-        Offloader { slow: BTreeSet::new(), commands }
+        Offloader { slow: BTreeMap::new(), commands }
     }
 
     /// Makes the next job on a document run outside the lane.
-    pub(super) fn expect_slow(&mut self, id: &DocId) {
+    pub(super) fn expect_slow(&mut self, id: &DocId, queue: Queue) {
         if self.slow.len() >= MAX_SLOW {
             self.slow.clear();
         }
-        self.slow.insert(id.clone());
+        let expected = self.slow.entry(id.clone()).or_insert(queue);
+        *expected = queue.max(*expected);
     }
 
     /// Runs a job now, unless it is known to take `long` or the last one on its document was slow. Then it is offloaded.
     /// So is the snapshot of a document that the job has made much larger.
     pub(super) fn run(&self, lent: Lent<AnyDoc>, long: bool, job: Job) -> Option<Finished> {
-        if long || self.slow.contains(lent.id()) {
-            self.offload(lent, job);
+        if let Some(queue) = long.then_some(Queue::Long).or_else(|| self.slow.get(lent.id()).copied()) {
+            self.offload_when_ready(lent, queue, std::future::ready(job));
             return None;
         }
         let finished = Finished::on(lent, job);
@@ -108,16 +109,21 @@ impl Offloader {
         if took < SLOW {
             self.slow.remove(lent.id());
         } else {
-            self.expect_slow(lent.id());
+            self.expect_slow(lent.id(), Queue::Long);
         }
         (lent, after)
     }
 
     pub(super) fn offload(&self, lent: Lent<AnyDoc>, job: Job) {
-        self.offload_when_ready(lent, std::future::ready(job));
+        self.offload_when_ready(lent, Queue::Long, std::future::ready(job));
     }
 
-    fn offload_when_ready(&self, lent: Lent<AnyDoc>, job: impl Future<Output = Job> + Send + 'static) {
+    fn offload_when_ready(
+        &self,
+        lent: Lent<AnyDoc>,
+        queue: Queue,
+        job: impl Future<Output = Job> + Send + 'static,
+    ) {
         let commands = self.commands.clone();
         tokio::spawn(async move {
             let job = job.await;
@@ -126,7 +132,7 @@ impl Offloader {
                 lent.prepare_snapshot();
                 after
             });
-            let finished = platform::offload(move || Box::new(Finished::on(lent, job))).await;
+            let finished = platform::offload_in(queue, move || Box::new(Finished::on(lent, job))).await;
             // A lane that has stopped does not take the document back.
             if let (Some(finished), Some(commands)) = (finished, commands.upgrade()) {
                 let _ = commands.send(Command::Offloaded(finished)).await;
@@ -143,7 +149,7 @@ impl Offloader {
         read: Option<oneshot::Receiver<Read>>,
         refuse: Refuse,
     ) {
-        self.offload_when_ready(lent, async move {
+        self.offload_when_ready(lent, Queue::Long, async move {
             let stored = match read {
                 Some(read) => read.await.ok().flatten().map(|(doc, _)| *doc),
                 None => None,

@@ -4,6 +4,7 @@ use crdt::VersionVector;
 use crdt::doc::{AnyDoc, Rollback};
 use crdt::sync::{DocId, Kind, Lent, Millis, OpenError};
 use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform::Queue;
 use sync_daemon_store::storage::Read;
 use tokio::sync::oneshot;
 
@@ -95,7 +96,15 @@ impl Driver {
 
     /// Makes the next operation on a document run outside the lane.
     pub fn expect_slow(&mut self, id: &DocId) {
-        self.offloader.expect_slow(id);
+        self.offloader.expect_slow(id, Queue::Long);
+    }
+
+    /// Makes the next operation run outside the lane if its document [is large](Self::is_large). It does not wait for
+    /// work that is known to be long.
+    pub fn expect_slow_if_large(&mut self, id: &DocId) {
+        if self.is_large(id) {
+            self.offloader.expect_slow(id, Queue::Uncertain);
+        }
     }
 
     /// Whether going through all of a document would hold up its lane. The shortest request can do that, for example
@@ -119,7 +128,8 @@ impl Driver {
         answer: oneshot::Sender<R>,
     ) {
         // Converting a Yjs document is slow, because the order of its items has to be computed first.
-        let long = self.node.kind(id) == Some(Kind::YJS) || self.is_large(id);
+        let long = self.node.kind(id) == Some(Kind::YJS);
+        self.expect_slow_if_large(id);
         self.work_in(now, id, long, |lent| lent.edit(read), answer);
     }
 
@@ -145,7 +155,10 @@ impl Driver {
 
     fn run_lent(&mut self, now: Millis, lent: Lent<AnyDoc>, long: bool, job: Job) {
         if let Some(finished) = self.offloader.run(lent, long, job) {
-            self.finish_work(now, finished);
+            let (lent, after) = self.offloader.finish(finished);
+            if let Some(id) = self.continue_after(now, lent, after) {
+                self.resume_waiting(now, id);
+            }
         }
     }
 
@@ -172,17 +185,28 @@ impl Driver {
         }
     }
 
+    /// Takes back a document from an offloaded job.
     pub(super) fn finish_work(&mut self, now: Millis, finished: Finished) {
         let (lent, after) = self.offloader.finish(finished);
-        self.continue_after(now, lent, after);
+        let Some(id) = self.continue_after(now, lent, after) else { return };
+        // The work that waits lends the document out again. With steady requests, links would never get their turn.
+        self.handle_outputs();
+        self.transmit();
+        self.resume_waiting(now, id);
     }
 
-    /// Returns a document to the node, unless there is more to do, and resumes the work that waited for it.
-    fn continue_after(&mut self, now: Millis, lent: Lent<AnyDoc>, after: After) {
+    /// Returns a document to the node, unless there is more to do. Returns its name if it is back.
+    fn continue_after(&mut self, now: Millis, lent: Lent<AnyDoc>, after: After) -> Option<DocId> {
         let id = lent.id().clone();
         let answer = match after {
-            After::WriteAhead(change, reply) => return self.write_ahead(now, lent, change, reply),
-            After::RollBack(rollback, refuse) => return self.roll_back(lent, rollback, refuse),
+            After::WriteAhead(change, reply) => {
+                self.write_ahead(now, lent, change, reply);
+                return None;
+            }
+            After::RollBack(rollback, refuse) => {
+                self.roll_back(lent, rollback, refuse);
+                return None;
+            }
             After::Deleted(version, refuse) => {
                 // The tombstone takes the place of the lent document, which the node then drops.
                 self.learn(now, &id, Kind::DELETED, &version);
@@ -199,7 +223,7 @@ impl Driver {
         if let Some(answer) = answer {
             answer();
         }
-        self.resume_waiting(now, id);
+        Some(id)
     }
 
     /// Erases in memory what is garbage, and what the embedded store has trimmed.

@@ -235,7 +235,8 @@ impl Job {
         // Someone else may have created the document while this one was being built.
         let built = self.built.take().filter(|_| driver.node.kind(&id).is_none());
         let is_new = built.is_some();
-        if self.edit.is_slow() || driver.is_large(&id) {
+        driver.expect_slow_if_large(&id);
+        if self.edit.is_slow() {
             driver.expect_slow(&id);
         }
         let edit = move |doc: &mut AnyDoc| {

@@ -17,7 +17,7 @@ use crate::content::automerge::node::{Content, Node};
 use crate::content::automerge::{Error, Slot, commit, insert, paste, retain, set_text};
 
 /// Appending starts another change after this many operations, because each takes 200 bytes until it is committed.
-const CHANGE_OPERATIONS: usize = 1 << 16;
+const CHANGE_OPERATIONS: usize = crdt::automerge::AutomergeDoc::FULL_CHANGE;
 
 pub(super) struct AutomergeTarget<'a> {
     doc: &'a mut AutoCommit,

@@ -137,9 +137,14 @@ impl JsonOptions {
         self.has_plain_strings && !self.selects(Rule::Text)
     }
 
-    /// Whether a pattern may select a list element by its position.
-    pub(super) fn names_an_index(&self) -> bool {
-        self.rules.iter().flat_map(|(_, pattern)| pattern.split('/')).any(|key| key.parse::<usize>().is_ok())
+    /// Whether a rule may apply differently to a part of a list: it selects an element by its position, or it names a
+    /// key with `**`, which passes over a list in which no element has that key.
+    pub(super) fn needs_whole_lists(&self) -> bool {
+        self.rules.iter().any(|(rule, pattern)| {
+            pattern
+                .split('/')
+                .any(|key| key.parse::<usize>().is_ok() || key == "**" && matches!(rule, Rule::Key(_)))
+        })
     }
 
     /// The field that identifies the elements of the list at which the patterns start.

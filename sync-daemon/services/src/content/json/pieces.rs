@@ -41,7 +41,7 @@ impl LongObject {
     /// Makes this the content of a document. Returns `false`, and writes nothing, if the object has to be parsed as a
     /// whole. That includes one with a fault, whose place a piece cannot tell.
     pub(super) fn put(&self, target: &mut dyn Target, options: &JsonOptions) -> Result<bool, JsonError> {
-        if options.names_an_index() {
+        if options.needs_whole_lists() {
             return Ok(false);
         }
         let (mut cutter, mut head) = (Cutter { target, options, pieces: Vec::new() }, Vec::new());
