@@ -264,8 +264,12 @@ impl<'a> Place<'a> {
     /// Deletes the texts, their marks and the list placeholders at a path and below it.
     pub(crate) fn clear_texts(&mut self, path: &Path) {
         let below: Vec<Path> = self.state().texts_below(path).cloned().collect();
+        let depth = path.depth();
         for path in below {
             let (state, recorder) = self.doc.editing();
+            // A generation that a plain value overrides was never shown, although it is current once that is cleared.
+            let recorder =
+                recorder.filter(|_| state.deleted_on(&path).is_none_or(|(map, _)| map.depth() < depth));
             let text = state.texts().get(&path).filter(|text| !text.is_empty());
             let len = text.map_or(0, Text::len);
             match (recorder, text) {

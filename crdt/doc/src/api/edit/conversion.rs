@@ -127,6 +127,7 @@ impl Place<'_> {
                 }
             }
             set.beside(ContainerType::List).clear();
+            set.beside(ContainerType::Map).clear(); // the list has hidden it, and it would hide the set
             set.beside(ContainerType::EmptyList).set_marker();
         });
     }
