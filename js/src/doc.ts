@@ -31,6 +31,8 @@ function withRules(content: unknown, schema: unknown): [Uint8Array, Uint8Array] 
 
 /** A JSON-like document whose values are CRDTs. It is its own outermost map. An edit outside `transact` is a transaction by itself. */
 export class Doc extends MapHandle {
+  #stopWithdrawing: Unsubscribe | undefined
+
   constructor(options?: DocOptions)
   /** @internal */
   constructor(raw: RawDoc)
@@ -68,9 +70,18 @@ export class Doc extends MapHandle {
   initialize<Data extends object>(content: Data & Storable<Data>, shape?: Shape): boolean
   initialize(content: unknown, types?: Shape | MapSchema): boolean {
     const [value, rules] = types instanceof Schema ? withRules(content, types) : [packObject(content, 'content'), packShape(types)]
-    const hasAdded = this.engine.raw.initialize(value, rules)
-    this.engine.updated('remote')
-    return hasAdded
+    const write = (): boolean => {
+      const hasWritten = this.engine.raw.initialize(value, rules)
+      this.engine.updated('remote')
+      return hasWritten
+    }
+    const hasWritten = write()
+    // If a sync shows that others had filled a key without this content, another call withdraws it there.
+    this.#stopWithdrawing?.()
+    this.#stopWithdrawing = this.engine.onChange(({ conflicts }) => {
+      if (conflicts.some(({ rule }) => rule === 'initialContent')) write()
+    })
+    return hasWritten
   }
 
   /** Groups edits, so that listeners, undo and other replicas see all of them or none. If `edits` throws, the edits so far stay. */

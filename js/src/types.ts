@@ -73,7 +73,7 @@ export interface Candidate {
 
 export interface Conflict {
   path: string
-  rule: 'lastWriterWins' | 'cycle' | 'editWins' | 'removalWins' | 'otherType' | 'resetTwice'
+  rule: 'lastWriterWins' | 'cycle' | 'editWins' | 'removalWins' | 'otherType' | 'resetTwice' | 'initialContent'
   winner: Candidate
   losers: Candidate[]
   /** The range, if the conflict is between marks. */

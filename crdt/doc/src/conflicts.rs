@@ -4,8 +4,8 @@
 //! This file covers registers, moves, and edits that survive a concurrent removal. `conflicts/marks.rs`
 //! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
 //! and `conflicts/deleted_key.rs` covers deleted and replaced keys. `conflicts/other_type.rs` covers values that
-//! another type hides, and `conflicts/resets.rs` counters that were reset twice. `conflicts/contested.rs` finds
-//! those of one change.
+//! another type hides, `conflicts/resets.rs` counters that were reset twice, and `conflicts/initial.rs` superseded
+//! initial content. `conflicts/contested.rs` finds those of one change.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
 //! merges. A removal leaves only an entry in the removal log. An edit is known to have survived a removal if
@@ -15,6 +15,7 @@
 
 pub(crate) mod contested;
 mod deleted_key;
+mod initial;
 mod marks;
 mod other_type;
 mod removed_parent;
@@ -72,6 +73,7 @@ impl ConflictFinder<'_> {
         found.extend(self.removed_element_conflicts());
         found.extend(self.deleted_key_conflicts());
         found.extend(self.type_conflicts());
+        found.extend(self.initial_conflicts());
         sort_by_path(&mut found);
         found
     }
@@ -98,6 +100,7 @@ impl ConflictFinder<'_> {
         conflicts.extend(self.new_removed_parent_conflicts(recorder));
         conflicts.extend(self.new_deleted_key_conflicts(recorder));
         conflicts.extend(self.new_type_conflicts(recorder));
+        conflicts.extend(self.new_initial_conflicts(recorder));
         sort_by_path(&mut conflicts);
         (conflicts, unsettled)
     }
@@ -431,9 +434,9 @@ fn moved(dot: Dot, stamp: Hlc, parent: Parent) -> Candidate {
     Candidate { value, author: dot.replica, stamp: Some(stamp) }
 }
 
-/// Whether a replica is the author of initial content, which is meant to lose against every edit.
+/// Whether a replica is the author of initial content or of a default, which is meant to lose against every edit.
 fn is_initial(author: ReplicaId) -> bool {
-    Purpose::of(author) == Some(Purpose::Initial)
+    matches!(Purpose::of(author), Some(Purpose::Initial | Purpose::Withdrawal | Purpose::Default))
 }
 
 /// A value as a candidate shows it. A map or list becomes a string of JSON.

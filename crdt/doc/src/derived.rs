@@ -10,7 +10,7 @@
 //! | 4 to 9 | a hash of the place, which ids for different content at one place share |
 //! | 10 to 15 | a hash of the events |
 
-use crdt_core::{Dot, ReplicaId};
+use crdt_core::{Dot, ReplicaId, VersionVector};
 use siphasher::sip::SipHasher24;
 
 /// It is low, so that a derived id loses a tie against almost every random one.
@@ -28,13 +28,30 @@ pub(crate) enum Purpose {
     Conversion = 0xa2,
     /// The subtraction that resets a counter.
     Reset = 0xa3,
+    /// The withdrawal of initial content that has met other content under its key.
+    Withdrawal = 0xa4,
+    /// An empty event, which says that a plain initial value stands for a text or a counter.
+    InitialType = 0xa5,
+    /// The serde default of a field, from which an update continues.
+    Default = 0xa6,
 }
 
 impl Purpose {
     /// The purpose of an id, if it is a derived one.
     pub(crate) fn of(id: ReplicaId) -> Option<Purpose> {
         let byte = *id.as_bytes().strip_prefix(&PREFIX)?.first()?;
-        [Purpose::Initial, Purpose::Conversion, Purpose::Reset].into_iter().find(|known| *known as u8 == byte)
+        use Purpose::{Conversion, Default, Initial, InitialType, Reset, Withdrawal};
+        [Initial, Conversion, Reset, Withdrawal, InitialType, Default]
+            .into_iter()
+            .find(|known| *known as u8 == byte)
+    }
+
+    /// The ids of a version that have this purpose, in order. Derived ids come first, so others cost no time.
+    pub(crate) fn ids_in(self, version: &VersionVector) -> impl Iterator<Item = ReplicaId> + '_ {
+        let start = [PREFIX[0], PREFIX[1], PREFIX[2], self as u8];
+        let ids =
+            version.iter().map(|(id, _)| id).take_while(move |id| id.as_bytes()[..start.len()] <= start[..]);
+        ids.filter(move |id| id.as_bytes().starts_with(&start))
     }
 }
 

@@ -48,6 +48,8 @@ pub(crate) struct Merge<'a> {
     observers: &'a mut Observers,
     /// Caches which events the authors of recent deltas had seen, for the causality check.
     ancestry: &'a mut Ancestry,
+    /// Whether the observers hear of the merge as a change of its own, and not as a part of the open transaction.
+    is_reported: bool,
 }
 
 /// Applies a delta that was accepted before, such as a step of a history.
@@ -59,6 +61,17 @@ pub(crate) fn apply_stored(
     Merge::new(state, observers, &mut Ancestry::default()).apply(delta, u64::MAX, Source::Storage)
 }
 
+/// Applies derived events as a part of the open transaction.
+#[cfg(feature = "serde")]
+pub(crate) fn apply_in_transaction(
+    state: &mut State,
+    observers: &mut Observers,
+    delta: &Delta,
+) -> Result<Applied, ApplyError> {
+    let ancestry = &mut Ancestry::default();
+    Merge { state, observers, ancestry, is_reported: false }.apply(delta, u64::MAX, Source::Storage)
+}
+
 impl<'a> Merge<'a> {
     #[inline]
     pub(crate) fn new(
@@ -66,7 +79,7 @@ impl<'a> Merge<'a> {
         observers: &'a mut Observers,
         ancestry: &'a mut Ancestry,
     ) -> Self {
-        Merge { state, observers, ancestry }
+        Merge { state, observers, ancestry, is_reported: true }
     }
 
     /// Validates a delta or snapshot and joins it into the document. Fails if a new event has a timestamp after
@@ -106,7 +119,9 @@ impl<'a> Merge<'a> {
 
         // Join. A list has its elements in the containers and its order in a text, so record it before either
         // changes.
-        self.observers.begin_merge();
+        if self.is_reported {
+            self.observers.begin_merge();
+        }
         self.record_lists(&ordered, &body.texts);
         let mark_changes = if body.is_text_only() {
             BTreeMap::new()
@@ -114,7 +129,9 @@ impl<'a> Merge<'a> {
             self.join_state(&delta.spans, &body.state, !marks.is_empty())
         };
         if let Err(refused) = self.join_texts(&ordered, &body.texts) {
-            self.observers.abort_merge();
+            if self.is_reported {
+                self.observers.abort_merge();
+            }
             *self.ancestry = Ancestry::default();
             return Err(refused);
         }
@@ -128,7 +145,7 @@ impl<'a> Merge<'a> {
             let after = version.get(span.replica).max(span.after);
             (after < span.to).then_some(Span { after, ..*span })
         };
-        if let Some(recorder) = self.observers.recorder_mut() {
+        if let Some(recorder) = self.observers.recorder_mut().filter(|_| self.is_reported) {
             recorder.set_new_events(delta.spans.iter().filter_map(unseen_part).collect());
         }
         let new_events = match (delta.spans.as_slice(), ordered.as_slice()) {
@@ -136,7 +153,9 @@ impl<'a> Merge<'a> {
             (spans, _) => Some(spans.iter().filter_map(unseen_part).collect()),
         };
         self.state.add_events(&ordered, &body.parents, seen);
-        self.observers.end_merge(self.state);
+        if self.is_reported {
+            self.observers.end_merge(self.state);
+        }
         Ok(Applied { novel: new_events.unwrap_or(ordered) })
     }
 
@@ -185,7 +204,9 @@ impl<'a> Merge<'a> {
                 }
             });
         }
-        self.observers.track_removals(self.state.removals(), &delta.removals);
+        if self.is_reported {
+            self.observers.track_removals(self.state.removals(), &delta.removals);
+        }
         self.state.join_containers(&ours, &delta.fragment, &theirs, &delta.removals);
         mark_changes
     }

@@ -70,6 +70,7 @@ shown! {
         Rule::RemovalWins => "removal-wins",
         Rule::OtherType => "other-type",
         Rule::ResetTwice => "reset-twice",
+        Rule::InitialContent => "initial-content",
     });
     [] Conflict: |conflict, out| fields!(
         out,

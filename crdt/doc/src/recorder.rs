@@ -105,6 +105,10 @@ impl Recorder {
         }
     }
 
+    pub(crate) fn has_touched(&self, path: &Path) -> bool {
+        self.touched.contains_key(path)
+    }
+
     /// Reads the old value of a container that is about to change, unless patches are not needed or it has
     /// changed already. A map or a large set is returned empty, because its entries are recorded separately.
     pub(crate) fn before(&self, path: &Path, root: &Children) -> Option<Value> {
@@ -332,6 +336,11 @@ impl Recorder {
     /// The list elements that were at a touched placeholder, each with the path of its list.
     pub(crate) fn elements(&self) -> impl Iterator<Item = (Path, Dot)> + '_ {
         self.lists.iter().flat_map(|(path, before)| before.elements().map(|element| (path.clone(), element)))
+    }
+
+    /// The lists that changed.
+    pub(crate) fn lists(&self) -> impl Iterator<Item = &Path> {
+        self.lists.keys()
     }
 
     /// The texts that changed.

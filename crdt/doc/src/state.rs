@@ -22,6 +22,7 @@
 //! | `lookup.rs`, `names.rs` | finds what is at a path, and the current names of keys |
 //! | `values.rs`, `pointers.rs` | reads it as plain data, and by JSON pointer |
 //! | `plain.rs` | finds the plain value from which a text, counter, flag or set continues |
+//! | `initial.rs` | finds the initial content that other content supersedes |
 //! | `authorship.rs` | finds the events that wrote a value |
 //! | `write.rs` | turns a local edit into events |
 //! | `gc.rs` | collects garbage |
@@ -33,6 +34,7 @@ pub(crate) mod container;
 mod dot_column;
 pub(crate) mod gc;
 pub(crate) mod generation;
+pub(crate) mod initial;
 pub(crate) mod list;
 mod lookup;
 pub(crate) mod marks;

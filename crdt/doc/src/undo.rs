@@ -2,12 +2,14 @@
 //!
 //! While a transaction runs, each edit records its inverse (`inverse.rs`, and `reformat.rs` for marks). Content that an
 //! undo restores gets new ids, so `ids.rs` maps the ids in older inverses to the current ones. `shared.rs` finds
-//! the records that a step has to leave alone, `conversions.rs` moves inverses between steps, and `api/undo.rs` runs them.
+//! the records that a step has to leave alone, and `removed_fields.rs` the fields. `conversions.rs` moves inverses between
+//! steps, and `api/undo.rs` runs them.
 
 mod conversions;
 pub(crate) mod ids;
 pub(crate) mod inverse;
 pub(crate) mod reformat;
+pub(crate) mod removed_fields;
 pub(crate) mod shared;
 
 use std::sync::Arc;

@@ -106,3 +106,33 @@ fn another_type_keeps_a_field_with_the_name_of_the_alias() {
     let (card, person): (New, Person) = a.hydrate("/x").unwrap();
     assert_eq!([card.title, person.title, person.name], ["Dr", "Dr", "Ada"]);
 }
+
+#[test]
+fn a_variant_under_its_alias_keeps_its_name_its_unknown_keys_and_concurrent_edits() {
+    #[derive(Serialize, Deserialize)]
+    enum External {
+        #[serde(alias = "Task")]
+        Card(Old),
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Internal {
+        #[serde(alias = "Task")]
+        Card(Old),
+    }
+    let task = |name, done| json!({"kind": "Task", "name": name, "done": done, "due": "May"});
+    let merged = Call::Update.merged(
+        &json!({"Task": task("tea", false)}),
+        PLAIN,
+        |External::Card(card)| card.name = "milk".into(),
+        |External::Card(card)| card.done = true,
+    );
+    assert_eq!(merged, json!({"Task": task("milk", true)}));
+    let merged = Call::Update.merged(
+        &task("tea", false),
+        &crdt::doc::Shape::new().tag("", "kind"),
+        |Internal::Card(card)| card.name = "milk".into(),
+        |Internal::Card(card)| card.done = true,
+    );
+    assert_eq!(merged, task("milk", true));
+}

@@ -6,7 +6,7 @@ use crdt::doc::{Rule, Shape, Tx, UndoManager, UndoOptions, Value};
 use crdt::{Doc, Replicated};
 use serde_json::{Value as Json, json};
 
-use crate::support::{doc, id, pair, pull, sync};
+use crate::support::{Watcher, doc, id, pair, pull, sync};
 
 /// Three replicas that have an issue as a backend writes it, inside a list.
 fn replicas() -> [Doc; 3] {
@@ -103,6 +103,21 @@ fn patches_lead_to_the_new_value_on_both_sides() {
     changes.try_iter().flatten().for_each(|patch| local.apply_patch(&patch).unwrap());
     b.take_patches().iter().for_each(|patch| remote.apply_patch(patch).unwrap());
     assert_eq!((&local, &remote), (&a.value(), &a.value()));
+}
+
+#[test]
+fn patches_cover_a_string_that_is_written_and_converted_in_one_transaction() {
+    let [mut a, ..] = replicas();
+    let mut watcher = Watcher::new(&mut a);
+    edit(&mut a, 2_000, |issue| {
+        for key in ["text", "new"] {
+            issue.put(key, "fox");
+            issue.text(key).insert(3, "es");
+        }
+        issue.list("lines").put(0, "dog");
+        issue.list("lines").text(0).unwrap().insert(3, "s");
+    });
+    watcher.check(&a);
 }
 
 #[test]

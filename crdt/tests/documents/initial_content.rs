@@ -148,7 +148,7 @@ fn new_keys_reach_a_replica_that_has_collected_garbage() {
 #[test]
 fn the_events_are_the_same_in_every_release() {
     let sum = crc32fast::hash(&whole(&start(0, &content())).to_bytes());
-    assert_eq!(sum, 1_122_262_639);
+    assert_eq!(sum, 2_581_137_101);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod containers;
 mod convergence;
 mod conversion;
 mod cursors;
+mod defaults;
 mod erasure;
 mod exhaustive;
 mod forged_edits;
@@ -27,6 +28,7 @@ mod replacement;
 mod rich_text;
 mod schema;
 mod shapes;
+mod superseded_content;
 #[path = "../support/mod.rs"]
 mod support;
 mod text;

@@ -220,3 +220,51 @@ fn undoing_an_addition_does_not_bring_back_a_removed_counter() {
     undo.undo(&mut a, 3_000);
     assert_eq!(merged(&mut a, &mut b), json!({"n": "none"}));
 }
+
+#[test]
+fn a_restored_record_has_its_plain_values_once_after_two_first_edits() {
+    for (start, path) in [
+        (json!({"a": {"notes": "fox", "votes": 41}}), "/x/a"),
+        (json!([{"notes": "fox", "votes": 41}]), "/x/0"),
+    ] {
+        let (mut a, mut b) = pair(|tx| tx.reconcile("/x", &start).unwrap());
+        let mut undo = manager(&mut a);
+        a.transact(1_000, |tx| tx.delete_value(path)).unwrap();
+        undo.undo(&mut a, 2_000);
+        let shape = Shape::new().text("/notes").counter("/votes");
+        for (doc, notes) in [(&mut a, "a fox"), (&mut b, "fox ran")] {
+            doc.transact(3_000, |tx| tx.reconcile_with(path, &json!({"notes": notes, "votes": 42}), &shape))
+                .unwrap();
+        }
+        assert_eq!(merged(&mut a, &mut b).pointer(path), Some(&json!({"notes": "a fox ran", "votes": 43})));
+    }
+}
+
+#[test]
+fn text_that_another_has_restored_is_not_restored_again() {
+    for (ours, theirs) in [(4..13, 4..13), (4..13, 0..9), (0..9, 4..13), (0..13, 4..9), (4..9, 0..13)] {
+        let (mut a, mut b) = pair(|tx| tx.text("note").insert(0, "the quick fox"));
+        let (mut our_undo, mut their_undo) = (manager(&mut a), manager(&mut b));
+        a.transact(1_000, |tx| tx.text("note").delete(ours.clone()));
+        b.transact(1_000, |tx| tx.text("note").delete(theirs.clone()));
+        sync(&mut a, &mut b);
+        their_undo.undo(&mut b, 2_000);
+        sync(&mut a, &mut b);
+        our_undo.undo(&mut a, 3_000);
+        assert_eq!(merged(&mut a, &mut b)["note"], "the quick fox", "{ours:?} {theirs:?}");
+    }
+}
+
+#[test]
+fn a_restored_record_lacks_the_field_that_another_has_removed() {
+    let card = json!({"title": "tea", "assignee": "ada", "due": "May"});
+    for (start, path) in [(json!({"a": card}), "/x/a"), (json!([card]), "/x/0")] {
+        let (mut a, mut b) = pair(|tx| tx.reconcile("/x", &start).unwrap());
+        let mut undo = manager(&mut a);
+        a.transact(1_000, |tx| tx.delete_value(path)).unwrap();
+        b.transact(1_000, |tx| tx.reconcile(path, &json!({"title": "tea", "due": "June"}))).unwrap();
+        sync(&mut a, &mut b);
+        undo.undo(&mut a, 2_000);
+        assert_eq!(merged(&mut a, &mut b).pointer(path), Some(&json!({"title": "tea", "due": "June"})));
+    }
+}

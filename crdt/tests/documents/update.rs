@@ -394,7 +394,7 @@ fn a_record_with_another_id_takes_over_a_key_without_the_unknown_keys_of_the_old
 }
 
 #[test]
-fn a_record_without_an_id_is_recognized_in_another_list_but_not_under_another_key() {
+fn a_record_without_an_id_is_recognized_in_another_list_and_unchanged_under_another_key() {
     #[derive(Serialize, Deserialize)]
     struct Task {
         title: String,
@@ -416,8 +416,42 @@ fn a_record_without_an_id_is_recognized_in_another_list_but_not_under_another_ke
         let task = tasks.remove("ada").unwrap();
         tasks.insert("bob".into(), task);
     };
+    assert_eq!(updated(json!({"ada": task("a", true, 1)}), reassign), json!({"bob": task("a", true, 1)}));
+    let exchange = |tasks: &mut BTreeMap<String, Task>| {
+        *tasks = [("bob".into(), Task { title: "a".into(), done: false })].into();
+    };
     assert_eq!(
-        updated(json!({"ada": task("a", true, 1)}), reassign),
-        json!({"bob": {"title": "a", "done": true}})
+        updated(json!({"ada": task("a", true, 1)}), exchange),
+        json!({"bob": {"title": "a", "done": false}})
     );
+}
+
+#[test]
+fn a_moved_record_keeps_its_containers_and_their_formatting() {
+    #[derive(Serialize, Deserialize)]
+    struct Card {
+        id: u32,
+        notes: String,
+    }
+    let card = json!({"id": 1, "notes": "a fox", "votes": 2, "replies": [{"body": "yes"}]});
+    let shape = Shape::new().text("/**/notes").text("/**/body").counter("/**/votes");
+    let (mut a, _) = sharing(&json!({"todo": [card], "done": []}), &shape);
+    a.transact(1, |tx| {
+        let mut todo = tx.map("x").into_list("todo");
+        todo.map(0).unwrap().text("notes").mark(2..5, "bold", true, crdt::doc::Expand::None);
+    });
+    Call::Update.edit(&mut a, 2, PLAIN, |columns: &mut BTreeMap<String, Vec<Card>>| {
+        let mut card = columns.get_mut("todo").unwrap().remove(0);
+        card.notes.push_str(" ran");
+        columns.get_mut("done").unwrap().push(card);
+    });
+    let spans: Vec<String> = a.spans("/x/done/0/notes").unwrap().map(|span| span.to_string()).collect();
+    assert_eq!(spans, ["a ", "fox", " ran"]);
+    assert!(a.text("/x/done/0/replies/0/body").is_some());
+    let mut b = a.fork(crate::support::id(2));
+    [&mut a, &mut b]
+        .into_iter()
+        .for_each(|doc| doc.transact(3, |tx| tx.reconcile("/x/done/0/votes", &3)).unwrap());
+    sync(&mut a, &mut b);
+    assert_eq!(a.get("/x/done/0/votes"), Some(4.into()));
 }

@@ -1,7 +1,9 @@
 //! What the test programs of this crate share. Each of them includes this module.
 #![allow(dead_code, reason = "no program uses all of it")]
 
-use crdt::doc::Tx;
+use std::sync::mpsc::{Receiver, channel};
+
+use crdt::doc::{Change, Conflict, Subscription, Tx, Value};
 use crdt::{Delta, Doc, Dot, ReplicaId, Replicated, VersionVector};
 
 /// The id of replica `n`, counted from zero. Ids sort like their numbers.
@@ -44,6 +46,32 @@ pub(crate) fn pull<D: Replicated>(to: &mut D, from: &D) {
 pub(crate) fn sync(a: &mut Doc, b: &mut Doc) {
     pull(a, b);
     pull(b, a);
+}
+
+/// Follows a document by the changes that it reports.
+pub(crate) struct Watcher {
+    mirror: Value,
+    changes: Receiver<Change>,
+    _subscription: Subscription,
+}
+
+impl Watcher {
+    pub(crate) fn new(doc: &mut Doc) -> Self {
+        let (sender, changes) = channel();
+        let _subscription = doc.subscribe(move |change| sender.send(change.clone()).unwrap());
+        Watcher { mirror: doc.value(), changes, _subscription }
+    }
+
+    /// Checks that the patches since the last call lead to the value of the document. Returns their conflicts.
+    pub(crate) fn check(&mut self, doc: &Doc) -> Vec<Conflict> {
+        let mut conflicts = Vec::new();
+        for change in self.changes.try_iter() {
+            change.patches.iter().for_each(|patch| self.mirror.apply_patch(patch).unwrap());
+            conflicts.extend(change.conflicts);
+        }
+        assert_eq!(self.mirror, doc.value());
+        conflicts
+    }
 }
 
 /// Pseudorandom numbers from a seed.

@@ -96,6 +96,7 @@ fn pack_conflict(conflict: &Conflict, doc: &Doc, out: &mut Packer) {
         Rule::RemovalWins => "removalWins",
         Rule::OtherType => "otherType",
         Rule::ResetTwice => "resetTwice",
+        Rule::InitialContent => "initialContent",
         _ => UNKNOWN,
     };
     let to_utf16 = |pos| doc.text(&conflict.path).map_or(pos, |text| text.char_to_utf16(pos));

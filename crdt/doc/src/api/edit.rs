@@ -13,6 +13,8 @@
 //! | `marks.rs` | the rich-text methods of `TextMut` |
 //! | `existence.rs` | what `delete`, a replacement and the `create_` methods write |
 //! | `conversion.rs` | how a text, counter, flag or set continues from a plain value |
+//! | `derived.rs` | how events that several replicas share join a transaction |
+//! | `withdrawal.rs` | how initial content gives way to other content |
 //! | `reset.rs` | what resetting a counter writes |
 //! | `revert.rs` | what an undo writes in a container that others may have edited too |
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
@@ -20,6 +22,7 @@
 
 mod chain;
 mod conversion;
+mod derived;
 mod existence;
 mod getters;
 mod list;
@@ -29,6 +32,8 @@ mod reset;
 mod revert;
 mod text;
 mod tree;
+#[cfg(feature = "serde")]
+mod withdrawal;
 
 use std::ops::{Deref, DerefMut};
 

@@ -19,7 +19,11 @@
 //! | `diff.rs`, `long_diff.rs` | the diff of two sequences, and how long ones are divided for it |
 
 #[cfg(feature = "serde")]
+mod carried;
+#[cfg(feature = "serde")]
 mod changes;
+#[cfg(feature = "serde")]
+mod defaults;
 mod diff;
 #[cfg(feature = "serde")]
 mod empty;
@@ -29,6 +33,8 @@ mod excerpt;
 mod identity;
 #[cfg(feature = "serde")]
 mod initial;
+#[cfg(feature = "serde")]
+mod initial_type;
 #[cfg(feature = "serde")]
 mod likeness;
 #[cfg(feature = "serde")]

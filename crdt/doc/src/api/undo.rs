@@ -1,22 +1,23 @@
 //! Undo and redo: [`UndoManager`] keeps stacks of inverse edits, and [`run`] makes them as new edits.
 
+mod characters;
 mod marks;
 
 use std::sync::Arc;
 
-use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Span};
 
 use super::doc::Doc;
-use super::edit::{ListMut, Place, Priority, Restored, Spot, TextMut, TreeMut, Tx};
+use super::edit::{ListMut, Place, Priority, Restored, Spot, TreeMut, Tx};
 use crate::change::Origin;
 use crate::state::container::Container;
-use crate::state::marks::Style;
 use crate::state::path::{ContainerType, Path};
 use crate::undo::ids::IdMap;
 use crate::undo::inverse::{ElementContent, Inverse};
+use crate::undo::removed_fields::drop_removed_fields;
 use crate::undo::shared::{Direction, SharedRecords};
 use crate::undo::{Step, UndoLog, UndoOptions};
+use characters::{delete, insert};
 use marks::reformat;
 
 /// Undoes and redoes what was edited here, never what others did.
@@ -25,7 +26,7 @@ use marks::reformat;
 ///
 /// | the step | its undo |
 /// |---|---|
-/// | deleted characters or elements | puts them back, around what others have inserted among them |
+/// | deleted characters or elements | puts them back around what others have inserted among them, unless others have restored them |
 /// | wrote a register | restores the earlier value, unless others have written the register since or concurrently |
 /// | added to a counter | subtracts as much, unless a reset has taken the addition |
 /// | added a member, or enabled a flag | takes that back, unless others have done the same |
@@ -189,7 +190,8 @@ impl UndoManager {
         ids.note_author(doc.author());
         let shared = SharedRecords::of(step.inverses(), direction, doc.state(), ids);
         let spared = step.into_inverses().filter_map(|inverse| shared.spare(inverse, doc.state(), ids));
-        let spared: Vec<Inverse> = spared.collect();
+        let mut spared: Vec<Inverse> = spared.collect();
+        drop_removed_fields(&mut spared, doc.state(), ids.authors());
         let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
             spared.into_iter().for_each(|inverse| run(tx, inverse, ids));
         });
@@ -394,69 +396,4 @@ fn with_place(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(Place
 
 fn with_list(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(ListMut<'_>)) {
     with_place(tx, path, ids, |place| edit(ListMut(place)));
-}
-
-/// Deletes those characters that are still there, adjoining ones together.
-fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {
-    let mut text = tx.place(path).into_text();
-    let span = Span { replica: first.replica, after: first.seq - 1, to: first.seq + len - 1 };
-    let dots = (span.after + 1..=span.to).map(|seq| ids.character(Dot::new(span.replica, seq)));
-    let visible = dots.filter_map(|dot| text.place_of(dot)).filter(|(_, visible)| *visible);
-    let mut at: Vec<usize> = visible.map(|(pos, _)| pos).collect();
-    at.lean_sort_unstable();
-    while let Some(last) = at.pop() {
-        let mut from = last;
-        while at.last().is_some_and(|before| before + 1 == from) {
-            from -= 1;
-            at.pop();
-        }
-        text.delete(from..last + 1);
-    }
-}
-
-/// Inserts a deleted text at its old place, in several parts if anything has been inserted among its tombstones.
-fn insert(
-    tx: &mut Tx<'_>,
-    path: &Path,
-    (first, left): (Dot, Option<Dot>),
-    (text, style): (&str, &Style),
-    ids: &mut IdMap,
-) {
-    let place = tx.place(path);
-    if place.state().pointer(place.path()).is_none() {
-        return;
-    }
-    ids.note_container(place.state().next_event(1), place.path());
-    let (author, mut target) = (place.state().author(), place.into_text());
-    let (tombstone, mut left) = (ids.character(first), left.map(|left| ids.character(left)));
-    for (offset, part) in adjoining_parts(&target, tombstone, text) {
-        let [old, deleted] = [first, tombstone].map(|dot| Dot::new(dot.replica, dot.seq + offset));
-        let (new, len) = (Dot::new(author, target.graph().version().get(author) + 1), part.chars().count());
-        // Rebased text was never deleted, and gets the attributes of its new surroundings.
-        let styles = if ids.is_rebase() {
-            Vec::new()
-        } else {
-            marks::restored_styles(&target, (deleted, len), style, ids)
-        };
-        target.insert_again((deleted, left), part, &styles);
-        ids.note_characters(old, len as u64, new);
-        left = Some(Dot::new(author, new.seq + len as u64 - 1));
-    }
-}
-
-/// Splits deleted text, whose tombstones are numbered from `first`, wherever other characters lie between them.
-/// Deleted characters count too, because cursors name them and an undo may restore them. Returns each part with
-/// its offset in characters.
-fn adjoining_parts<'a>(target: &TextMut<'_>, first: Dot, text: &'a str) -> Vec<(u64, &'a str)> {
-    let tombstone = |offset: u64| Dot::new(first.replica, first.seq + offset);
-    let (mut parts, mut start) = (Vec::new(), (0, 0));
-    for (offset, (byte, _)) in (0..).zip(text.char_indices()).skip(1) {
-        if !target.adjoin(tombstone(offset - 1), tombstone(offset)) && target.can_reference(tombstone(offset))
-        {
-            parts.push((start.0, &text[start.1..byte]));
-            start = (offset, byte);
-        }
-    }
-    parts.push((start.0, &text[start.1..]));
-    parts
 }

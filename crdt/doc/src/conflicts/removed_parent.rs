@@ -141,7 +141,7 @@ impl ConflictFinder<'_> {
     }
 
     /// Whether an element is not in its list.
-    fn is_gone(&self, list: &Path, element: Dot) -> bool {
+    pub(super) fn is_gone(&self, list: &Path, element: Dot) -> bool {
         self.state.place_of(list, element).is_none_or(|(_, here)| !here)
     }
 

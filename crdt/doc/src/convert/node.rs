@@ -86,6 +86,10 @@ pub(crate) struct Intent {
     pub(crate) emptied: BTreeSet<String>,
     /// The untouched fields that are written only to keep the value readable.
     pub(crate) defaults: BTreeSet<String>,
+    /// The defaults that have to be written first, because they would add up with those of other replicas.
+    pub(crate) starts: BTreeMap<String, Node>,
+    /// For a record that was moved, its index among the moved records.
+    pub(crate) moved: Option<usize>,
 }
 
 impl Absent {

@@ -34,7 +34,8 @@ impl State {
     }
 }
 
-/// Whether an event is the work of a replica other than `own`. A conversion only copies a value, so it is not.
+/// Whether an event is the work of a replica other than `own`. A conversion or a default is nobody's work.
 pub(crate) fn is_foreign(event: Dot, own: &[ReplicaId]) -> bool {
-    !own.contains(&event.replica) && Purpose::of(event.replica) != Some(Purpose::Conversion)
+    !own.contains(&event.replica)
+        && !matches!(Purpose::of(event.replica), Some(Purpose::Conversion | Purpose::Default))
 }

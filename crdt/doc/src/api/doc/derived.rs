@@ -13,10 +13,15 @@ use crate::state::State;
 /// The events that `edit` makes in an empty document, under the id that they derive. They depend on the last events
 /// of `parents` and have the zero timestamp, so nothing in them depends on the replica that calls this.
 pub(crate) fn derive(family: Family, parents: &VersionVector, edit: &dyn Fn(&mut Tx<'_>)) -> Delta {
+    derive_in(family, &State::after(ReplicaId::MIN, parents.clone()), edit)
+}
+
+/// Like [`derive`], for events that edit a copy of `state` and depend on all of it.
+pub(crate) fn derive_in(family: Family, state: &State, edit: &dyn Fn(&mut Tx<'_>)) -> Delta {
     let write = |author: ReplicaId| {
-        let mut doc = Doc::with_state(State::after(author, parents.clone()));
+        let mut doc = Doc::with_state(state.fork(author));
         edit(&mut Tx::new(&mut doc, Hlc::ZERO));
-        Diff::new(&doc.state, parents).events_until(doc.version())
+        Diff::new(&doc.state, state.version()).events_until(doc.version())
     };
     // The id hashes the events themselves. A release that writes other events thus takes another id for them, and
     // cannot make replicas diverge.
@@ -33,5 +38,11 @@ impl Doc {
     /// Adds derived events in the middle of a transaction. The caller tells the recorder what they change.
     pub(crate) fn add_derived(&mut self, events: &Delta) -> Result<(), ApplyError> {
         apply_stored(&mut self.state, &mut Observers::default(), events).map(drop)
+    }
+
+    /// Like [`add_derived`](Self::add_derived), for events whose effect the transaction reports as its own.
+    #[cfg(feature = "serde")]
+    pub(crate) fn add_derived_visibly(&mut self, events: &Delta) -> Result<(), ApplyError> {
+        crate::merge::apply_in_transaction(&mut self.state, &mut self.observers, events).map(drop)
     }
 }

@@ -4,13 +4,14 @@
 //! replicas make it. A text or counter also starts a generation of its key that the plain value determines. Replicas
 //! that have seen different values then write to different generations, and the later value wins as a whole.
 
-use crdt_core::{Dot, Hlc, ReplicaId, VersionVector};
+use crdt_core::{Dot, Hlc};
 
-use super::{Place, TextMut, Tx};
-use crate::api::doc::derived::derive;
+use super::derived::{derive_at, version_of};
+use super::{Place, TextMut};
 use crate::derived::{Family, Purpose};
 use crate::state::generation::Generation;
 use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::text::TextPatch;
 use crate::undo::inverse::{Inverse, Inverses};
 use crate::value::Scalar;
 
@@ -76,7 +77,7 @@ impl Place<'_> {
         };
         if stamp == Hlc::ZERO {
             // A default must not start a generation, which would hide a container that others have written there.
-            if self.write_copy(&self.path.clone(), &version_of([source]), fill) {
+            if self.copy_plain(&self.path.clone(), source, fill) {
                 self.undoable_if_own(&[], |place| place.beside(ContainerType::Register).clear());
             }
             return;
@@ -84,7 +85,7 @@ impl Place<'_> {
         let generation =
             Generation::greatest(self.state().children(&map), &key).replaced(stamp, source.replica);
         let target = map.child(Key::new(Name::in_generation(&key, generation), ty));
-        if self.write_copy(&target, &version_of([source]), fill) {
+        if self.copy_plain(&target, source, fill) {
             self.undoable_if_own(&[source], |place| place.at(map).renew(&key, generation));
             self.path = target;
         }
@@ -93,9 +94,7 @@ impl Place<'_> {
     /// Turns the string of a list element into its text. An element has no generations.
     fn convert_element(&mut self, fill: &dyn Fn(Place<'_>)) {
         let Some((source, _)) = self.plain_write() else { return };
-        let element = self.path.keys().last().and_then(Key::item_name);
-        let (path, parents) = (self.path.clone(), version_of(element.into_iter().chain([source])));
-        if self.write_copy(&path, &parents, fill) {
+        if self.copy_plain(&self.path.clone(), source, fill) {
             self.undoable_if_own(&[], |place| {
                 place.beside(ContainerType::Present).hold(ContainerType::Text);
                 place.beside(ContainerType::Register).clear();
@@ -116,7 +115,8 @@ impl Place<'_> {
             recorder.set(&path, state.root(), &members.iter().collect::<Vec<_>>());
         }
         let fill = |mut set: Place<'_>| members.iter().for_each(|member| set.member(member.clone(), true));
-        self.write_copy(&path, &version_of(sources.iter().copied()), &fill);
+        let family = Family::new(Purpose::Conversion, &path.to_bytes());
+        self.write_derived(family, &path, &version_of(sources.iter().copied()), &fill);
         self.undoable_if_own(&sources, |set| {
             for member in members {
                 let removal = Inverse::Member { path: path.clone(), member: member.clone(), put_in: false };
@@ -137,24 +137,27 @@ impl Place<'_> {
         self.state().shown_register(&self.path)?.latest().map(|(event, stamp, _)| (event, stamp))
     }
 
-    fn write_copy(&mut self, path: &Path, parents: &VersionVector, fill: &dyn Fn(Place<'_>)) -> bool {
-        self.write_derived(Family::new(Purpose::Conversion, &path.to_bytes()), path, parents, fill).is_some()
-    }
-
-    /// Adds the derived events that `fill` makes at a path. Returns their author, if the document has them now.
-    pub(super) fn write_derived(
-        &mut self,
-        family: Family,
-        path: &Path,
-        parents: &VersionVector,
-        fill: &dyn Fn(Place<'_>),
-    ) -> Option<ReplicaId> {
-        let events = derive(family, parents, &|tx: &mut Tx<'_>| fill(tx.0.0.at(path.clone())));
-        if let Some((recorder, state)) = self.doc.recording().filter(|_| !path.is_text()) {
-            recorder.touch(path, recorder.before(path, state.root()));
+    /// Copies the plain value that `source` has written to the container at a path.
+    ///
+    /// An undo restores a value as another event, so the copy depends on its source only where it must: to show which
+    /// initial content it stems from, or to differ from an earlier copy that has been removed.
+    fn copy_plain(&mut self, path: &Path, source: Dot, fill: &dyn Fn(Place<'_>)) -> bool {
+        let family = Family::new(Purpose::Conversion, &path.to_bytes());
+        let mut copy = derive_at(family, path, &version_of(path.items()), fill);
+        if Purpose::of(source.replica) == Some(Purpose::Initial) || copy.is_known_to(self.state().version()) {
+            copy = derive_at(family, path, &version_of(path.items().chain([source])), fill);
         }
-        self.doc.add_derived(&events).ok()?;
-        events.spans.first().map(|span| span.replica)
+        let is_copied = self.add_derived(path, &copy).is_some();
+        // Text patches continue from the old plain string, unless listeners have not heard of that string yet.
+        let register = self.path.beside(ContainerType::Register);
+        if let Some((recorder, state)) = self.doc.recording()
+            && is_copied
+            && recorder.has_touched(&register)
+            && let Some(text) = state.texts().get(path).filter(|text| !text.is_empty())
+        {
+            recorder.text(path, TextPatch::Insert { pos: text.extent_to(0), text: text.to_string() });
+        }
+        is_copied
     }
 
     /// Makes the edits of a conversion. An undo may revert them only if this replica has written one of the `sources`,
@@ -174,12 +177,4 @@ impl Place<'_> {
         recorder.resume_inverses(new);
         Some(old)
     }
-}
-
-pub(super) fn version_of(events: impl IntoIterator<Item = Dot>) -> VersionVector {
-    let mut version = VersionVector::new();
-    for event in events {
-        version.advance(event.replica, event.seq);
-    }
-    version
 }

@@ -420,7 +420,7 @@ impl ListMut<'_> {
         });
     }
 
-    fn delete_placeholder(&mut self, slot: Dot) {
+    pub(super) fn delete_placeholder(&mut self, slot: Dot) {
         let mut order = self.order();
         if let Some((pos, true)) = order.text.place_of(slot) {
             order.delete_unrecorded(pos..pos + 1);

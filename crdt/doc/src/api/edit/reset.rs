@@ -6,7 +6,7 @@
 use crdt_core::Dot;
 
 use super::Place;
-use super::conversion::version_of;
+use super::derived::version_of;
 use crate::derived::{Family, Purpose};
 use crate::state::container::Container;
 use crate::undo::ids::IdMap;
@@ -27,7 +27,7 @@ impl Place<'_> {
             let event = Dot::new(author, 1);
             self.undoable(|_| Some(Inverse::Subtract { path, n: sum.saturating_neg(), event }));
             // This event depends on the garbage collection horizon, which the derived one does not.
-            self.doc.editing().0.write_empty_event();
+            self.write_empty_event();
         }
     }
 

@@ -9,11 +9,12 @@
 
 use std::collections::BTreeMap;
 
+use super::defaults::{adds_up, as_plain, is_struct};
 use super::identity::hash_scalar;
 use super::map::Entries;
 use super::matching::{self, Sources};
 use super::moved::{Removed, Taken, id_of};
-use crate::convert::node::{Absent, Intent, ListKind, MapKind, Node, ScalarKind};
+use crate::convert::node::{Absent, Intent, ListKind, MapKind, Node};
 use crate::value::Value;
 
 /// The most unknown keys of one map that are considered as aliases.
@@ -26,7 +27,7 @@ const MAX_ALIASES: usize = 8;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Defaults {
     None,
-    /// Those of a new map, except lists with elements, which two replicas would write twice.
+    /// Those of a new map, except lists with elements, each of which would add a writer to the document.
     Harmless,
     /// Those of a new map. The default of a struct can differ from the defaults of its fields.
     OfNewMaps,
@@ -34,34 +35,38 @@ enum Defaults {
     All,
 }
 
-pub(super) fn apply(
-    stored: Option<&Value>,
-    before: &Node,
-    after: &Node,
+/// Returns the new value, and the stored records that have moved. `has_more` tells whether the document holds more
+/// of a record than its plain data.
+pub(super) fn apply<'s>(
+    stored: Option<&'s Value>,
+    (before, after): (&'s Node, &Node),
     reads_back: &dyn Fn(&Value) -> bool,
-) -> Node {
+    has_more: &dyn Fn(&Value) -> bool,
+) -> (Node, Vec<&'s Value>) {
     let attempt = |defaults, alias| {
         let mut first = Attempt::new(defaults, alias, Removed::default());
         let node = first.changed(stored, before, after);
-        if first.removed.is_empty() {
+        let removed = Removed::new(if first.has_added { &first.removed } else { &[] }, has_more);
+        if removed.is_empty() {
             return (node, first);
         }
         // A record may be added before its removal is found, so moves need a second pass.
-        let mut second = Attempt::new(defaults, alias, first.removed);
+        let mut second = Attempt::new(defaults, alias, removed);
         (second.changed(stored, before, after), second)
     };
     for defaults in [Defaults::None, Defaults::Harmless, Defaults::OfNewMaps, Defaults::All] {
         for alias in 0..=MAX_ALIASES {
             let (node, attempt) = attempt(defaults, alias);
             if !attempt.omits_defaults && !attempt.uses_aliases || reads_back(&node.to_value()) {
-                return node;
+                return (node, attempt.moved);
             }
             if !attempt.uses_aliases {
                 break;
             }
         }
     }
-    attempt(Defaults::All, MAX_ALIASES).0
+    let (node, attempt) = attempt(Defaults::All, MAX_ALIASES);
+    (node, attempt.moved)
 }
 
 struct Attempt<'s> {
@@ -70,10 +75,13 @@ struct Attempt<'s> {
     alias: usize,
     omits_defaults: bool,
     uses_aliases: bool,
-    /// The records that this pass has found to be removed.
-    removed: Removed<'s>,
+    has_added: bool,
+    /// The values that this pass has found to be removed.
+    removed: Vec<Taken<'s>>,
     /// Those that the previous pass has found, which added records may continue.
     movable: Removed<'s>,
+    /// Those that added records do continue.
+    moved: Vec<&'s Value>,
 }
 
 impl<'s> Attempt<'s> {
@@ -83,18 +91,28 @@ impl<'s> Attempt<'s> {
             alias,
             omits_defaults: false,
             uses_aliases: false,
-            removed: Removed::default(),
+            has_added: false,
+            removed: Vec::new(),
             movable,
+            moved: Vec::new(),
         }
     }
 
     /// A value that the user has added, under a key or to a list. The records in it may have been moved there.
     fn added(&mut self, after: &Node, key: Option<&str>) -> Node {
+        self.has_added |= after.as_scalar().is_none();
         if self.movable.is_empty() {
             return after.clone();
         }
         match (self.movable.take_source(after, key), after) {
-            (Some(source), _) => self.changed(Some(source.stored), source.read, after),
+            (Some(source), _) => {
+                let mut record = self.changed(Some(source.stored), source.read, after);
+                if let Node::Map(_, Absent::Known(intent), _) = &mut record {
+                    intent.moved = Some(self.moved.len());
+                    self.moved.push(source.stored);
+                }
+                record
+            }
             (None, Node::List(items, kind)) => {
                 Node::List(items.iter().map(|item| self.added(item, None)).collect(), kind.clone())
             }
@@ -109,7 +127,7 @@ impl<'s> Attempt<'s> {
     /// The new value of a key that has had one.
     fn entry(&mut self, old: Taken<'s>, after: &Node) -> Node {
         let Some(id) = changed_id(old.read, after) else { return self.merged(old.stored, old.read, after) };
-        self.removed.add(old);
+        self.removed.push(old);
         match self.added(after, old.key) {
             // Like another variant, another record replaces the old one, and gets none of its concurrent edits.
             Node::Map(entries, absent, MapKind::Record) => {
@@ -128,6 +146,9 @@ impl<'s> Attempt<'s> {
     }
 
     fn changed(&mut self, stored: Option<&'s Value>, before: &'s Node, after: &Node) -> Node {
+        if let Some(aliased) = stored.and_then(|stored| self.aliased_variant(stored, before, after)) {
+            return aliased;
+        }
         if stored.map_or(after.is_indivisible(), |stored| after.replaces(stored)) {
             return after.clone();
         }
@@ -145,10 +166,32 @@ impl<'s> Attempt<'s> {
         };
         merged.unwrap_or_else(|| {
             if let Some(stored) = stored {
-                self.removed.add(Taken { stored, read: before, key: None });
+                self.removed.push(Taken { stored, read: before, key: None });
             }
             self.added(after, None)
         })
+    }
+
+    /// The changed value, if its variant is unchanged and is stored under another name.
+    fn aliased_variant(&mut self, stored: &'s Value, before: &'s Node, after: &Node) -> Option<Node> {
+        let (Value::Map(entries), Node::Map(read, ..), Node::Map(new, absent, kind)) =
+            (stored, before, after)
+        else {
+            return None;
+        };
+        match kind {
+            _ if !after.replaces(stored) => None,
+            MapKind::Variant if entries.len() == 1 && read.keys().eq(new.keys()) => {
+                let ((alias, stored), (read, new)) =
+                    entries.iter().zip(read.values().zip(new.values())).next()?;
+                let content = self.merged(stored, read, new);
+                Some(Node::Map([(alias.clone(), content)].into(), absent.clone(), MapKind::Variant))
+            }
+            MapKind::Tagged(tag) if entries.contains_key(tag) && read.get(tag)?.equals(new.get(tag)?) => {
+                Some(self.map(Some(entries), read, new, absent, kind))
+            }
+            _ => None,
+        }
     }
 
     fn map(
@@ -170,7 +213,7 @@ impl<'s> Attempt<'s> {
             let found = stored.get_key_value(key).or_else(|| self.under_alias(&unknown, before));
             match (found, after.get(key)) {
                 (Some((name, stored)), None) => {
-                    self.removed.add(Taken { stored, read: before, key: Some(key) });
+                    self.removed.push(Taken { stored, read: before, key: Some(key) });
                     entries.remove(name);
                     if absent.skips(key) && is_collection(before) {
                         intent.emptied.insert(name.clone());
@@ -183,12 +226,17 @@ impl<'s> Attempt<'s> {
                         self.entry(Taken { stored, read: before, key: Some(key) }, after),
                     );
                 }
+                (None, Some(after)) if !before.equals(after) && adds_up(before) && !is_struct(before) => {
+                    intent.starts.insert(key.clone(), before.clone());
+                    entries.insert(key.clone(), self.added(after, None));
+                }
                 (None, Some(after)) if !before.equals(after) => {
                     entries.insert(key.clone(), self.changed(None, before, after));
                 }
                 (None, Some(default)) if self.writes_default(default, is_new) => {
                     entries.insert(key.clone(), as_plain(default));
                     intent.defaults.insert(key.clone());
+                    intent.starts.extend(adds_up(default).then(|| (key.clone(), default.clone())));
                 }
                 (None, Some(_)) => self.omits_defaults = true,
                 (None, None) => {}
@@ -235,7 +283,7 @@ impl<'s> Attempt<'s> {
         let mut is_gone = vec![true; before.len()];
         sources.iter().flatten().for_each(|from| is_gone[*from] = false);
         for from in (0..before.len()).filter(|from| is_gone[*from]) {
-            self.removed.add(Taken { stored: &stored[origins[from]], read: &before[from], key: None });
+            self.removed.push(Taken { stored: &stored[origins[from]], read: &before[from], key: None });
         }
         let mut items = Vec::with_capacity(after.len());
         for (source, after) in sources.iter_mut().zip(after) {
@@ -301,18 +349,5 @@ fn has_elements(node: &Node) -> bool {
         Node::List(items, _) if !node.is_indivisible() => !items.is_empty(),
         Node::Map(entries, _, MapKind::Record) => entries.values().any(has_elements),
         _ => false,
-    }
-}
-
-/// A default with plain values in place of its texts, counters and flags. Those would merge with the ones that
-/// other replicas write, instead of losing against them.
-fn as_plain(default: &Node) -> Node {
-    match default {
-        Node::Scalar(scalar, _) if !scalar.is_blank() => Node::Scalar(scalar.clone(), ScalarKind::Register),
-        Node::Map(entries, absent, MapKind::Record) => {
-            let entries = entries.iter().map(|(key, entry)| (key.clone(), as_plain(entry)));
-            Node::Map(entries.collect(), absent.clone(), MapKind::Record)
-        }
-        _ => default.clone(),
     }
 }

@@ -30,8 +30,12 @@ pub struct Excerpt(pub(super) Part);
 
 impl Excerpt {
     pub(crate) fn new(state: &State, pointer: &str) -> Option<Excerpt> {
-        let mut path = Path::default();
-        for key in keys_of(pointer) {
+        Excerpt::below(state, Path::default(), &keys_of(pointer))
+    }
+
+    /// The content that some keys lead to from the map at `path`.
+    pub(super) fn below(state: &State, mut path: Path, keys: &[String]) -> Option<Excerpt> {
+        for key in keys {
             let name = match path.parent().map_or(ContainerType::Map, |(_, key)| key.ty) {
                 ContainerType::Map => Name::from(key.as_str()),
                 ContainerType::List => Name::Item(state.element(&path, key.parse().ok()?)?),

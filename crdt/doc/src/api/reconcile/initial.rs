@@ -4,22 +4,22 @@
 //! entries. Two versions of an app therefore share the parts in which they agree, and the version of a document tells
 //! which keys have ever been given initial content.
 
-use std::collections::BTreeSet;
-
 use crdt_core::{Delta, ReplicaId, Replicated, VersionVector};
 use serde::Serialize;
 
 use super::Shape;
+use super::initial_type::{container_type, has_plain_initial_value, type_note};
 use super::map::{self, Entries};
 use crate::api::doc::Doc;
-use crate::api::doc::derived::derive;
+use crate::api::doc::derived::{derive, derive_in};
 use crate::api::edit::MapMut;
 use crate::convert::node::{ListKind, Node};
 use crate::convert::serialize::to_node;
 use crate::convert::{ValueError, ValueErrorKind};
-use crate::derived::{Family, Purpose};
+use crate::derived::Purpose;
 use crate::state::State;
 use crate::state::generation::Generation;
+use crate::state::initial::{InitialContent, family_of_key};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::undo::inverse::Existence;
 
@@ -27,7 +27,7 @@ use crate::undo::inverse::Existence;
 const MAX_PARTS: usize = 10_000;
 
 impl Doc {
-    /// Gives the document its initial content, which is a struct or a map. Returns whether that added anything.
+    /// Gives the document its initial content, which is a struct or a map. Returns whether that wrote anything.
     ///
     /// Call it at every start. Any number of replicas can do so without having synced: the content appears once, and
     /// every edit of it wins, including its deletion. A key is left alone if it has a value, has been deleted, or has
@@ -35,7 +35,11 @@ impl Doc {
     ///
     /// A later version of an app can add keys, at any depth of maps. If it changes the value of a key, documents that
     /// have the old value keep it. If two replicas start from different values before they sync, one of them
-    /// wins, except that a list or set gets the content of both.
+    /// wins.
+    ///
+    /// A device may initialize a list, set, text or counter that others have filled without this content. After the
+    /// sync, the key has both, which is a conflict with [`Rule::InitialContent`](crate::Rule::InitialContent). The next
+    /// call on any replica withdraws the initial content, except for the list elements that someone has edited.
     ///
     /// The content is not an edit of this replica. Subscribers see it as a remote change, and it cannot be undone.
     ///
@@ -79,17 +83,23 @@ fn initialize(doc: &mut Doc, mut content: Node, shape: &Shape) -> Result<bool, V
     if count_parts(entries) > MAX_PARTS {
         return Err(ValueErrorKind::TooManyKeys { limit: MAX_PARTS }.into());
     }
-    let known = doc.version().iter().filter_map(|(id, _)| Family::of(id, Purpose::Initial)).collect();
-    let mut missing = Missing { state: doc.state(), known, parts: Vec::new() };
+    let mut missing = Missing {
+        state: doc.state(),
+        known: InitialContent::of(doc.state()),
+        parts: Vec::new(),
+        withdrawals: Vec::new(),
+    };
     missing.add(&Path::default(), entries);
-    if missing.parts.is_empty() {
-        return Ok(false);
+    let Missing { parts, withdrawals, .. } = missing;
+    let refused =
+        |error| ValueError::from(ValueErrorKind::Invalid(format!("the content cannot be added: {error}")));
+    withdrawals.iter().try_for_each(|events| doc.apply(events).map(drop)).map_err(refused)?;
+    if parts.is_empty() {
+        return Ok(!withdrawals.is_empty());
     }
     // One delta has all parts, so that subscribers see one change.
     let mut all = Doc::new(ReplicaId::MIN);
-    let refused =
-        |error| ValueError::from(ValueErrorKind::Invalid(format!("the content cannot be added: {error}")));
-    missing.parts.iter().try_for_each(|part| all.add_derived(part)).map_err(refused)?;
+    parts.iter().try_for_each(|part| all.add_derived(part)).map_err(refused)?;
     doc.apply(&all.events_since_start()).map_err(refused)?;
     Ok(true)
 }
@@ -106,12 +116,12 @@ fn divisible(node: &Node) -> Option<&Entries> {
     }
 }
 
-/// Collects the parts that a document should get.
+/// Collects the parts that a document should get, and the withdrawals of those that it should lose.
 struct Missing<'a> {
     state: &'a State,
-    /// The keys that have had initial content.
-    known: BTreeSet<Family>,
+    known: InitialContent<'a>,
     parts: Vec<Delta>,
+    withdrawals: Vec<Delta>,
 }
 
 impl Missing<'_> {
@@ -122,16 +132,34 @@ impl Missing<'_> {
                 continue;
             }
             let inner = map.child(Key::new(key.as_str(), ContainerType::Map));
-            let family = Family::new(Purpose::Initial, &inner.to_bytes());
+            let family = family_of_key(Purpose::Initial, map, key);
             let shown = self.state.shown(map, &Name::from(key.as_str())).map(|shown| shown.ty);
-            let is_new = shown.is_none() && !self.known.contains(&family) && !self.was_edited(map, key);
+            let is_new =
+                shown.is_none() && self.known.authors(map, key).is_empty() && !self.was_edited(map, key);
             if is_new {
                 self.parts
                     .push(derive(family, &VersionVector::new(), &|tx| write(tx, map.keys(), key, node)));
             }
+            if let Node::Scalar(plain, kind) = node
+                && let Some(ty) = container_type(*kind).filter(|_| *plain != "".into())
+                && (is_new || has_plain_initial_value(self.state, map, key))
+            {
+                let note = type_note(&map.child(Key::new(key.as_str(), ty)));
+                self.parts.extend(Some(note).filter(|note| !note.is_known_to(self.state.version())));
+            }
+            self.withdraw(map, key);
             if let Some(entries) = divisible(node).filter(|_| is_new || shown == Some(ContainerType::Map)) {
                 self.add(&inner, entries);
             }
+        }
+    }
+
+    fn withdraw(&mut self, map: &Path, key: &str) {
+        let edits = self.known.withdrawals(map, key);
+        if !edits.is_empty() {
+            let family = family_of_key(Purpose::Withdrawal, map, key);
+            self.withdrawals
+                .push(derive_in(family, self.state, &|tx| edits.iter().for_each(|edit| tx.withdraw(edit))));
         }
     }
 

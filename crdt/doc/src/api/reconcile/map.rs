@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdt_core::util::sort::LeanCollect;
 
 use super::identity::ID_FIELDS;
-use super::{empty, list, tree};
+use super::{defaults, empty, initial_type, list, tree};
 use crate::api::edit::{MapMut, SetMut};
 use crate::convert::node::{Absent, ListKind, Node, ScalarKind};
 use crate::state::path::{ContainerType, Key, Name};
@@ -62,7 +62,10 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct:
             let mut inner = map.map(key);
             for (key, new) in entries {
                 let mut inner = writer(&mut inner, absent.is_default(key, new));
-                create_shared_part(&mut inner, key, new, is_in_struct || is_struct);
+                match defaults::write(&mut inner, key, absent) {
+                    Some(default) => reconcile_entry(&mut inner, key, Some(&default), new),
+                    None => create_shared_part(&mut inner, key, new, is_in_struct || is_struct),
+                }
             }
         }
         _ => create(map, key, new),
@@ -130,7 +133,9 @@ pub(super) fn reconcile(map: &mut MapMut<'_>, old: &BTreeMap<String, Value>, new
     }
     for (key, new) in new {
         let old = old.get(key);
-        reconcile_entry(&mut writer(map, old.is_none() && absent.is_default(key, new)), key, old, new);
+        let mut map = writer(map, old.is_none() && absent.is_default(key, new));
+        let default = if old.is_none() { defaults::write(&mut map, key, absent) } else { None };
+        reconcile_entry(&mut map, key, old.or(default.as_ref()), new);
     }
 }
 
@@ -218,6 +223,12 @@ fn update_scalar(
     kind: ScalarKind,
 ) -> bool {
     let old_number = old.and_then(Value::as_i64).unwrap_or_default();
+    let kind = match (ty, kind) {
+        (ContainerType::Register, ScalarKind::Register | ScalarKind::Byte) => {
+            initial_type::noted_kind(map.0.state(), map.0.path(), key).unwrap_or(kind)
+        }
+        _ => kind,
+    };
     // A plain value continues as the text or counter that the shape names, and so merges with concurrent edits.
     let ty = match (ty, kind, old.and_then(Value::as_scalar)) {
         (ContainerType::Register, ScalarKind::Text, Some(Scalar::Str(_))) => ContainerType::Text,

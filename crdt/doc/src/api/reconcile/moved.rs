@@ -1,5 +1,5 @@
-//! [`Removed`]: recognizes a record that an update has moved to another list or key, so that it keeps the keys that the
-//! user's type does not know.
+//! [`Removed`]: recognizes a record that an update has moved to another list or key, so that it keeps what the
+//! user's type does not know: other keys, the types of its containers, and formatting.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -21,7 +21,7 @@ pub(super) struct Taken<'a> {
     pub(super) key: Option<&'a str>,
 }
 
-/// The removed records that have unknown keys.
+/// The removed records that hold more than was read from them.
 #[derive(Clone, Default)]
 pub(super) struct Removed<'a> {
     /// A record is `None` once a new one has continued it.
@@ -31,15 +31,23 @@ pub(super) struct Removed<'a> {
 }
 
 impl<'a> Removed<'a> {
-    /// Adds the records in a value. Returns whether it has an unknown key at any depth.
-    pub(super) fn add(&mut self, taken: Taken<'a>) -> bool {
+    pub(super) fn new(values: &[Taken<'a>], has_more: &dyn Fn(&Value) -> bool) -> Self {
+        let mut removed = Removed::default();
+        values.iter().for_each(|taken| _ = removed.add(*taken, has_more));
+        removed
+    }
+
+    /// Adds the records in a value. Returns whether it holds more than was read, at any depth.
+    fn add(&mut self, taken: Taken<'a>, has_more: &dyn Fn(&Value) -> bool) -> bool {
         let mut has_unknown = false;
         match (taken.stored, taken.read) {
             (Value::Map(entries), Node::Map(known, ..)) => {
                 for (key, stored) in entries {
-                    has_unknown |=
-                        known.get(key).is_none_or(|read| self.add(Taken { stored, read, key: Some(key) }));
+                    has_unknown |= known
+                        .get(key)
+                        .is_none_or(|read| self.add(Taken { stored, read, key: Some(key) }, has_more));
                 }
+                has_unknown |= has_more(taken.stored);
                 if has_unknown {
                     for (field, _) in identifying_fields(taken.read) {
                         self.by_field.entry(field).or_default().push_back(self.records.len());
@@ -51,7 +59,7 @@ impl<'a> Removed<'a> {
                 for (stored, read) in
                     elements.iter().zip(items).filter(|(stored, read)| is_read_from(read, stored))
                 {
-                    has_unknown |= self.add(Taken { stored, read, key: None });
+                    has_unknown |= self.add(Taken { stored, read, key: None }, has_more);
                 }
             }
             _ => {}
@@ -66,9 +74,13 @@ impl<'a> Removed<'a> {
     /// Takes the record that a new one continues: the one with its id, or else the one that it resembles most.
     pub(super) fn take_source(&mut self, new: &Node, key: Option<&str>) -> Option<Taken<'a>> {
         let fields = identifying_fields(new);
-        // Without an id, a record under another key is about something else, such as the role of another user.
-        let fits =
-            |old: &Taken<'_>| id_of(new).is_some() || old.key.zip(key).is_none_or(|(old, new)| old == new);
+        // Without an id, a record under another key is about something else, such as the role of another user, unless
+        // it has several fields and all are equal.
+        let is_renamed =
+            |old: &Taken<'_>| matches!(new, Node::Map(all, ..) if all.len() > 1) && old.read.equals(new);
+        let fits = |old: &Taken<'_>| {
+            id_of(new).is_some() || old.key.zip(key).is_none_or(|(old, new)| old == new) || is_renamed(old)
+        };
         let mut shared = BTreeMap::<usize, usize>::new();
         for (field, value) in &fields {
             let Some(indices) = self.by_field.get_mut(field) else { continue };

@@ -1,11 +1,13 @@
 //! [`MapMut::update`]: reads a value, lets the user change it, and writes back only those changes.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Shape, changes, write};
+use super::carried::{Carried, Containers};
+use super::{Excerpt, Shape, changes, write};
 use crate::api::edit::MapMut;
 use crate::convert::ValueError;
 use crate::convert::hydrate::hydrate_found;
@@ -114,18 +116,20 @@ impl Update<'_> {
         after: Result<Node, ValueError>,
     ) -> Result<(), ValueError> {
         let keys = keys_of(self.path);
-        match self.changed(before, after).map_err(|error| error.under_all(&keys))? {
-            Some(node) => write::reconcile_node(map, &keys, node, self.shape),
-            None => Ok(()),
-        }
+        let changed = self.changed(map, &keys, before, after).map_err(|error| error.under_all(&keys))?;
+        let Some((node, carried)) = changed else { return Ok(()) };
+        write::reconcile_node(map, &keys, node, self.shape)?;
+        carried.into_iter().try_for_each(|field| field.write(map, self.shape))
     }
 
-    /// The stored value with the user's changes, if there are any.
+    /// The stored value with the user's changes, if there are any, and the fields that moved records take along.
     fn changed(
         &self,
+        map: &MapMut<'_>,
+        keys: &[String],
         before: Result<Node, ValueError>,
         after: Result<Node, ValueError>,
-    ) -> Result<Option<Node>, ValueError> {
+    ) -> Result<Option<(Node, Vec<Carried>)>, ValueError> {
         let (mut before, mut after) = (before?, after?);
         self.shape.apply(&mut after)?;
         // The change may be what makes the value fit its shape.
@@ -134,7 +138,19 @@ impl Update<'_> {
             (self.read)(value)
                 .is_ok_and(|mut read| self.shape.apply(&mut read).is_ok() && read.equals(&after))
         };
-        Ok((!before.equals(&after))
-            .then(|| changes::apply(self.stored.as_ref(), &before, &after, &reads_back)))
+        if before.equals(&after) {
+            return Ok(None);
+        }
+        let containers = LazyCell::new(|| {
+            let both = self.stored.as_ref().zip(Excerpt::below(map.0.state(), map.0.path().clone(), keys));
+            both.map_or_else(Containers::default, |(stored, excerpt)| Containers::of(stored, &excerpt.0))
+        });
+        let has_more = |record: &Value| containers.has(record);
+        let (node, moved) = changes::apply(self.stored.as_ref(), (&before, &after), &reads_back, &has_more);
+        let mut carried = Vec::new();
+        if !moved.is_empty() {
+            Carried::find(&node, &mut keys.to_vec(), (&moved, &containers), &mut carried);
+        }
+        Ok(Some((node, carried)))
     }
 }

@@ -41,6 +41,12 @@ impl Text {
         visible.or(copies.last()).copied().unwrap_or(dot)
     }
 
+    /// Whether a character may have been deleted by several replicas concurrently.
+    pub(crate) fn is_deleted_twice(&self, dot: Dot) -> bool {
+        let core = self.core();
+        core.replicas.id(dot).is_some_and(|id| core.redeleted.until(id).is_some())
+    }
+
     /// A character and all copies that undos have made of it, each followed by its own copies.
     pub(crate) fn with_copies(&self, dot: Dot) -> SmallVec<[Dot; 2]> {
         let (mut all, mut pending) = (SmallVec::new(), SmallVec::<[Dot; 2]>::from_slice(&[dot]));

@@ -1,0 +1,78 @@
+//! Adds [derived events](crate::derived) to a transaction.
+
+use crdt_core::{Delta, Dot, ReplicaId, VersionVector};
+
+use super::{Place, Tx};
+use crate::api::doc::derived::derive;
+use crate::derived::Family;
+use crate::state::path::Path;
+#[cfg(feature = "serde")]
+use crate::{
+    derived::Purpose,
+    state::generation::Generation,
+    state::path::{ContainerType, Key},
+    undo::inverse::Existence,
+};
+
+impl Place<'_> {
+    /// Adds the derived events that `fill` makes at a path. Returns their author, if the document has them now.
+    pub(super) fn write_derived(
+        &mut self,
+        family: Family,
+        path: &Path,
+        parents: &VersionVector,
+        fill: &dyn Fn(Place<'_>),
+    ) -> Option<ReplicaId> {
+        self.add_derived(path, &derive_at(family, path, parents, fill))
+    }
+
+    /// Adds the default that `fill` writes under a key of this map, unless the document has had it before.
+    #[cfg(feature = "serde")]
+    pub(crate) fn write_default(&mut self, key: &str, fill: &dyn Fn(Place<'_>)) {
+        let entry = self.state().child_path(&self.path, Key::new(key, ContainerType::Map));
+        let generation = self.state().current_name(&self.path, key).generation();
+        let family = Family::new(Purpose::Default, &entry.to_bytes());
+        let events = derive_at(family, &self.path, &version_of(self.path.items()), &|mut map| {
+            if generation != Generation::FIRST {
+                Existence::Resume(generation).run(map.child(Key::generation_of(key)));
+            }
+            fill(map);
+        });
+        if !events.is_known_to(self.state().version()) && self.doc.add_derived_visibly(&events).is_ok() {
+            // This event ties the default to the transaction, so that the two are sent together.
+            self.write_empty_event();
+        }
+    }
+
+    /// Makes an event that writes nothing.
+    pub(crate) fn write_empty_event(&mut self) {
+        self.doc.editing().0.write_empty_event();
+    }
+
+    /// Adds derived events that change the container at a path. Returns their author, if the document has them now.
+    pub(super) fn add_derived(&mut self, path: &Path, events: &Delta) -> Option<ReplicaId> {
+        if let Some((recorder, state)) = self.doc.recording().filter(|_| !path.is_text()) {
+            recorder.touch(path, recorder.before(path, state.root()));
+        }
+        self.doc.add_derived(events).ok()?;
+        events.spans.first().map(|span| span.replica)
+    }
+}
+
+/// The derived events that `fill` makes at a path.
+pub(super) fn derive_at(
+    family: Family,
+    path: &Path,
+    parents: &VersionVector,
+    fill: &dyn Fn(Place<'_>),
+) -> Delta {
+    derive(family, parents, &|tx: &mut Tx<'_>| fill(tx.0.0.at(path.clone())))
+}
+
+pub(super) fn version_of(events: impl IntoIterator<Item = Dot>) -> VersionVector {
+    let mut version = VersionVector::new();
+    for event in events {
+        version.advance(event.replica, event.seq);
+    }
+    version
+}

@@ -1,0 +1,74 @@
+//! Keeps an undo from restoring the fields of a record that others have removed in the meantime.
+
+use std::collections::BTreeMap;
+
+use crdt_core::context::DotRanges;
+use crdt_core::dots::DotStore;
+use crdt_core::{Dot, ReplicaId, Span};
+
+use super::inverse::Inverse;
+use crate::state::State;
+use crate::state::authorship::is_foreign;
+use crate::state::path::{Key, Path};
+
+/// Drops the inverses that would restore such a plain field together with the rest of its record.
+pub(crate) fn drop_removed_fields(step: &mut Vec<Inverse>, state: &State, own: &[ReplicaId]) {
+    let mut fields = BTreeMap::new();
+    restored_fields(step, &mut fields);
+    if fields.len() < 2 || state.version().len() <= own.len() {
+        return;
+    }
+    let removed = removed_alone(&fields, state, own);
+    if !removed.is_empty() {
+        retain(step, &removed);
+    }
+}
+
+/// The plain field that an inverse restores, with the event that wrote it.
+fn field_of(inverse: &Inverse) -> Option<(Dot, &Path)> {
+    let Inverse::Overwrite { path, old: Some(old), new: None } = inverse else { return None };
+    path.parent().filter(|(_, key)| key.item_name().is_none()).map(|_| (old.event, path))
+}
+
+fn restored_fields<'a>(inverses: &'a [Inverse], fields: &mut BTreeMap<Dot, &'a Path>) {
+    for inverse in inverses {
+        match inverse {
+            Inverse::All(all) | Inverse::RestoreKey { content: all, .. } => restored_fields(all, fields),
+            _ => fields.extend(field_of(inverse)),
+        }
+    }
+}
+
+fn retain(inverses: &mut Vec<Inverse>, removed: &DotRanges) {
+    inverses.retain_mut(|inverse| {
+        if let Inverse::All(all) | Inverse::RestoreKey { content: all, .. } = inverse {
+            retain(all, removed);
+        }
+        field_of(inverse).is_none_or(|(event, _)| !removed.contains(event))
+    });
+}
+
+/// The fields that another replica has removed while it kept another field of their map. Otherwise it may have removed
+/// the whole record, which the undo restores.
+fn removed_alone(fields: &BTreeMap<Dot, &Path>, state: &State, own: &[ReplicaId]) -> DotRanges {
+    let (all, log): (DotRanges, _) = (fields.keys().copied().collect(), state.removals());
+    let mut removers = BTreeMap::new();
+    for (by, ended) in log.iter().filter(|(by, _)| is_foreign(*by, own) && !log.removed().contains(*by)) {
+        for field in ended.meet(&all).iter_ranges().flat_map(Span::dots) {
+            let mut is_overwritten = false;
+            if let Some(register) = fields.get(&field).and_then(|path| state.container(path.keys())) {
+                register.for_each_dot(&mut |event| is_overwritten |= event == by);
+            }
+            removers.extend((!is_overwritten).then_some((field, by)));
+        }
+    }
+    let map_of = |field: &Dot| fields.get(field).and_then(|path| path.parent()).map(|(map, _)| map);
+    let mut kept = BTreeMap::<Option<&[Key]>, Vec<Dot>>::new();
+    for field in fields.keys().filter(|field| !removers.is_empty() && !removers.contains_key(*field)) {
+        kept.entry(map_of(field)).or_default().push(*field);
+    }
+    let has_kept_another = |(field, by): &(&Dot, &Dot)| {
+        kept.get(&map_of(field)).into_iter().flatten().any(|other| state.graph().saw(**by, *other))
+    };
+    removers.iter().filter(has_kept_another).map(|(field, _)| *field).collect()
+}
