@@ -60,6 +60,15 @@ test('initial content appears once, whether a schema or a shape describes it, an
   assert.deepEqual(bob.conflicts(), [])
 })
 
+test('initial content is withdrawn by itself from a key that was filled without it', () => {
+  const [old, fresh] = [Doc.from({ columns: ['Done', 'Later'] }), new Doc()]
+  fresh.initialize({ columns: ['To do', 'Done'] })
+  fresh.list('columns').push('Mine')
+  fresh.merge(old)
+  assert.deepEqual(sync(old, fresh).columns.toSorted(), ['Done', 'Later', 'Mine'])
+  assert.deepEqual([old.conflicts(), fresh.conflicts()], [[], []])
+})
+
 test('listeners see initial content as a remote change, which is not undone', () => {
   const doc = new Doc()
   const [undo, mirror, sources] = [new UndoManager(doc), {}, []]
