@@ -18,7 +18,7 @@ mod json;
 #[cfg(feature = "serde")]
 pub(crate) mod node;
 #[cfg(feature = "serde")]
-mod retry;
+pub(crate) mod retry;
 #[cfg(feature = "serde")]
 pub(crate) mod serialize;
 

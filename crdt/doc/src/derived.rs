@@ -34,14 +34,16 @@ pub(crate) enum Purpose {
     InitialType = 0xa5,
     /// The serde default of a field, from which an update continues.
     Default = 0xa6,
+    /// The undo of a reset, or of another such undo.
+    Reversal = 0xa7,
 }
 
 impl Purpose {
     /// The purpose of an id, if it is a derived one.
     pub(crate) fn of(id: ReplicaId) -> Option<Purpose> {
         let byte = *id.as_bytes().strip_prefix(&PREFIX)?.first()?;
-        use Purpose::{Conversion, Default, Initial, InitialType, Reset, Withdrawal};
-        [Initial, Conversion, Reset, Withdrawal, InitialType, Default]
+        use Purpose::{Conversion, Default, Initial, InitialType, Reset, Reversal, Withdrawal};
+        [Initial, Conversion, Reset, Withdrawal, InitialType, Default, Reversal]
             .into_iter()
             .find(|known| *known as u8 == byte)
     }

@@ -9,6 +9,8 @@
 //! | `cursor.rs` | positions in texts and lists that survive edits |
 //! | `display.rs` | the whole document, formatted for people |
 
+#[cfg(feature = "serde")]
+pub(crate) mod aliases;
 pub(crate) mod cursor;
 pub(crate) mod display;
 pub(crate) mod refs;

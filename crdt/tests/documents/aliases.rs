@@ -136,3 +136,39 @@ fn a_variant_under_its_alias_keeps_its_name_its_unknown_keys_and_concurrent_edit
     );
     assert_eq!(merged, task("milk", true));
 }
+
+#[derive(Serialize, Deserialize, Default, PartialEq, Debug)]
+#[serde(default)]
+struct Renamed {
+    #[serde(alias = "name")]
+    title: String,
+    #[serde(alias = "items")]
+    list: Vec<u8>,
+}
+
+#[test]
+fn initial_content_under_the_new_name_does_not_hide_the_alias() {
+    let (mut a, _) = sharing(&json!({"name": "real", "items": [1, 2]}), PLAIN);
+    a.initialize(&json!({"x": Renamed { title: "Untitled".into(), list: vec![9] }})).unwrap();
+    assert_eq!(a.hydrate("/x"), Ok(Renamed { title: "real".into(), list: vec![1, 2] }));
+    Call::Update.edit(&mut a, 2, PLAIN, |it: &mut Renamed| it.list.push(3));
+    assert_eq!(a.hydrate("/x"), Ok(json!({"name": "real", "items": [1, 2, 3]})));
+}
+
+#[test]
+fn what_is_written_under_both_names_merges() {
+    for call in CALLS {
+        let (mut old, mut new) = sharing(&Json::Null, PLAIN);
+        old.transact(2, |tx| tx.reconcile("/x", &json!({"name": "later", "items": [1, 2]}))).unwrap();
+        new.transact(1, |tx| tx.reconcile("/x", &Renamed { title: "earlier".into(), list: vec![3] }))
+            .unwrap();
+        sync(&mut old, &mut new);
+        assert_eq!(new.hydrate("/x"), Ok(Renamed { title: "later".into(), list: vec![1, 2, 3] }));
+        call.edit(&mut new, 3, PLAIN, |it: &mut Renamed| _ = it.list.remove(0));
+        old.transact(4, |tx| tx.put_value("/x/items/-", &4)).unwrap();
+        sync(&mut old, &mut new);
+        let mut list = new.hydrate::<Renamed>("/x").unwrap().list;
+        list.sort_unstable();
+        assert_eq!(list, [2, 3, 4], "{call:?}");
+    }
+}

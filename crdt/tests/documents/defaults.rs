@@ -101,3 +101,20 @@ fn a_change_of_a_default_can_be_undone_and_made_again() {
         }
     }
 }
+
+#[test]
+fn a_skipped_field_is_written_if_it_would_read_as_its_default() {
+    fn one() -> Vec<u8> {
+        vec![1]
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Page {
+        #[serde(default = "one", skip_serializing_if = "Vec::is_empty")]
+        tabs: Vec<u8>,
+    }
+    for start in [json!({}), json!({"tabs": [2]})] {
+        let (mut a, _) = sharing(&start, &shape());
+        Call::Update.edit(&mut a, 1, &shape(), |page: &mut Page| page.tabs.clear());
+        assert_eq!(a.hydrate("/x"), Ok(json!({"tabs": []})));
+    }
+}

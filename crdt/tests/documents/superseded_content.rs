@@ -196,3 +196,55 @@ fn a_writer_without_the_shape_continues_an_initial_text_and_counter() {
     assert_eq!((a.get("/credits"), a.get("/intro")), (Some(13.into()), Some("Oh, Welcome back".into())));
     assert_eq!(a.conflicts(), []);
 }
+
+#[test]
+fn a_fresh_device_with_another_version_leaves_an_edited_document_as_it_is() {
+    // Which id is greater depends on the content.
+    for n in 0..8 {
+        let other = json!({
+            "columns": [{"name": "To do", "cards": []}, {"name": format!("Later {n}"), "cards": []}],
+            "sizes": ["S", "M", n], "tags": ["new", n], "intro": format!("Hi {n}"), "credits": 20 + n,
+        });
+        let (mut used, mut new) = (fresh(0), doc(1));
+        used.transact(1, |tx| {
+            tx.put_value("/columns/0/cards/-", "tea").unwrap();
+            (0..2).for_each(|_| _ = tx.list("sizes").delete(0));
+            tx.set("tags").insert("mine");
+            if n % 2 == 0 {
+                tx.text("intro").insert(7, "!")
+            } else {
+                tx.text("intro").clear()
+            }
+            tx.counter("credits").add(100);
+        });
+        let expected = json_of(&used);
+        new.initialize_with(&other, &shape()).unwrap();
+        sync(&mut used, &mut new);
+        for _ in 0..2 {
+            initialize(&mut used);
+            new.initialize_with(&other, &shape()).unwrap();
+            sync(&mut used, &mut new);
+            assert_eq!((json_of(&new), conflicts(&new)), (expected.clone(), vec![]), "{n}");
+        }
+    }
+}
+
+#[test]
+fn if_each_version_has_withdrawn_the_list_of_the_other_one_returns() {
+    let versions = [json!({"sizes": [1, 2]}), json!({"sizes": [3, 4]})];
+    let mut docs = [0, 1].map(|n| {
+        let (mut own, mut other) = (doc(n), doc(2 + n));
+        own.initialize(&versions[n]).unwrap();
+        other.initialize(&versions[1 - n]).unwrap();
+        own.transact(1, |tx| tx.put("name", "Acme"));
+        pull(&mut own, &other);
+        own.initialize(&versions[n]).unwrap();
+        assert_eq!(json_of(&own)["sizes"], versions[n]["sizes"]);
+        own
+    });
+    let [a, b] = &mut docs;
+    sync(a, b);
+    assert_eq!(conflicts(a), ["/sizes"]);
+    assert!(a.initialize(&versions[0]).unwrap() && !a.initialize(&versions[0]).unwrap());
+    assert!(versions.iter().any(|version| version["sizes"] == json_of(a)["sizes"]));
+}

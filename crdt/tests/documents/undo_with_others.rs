@@ -268,3 +268,23 @@ fn a_restored_record_lacks_the_field_that_another_has_removed() {
         assert_eq!(merged(&mut a, &mut b).pointer(path), Some(&json!({"title": "tea", "due": "June"})));
     }
 }
+
+#[test]
+fn a_reset_that_two_users_undo_and_redo_counts_once() {
+    for syncs_between in [false, true] {
+        let (mut a, mut b) = pair(|tx| tx.counter("votes").add(10));
+        let (mut ours, mut theirs) = (manager(&mut a), manager(&mut b));
+        [&mut a, &mut b].into_iter().for_each(|doc| doc.transact(1_000, |tx| tx.counter("votes").reset()));
+        type Step = fn(&mut UndoManager, &mut Doc, u64) -> bool;
+        for (step, votes) in
+            [(UndoManager::undo as Step, 10), (UndoManager::redo, 0), (UndoManager::undo, 10)]
+        {
+            step(&mut ours, &mut a, 2_000);
+            if syncs_between {
+                sync(&mut a, &mut b);
+            }
+            step(&mut theirs, &mut b, 2_000);
+            assert_eq!(merged(&mut a, &mut b)["votes"], votes);
+        }
+    }
+}

@@ -455,3 +455,19 @@ fn a_moved_record_keeps_its_containers_and_their_formatting() {
     sync(&mut a, &mut b);
     assert_eq!(a.get("/x/done/0/votes"), Some(4.into()));
 }
+
+#[test]
+fn a_record_that_two_users_move_to_one_key_is_there_once() {
+    #[derive(Serialize, Deserialize)]
+    struct Card {
+        notes: String,
+        votes: u8,
+        tags: Vec<u8>,
+    }
+    let card = json!({"notes": "n", "votes": 3, "tags": [1]});
+    let rename =
+        |cards: &mut BTreeMap<String, Card>| *cards = [("b".into(), cards.remove("a").unwrap())].into();
+    for shape in [PLAIN, &Shape::new().text("/*/notes").counter("/*/votes")] {
+        assert_eq!(Call::Update.merged(&json!({"a": card}), shape, rename, rename), json!({"b": card}));
+    }
+}

@@ -10,9 +10,8 @@ use serde::de::{
 };
 use serde::forward_to_deserialize_any;
 
-use super::retry::{self, Reading};
+use super::retry::{self, PassedOver, Reading};
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
-use crate::pointer::keys_of;
 use crate::value::{Scalar, Value};
 
 impl Value {
@@ -27,21 +26,25 @@ impl Value {
     /// assert_eq!(pair.hydrate::<(&str, u8)>(), Ok(("tea", 2)));
     /// ```
     pub fn hydrate<'de, T: Deserialize<'de>>(&'de self) -> Result<T, ValueError> {
+        self.hydrate_with_aliases().map(|(read, _)| read)
+    }
+
+    /// Also returns the aliases that were passed over, because their fields are there under their names too.
+    pub(crate) fn hydrate_with_aliases<'de, T: Deserialize<'de>>(
+        &'de self,
+    ) -> Result<(T, PassedOver), ValueError> {
         let mut read = None;
-        retry::until_read(self, &mut |reading| {
+        let passed_over = retry::until_read(self, &mut |reading| {
             read = Some(Reader { value: self, depth: 0, reading, ty: "" }.read(PhantomData)?);
             Ok(())
         })?;
-        read.ok_or_else(|| ValueErrorKind::NotFound.into())
+        Ok((read.ok_or(ValueErrorKind::NotFound)?, passed_over))
     }
 }
 
-pub(crate) fn hydrate_found<T: DeserializeOwned>(found: Option<&Value>, path: &str) -> Result<T, ValueError> {
-    let result = match found {
-        Some(value) => value.hydrate(),
-        None => T::deserialize(Nothing),
-    };
-    result.map_err(|error| error.under_all(&keys_of(path)))
+/// Reads a path at which there is no value.
+pub(crate) fn hydrate_nothing<T: DeserializeOwned>() -> Result<T, ValueError> {
+    T::deserialize(Nothing)
 }
 
 /// Deserializes a value that does not exist.

@@ -5,7 +5,7 @@
 //! - Serde buffers tagged, untagged and flattened values. A `Vec<u8>` can be read from that buffer only if it
 //!   holds a list, and some other types only if it holds bytes.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
@@ -25,7 +25,11 @@ pub(super) struct Reading {
     has_listed_bytes: Cell<bool>,
     /// The innermost type that could not be read.
     failed_type: Cell<Option<&'static str>>,
+    passed_over: RefCell<PassedOver>,
 }
+
+/// The name and the alias of each field that a map has under both, by the address of the map.
+pub(crate) type PassedOver = BTreeMap<*const BTreeMap<String, Value>, BTreeSet<(String, String)>>;
 
 /// A key that the type `ty` passes over in maps that also have the key `field`.
 #[derive(Clone)]
@@ -37,7 +41,14 @@ struct Alias {
 
 impl Reading {
     pub(super) fn hides(&self, ty: &str, map: &BTreeMap<String, Value>, key: &str) -> bool {
-        self.aliases.iter().any(|alias| alias.key == key && alias.ty == ty && map.contains_key(&alias.field))
+        let hides = |alias: &&Alias| alias.key == key && alias.ty == ty && map.contains_key(&alias.field);
+        let Some(alias) = self.aliases.iter().find(hides) else { return false };
+        let mut passed_over = self.passed_over.borrow_mut();
+        passed_over
+            .entry(std::ptr::from_ref(map))
+            .or_default()
+            .insert((alias.field.clone(), alias.key.clone()));
+        true
     }
 
     /// Whether the bytes that are about to be buffered become a list.
@@ -54,14 +65,16 @@ impl Reading {
 type Read<'a> = &'a mut dyn FnMut(&Reading) -> Result<(), ValueError>;
 
 /// Calls `read` until it accepts `value`, or no other way is left.
-pub(super) fn until_read(value: &Value, read: Read<'_>) -> Result<(), ValueError> {
+pub(super) fn until_read(value: &Value, read: Read<'_>) -> Result<PassedOver, ValueError> {
     let mut search = Search { value, read, reading: Reading::default(), trials: 0 };
-    let Err(error) = search.read_with_aliases() else { return Ok(()) };
-    if !search.reading.has_listed_bytes.get() {
-        return Err(error);
+    if let Err(error) = search.read_with_aliases() {
+        if !search.reading.has_listed_bytes.get() {
+            return Err(error);
+        }
+        search.reading.buffers_bytes = true;
+        search.read_with_aliases().map_err(|_| error)?;
     }
-    search.reading.buffers_bytes = true;
-    search.read_with_aliases().map_err(|_| error)
+    Ok(search.reading.passed_over.into_inner())
 }
 
 struct Search<'a> {
@@ -75,6 +88,7 @@ impl Search<'_> {
     fn trial(&mut self) -> Result<(), ValueError> {
         self.trials += 1;
         self.reading.failed_type.set(None);
+        self.reading.passed_over.get_mut().clear();
         (self.read)(&self.reading)
     }
 

@@ -14,13 +14,14 @@ use super::State;
 use super::container::Container;
 use super::generation::Generation;
 use super::path::{ContainerType, Key, Name, Path};
-use crate::derived::{Family, Purpose};
+use crate::derived::{Family, Purpose, is_derived_id};
 use crate::text::Text;
 
 /// One edit of a withdrawal, in the container at a path.
 #[derive(Clone, Debug)]
 pub(crate) struct Withdrawal {
     pub(crate) path: Path,
+    #[cfg_attr(not(feature = "serde"), expect(dead_code, reason = "only `initialize` makes the edits"))]
     pub(crate) edit: Edit,
     /// The value, character or element.
     pub(crate) event: Dot,
@@ -45,7 +46,7 @@ pub(crate) fn family_of_key(purpose: Purpose, map: &Path, key: &str) -> Family {
 #[derive(Debug)]
 pub(crate) struct InitialContent<'a> {
     state: &'a State,
-    /// A key has several authors if versions of an app disagree. The last one wins.
+    /// A key has several authors if versions of an app disagree.
     authors: BTreeMap<Family, Vec<ReplicaId>>,
 }
 
@@ -78,29 +79,90 @@ impl<'a> InitialContent<'a> {
     /// The edits that withdraw the superseded content under a key.
     pub(crate) fn withdrawals(&self, map: &Path, key: &str) -> Vec<Withdrawal> {
         let (authors, mut found) = (self.authors(map, key), Vec::new());
-        let Some((_, losers)) = authors.split_last() else { return found };
-        if Generation::greatest(self.state.children(map), key) != Generation::FIRST {
+        if authors.is_empty() || Generation::greatest(self.state.children(map), key) != Generation::FIRST {
             return found;
         }
         // The entries of a map have parts of their own, unless it is an enum, about which versions can disagree.
-        let is_part = |child: &Key| child.ty != ContainerType::Map || !losers.is_empty();
-        for child in self.state.keys_named(map, &Name::from(key)).filter(is_part) {
-            let path = map.child(child);
+        let is_part = |child: &Key| child.ty != ContainerType::Map || authors.len() > 1;
+        for path in self.state.keys_named(map, &Name::from(key)).filter(is_part).map(|child| map.child(child))
+        {
+            let mut present: Vec<_> =
+                authors.iter().map(|author| (*author, self.edits(&path, *author))).collect();
+            present.retain(|(author, edits)| !edits.is_empty() || self.has_content(&path, *author));
             // The history of a container is decoded only if it still has something to withdraw.
-            if !self.edits(&path, authors).is_empty() {
+            if present.iter().any(|(_, edits)| !edits.is_empty()) {
+                let winner =
+                    self.winner(&path, &Vec::from_iter(present.iter().map(|(author, _)| *author)), authors);
                 found.extend(
-                    self.edits(&path, if self.is_filled_apart(&path, authors) { authors } else { losers }),
+                    present
+                        .into_iter()
+                        .filter(|(author, _)| Some(*author) != winner)
+                        .flat_map(|(_, edits)| edits),
                 );
             }
         }
         let list = map.child(Key::new(key, ContainerType::List));
-        let edited = self.hidden_elements(&list, family_of_key(Purpose::Withdrawal, map, key));
-        found.extend(edited.filter(|element| self.is_edited(&list, *element)).map(|event| Withdrawal {
+        let mut hidden: Vec<Dot> =
+            self.hidden_elements(&list, family_of_key(Purpose::Withdrawal, map, key)).collect();
+        // Replicas that have seen different edits may have withdrawn the content of every version.
+        let is_hidden = |author: &ReplicaId| hidden.iter().any(|element| element.replica == *author);
+        let is_missing =
+            authors.len() > 1 && authors.iter().all(is_hidden) && !self.is_filled_apart(&list, authors);
+        let returning = authors.last().filter(|_| is_missing);
+        hidden.retain(|element| Some(&element.replica) == returning || self.is_edited(&list, *element));
+        found.extend(hidden.into_iter().map(|event| Withdrawal {
             path: list.clone(),
             edit: Edit::ShowElement,
             event,
         }));
         found
+    }
+
+    /// Which of the authors that are `present` in the container at a path keeps its content there.
+    fn winner(&self, path: &Path, present: &[ReplicaId], all: &[ReplicaId]) -> Option<ReplicaId> {
+        // An edit of another version's text supersedes a plain value too.
+        if self.is_filled_apart(path, if path.is_register() { present } else { all }) {
+            return None;
+        }
+        // Hidden elements can return. Any other content is lost if two replicas disagree, so only the ids decide there,
+        // or whether it has been used at all.
+        let weight = |author: ReplicaId| match path.parent().map(|(_, key)| key.ty) {
+            _ if present.len() == 1 => 0,
+            Some(ContainerType::List) => self.events_with_only(author, all),
+            Some(ContainerType::Set | ContainerType::Map) => self.events_with_only(author, all).min(1),
+            _ => 0,
+        };
+        present.iter().copied().max_by_key(|author| (weight(*author), *author))
+    }
+
+    /// How many events users have written while they knew the content of one author, and that of no other.
+    fn events_with_only(&self, author: ReplicaId, all: &[ReplicaId]) -> u64 {
+        let users = self.state.version().iter().filter(|(user, _)| !is_derived_id(*user));
+        let count = |(user, _)| {
+            let unaware =
+                |of: &ReplicaId| self.state.graph().unaware(self.events_of(user), Dot::new(*of, 1)).to;
+            let others = all.iter().filter(|other| **other != author).map(unaware).min();
+            others.unwrap_or_default().saturating_sub(unaware(&author))
+        };
+        users.map(count).sum()
+    }
+
+    /// Whether the list at a path has had elements of an author, of which none is withdrawn. Users may have edited or
+    /// deleted all of them.
+    fn has_content(&self, path: &Path, author: ReplicaId) -> bool {
+        let Some((map, key)) =
+            path.parent().and_then(|(map, key)| Some((Path::from(map), key.name.as_str()?)))
+        else {
+            return false;
+        };
+        let withdrawals = self.members(family_of_key(Purpose::Withdrawal, &map, key), Purpose::Withdrawal);
+        let withdrawals: Vec<Span> = withdrawals.map(|id| self.events_of(id)).collect();
+        self.state.texts().get(path).is_some_and(|order| {
+            path.is_list()
+                && order.touches(&[self.events_of(author)])
+                && (withdrawals.is_empty()
+                    || order.deleted_by(&withdrawals).iter().all(|hidden| hidden.replica != author))
+        })
     }
 
     /// Whether a replica without the initial content has written something that supersedes the container at a path.
@@ -125,10 +187,10 @@ impl<'a> InitialContent<'a> {
         first.into_values().any(|event| self.is_unaware(event, authors))
     }
 
-    /// The edits that would withdraw what some authors have written at a path.
-    fn edits(&self, path: &Path, authors: &[ReplicaId]) -> Vec<Withdrawal> {
+    /// The edits that would withdraw what an author has written at a path.
+    fn edits(&self, path: &Path, author: ReplicaId) -> Vec<Withdrawal> {
         use ContainerType::{Counter, List, Map, Register, Set, Text};
-        let Some((_, key)) = path.parent().filter(|_| !authors.is_empty()) else { return Vec::new() };
+        let Some((_, key)) = path.parent() else { return Vec::new() };
         let mut events = Vec::new();
         let edit = match key.ty {
             Register => {
@@ -136,18 +198,15 @@ impl<'a> InitialContent<'a> {
                     return Vec::new();
                 };
                 events.extend(
-                    register
-                        .latest()
-                        .map(|(event, ..)| event)
-                        .filter(|event| authors.contains(&event.replica)),
+                    register.latest().map(|(event, ..)| event).filter(|event| event.replica == author),
                 );
                 Edit::Retract
             }
             Set | Counter | Text => {
                 // A text or counter has a copy of the plain initial value, and a set one of the list.
-                let copies: Vec<ReplicaId> = self.copies(path, authors).collect();
+                let copies: Vec<ReplicaId> = self.copies(path, author).collect();
                 if key.ty != Text || !copies.is_empty() {
-                    let is_initial = |id| authors.contains(&id) || copies.contains(&id);
+                    let is_initial = |id| id == author || copies.contains(&id);
                     self.state.for_each_event(path, &mut |event| {
                         events.extend(is_initial(event.replica).then_some(event))
                     });
@@ -156,7 +215,7 @@ impl<'a> InitialContent<'a> {
             }
             List => {
                 let order = self.state.texts().get(path);
-                let placeholders = authors.iter().flat_map(|author| inserted(order, self.events_of(*author)));
+                let placeholders = inserted(order, self.events_of(author));
                 let is_unmoved =
                     |element: &Dot| order.is_some_and(|order| order.position_of(*element).is_some());
                 events.extend(
@@ -166,19 +225,19 @@ impl<'a> InitialContent<'a> {
             }
             Map => {
                 let keys = self.state.keys_below(path, self.state.children(path));
-                return keys.into_iter().flat_map(|key| self.edits(&path.child(key), authors)).collect();
+                return keys.into_iter().flat_map(|key| self.edits(&path.child(key), author)).collect();
             }
             _ => return Vec::new(),
         };
         events.into_iter().map(|event| Withdrawal { path: path.clone(), edit, event }).collect()
     }
 
-    /// The conversions at a path that have copied nothing but the content of these authors.
-    fn copies(&self, path: &Path, authors: &[ReplicaId]) -> impl Iterator<Item = ReplicaId> {
+    /// The conversions at a path that have copied nothing but the content of an author.
+    fn copies(&self, path: &Path, author: ReplicaId) -> impl Iterator<Item = ReplicaId> {
         let family = Family::new(Purpose::Conversion, &path.to_bytes());
-        self.members(family, Purpose::Conversion).filter(|copy| {
+        self.members(family, Purpose::Conversion).filter(move |copy| {
             let sources = self.state.graph().parents(Dot::new(*copy, 1));
-            !sources.is_empty() && sources.iter().all(|source| authors.contains(&source.replica))
+            !sources.is_empty() && sources.iter().all(|source| source.replica == author)
         })
     }
 

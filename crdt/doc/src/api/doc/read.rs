@@ -15,7 +15,7 @@ use crate::change::Conflict;
 #[cfg(feature = "serde")]
 use crate::convert::ValueError;
 #[cfg(feature = "serde")]
-use crate::convert::hydrate::hydrate_found;
+use crate::read::aliases::hydrate_found;
 use crate::read::display::write_outline;
 use crate::read::refs::Ref;
 use crate::read::tree::TreeView;
@@ -153,7 +153,9 @@ impl Doc {
     /// ```
     #[cfg(feature = "serde")]
     pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
-        hydrate_found(self.get(path).as_ref(), path)
+        let mut pointer = String::new();
+        crate::pointer::keys_of(path).iter().for_each(|key| crate::pointer::point(&mut pointer, key));
+        hydrate_found((&self.state, &pointer), self.get(path).as_mut(), path)
     }
 
     /// Copies the value at a JSON pointer that leads through maps and lists. The empty pointer is the whole

@@ -3,11 +3,11 @@
 //! A counter stores one total for each replica. Removing it cannot keep only a concurrent addition, because that
 //! addition carries the whole total of its author. A reset subtracts instead.
 
-use crdt_core::Dot;
+use crdt_core::{Dot, VersionVector};
 
 use super::Place;
 use super::derived::version_of;
-use crate::derived::{Family, Purpose};
+use crate::derived::{Family, Purpose, is_derived_id};
 use crate::state::container::Container;
 use crate::undo::ids::IdMap;
 use crate::undo::inverse::Inverse;
@@ -20,14 +20,8 @@ impl Place<'_> {
         let (sum, path) = (counter.get(), self.path.clone());
         let (resets, additions) = self.resets_and_additions();
         let family = Family::of_reset(&path.to_bytes(), &resets);
-        let subtract = |mut counter: Place<'_>| counter.add(sum.saturating_neg());
-        if sum != 0
-            && let Some(author) = self.write_derived(family, &path, &version_of(additions), &subtract)
-        {
-            let event = Dot::new(author, 1);
-            self.undoable(|_| Some(Inverse::Subtract { path, n: sum.saturating_neg(), event }));
-            // This event depends on the garbage collection horizon, which the derived one does not.
-            self.write_empty_event();
+        if sum != 0 {
+            self.add_once(family, &version_of(additions), sum.saturating_neg());
         }
     }
 
@@ -35,17 +29,33 @@ impl Place<'_> {
     pub(crate) fn revert_addition(&mut self, n: i64, event: Dot, ids: &mut IdMap) {
         let Some(opposite) = n.checked_neg().filter(|_| self.container().is_some()) else { return };
         // A redone addition is a new one, whatever was reset while it was undone.
-        if !ids.is_subtraction(event) {
-            if self.is_taken_by_reset(n, event, ids) {
-                return;
-            }
-            if is_reset(&event) {
-                ids.note_undone_reset(event);
-            } else {
-                ids.note_subtraction(self.state().next_event(1));
-            }
+        let is_undo = !ids.is_subtraction(event);
+        if is_undo && self.is_taken_by_reset(n, event, ids) {
+            return;
         }
-        self.add(opposite);
+        let reverted = if is_derived_id(event.replica) {
+            // Several users may share this event, and each of them may undo it.
+            let family = Family::new(Purpose::Reversal, &self.path.to_bytes());
+            self.add_once(family, &version_of([event]), opposite)
+        } else {
+            self.add(opposite);
+            Some(self.state().next_event(0))
+        };
+        match reverted.filter(|_| is_undo) {
+            Some(_) if is_reset(&event) => ids.note_undone_reset(event),
+            Some(subtraction) => ids.note_subtraction(subtraction),
+            None => {}
+        }
+    }
+
+    /// Adds to the counter at this place by a derived event, and returns that.
+    fn add_once(&mut self, family: Family, parents: &VersionVector, n: i64) -> Option<Dot> {
+        let path = self.path.clone();
+        let event = Dot::new(self.write_derived(family, &path, parents, &|mut counter| counter.add(n))?, 1);
+        self.undoable(|_| Some(Inverse::Subtract { path, n, event }));
+        // This event depends on the garbage collection horizon, which the derived one does not.
+        self.write_empty_event();
+        Some(event)
     }
 
     fn is_taken_by_reset(&self, n: i64, event: Dot, ids: &IdMap) -> bool {

@@ -14,7 +14,7 @@ use crate::convert::node::{Absent, Node};
 use crate::state::path::ContainerType;
 use crate::value::Value;
 
-/// The fields that are more than plain data, for each record in a stored value that has any.
+/// The fields that are more than plain data, for each record in a stored value that has any, or has a list.
 #[derive(Debug, Default)]
 pub(super) struct Containers(BTreeMap<*const Value, Vec<(String, Part)>>);
 
@@ -35,7 +35,10 @@ impl Containers {
                 };
                 let fields: Vec<_> =
                     parts.iter().filter(is_more).map(|(key, part)| (key.clone(), part.clone())).collect();
-                !fields.is_empty() && self.0.insert(ptr::from_ref(stored), fields).is_none()
+                let (is_more, has_list) =
+                    (!fields.is_empty(), values.values().any(|value| value.as_list().is_some()));
+                self.0.extend((is_more || has_list).then_some((ptr::from_ref(stored), fields)));
+                is_more
             }
             (Value::List(values), Part::List(parts)) => {
                 values.iter().zip(parts).fold(false, |any, (value, (_, part))| self.add(value, part) | any)

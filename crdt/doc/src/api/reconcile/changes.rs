@@ -15,7 +15,7 @@ use super::map::Entries;
 use super::matching::{self, Sources};
 use super::moved::{Removed, Taken, id_of};
 use crate::convert::node::{Absent, Intent, ListKind, MapKind, Node};
-use crate::value::Value;
+use crate::value::{Scalar, Value};
 
 /// The most unknown keys of one map that are considered as aliases.
 const MAX_UNKNOWN_KEYS: usize = 64;
@@ -35,6 +35,15 @@ enum Defaults {
     All,
 }
 
+/// What is written for a field that the change has made serde skip. If it is absent, it may read as a default that
+/// is not empty.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Skipped {
+    Absent,
+    Empty,
+    Null,
+}
+
 /// Returns the new value, and the stored records that have moved. `has_more` tells whether the document holds more
 /// of a record than its plain data.
 pub(super) fn apply<'s>(
@@ -43,36 +52,63 @@ pub(super) fn apply<'s>(
     reads_back: &dyn Fn(&Value) -> bool,
     has_more: &dyn Fn(&Value) -> bool,
 ) -> (Node, Vec<&'s Value>) {
-    let attempt = |defaults, alias| {
-        let mut first = Attempt::new(defaults, alias, Removed::default());
+    let attempt = |defaults, alias, skipped| {
+        let mut first = Attempt::new(defaults, alias, skipped, Removed::default());
         let node = first.changed(stored, before, after);
         let removed = Removed::new(if first.has_added { &first.removed } else { &[] }, has_more);
         if removed.is_empty() {
             return (node, first);
         }
         // A record may be added before its removal is found, so moves need a second pass.
-        let mut second = Attempt::new(defaults, alias, removed);
+        let mut second = Attempt::new(defaults, alias, skipped, removed);
         (second.changed(stored, before, after), second)
     };
-    for defaults in [Defaults::None, Defaults::Harmless, Defaults::OfNewMaps, Defaults::All] {
-        for alias in 0..=MAX_ALIASES {
-            let (node, attempt) = attempt(defaults, alias);
-            if !attempt.omits_defaults && !attempt.uses_aliases || reads_back(&node.to_value()) {
-                return (node, attempt.moved);
-            }
-            if !attempt.uses_aliases {
-                break;
+    for skipped in [Skipped::Absent, Skipped::Empty, Skipped::Null] {
+        let mut skips = false;
+        for defaults in [Defaults::None, Defaults::Harmless, Defaults::OfNewMaps, Defaults::All] {
+            for alias in 0..=MAX_ALIASES {
+                let (node, attempt) = attempt(defaults, alias, skipped);
+                skips |= attempt.skips;
+                if !attempt.omits_defaults && !attempt.uses_aliases && !attempt.skips
+                    || reads_back(&node.to_value())
+                {
+                    return (node, attempt.moved);
+                }
+                if !attempt.uses_aliases {
+                    break;
+                }
             }
         }
+        if !skips {
+            break;
+        }
     }
-    let (node, attempt) = attempt(Defaults::All, MAX_ALIASES);
+    let (node, attempt) = attempt(Defaults::All, MAX_ALIASES, Skipped::Absent);
     (node, attempt.moved)
+}
+
+impl Skipped {
+    fn in_place_of(self, old: &Node) -> Option<Node> {
+        Some(match (self, old) {
+            (Skipped::Absent, _) => return None,
+            (Skipped::Empty, Node::List(_, kind)) if is_collection(old) => {
+                Node::List(Vec::new(), kind.clone())
+            }
+            (Skipped::Empty, Node::Map(_, absent, kind)) if is_collection(old) => {
+                Node::Map(Entries::new(), absent.clone(), kind.clone())
+            }
+            (Skipped::Empty, Node::Scalar(Scalar::Str(_), kind)) => Node::Scalar("".into(), *kind),
+            _ => Node::plain(Scalar::Null),
+        })
+    }
 }
 
 struct Attempt<'s> {
     defaults: Defaults,
     /// Which of its possible aliases a field is stored under. [`MAX_ALIASES`] stands for none.
     alias: usize,
+    skipped: Skipped,
+    skips: bool,
     omits_defaults: bool,
     uses_aliases: bool,
     has_added: bool,
@@ -85,10 +121,12 @@ struct Attempt<'s> {
 }
 
 impl<'s> Attempt<'s> {
-    fn new(defaults: Defaults, alias: usize, movable: Removed<'s>) -> Self {
+    fn new(defaults: Defaults, alias: usize, skipped: Skipped, movable: Removed<'s>) -> Self {
         Attempt {
             defaults,
             alias,
+            skipped,
+            skips: false,
             omits_defaults: false,
             uses_aliases: false,
             has_added: false,
@@ -211,7 +249,10 @@ impl<'s> Attempt<'s> {
         let mut intent = Intent::default();
         for (key, before) in before {
             let found = stored.get_key_value(key).or_else(|| self.under_alias(&unknown, before));
-            match (found, after.get(key)) {
+            let is_skipped = !after.contains_key(key) && absent.skips(key);
+            self.skips |= is_skipped;
+            let blank = is_skipped.then(|| self.skipped.in_place_of(before)).flatten();
+            match (found, after.get(key).or(blank.as_ref())) {
                 (Some((name, stored)), None) => {
                     self.removed.push(Taken { stored, read: before, key: Some(key) });
                     entries.remove(name);

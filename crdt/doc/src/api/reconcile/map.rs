@@ -43,7 +43,9 @@ pub(super) fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node) {
 }
 
 fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct: bool) {
-    if new.is_indivisible() {
+    // The texts, counters and lists of a record that two users move to one key would add up.
+    let is_moved = matches!(new, Node::Map(_, Absent::Known(intent), _) if intent.moved.is_some());
+    if new.is_indivisible() || is_moved {
         return replace(map, key, new);
     }
     // Tombstones may be left under the key.

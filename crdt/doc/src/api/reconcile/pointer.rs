@@ -6,9 +6,9 @@ use serde::de::DeserializeOwned;
 
 use super::{list, map};
 use crate::api::edit::{ListMut, MapMut};
-use crate::convert::hydrate::hydrate_found;
 use crate::convert::{ValueError, ValueErrorKind};
 use crate::pointer::{keys_of, point};
+use crate::read::aliases::hydrate_found;
 use crate::state::path::ContainerType;
 use crate::value::Value;
 
@@ -146,15 +146,27 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::doc::ValueError>(())
     /// ```
     pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
-        hydrate_found(self.find(path).as_ref(), path)
+        self.hydrate_found(self.find(path).as_mut(), path)
+    }
+
+    pub(super) fn hydrate_found<T: DeserializeOwned>(
+        &self,
+        found: Option<&mut Value>,
+        path: &str,
+    ) -> Result<T, ValueError> {
+        hydrate_found((self.0.state(), &self.pointer_to(path).unwrap_or_default()), found, path)
     }
 
     pub(super) fn find(&self, path: &str) -> Option<Value> {
-        let state = self.0.state();
-        let mut pointer = state.pointer(self.0.path())?;
-        for key in keys_of(path) {
-            point(&mut pointer, &key);
-        }
-        state.get(&pointer).or_else(|| path.is_empty().then(|| Value::Map(BTreeMap::new())))
+        self.0
+            .state()
+            .get(&self.pointer_to(path)?)
+            .or_else(|| path.is_empty().then(|| Value::Map(BTreeMap::new())))
+    }
+
+    fn pointer_to(&self, path: &str) -> Option<String> {
+        let mut pointer = self.0.state().pointer(self.0.path())?;
+        keys_of(path).iter().for_each(|key| point(&mut pointer, key));
+        Some(pointer)
     }
 }

@@ -10,7 +10,6 @@ use super::carried::{Carried, Containers};
 use super::{Excerpt, Shape, changes, write};
 use crate::api::edit::MapMut;
 use crate::convert::ValueError;
-use crate::convert::hydrate::hydrate_found;
 use crate::convert::node::Node;
 use crate::convert::serialize::to_node;
 use crate::pointer::keys_of;
@@ -79,20 +78,16 @@ impl MapMut<'_> {
         shape: &Shape,
         change: impl FnOnce(&mut T) -> R,
     ) -> Result<R, ValueError> {
-        let stored = self.find(path);
-        let mut value: T = hydrate_or_empty(stored.as_ref(), path)?;
+        let mut stored = self.find(path);
+        let mut value: T = self.hydrate_found(stored.as_mut(), path).or_else(|error| {
+            let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
+            empty.iter().filter(|_| stored.is_none()).find_map(|empty| empty.hydrate().ok()).ok_or(error)
+        })?;
         let before = to_node(&value);
         let result = change(&mut value);
         let update = Update { path, shape, stored, read: reread::<T> };
         update.write(self, before, to_node(&value)).map(|()| result)
     }
-}
-
-fn hydrate_or_empty<T: DeserializeOwned>(stored: Option<&Value>, path: &str) -> Result<T, ValueError> {
-    hydrate_found(stored, path).or_else(|error| {
-        let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
-        empty.iter().filter(|_| stored.is_none()).find_map(|empty| empty.hydrate().ok()).ok_or(error)
-    })
 }
 
 fn reread<T: Serialize + DeserializeOwned>(value: &Value) -> Result<Node, ValueError> {
