@@ -28,7 +28,7 @@ use compact::Previous;
 pub use description::{DerivedKind, Description};
 #[doc(hidden)]
 pub use frames::{Decoded, Fields, Layout};
-pub(crate) use frames::{read_in, to_framed_bytes};
+pub(crate) use frames::{UNKNOWN_VARIANT, read_in, to_framed_bytes};
 #[doc(hidden)]
 pub use reader::DuplicateCheck;
 pub use reader::Reader;
@@ -164,7 +164,8 @@ pub struct Writer {
     /// Where in the table the id is that was named last.
     last: usize,
     compact: Option<Box<Previous>>,
-    is_framed: bool,
+    /// In the framed form, the positions in the body of the dots that a removal ends.
+    removable: Option<Vec<usize>>,
 }
 
 impl Writer {

@@ -11,6 +11,8 @@ mod index;
 mod map;
 mod removal;
 mod sort;
+mod unread;
+mod values;
 
 use alloc::collections::BTreeMap;
 use core::fmt::Debug;
@@ -31,6 +33,8 @@ pub use removal::Entries;
 pub use removal::RemovalLog;
 #[doc(hidden)]
 pub use sort::DotSorter;
+pub(crate) use unread::Unread;
+use values::{List, Values};
 
 /// Values tagged with the dots of the events that wrote them.
 ///
@@ -101,6 +105,7 @@ pub trait DotStore: Clone + Default + PartialEq + Debug {
 
     /// Removes everything visible. Takes an event only if there was anything.
     fn clear(&mut self, cx: &mut Cx) {
+        cx.note_removal();
         if self.end(cx) {
             cx.event();
         }
@@ -202,6 +207,10 @@ pub struct Cx {
     /// Whether the author may spend the rights that other ids of its site have to bounded counters.
     shares_rights: bool,
     has_spent_rights: bool,
+    /// Whether the edit means to remove all that some place holds, even if it has found nothing there.
+    has_removed: bool,
+    /// Whether it has ended a struct, but not the store around it that keeps the dots of its unknown fields.
+    has_ended_struct: bool,
 }
 
 impl Cx {
@@ -217,6 +226,8 @@ impl Cx {
             changes,
             shares_rights: false,
             has_spent_rights: false,
+            has_removed: false,
+            has_ended_struct: false,
         }
     }
 
@@ -261,6 +272,36 @@ impl Cx {
     #[doc(hidden)]
     pub fn has_spent_rights(&self) -> bool {
         self.has_spent_rights
+    }
+
+    #[inline]
+    pub(crate) fn note_removal(&mut self) {
+        self.has_removed = true;
+    }
+
+    #[doc(hidden)]
+    pub fn has_removed(&self) -> bool {
+        self.has_removed
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_ended_struct(&mut self) {
+        self.has_ended_struct = true;
+    }
+
+    #[doc(hidden)]
+    pub fn has_ended_struct(&self) -> bool {
+        self.has_ended_struct
+    }
+
+    /// Runs `end` for a store that also ends the unknown fields of the structs inside it.
+    #[inline]
+    pub(crate) fn with_unknown_fields<R>(&mut self, end: impl FnOnce(&mut Cx) -> R) -> R {
+        let before = self.has_ended_struct;
+        let result = end(self);
+        (self.has_ended_struct, self.has_removed) = (before, true);
+        result
     }
 
     /// The dot that the next event will have.
@@ -360,8 +401,7 @@ pub fn within<V>(
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DotFun<V> {
-    /// Sorted by dot. Nearly always one, which stands in place.
-    values: SmallVec<[(Dot, V); 1]>,
+    values: Values<V>,
 }
 
 /// A set of dots.
@@ -369,51 +409,70 @@ pub type DotSet = DotFun<()>;
 
 impl<V> Default for DotFun<V> {
     fn default() -> Self {
-        DotFun { values: SmallVec::new() }
+        DotFun { values: Values::None }
     }
 }
 
 impl<V> DotFun<V> {
     /// The live dots with their values, by dot.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (Dot, &V)> {
-        self.values.iter().map(|(dot, value)| (*dot, value))
+        self.values.read().iter().map(|(dot, value)| (*dot, value))
     }
 
     /// Ends all values and puts this one in their place.
     pub fn set(&mut self, value: V, cx: &mut Cx) {
-        self.values.drain(..).for_each(|(dot, _)| cx.remove(dot));
-        self.values.push((cx.add(), value));
+        self.each_dot(&mut |dot| cx.remove(dot));
+        self.values = Values::One((cx.add(), value));
+    }
+
+    /// Like [`set`](Self::set), but keeps the values that could not be decoded.
+    pub(crate) fn set_readable(&mut self, value: V, cx: &mut Cx) {
+        let (read, unread) = self.values.take();
+        read.iter().for_each(|(dot, _)| cx.remove(*dot));
+        self.values = Values::new(List::from_buf([(cx.add(), value)]), unread);
+    }
+
+    /// Whether some values could not be decoded.
+    pub(crate) fn has_unread(&self) -> bool {
+        !self.values.unread().is_empty()
     }
 
     /// A store with one value.
     pub(crate) fn single(dot: Dot, value: V) -> Self {
-        DotFun { values: SmallVec::from_buf([(dot, value)]) }
+        DotFun { values: Values::One((dot, value)) }
     }
 
     /// The value, if there is exactly one.
     pub(crate) fn only(&self) -> Option<(Dot, &V)> {
-        let [(dot, value)] = self.values.as_slice() else { return None };
+        let [(dot, value)] = self.values.read() else { return None };
         Some((*dot, value))
     }
 
     fn has(&self, dot: Dot) -> bool {
-        self.values.binary_search_by_key(&dot, |v| v.0).is_ok()
+        self.values.read().binary_search_by_key(&dot, |v| v.0).is_ok()
+    }
+
+    #[inline]
+    fn each_dot(&self, f: &mut dyn FnMut(Dot)) {
+        self.values.read().iter().for_each(|v| f(v.0));
+        self.values.unread().for_each_dot(f);
     }
 }
 
 impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
     fn is_bottom(&self) -> bool {
-        self.values.is_empty()
+        matches!(self.values, Values::None)
     }
 
     fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
-        self.values.iter().for_each(|v| f(v.0));
+        self.each_dot(f);
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
         let new = other.iter().filter(|(dot, _)| !self.has(*dot) && !ours.contains(*dot));
-        let mut new: SmallVec<[(Dot, V); 1]> = new.map(|(dot, value)| (dot, value.clone())).collect();
-        self.values.retain(|(dot, _)| {
+        let mut new: List<V> = new.map(|(dot, value)| (dot, value.clone())).collect();
+        let (mut values, mut unread) = self.values.take();
+        values.retain(|(dot, _)| {
             let stays = stays(*dot, other.has(*dot), theirs);
             if !stays {
                 changes.remove(*dot);
@@ -423,34 +482,36 @@ impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
         new.iter().for_each(|(dot, _)| changes.add(*dot));
         if new.len() == 1 {
             let entry = new.remove(0);
-            self.values.insert(self.values.partition_point(|v| v.0 < entry.0), entry);
+            values.insert(values.partition_point(|v| v.0 < entry.0), entry);
         } else if !new.is_empty() {
-            self.values.extend(new);
-            self.values.lean_sort_unstable_by_key(|v| v.0);
+            values.extend(new);
+            values.lean_sort_unstable_by_key(|v| v.0);
         }
+        unread.join(ours, other.values.unread(), theirs, changes);
+        self.values = Values::new(values, unread);
     }
 
     fn part(&self, wanted: &DotRanges) -> Self {
-        DotFun { values: self.values.iter().filter(|v| wanted.contains(v.0)).cloned().collect() }
+        let read = self.values.read().iter().filter(|v| wanted.contains(v.0)).cloned().collect();
+        DotFun { values: Values::new(read, self.values.unread().part(wanted)) }
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
-        let any = !self.values.is_empty();
-        self.values.drain(..).for_each(|(dot, _)| cx.remove(dot));
-        any
+        self.each_dot(&mut |dot| cx.remove(dot));
+        !core::mem::take(self).is_bottom()
     }
 }
 
 impl<V: Encode> Encode for DotFun<V> {
     fn encode(&self, w: &mut Writer) {
-        if let [(dot, value)] = self.values.as_slice() {
+        if let [(dot, value)] = self.values.read() {
             w.only(*dot);
-            return w.frame(|w| value.encode(w));
+            return w.value_frame(|w| value.encode(w));
         }
-        w.values(self.values.len());
-        for (dot, value) in &self.values {
-            w.dot(*dot);
-            w.frame(|w| value.encode(w));
+        w.values(self.values.read().len());
+        for (dot, value) in self.values.read() {
+            w.removable_dot(*dot);
+            w.value_frame(|w| value.encode(w));
         }
     }
 }
@@ -458,25 +519,21 @@ impl<V: Encode> Encode for DotFun<V> {
 impl<V: Decode> Decode for DotFun<V> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (n, only) = r.values()?;
-        if let Some(dot) = only {
-            return Ok(r
-                .skippable(V::decode)?
-                .map_or_else(DotFun::default, |value| DotFun::single(dot, value)));
-        }
-        if n == 1 {
+        if only.is_none() && n == 1 {
             return Err(r.invalid("a single value is encoded as a list"));
         }
-        let mut values: SmallVec<[(Dot, V); 1]> = SmallVec::with_capacity(n.min(16));
+        let (mut values, mut unread) = (List::with_capacity(n.min(16)), Unread::NONE);
         for _ in 0..n {
-            let dot = r.dot()?;
+            let dot = only.map_or_else(|| r.dot(), Ok)?;
             if values.last().is_some_and(|last| last.0 >= dot) {
                 return Err(r.invalid("dots must be sorted"));
             }
-            if let Some(value) = r.skippable(V::decode)? {
-                values.push((dot, value));
+            match r.skippable(V::decode)? {
+                Some(value) => values.push((dot, value)),
+                None => unread.add([dot], &()),
             }
         }
-        Ok(DotFun { values })
+        Ok(DotFun { values: Values::new(values, unread) })
     }
 }
 

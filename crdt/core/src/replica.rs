@@ -482,6 +482,15 @@ impl<T: DotStore> Change<T> {
         }
     }
 
+    /// Reads the start of an encoded change, which tells how many replica ids follow.
+    pub(crate) fn count_replicas(r: &mut Reader<'_>) -> Result<u64, DecodeError> {
+        match r.u64()? {
+            found if found == u64::from(COMPACT) => r.u64(),
+            head if head & 3 == SHORT => Ok(head >> 5),
+            _ => Err(r.invalid("unknown change format")),
+        }
+    }
+
     /// Decodes the body that [`to_bytes`](Self::to_bytes) wrote after the header.
     fn decode_short(flags: u64, r: &mut Reader<'_>) -> Result<Self, DecodeError>
     where

@@ -8,15 +8,20 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::any::Any;
 
+use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, Decoded, Description, Encode, Layout, TypeName, Writer, read_in, to_bytes,
+    Decode, DecodeError, Decoded, Description, Encode, Layout, Reader, TypeName, Writer, read_in, to_bytes,
     to_framed_bytes,
 };
 use crate::dots::DotStore;
-use crate::id::ReplicaId;
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::Tagged;
 use crate::ops::oplog::{PoLog, PureOp};
 use crate::replica::{Change, Replica};
+
+/// The magic bytes and the format at the start of a saved state.
+const SEAL_BYTES: usize = 5;
 
 /// A type that a `TypedDoc` can hold: any built-in or derived CRDT, or a [`PoLog`] of
 /// operations. The values inside it must implement `Encode` and `Decode`.
@@ -64,6 +69,24 @@ pub trait State: Any + Send + Sized {
     fn decode_snapshot(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self>, DecodeError>;
 
     fn join_snapshot(&mut self, snapshot: Self);
+
+    /// Makes later edits follow one without frames that was skipped for an unknown variant, as far as its bytes tell.
+    fn follow_edit(&mut self, bytes: &[u8], stamp: Hlc);
+
+    /// Reads the start of an edit without frames, which tells how many replica ids follow.
+    fn count_replicas(r: &mut Reader<'_>) -> Result<u64, DecodeError>;
+
+    /// The replica ids in an encoded edit or snapshot, which any version of the type can read.
+    fn replicas_in(bytes: &[u8], is_snapshot: bool, is_framed: bool) -> Result<&[[u8; 16]], DecodeError> {
+        let mut r = Reader::new(bytes, &[]);
+        let count = match (is_framed, is_snapshot) {
+            (true, _) => r.bytes().and_then(|_| r.u64()),
+            (false, true) => r.raw(SEAL_BYTES).and_then(|_| r.u64()),
+            (false, false) => Self::count_replicas(&mut r),
+        }?;
+        let length = usize::try_from(count).unwrap_or(usize::MAX).saturating_mul(16);
+        Ok(r.raw(length)?.as_chunks().0)
+    }
 }
 
 impl<T: DotStore + Encode + Decode + Send + 'static> DocType for T {
@@ -115,6 +138,14 @@ impl<T: DotStore + Encode + Decode + Send + 'static> State for Replica<T> {
 
     fn join_snapshot(&mut self, snapshot: Self) {
         self.join_state(&snapshot);
+    }
+
+    fn follow_edit(&mut self, _: &[u8], stamp: Hlc) {
+        self.observe(stamp);
+    }
+
+    fn count_replicas(r: &mut Reader<'_>) -> Result<u64, DecodeError> {
+        Change::<T>::count_replicas(r)
     }
 }
 
@@ -168,6 +199,23 @@ impl<O: PureOp + Encode + Decode + Send + 'static> State for PoLog<O> {
 
     fn join_snapshot(&mut self, snapshot: Self) {
         self.join(snapshot);
+    }
+
+    fn follow_edit(&mut self, bytes: &[u8], stamp: Hlc) {
+        // The operations of an edit have consecutive dots, and the first one comes before any variant.
+        let mut last = None;
+        let _ = read_in(bytes, &Layout::Positional, |r| {
+            let (count, first) = (r.count(3)? as u64, r.dot()?);
+            last = Some(Dot::new(first.replica, first.seq + count.saturating_sub(1)));
+            Ok(())
+        });
+        if let Some(dot) = last {
+            self.deliver_in_order(Tagged { dot, past: VersionVector::new(), stamp, op: None });
+        }
+    }
+
+    fn count_replicas(r: &mut Reader<'_>) -> Result<u64, DecodeError> {
+        r.u64()
     }
 }
 

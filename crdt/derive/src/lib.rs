@@ -377,6 +377,7 @@ fn store(input: &DeriveInput, fields: &[(Member, Type)]) -> TokenStream {
             }
 
             fn end(&mut self, cx: &mut ::crdt::dots::Cx) -> bool {
+                cx.note_ended_struct();
                 false #(| ::crdt::dots::DotStore::end(&mut self.#members, cx))*
             }
 
@@ -512,9 +513,11 @@ fn decode(input: &DeriveInput, role: Role) -> Result<TokenStream, Error> {
         Data::Enum(data) => {
             let arms = data.variants.iter().enumerate().map(|(number, variant)| {
                 let (name, number) = (&variant.ident, number as u64);
-                let fields = decode_fields(input, role, "", &quote!(Self::#name), &variant.fields);
-                quote!(#number => #fields,)
+                let recorded = type_name::variant_name(input, variant)?;
+                let fields = decode_fields(input, role, &recorded, &quote!(Self::#name), &variant.fields);
+                Ok(quote!(#number => #fields,))
             });
+            let arms = arms.collect::<Result<Vec<_>, Error>>()?;
             let unknown = format!("unknown variant of {}", input.ident);
             quote! {
                 match r.u64()? {
@@ -537,7 +540,7 @@ fn decode(input: &DeriveInput, role: Role) -> Result<TokenStream, Error> {
     })
 }
 
-/// An expression that reads the struct or variant at `path`. `name` is the recorded name of a struct.
+/// An expression that reads the struct or variant at `path`. `name` is its recorded name.
 fn decode_fields(
     input: &DeriveInput,
     role: Role,

@@ -4,7 +4,7 @@ use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 use syn::ext::IdentExt;
 use syn::punctuated::Punctuated;
-use syn::{Attribute, Data, DataEnum, DeriveInput, Error, Expr, ExprLit, Fields, Lit, Meta, Token};
+use syn::{Attribute, Data, DataEnum, DeriveInput, Error, Expr, ExprLit, Fields, Lit, Meta, Token, Variant};
 
 use crate::role::Role;
 
@@ -23,6 +23,12 @@ pub(crate) fn recorded_name(attrs: &[Attribute], ident: &Ident) -> Result<String
     Ok(chosen_name(attrs)?.unwrap_or_else(|| ident.unraw().to_string()))
 }
 
+/// The fields of a variant are described like a struct named `Enum::Variant`.
+pub(crate) fn variant_name(input: &DeriveInput, variant: &Variant) -> Result<String, Error> {
+    let name = recorded_name(&input.attrs, &input.ident)?;
+    Ok(format!("{name}::{}", recorded_name(&variant.attrs, &variant.ident)?))
+}
+
 fn structure(input: &DeriveInput, role: Role, name: &str, fields: &Fields) -> Result<TokenStream, Error> {
     let mut members = Vec::new();
     for (index, field) in fields.iter().enumerate() {
@@ -38,12 +44,11 @@ fn structure(input: &DeriveInput, role: Role, name: &str, fields: &Fields) -> Re
     derived(input, name, &kind, &members)
 }
 
-/// The fields of each variant are described like a struct named `Enum::Variant`.
 fn enumeration(input: &DeriveInput, role: Role, name: &str, data: &DataEnum) -> Result<TokenStream, Error> {
     let mut members = Vec::new();
     for variant in &data.variants {
         let label = recorded_name(&variant.attrs, &variant.ident)?;
-        let fields = structure(input, role, &format!("{name}::{label}"), &variant.fields)?;
+        let fields = structure(input, role, &variant_name(input, variant)?, &variant.fields)?;
         members.push(member(&label, true, &quote!(|name| #fields)));
     }
     derived(input, name, &quote!(Enum), &members)

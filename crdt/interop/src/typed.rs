@@ -13,14 +13,18 @@
 // name.rs      the names that documents record for their types
 // log/         the replicated state: entries, their causal delivery and their encoding
 // payload.rs   the header by which a payload tells which version of a type wrote it
+// marks.rs     the same for payloads without a header, in a form that earlier releases pass on
+// schemas.rs   the versions of a type that a log describes, and how the reader relates to each
 // decoder.rs   decodes the entries as one version of a type, and skips what that does not know
 // edit.rs      edits, and when they write a snapshot
 
 mod decoder;
 mod edit;
 mod log;
+mod marks;
 mod name;
 mod payload;
+mod schemas;
 
 use std::any::Any;
 use std::fmt;
@@ -86,8 +90,9 @@ pub enum TypeError {
         /// The type that the caller asked for.
         wanted: String,
     },
-    /// An entry cannot be decoded, and cannot be [skipped](TypedDoc::skipped) either: it is a snapshot, or the
-    /// caller's edit could repeat its events or spend the same rights. The document is still stored and relayed.
+    /// An entry cannot be decoded, and cannot be [skipped](TypedDoc::skipped) either: it is a snapshot, it suggests
+    /// that an enum has changed, or the caller's edit could repeat its events, spend the same rights or fail to remove
+    /// its content. The document is still stored and relayed.
     Undecodable {
         /// The author of the edit.
         author: ReplicaId,

@@ -141,7 +141,7 @@ impl Writer {
     pub(crate) fn only(&mut self, dot: Dot) {
         if !self.is_compact() {
             self.u64(1);
-            return self.dot(dot);
+            return self.removable_dot(dot);
         }
         let replica = self.intern(dot.replica);
         let Some(last) = &mut self.compact else { return };

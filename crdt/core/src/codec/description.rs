@@ -57,7 +57,12 @@ impl Description {
         self.definitions.len() > 1
     }
 
-    /// Whether new documents of the type are to have no descriptions.
+    /// Whether the type contains a derived enum, of which its name tells nothing.
+    pub fn has_enums(&self) -> bool {
+        self.definitions.iter().any(|definition| definition.kind == DerivedKind::Enum)
+    }
+
+    /// Whether new documents of the type are to have no frames.
     pub fn is_legacy(&self) -> bool {
         self.is_legacy
     }
@@ -65,10 +70,19 @@ impl Description {
     /// Returns `None` if the two types differ only in members that were added at the end of a struct or enum.
     /// Otherwise, it puts one difference into words, for this type and for the other.
     pub fn conflict_with(&self, other: &Description) -> Option<[String; 2]> {
+        self.compare(other, Definition::conflict_with)
+    }
+
+    /// Calls `conflict` with the corresponding definitions of the two types until it finds one.
+    fn compare(
+        &self,
+        other: &Description,
+        mut conflict: impl FnMut(&Definition, &Definition) -> Option<[String; 2]>,
+    ) -> Option<[String; 2]> {
         let (mut pending, mut visited) = (vec![(0, 0)], BTreeSet::from([(0, 0)]));
         while let Some((ours, theirs)) = pending.pop() {
             let (ours, theirs) = (self.definitions.get(ours)?, other.definitions.get(theirs)?);
-            if let Some(conflict) = ours.conflict_with(theirs) {
+            if let Some(conflict) = conflict(ours, theirs) {
                 return Some(conflict);
             }
             let members = ours.members.iter().zip(&theirs.members);
@@ -87,7 +101,39 @@ impl Description {
         let mut name =
             NameReader { description: self, rest: type_name, expanded: Vec::new(), short: Vec::new() };
         name.member(self.definitions.first()?.members.first()?, 0)?;
-        name.rest.is_empty().then(|| Layout::Shortened(name.short.into()))
+        name.rest.is_empty().then(|| Layout::shortened(name.short))
+    }
+
+    /// Completes a [layout that a name gives](Self::layout_of) with the fields that `writer` has inside enums.
+    ///
+    /// # Errors
+    /// As [`conflict_with`](Self::conflict_with), and also if `writer` has more such fields than this type.
+    pub fn layout_within_enums(&self, writer: &Description, layout: &Layout) -> Result<Layout, [String; 2]> {
+        let mut short = if let Layout::Shortened(short) = layout { short.to_vec() } else { Vec::new() };
+        let listed = writer.outside_enums();
+        let conflict = writer.compare(self, |theirs, ours| {
+            let (written, declared) = (theirs.members.len(), ours.members.len());
+            if ours.kind == DerivedKind::Crdt && !listed.contains(theirs.name.as_str()) {
+                if written < declared {
+                    short.push(ShortStruct { name: ours.name.clone(), declared, written });
+                } else if written > declared {
+                    return Some([theirs, ours].map(|definition| definition.with_member(declared)));
+                }
+            }
+            theirs.conflict_with(ours)
+        });
+        conflict.map_or_else(|| Ok(Layout::shortened(short)), Err)
+    }
+
+    /// The structs whose fields the name of the type lists.
+    fn outside_enums(&self) -> BTreeSet<&str> {
+        let (mut pending, mut names) = (vec![0], BTreeSet::new());
+        while let Some(definition) = pending.pop().and_then(|index| self.definitions.get(index)) {
+            if definition.kind != DerivedKind::Enum && names.insert(definition.name.as_str()) {
+                pending.extend(definition.members.iter().flat_map(|member| &member.mentions));
+            }
+        }
+        names
     }
 }
 

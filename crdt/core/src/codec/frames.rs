@@ -2,12 +2,37 @@
 //!
 //! A frame is a length and its content. Each field of a derived CRDT is in one, and so is each value of a store.
 //! Only typed documents use this form. In all others, the methods here add no bytes.
+//!
+//! The bytes begin with the positions of their live dots. A reader thus finds the dots in a frame that it skips, and
+//! the store around the frame keeps them, so that a removal covers what could not be read.
 
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Decode, DecodeError, Encode, Reader, Writer, read_alone, stand_alone};
+use crate::id::Dot;
+
+/// How the errors begin that an unknown variant of an enum causes, also in derived code.
+pub(crate) const UNKNOWN_VARIANT: &str = "unknown variant";
+
+impl DecodeError {
+    #[doc(hidden)]
+    pub fn is_unknown_variant(&self) -> bool {
+        matches!(self, DecodeError::Invalid { what, .. } if what.starts_with(UNKNOWN_VARIANT))
+    }
+}
+
+/// What a reader of the framed form needs to skip frames, and what it has skipped.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Skipping {
+    /// The positions of the dots that a removal ends, in ascending order.
+    removable: Vec<usize>,
+    /// Those in skipped frames that no store has taken yet.
+    unread: Vec<Dot>,
+    /// Why the first frame that was skipped could not be decoded.
+    error: Option<DecodeError>,
+}
 
 /// How the fields of derived CRDTs are arranged in some bytes.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
@@ -20,6 +45,12 @@ pub enum Layout {
     Shortened(Box<[ShortStruct]>),
     /// Fields and values are in frames.
     Framed,
+}
+
+impl Layout {
+    pub(super) fn shortened(structs: Vec<ShortStruct>) -> Self {
+        if structs.is_empty() { Layout::Positional } else { Layout::Shortened(structs.into()) }
+    }
 }
 
 /// A struct that has gained fields since some bytes were written.
@@ -55,9 +86,16 @@ impl<T> Decoded<T> {
 
 /// Like [`to_bytes`](super::to_bytes), in the framed form.
 pub(crate) fn to_framed_bytes<T: Encode>(value: &T) -> Vec<u8> {
-    let mut w = Writer { is_framed: true, ..Writer::default() };
+    let mut w = Writer { removable: Some(Vec::new()), ..Writer::default() };
     value.encode(&mut w);
-    stand_alone(w, |whole, replicas| whole.u64(replicas))
+    let (mut steps, mut previous) = (Writer::new(), 0);
+    for position in w.removable.take().unwrap_or_default() {
+        steps.u64((position - core::mem::replace(&mut previous, position)) as u64);
+    }
+    stand_alone(w, |whole, replicas| {
+        whole.bytes(&steps.body);
+        whole.u64(replicas);
+    })
 }
 
 /// Reads a stand-alone value that has this layout and is not in a compact encoding.
@@ -66,20 +104,57 @@ pub(crate) fn read_in<T>(
     layout: &Layout,
     decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<Decoded<T>, DecodeError> {
-    let decode =
-        |r: &mut Reader<'_>| Ok(Decoded { value: decode(r)?, skipped: r.skipped.take().map(|it| *it) });
-    read_alone(bytes, |r| r.in_layout(layout), decode)
+    let mut r = Reader::new(bytes, &[]);
+    let skipping = (*layout == Layout::Framed).then(|| Skipping::read(&mut r).map(Box::new)).transpose()?;
+    let decode = |r: &mut Reader<'_>| {
+        r.skipping = skipping;
+        Ok(Decoded { value: decode(r)?, skipped: r.skipping.take().and_then(|skipping| skipping.error) })
+    };
+    read_alone(r.raw(r.remaining())?, |r| r.in_layout(layout), decode)
+}
+
+impl Skipping {
+    fn read(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let (mut steps, mut removable, mut position) = (Reader::new(r.bytes()?, &[]), Vec::new(), 0_usize);
+        while steps.remaining() > 0 {
+            position = position.saturating_add(usize::try_from(steps.u64()?).unwrap_or(usize::MAX));
+            removable.push(position);
+        }
+        Ok(Skipping { removable, ..Skipping::default() })
+    }
 }
 
 impl Writer {
-    /// Writes a value that [`Reader::skippable`] reads.
+    #[inline]
+    fn is_framed(&self) -> bool {
+        self.removable.is_some()
+    }
+
+    /// Writes a live dot that ends when its store is cleared.
+    #[inline]
+    pub(crate) fn removable_dot(&mut self, dot: Dot) {
+        if let Some(positions) = &mut self.removable {
+            positions.push(self.body.len());
+        }
+        self.dot(dot);
+    }
+
+    /// Writes a part of a store that [`Reader::skippable`] reads.
     #[inline]
     pub(crate) fn frame(&mut self, write: impl FnOnce(&mut Writer)) {
         let start = self.body.len();
         write(self);
-        if self.is_framed {
+        if self.is_framed() {
             self.insert_length(start);
         }
+    }
+
+    /// Like [`frame`](Self::frame), for a plain value. If that holds a copy of a store, its dots are not live.
+    #[inline]
+    pub(crate) fn value_frame(&mut self, write: impl FnOnce(&mut Writer)) {
+        let before = self.removable.as_ref().map_or(0, Vec::len);
+        self.frame(write);
+        self.removable.iter_mut().for_each(|positions| positions.truncate(before));
     }
 
     /// Puts the length of the bytes from `start` on in front of them.
@@ -88,13 +163,15 @@ impl Writer {
         self.u64((end - start) as u64);
         let length_bytes = self.body.len() - end;
         self.body[start..].rotate_right(length_bytes);
+        let moved = self.removable.iter_mut().flatten().rev().take_while(|position| **position >= start);
+        moved.for_each(|position| *position += length_bytes);
     }
 
     /// Begins a derived CRDT, or one of its variants, with this many fields.
     #[doc(hidden)]
     #[inline]
     pub fn fields(&mut self, count: usize) {
-        if self.is_framed {
+        if self.is_framed() {
             self.u64(count as u64);
         }
     }
@@ -105,7 +182,7 @@ impl Writer {
     #[inline]
     pub fn field<T: Encode>(&mut self, field: &T, is_empty: bool) {
         self.frame(|w| {
-            if !(w.is_framed && is_empty) {
+            if !(w.is_framed() && is_empty) {
                 field.encode(w);
             }
         });
@@ -130,20 +207,43 @@ impl<'a> Reader<'a> {
         read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Option<T>, DecodeError> {
         let outer = self.enter_frame()?;
+        let (start, mark) = (self.at, self.unread_mark());
         let value = read(self).and_then(|value| self.check_frame_end().map(|()| value));
         self.leave_frame(outer);
         match value {
             Ok(value) => Ok(Some(value)),
-            Err(error) => self.skip(error).map(|()| None),
+            Err(error) => self.skip_frame(start, mark, error).map(|()| None),
         }
+    }
+
+    /// Skips the frame from `start` to here. Its dots take the place of those that were noted since `mark`.
+    fn skip_frame(&mut self, start: usize, mark: usize, error: DecodeError) -> Result<(), DecodeError> {
+        self.skip(error)?;
+        let Some(skipping) = &mut self.skipping else { return Ok(()) };
+        skipping.unread.truncate(mark);
+        let first = skipping.removable.partition_point(|position| *position < start);
+        for position in skipping.removable[first..].iter().take_while(|position| **position < self.at) {
+            skipping.unread.push(Reader::new(&self.bytes[*position..self.at], self.table).dot()?);
+        }
+        Ok(())
+    }
+
+    /// The point from which [`take_unread`](Self::take_unread) returns dots.
+    #[inline]
+    pub(crate) fn unread_mark(&self) -> usize {
+        self.skipping.as_ref().map_or(0, |skipping| skipping.unread.len())
+    }
+
+    /// The live dots in the frames that were skipped since `mark`, except those that an inner store has taken.
+    #[inline]
+    pub(crate) fn take_unread(&mut self, mark: usize) -> impl Iterator<Item = Dot> {
+        self.skipping.iter_mut().flat_map(move |skipping| skipping.unread.drain(mark..))
     }
 
     /// Notes that something was not understood. That is an error in all forms but the framed one.
     pub(crate) fn skip(&mut self, error: DecodeError) -> Result<(), DecodeError> {
-        if !self.is_framed() {
-            return Err(error);
-        }
-        self.skipped.get_or_insert_with(|| Box::new(error));
+        let Some(skipping) = &mut self.skipping else { return Err(error) };
+        skipping.error.get_or_insert(error);
         // What was skipped may have named replicas, so their order can no longer be checked.
         self.named = self.table.len();
         Ok(())
@@ -221,8 +321,9 @@ impl Fields {
     #[inline]
     pub fn finish(&mut self, r: &mut Reader<'_>) -> Result<(), DecodeError> {
         for _ in 0..self.left {
-            if !r.bytes()?.is_empty() {
-                r.skip(r.invalid("unknown field"))?;
+            let length = r.bytes()?.len();
+            if length > 0 {
+                r.skip_frame(r.at - length, r.unread_mark(), r.invalid("unknown field"))?;
             }
         }
         Ok(())

@@ -5,7 +5,7 @@ use core::cmp::Ordering;
 
 use super::DecodeError;
 use super::compact::Previous;
-use super::frames::Layout;
+use super::frames::{Layout, Skipping};
 use crate::id::{Dot, ReplicaId};
 
 /// Who checks that no dot occurs twice in a value.
@@ -46,8 +46,8 @@ pub struct Reader<'a> {
     pub(super) compact: Option<Box<Previous>>,
     duplicate_check: DuplicateCheck,
     pub(super) layout: Layout,
-    /// Why the first frame that was skipped could not be decoded.
-    pub(super) skipped: Option<Box<DecodeError>>,
+    /// Present in the framed form.
+    pub(super) skipping: Option<Box<Skipping>>,
 }
 
 impl<'a> Reader<'a> {
@@ -63,7 +63,7 @@ impl<'a> Reader<'a> {
             compact: None,
             duplicate_check: DuplicateCheck::Each,
             layout: Layout::Positional,
-            skipped: None,
+            skipping: None,
         }
     }
 

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use super::index::{ImplicitKey, Index, is_implicit};
-use super::{Changes, Cx, DotSorter, DotStore};
+use super::{Changes, Cx, DotSorter, DotStore, Unread};
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
@@ -39,11 +39,18 @@ pub struct DotMap<K, S> {
     index: Index<K>,
     /// Derives keys from dots, for the dots that the index omits.
     implicit_key: Option<ImplicitKey<K>>,
+    /// The unknown fields under each key, and under `None` the entries whose key is unknown. The index omits them.
+    unread: Unread<Option<K>>,
 }
 
 impl<K, S> Default for DotMap<K, S> {
     fn default() -> Self {
-        DotMap { entries: SortedMap::default(), index: Index::default(), implicit_key: None }
+        DotMap {
+            entries: SortedMap::default(),
+            index: Index::default(),
+            implicit_key: None,
+            unread: Unread::NONE,
+        }
     }
 }
 
@@ -56,7 +63,7 @@ impl<K, S> DotMap<K, S> {
 
 impl<K: Ord, S: PartialEq> PartialEq for DotMap<K, S> {
     fn eq(&self, other: &Self) -> bool {
-        self.entries == other.entries
+        self.entries == other.entries && self.unread == other.unread
     }
 }
 
@@ -165,6 +172,11 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
         Some(result)
     }
 
+    /// Ends what could not be decoded under a key, and returns whether there was anything.
+    pub(crate) fn end_unread(&mut self, key: &K, cx: &mut Cx) -> bool {
+        self.unread.end_at(|place| place.as_ref() == Some(key), cx)
+    }
+
     /// Brings the index up to the changes noted since there were `before`.
     fn reindex(&mut self, key: K, changes: &Changes, before: (usize, usize)) {
         let (added, removed) = changes.since(before);
@@ -193,6 +205,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
         theirs: &CausalContext,
         changes: &mut Changes,
     ) {
+        self.unread.join(ours, &other.unread, theirs, changes);
         let (nothing, one) = (S::default(), ended.len() + other.len() == 1);
         let implicit_key = self.implicit_key.filter(|_| self.index.is_built());
         let mut added = Vec::new();
@@ -251,11 +264,12 @@ fn index<K: Ord + Clone, S: DotStore>(
 
 impl<K: Ord + Clone + Debug, S: DotStore> DotStore for DotMap<K, S> {
     fn is_bottom(&self) -> bool {
-        self.entries.is_empty()
+        self.entries.is_empty() && self.unread.is_empty()
     }
 
     fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
         self.entries.iter().for_each(|(_, store)| store.for_each_dot(f));
+        self.unread.for_each_dot(f);
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
@@ -271,13 +285,14 @@ impl<K: Ord + Clone + Debug, S: DotStore> DotStore for DotMap<K, S> {
             entries: SortedMap::from_sorted(parts.collect()),
             index: Index::Unbuilt,
             implicit_key: self.implicit_key,
+            unread: self.unread.part(wanted),
         }
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
-        let (mut any, before) = (false, cx.changes.removed.len());
+        let (mut any, before) = (self.unread.end(cx), cx.changes.removed.len());
         self.entries.retain(|_, store| {
-            any |= store.end(cx);
+            any |= cx.with_unknown_fields(|cx| store.end(cx));
             !store.is_bottom()
         });
         if self.entries.is_empty() {
@@ -297,7 +312,7 @@ impl<K: Ord + Clone, S: DotStore> FromIterator<(K, S)> for DotMap<K, S> {
     fn from_iter<I: IntoIterator<Item = (K, S)>>(entries: I) -> Self {
         let visible = entries.into_iter().filter(|(_, store)| !store.is_bottom());
         let entries = visible.collect();
-        DotMap { index: index(&entries, None).unwrap_or_default(), entries, implicit_key: None }
+        DotMap { index: index(&entries, None).unwrap_or_default(), entries, ..Self::default() }
     }
 }
 
@@ -322,32 +337,35 @@ impl<K: Decode + Ord + Clone, S: DotStore> DotMap<K, S> {
     ) -> Result<Self, DecodeError> {
         let n = r.count(1)?;
         let mut entries: Vec<(K, S)> = Vec::with_capacity(n.min(16));
+        let (mut unread, mark) = (Unread::NONE, r.unread_mark());
         for _ in 0..n {
-            let entry = r.skippable(|r| {
-                let key: K = r.key()?;
-                if entries.last().is_some_and(|(last, _)| *last >= key) {
+            let mut key = None;
+            let store = r.skippable(|r| {
+                let key: &K = key.insert(r.key()?);
+                if entries.last().is_some_and(|(last, _)| last >= key) {
                     return Err(r.invalid("keys must be sorted"));
                 }
-                let store = decode(&key, r)?;
-                if store.is_bottom() { Err(r.invalid("map entry is empty")) } else { Ok((key, store)) }
+                let store = decode(key, r)?;
+                if store.is_bottom() { Err(r.invalid("map entry is empty")) } else { Ok(store) }
             })?;
-            entries.extend(entry);
+            unread.add(r.take_unread(mark), &key);
+            entries.extend(key.zip(store));
         }
         let entries = SortedMap::from_sorted(entries);
         if r.duplicate_check() == DuplicateCheck::Part {
-            return Ok(DotMap { entries, index: Index::Unbuilt, implicit_key });
+            return Ok(DotMap { entries, index: Index::Unbuilt, implicit_key, unread });
         }
         if r.duplicate_check() == DuplicateCheck::Whole && entries.len() <= FEW {
             let mut dots = 0;
             entries.iter().for_each(|(_, store)| store.for_each_dot(&mut |_| dots += 1));
             if let Some(index) = Index::few(dots) {
-                return Ok(DotMap { entries, index, implicit_key });
+                return Ok(DotMap { entries, index, implicit_key, unread });
             }
         }
         // Nobody else looks whether a dot stands twice: then all are in the index, too.
         let left_out = implicit_key.filter(|_| r.duplicate_check() == DuplicateCheck::Whole);
         let index = index(&entries, left_out).ok_or_else(|| r.invalid("a dot occurs under two keys"))?;
-        Ok(DotMap { entries, index, implicit_key })
+        Ok(DotMap { entries, index, implicit_key, unread })
     }
 }
 

@@ -169,7 +169,7 @@ impl<O: Encode> Encode for Tagged<O> {
         w.dot(self.dot);
         self.past.encode(w);
         self.stamp.encode(w);
-        w.frame(|w| self.op.encode(w));
+        w.value_frame(|w| self.op.encode(w));
     }
 }
 

@@ -146,6 +146,8 @@ pub struct PoLog<O: PureOp> {
     stable: Vec<O>,
     /// The others that still matter, with their stamps.
     ops: BTreeMap<Dot, (Hlc, O)>,
+    /// In a typed document, the last operation of each author that could not be decoded.
+    unread: VersionVector,
 }
 
 impl<O: PureOp> PoLog<O> {
@@ -153,7 +155,14 @@ impl<O: PureOp> PoLog<O> {
     /// dependencies.
     pub fn new(author: ReplicaId, limit: usize) -> Self {
         let buffer = CausalBuffer::new(limit);
-        PoLog { author, clock: Hlc::ZERO, buffer, stable: Vec::new(), ops: BTreeMap::new() }
+        PoLog {
+            author,
+            clock: Hlc::ZERO,
+            buffer,
+            stable: Vec::new(),
+            ops: BTreeMap::new(),
+            unread: VersionVector::new(),
+        }
     }
 
     /// Returns the version of the operations that have been applied.

@@ -5,7 +5,8 @@
 
 use super::{Change, Replica};
 use crate::dots::{Cx, DotStore, RemovalLog};
-use crate::id::ReplicaId;
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId};
 
 impl<T: DotStore> Replica<T> {
     /// Edits the value as `author`.
@@ -27,6 +28,18 @@ impl<T: DotStore> Replica<T> {
     pub fn apply_in_order(&mut self, change: &Change<T>) {
         self.apply(change);
         self.removals = RemovalLog::default();
+    }
+
+    /// Makes later edits follow this timestamp.
+    pub(crate) fn observe(&mut self, stamp: Hlc) {
+        self.clock.observe(stamp);
+    }
+
+    /// Adds an event without any effect to the latest change of this replica.
+    #[doc(hidden)]
+    pub fn pass(&mut self, dot: Dot, change: &mut Change<T>) {
+        self.seen.insert(dot);
+        change.events.insert(dot);
     }
 
     /// Joins a whole state. Unlike `merge`, this does not need the removal log of `other`.

@@ -37,6 +37,9 @@ struct Totals<N: Total> {
 trait Total: Clone + Default + PartialEq + Debug {
     type Index: Clone + Default + Debug;
 
+    /// Whether the counter can be cleared.
+    const IS_REMOVABLE: bool = true;
+
     /// What it adds to the sum. Within 65 bits, so no sum of totals runs over.
     fn net(&self) -> i128;
 
@@ -195,7 +198,11 @@ impl<N: Total + Encode> Encode for Totals<N> {
     fn encode(&self, w: &mut Writer) {
         w.u64(self.entries.len() as u64);
         for (dot, total) in self.entries.iter() {
-            w.dot(*dot);
+            if N::IS_REMOVABLE {
+                w.removable_dot(*dot)
+            } else {
+                w.dot(*dot)
+            }
             total.encode(w);
         }
     }

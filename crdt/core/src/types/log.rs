@@ -6,7 +6,7 @@ use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
-use crate::dots::{Changes, Cx, DotStore, within};
+use crate::dots::{Changes, Cx, DotStore, Unread, within};
 use crate::hlc::Hlc;
 use crate::id::Dot;
 use crate::util::ranked_set::{self, RankedSet};
@@ -40,11 +40,12 @@ use crate::util::ranked_set::{self, RankedSet};
 pub struct Log<T> {
     entries: BTreeMap<Dot, (Hlc, T)>,
     order: RankedSet<(Hlc, Dot)>,
+    unread: Unread,
 }
 
 impl<T> Default for Log<T> {
     fn default() -> Self {
-        Log { entries: BTreeMap::new(), order: RankedSet::default() }
+        Log { entries: BTreeMap::new(), order: RankedSet::default(), unread: Unread::NONE }
     }
 }
 
@@ -154,14 +155,16 @@ impl<T, Item> DoubleEndedIterator for Entries<'_, T, Item> {
 
 impl<T: Clone + PartialEq + Debug> DotStore for Log<T> {
     fn is_bottom(&self) -> bool {
-        self.is_empty()
+        self.is_empty() && self.unread.is_empty()
     }
 
     fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
         self.entries.keys().for_each(|dot| f(*dot));
+        self.unread.for_each_dot(f);
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        self.unread.join(ours, &other.unread, theirs, changes);
         let here = within(&self.entries, theirs.iter_ranges());
         let gone = here.map(|(dot, _)| *dot).filter(|dot| !other.entries.contains_key(dot));
         for dot in gone.collect::<Vec<_>>() {
@@ -179,7 +182,7 @@ impl<T: Clone + PartialEq + Debug> DotStore for Log<T> {
     }
 
     fn part(&self, wanted: &DotRanges) -> Self {
-        let mut part = Log::default();
+        let mut part = Log { unread: self.unread.part(wanted), ..Log::default() };
         for (dot, (stamp, entry)) in within(&self.entries, wanted.iter_ranges()) {
             part.put(*dot, *stamp, entry.clone());
         }
@@ -188,8 +191,8 @@ impl<T: Clone + PartialEq + Debug> DotStore for Log<T> {
 
     fn end(&mut self, cx: &mut Cx) -> bool {
         let gone = core::mem::take(self);
-        gone.entries.keys().for_each(|dot| cx.remove(*dot));
-        !gone.is_empty()
+        gone.for_each_dot(&mut |dot| cx.remove(dot));
+        !gone.is_bottom()
     }
 }
 
@@ -197,9 +200,9 @@ impl<T: Encode> Encode for Log<T> {
     fn encode(&self, w: &mut Writer) {
         w.u64(self.entries.len() as u64);
         for (dot, (stamp, entry)) in &self.entries {
-            w.dot(*dot);
+            w.removable_dot(*dot);
             stamp.encode(w);
-            w.frame(|w| entry.encode(w));
+            w.value_frame(|w| entry.encode(w));
         }
     }
 
@@ -217,8 +220,9 @@ impl<T: Decode> Decode for Log<T> {
                 return Err(r.invalid("entries must be sorted by event"));
             }
             let stamp = Hlc::decode(r)?;
-            if let Some(entry) = r.skippable(T::decode)? {
-                log.put(dot, stamp, entry);
+            match r.skippable(T::decode)? {
+                Some(entry) => log.put(dot, stamp, entry),
+                None => log.unread.add([dot], &()),
             }
         }
         Ok(log)

@@ -5,8 +5,8 @@ use core::fmt::{self, Debug, Display, Formatter};
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
-use crate::dots::{Changes, Cx, DotStore};
+use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, UNKNOWN_VARIANT, Writer};
+use crate::dots::{Changes, Cx, DotStore, Unread};
 use crate::id::Dot;
 use crate::types::register::LwwRegister;
 
@@ -111,11 +111,13 @@ pub struct OneOf<E> {
     chosen: LwwRegister<u64>,
     /// Those that hold something, and the one that is shown; by number.
     variants: Vec<E>,
+    /// The contents of unknown variants, and the unknown fields of the others.
+    unread: Unread,
 }
 
 impl<E> Default for OneOf<E> {
     fn default() -> Self {
-        OneOf { chosen: LwwRegister::default(), variants: Vec::new() }
+        OneOf { chosen: LwwRegister::default(), variants: Vec::new(), unread: Unread::NONE }
     }
 }
 
@@ -185,16 +187,18 @@ impl<E: Variants> OneOf<E> {
 
 impl<E: Variants> DotStore for OneOf<E> {
     fn is_bottom(&self) -> bool {
-        self.chosen.is_bottom() && self.variants.iter().all(E::is_bottom)
+        self.chosen.is_bottom() && self.variants.iter().all(E::is_bottom) && self.unread.is_empty()
     }
 
     fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
         self.chosen.for_each_dot(f);
         self.variants.iter().for_each(|variant| variant.for_each_dot(f));
+        self.unread.for_each_dot(f);
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
         self.chosen.join(ours, &other.chosen, theirs, changes);
+        self.unread.join(ours, &other.unread, theirs, changes);
         for variant in &other.variants {
             self.entry(variant.number()).join(ours, variant, theirs, changes);
         }
@@ -209,14 +213,14 @@ impl<E: Variants> DotStore for OneOf<E> {
 
     fn part(&self, wanted: &DotRanges) -> Self {
         let variants = self.variants.iter().map(|variant| variant.part(wanted)).collect();
-        let mut part = OneOf { chosen: self.chosen.part(wanted), variants };
+        let mut part = OneOf { chosen: self.chosen.part(wanted), variants, unread: self.unread.part(wanted) };
         part.tidy();
         part
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
-        let mut any = self.chosen.end(cx);
-        self.variants.iter_mut().for_each(|variant| any |= variant.end(cx));
+        let mut any = self.chosen.end(cx) | self.unread.end(cx);
+        self.variants.iter_mut().for_each(|variant| any |= cx.with_unknown_fields(|cx| variant.end(cx)));
         self.tidy();
         any
     }
@@ -245,9 +249,9 @@ impl<E: Variants + Decode> Decode for OneOf<E> {
         let chosen: LwwRegister<u64> = Decode::decode(r)?;
         // An unknown choice is kept, so that it hides the other variants until a later choice replaces it.
         if chosen.candidates().any(|(_, _, number)| Self::known(*number).is_none()) {
-            r.skip(r.invalid("unknown variant"))?;
+            r.skip(r.invalid(UNKNOWN_VARIANT))?;
         }
-        let mut variants: Vec<E> = Vec::new();
+        let (mut variants, mark) = (Vec::<E>::new(), r.unread_mark());
         for _ in 0..r.count(2)? {
             let variant = r.skippable(|r| {
                 let variant: E = r.nested(E::decode)?;
@@ -260,7 +264,8 @@ impl<E: Variants + Decode> Decode for OneOf<E> {
             })?;
             variants.extend(variant);
         }
-        let mut read = OneOf { chosen, variants };
+        let mut read = OneOf { chosen, variants, unread: Unread::NONE };
+        read.unread.add(r.take_unread(mark), &());
         read.tidy();
         Ok(read)
     }

@@ -255,7 +255,10 @@ impl<V: DotStore> Tree<V> {
     pub fn end_trash(&mut self, cx: &mut Cx) -> bool {
         let gone = self.all_trash();
         self.reshape(&gone, |nodes| {
-            gone.iter().fold(false, |any, node| any | nodes.update(*node, cx, DotStore::end))
+            gone.iter().fold(false, |any, node| {
+                let had_unread = nodes.end_unread(node, cx);
+                any | had_unread | cx.with_unknown_fields(|cx| nodes.update(*node, cx, DotStore::end))
+            })
         })
     }
 

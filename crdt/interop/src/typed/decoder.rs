@@ -1,14 +1,13 @@
 //! [`Decoder`]: reads the entries of a log as one version of a type, whichever versions wrote them.
 
-use std::collections::BTreeMap;
-
-use crdt_core::codec::{DecodeError, Description, Layout, from_bytes, to_bytes};
+use crdt_core::codec::{DecodeError, Description};
 use crdt_core::typed::State;
-use crdt_core::{ReplicaId, Replicated, VersionVector};
+use crdt_core::{Dot, ReplicaId, Replicated, VersionVector};
 
+use super::TypeError;
 use super::log::{Entry, Form, OpaqueLog};
-use super::payload::{Fingerprint, Header, fingerprint};
-use super::{TypeError, name};
+use super::payload::Header;
+use super::schemas::Schemas;
 
 /// An entry of a typed document that a type cannot decode, or only in part.
 /// [`TypedDoc::skipped`](super::TypedDoc::skipped) has an example.
@@ -23,29 +22,33 @@ pub struct Skipped {
     pub error: DecodeError,
 }
 
-/// One version of a type.
-#[derive(Clone)]
-struct Schema {
-    description: Description,
-    encoded: Vec<u8>,
-    /// How it conflicts with the reader's version, if it does: in the words for this one, and for the reader's.
-    conflict: Option<[String; 2]>,
+impl Skipped {
+    /// Whether the whole entry was skipped only because it has no frames and uses a variant that the reader lacks.
+    pub(super) fn is_for_lack_of_variant(&self) -> bool {
+        !self.is_partial && self.error.is_unknown_variant()
+    }
 }
 
 pub(super) struct Decoder {
-    /// The name of the reader's type, with all fields.
-    wanted: String,
-    own: Schema,
-    own_fingerprint: Fingerprint,
-    /// The name that the log had when the decoder was made.
-    recorded: Option<String>,
-    /// The layout of payloads without a header; `None` if the recorded name does not give it.
-    headerless: Option<Layout>,
-    /// The versions that the entries have described.
-    schemas: BTreeMap<Fingerprint, Schema>,
+    schemas: Schemas,
     /// The entries up to here have been applied or skipped.
     version: VersionVector,
     skipped: Vec<Skipped>,
+}
+
+/// The parts of a payload that can be read without knowing its type.
+struct Payload<'a> {
+    header: Option<Header<'a>>,
+    replicas: &'a [[u8; 16]],
+    body: &'a [u8],
+}
+
+impl<'a> Payload<'a> {
+    fn of<S: State>(entry: &'a Entry) -> Result<Self, DecodeError> {
+        let (header, body) = Header::split(&entry.payload)?;
+        let replicas = S::replicas_in(body, entry.form == Form::Snapshot, header.is_some())?;
+        Ok(Payload { header, replicas, body })
+    }
 }
 
 impl Decoder {
@@ -55,95 +58,59 @@ impl Decoder {
         description: Description,
         recorded: Option<&str>,
     ) -> Result<Self, TypeError> {
-        let headerless = match recorded {
-            None => None,
-            Some(found) if found == wanted => Some(Layout::Positional),
-            Some(found) if description.has_derived_types() && found == name::without_fields(&wanted) => None,
-            Some(found) => match description.layout_of(found) {
-                None => return Err(TypeError::OtherType { found: found.to_owned(), wanted }),
-                layout => layout,
-            },
-        };
-        let encoded = to_bytes(&description);
-        Ok(Decoder {
-            wanted,
-            own_fingerprint: fingerprint(&encoded),
-            own: Schema { description, encoded, conflict: None },
-            recorded: recorded.map(str::to_owned),
-            headerless,
-            schemas: BTreeMap::new(),
-            version: VersionVector::new(),
-            skipped: Vec::new(),
-        })
+        let schemas = Schemas::new(wanted, description, recorded)?;
+        Ok(Decoder { schemas, version: VersionVector::new(), skipped: Vec::new() })
     }
 
     /// Whether catching up gives what a new decoder would. One Rust type may stand for several names, and a
     /// snapshot may replace entries that were skipped.
     pub(super) fn can_continue(&self, wanted: &str, log: &OpaqueLog) -> bool {
-        self.wanted == wanted
-            && self.recorded.as_deref() == log.type_name()
+        self.schemas.are_for(wanted, log.type_name())
             && (self.skipped.is_empty() || !log.has_snapshot_since(&self.version))
     }
 
     /// Applies the entries that `state` lacks. After an error, the decoder and the state must be discarded.
-    pub(super) fn catch_up(&mut self, state: &mut impl State, log: &OpaqueLog) -> Result<(), TypeError> {
-        let entries = log.entries_since(&self.version);
-        self.learn_schemas(entries.iter().map(|(_, entry)| *entry))?;
+    pub(super) fn catch_up<S: State>(&mut self, state: &mut S, log: &OpaqueLog) -> Result<(), TypeError> {
+        let (mut entries, layout) = (log.entries_since(&self.version), self.schemas.headerless().cloned());
+        entries.iter().for_each(|(_, entry)| self.learn::<S>(entry));
+        self.schemas.check()?;
+        if self.schemas.headerless() != layout.as_ref() {
+            // Marks have shown that the earlier entries were read with too many fields.
+            (*state, entries) = (S::empty(), log.entries_since(&VersionVector::new()));
+            self.skipped.clear();
+        }
         for (dot, entry) in entries {
             let author = dot.replica;
             match self.apply(state, entry) {
                 Ok(skipped) => {
                     self.skipped.extend(skipped.map(|error| Skipped { author, is_partial: true, error }))
                 }
-                // Without a snapshot, the value would lack all that it has replaced.
-                Err(error) if entry.form == Form::Snapshot => {
+                Err(error) if !self.can_skip::<S>(entry, &error) => {
                     return Err(TypeError::Undecodable { author, error });
                 }
-                Err(error) => self.skipped.push(Skipped { author, is_partial: false, error }),
+                Err(error) => {
+                    if error.is_unknown_variant() {
+                        state.follow_edit(&entry.payload, entry.stamp);
+                    }
+                    self.skipped.push(Skipped { author, is_partial: false, error });
+                }
             }
         }
         self.version = log.version().clone();
         Ok(())
     }
 
-    /// Adds the versions that these entries describe, and fails if the reader's version does not belong among them.
-    fn learn_schemas<'a>(&mut self, entries: impl Iterator<Item = &'a Entry>) -> Result<(), TypeError> {
-        let mut new = Vec::new();
-        let headers = entries.filter_map(|entry| Header::split(&entry.payload).ok()?.0);
-        for encoded in headers.flat_map(|header| header.descriptions) {
-            let id = fingerprint(encoded);
-            if !self.schemas.contains_key(&id)
-                && let Ok(description) = from_bytes::<Description>(encoded)
-            {
-                let conflict = description.conflict_with(&self.own.description);
-                self.schemas.insert(id, Schema { description, encoded: encoded.to_vec(), conflict });
-                new.push(id);
-            }
+    fn learn<S: State>(&mut self, entry: &Entry) {
+        if let Ok(payload) = Payload::of::<S>(entry) {
+            self.schemas.learn(payload.header.as_ref(), payload.replicas);
         }
-        for schema in new.iter().filter_map(|id| self.schemas.get(id)) {
-            if let Some([found, wanted]) = schema.conflict.clone()
-                && !self.is_contested(&schema.description)
-            {
-                return Err(TypeError::OtherType { found, wanted });
-            }
-        }
-        Ok(())
-    }
-
-    /// Whether a version conflicts with one that is in the document too, and that the reader agrees with. That
-    /// happens if two apps wrote while they were apart. Each then skips the other's entries, so that a single
-    /// wrong build cannot lock everybody out.
-    fn is_contested(&self, description: &Description) -> bool {
-        let listed = self.recorded.as_deref().filter(|name| name::without_fields(name) != *name);
-        let mut agreeing = self.schemas.values().filter(|schema| schema.conflict.is_none());
-        listed.is_some_and(|name| description.layout_of(name).is_none())
-            || agreeing.any(|schema| schema.description.conflict_with(description).is_some())
     }
 
     /// Applies an entry, and returns why a part of it was skipped. After an error, the state is unchanged.
     fn apply<S: State>(&self, state: &mut S, entry: &Entry) -> Result<Option<DecodeError>, DecodeError> {
-        let (header, body) = Header::split(&entry.payload)?;
-        let layout = self.layout_of(header).map_err(|what| DecodeError::Invalid { at: 0, what })?;
+        let Payload { header, replicas, body } = Payload::of::<S>(entry)?;
+        let layout = self.schemas.layout_of(header.as_ref(), replicas);
+        let layout = layout.map_err(|what| DecodeError::Invalid { at: 0, what })?;
         Ok(match entry.form {
             Form::Edit => {
                 let edit = S::decode_edit(body, layout)?;
@@ -158,22 +125,27 @@ impl Decoder {
         })
     }
 
-    fn layout_of(&self, header: Option<Header<'_>>) -> Result<&Layout, &'static str> {
-        let Some(header) = header else { return self.headerless.as_ref().ok_or("the entry has no header") };
-        match self.schemas.get(&header.writer) {
-            Some(Schema { conflict: None, .. }) => Ok(&Layout::Framed),
-            Some(_) => Err("the entry was written with a conflicting version of the type"),
-            None => Err("the type of the entry is not described"),
-        }
+    /// Whether the value is right without an entry. A snapshot stands for all that it has replaced. An edit that does
+    /// not fit the variants at its indices suggests that they have moved, so that other edits are misread too.
+    fn can_skip<S: State>(&self, entry: &Entry, error: &DecodeError) -> bool {
+        let suggests_other_variants = self.schemas.lacks_marks()
+            && self.schemas.has_enums()
+            && !error.is_unknown_variant()
+            && Payload::of::<S>(entry).is_ok_and(|payload| payload.header.is_none());
+        entry.form == Form::Edit && !suggests_other_variants
+    }
+
+    pub(super) fn schemas(&self) -> &Schemas {
+        &self.schemas
     }
 
     pub(super) fn skipped(&self) -> &[Skipped] {
         &self.skipped
     }
 
-    /// Fails if a whole entry by one of these authors was skipped.
-    pub(super) fn require_entries(&self, is_needed: impl Fn(ReplicaId) -> bool) -> Result<(), TypeError> {
-        match self.skipped.iter().find(|skipped| !skipped.is_partial && is_needed(skipped.author)) {
+    /// Fails if one of the skipped entries is needed.
+    pub(super) fn require(&self, is_needed: impl Fn(&Skipped) -> bool) -> Result<(), TypeError> {
+        match self.skipped.iter().find(|skipped| is_needed(skipped)) {
             Some(Skipped { author, error, .. }) => {
                 Err(TypeError::Undecodable { author: *author, error: error.clone() })
             }
@@ -181,46 +153,22 @@ impl Decoder {
         }
     }
 
-    /// Whether the reader's entries have a header. A document that has none so far gets none while the type has the
-    /// recorded name, so that it stays readable for releases that do not know headers.
-    fn writes_header(&self) -> bool {
-        self.own.description.has_derived_types()
-            && match &self.recorded {
-                Some(recorded) => *recorded != self.wanted || !self.schemas.is_empty(),
-                None => !self.own.description.is_legacy(),
-            }
+    /// Whether the reader is to describe the type of entries that nobody has described, even if its edit is empty.
+    /// One that lacks a variant must not, because it may have lost that from the middle of the enum.
+    pub(super) fn is_first_to_mark(&self) -> bool {
+        self.schemas.lacks_marks() && !self.skipped.iter().any(Skipped::is_for_lack_of_variant)
     }
 
-    /// The name that the log has after an entry of the reader.
-    pub(super) fn type_name(&self) -> String {
-        match &self.recorded {
-            Some(recorded) => recorded.clone(),
-            None if self.writes_header() => name::without_fields(&self.wanted),
-            None => self.wanted.clone(),
-        }
-    }
-
-    pub(super) fn layout_to_write(&self) -> Layout {
-        if self.writes_header() { Layout::Framed } else { Layout::Positional }
-    }
-
-    /// The header for the reader's next entry, which may be empty. A snapshot repeats all descriptions, because
-    /// concurrent edits may refer to those in the entries that it replaces.
-    pub(super) fn header(&self, form: Form) -> Vec<u8> {
-        if !self.writes_header() {
-            return Vec::new();
-        }
-        let repeated = self.schemas.values().filter(|_| form == Form::Snapshot);
-        let own = (!self.schemas.contains_key(&self.own_fingerprint)).then_some(&self.own);
-        let descriptions = repeated.chain(own).map(|schema| &schema.encoded[..]).collect();
-        Header { writer: self.own_fingerprint, descriptions }.to_bytes()
+    /// The marks for the reader's next entry, as events.
+    pub(super) fn marks(&self) -> impl Iterator<Item = Dot> + use<> {
+        let may_mark = !self.schemas.lacks_marks() || self.is_first_to_mark();
+        let marks = if may_mark { self.schemas.marks() } else { Vec::new() };
+        marks.into_iter().map(|mark| Dot::new(mark, 1))
     }
 
     /// Notes that the reader has appended an entry, whose effect its state has already.
-    pub(super) fn pass_own_entry(&mut self, log: &OpaqueLog) {
-        if self.writes_header() {
-            self.schemas.entry(self.own_fingerprint).or_insert_with(|| self.own.clone());
-        }
+    pub(super) fn pass_own_entry<S: State>(&mut self, log: &OpaqueLog) {
+        log.entries_since(&self.version).iter().for_each(|(_, entry)| self.learn::<S>(entry));
         self.version = log.version().clone();
     }
 }

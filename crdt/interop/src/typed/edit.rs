@@ -11,8 +11,8 @@ use crdt_core::typed::{Batch, State};
 use crdt_core::{ReplicaId, Replicated};
 use crdt_sync::MAX_TRANSFER;
 
-use super::decoder::Decoder;
-use super::log::Form;
+use super::decoder::{Decoder, Skipped};
+use super::log::{Form, OpaqueLog};
 use super::{TypeError, TypedDoc, View, name};
 
 /// No snapshot is written for fewer bytes of edits than this.
@@ -72,9 +72,11 @@ pub struct Prepared<'a, R> {
     now_ms: u64,
     type_name: String,
     decoder: Decoder,
+    /// [`Decoder::pass_own_entry`] for the type of the state.
+    pass_entry: fn(&mut Decoder, &OpaqueLog),
     state: Box<dyn Any + Send>,
-    /// `None` if the edit has changed nothing.
-    entry: Option<(Form, Vec<u8>)>,
+    /// Empty if the edit has changed nothing.
+    entries: Vec<(Form, Vec<u8>)>,
     spends_rights: bool,
     result: R,
 }
@@ -100,10 +102,10 @@ impl<R> Prepared<'_, R> {
 
     /// Adds the edit to the document, and returns the result of its closure.
     pub fn commit(self) -> R {
-        let Prepared { doc, now_ms, type_name, mut decoder, state, entry, result, .. } = self;
-        if let Some((form, payload)) = entry {
+        let Prepared { doc, now_ms, type_name, mut decoder, pass_entry, state, entries, result, .. } = self;
+        for (form, payload) in entries {
             doc.log.append(doc.author, now_ms, &type_name, form, payload);
-            decoder.pass_own_entry(&doc.log);
+            pass_entry(&mut decoder, &doc.log);
         }
         doc.keep_view(View { decoder, state });
         result
@@ -114,7 +116,7 @@ impl<R, E> Prepared<'_, Result<R, E>> {
     /// Commits the edit unless its closure has returned an error. Committing an empty one only keeps the cache.
     #[doc(hidden)]
     pub fn commit_if_ok(self) -> Result<R, E> {
-        if self.result.is_ok() || self.entry.is_none() { self.commit() } else { self.result }
+        if self.result.is_ok() || self.entries.is_empty() { self.commit() } else { self.result }
     }
 }
 
@@ -180,15 +182,26 @@ impl TypedDoc {
     {
         let (decoder, mut replica) = self.take_view::<T>()?;
         let author = self.site.map_or(self.author, |site| self.author.at_site(site));
-        let (change, (result, spends_rights)) = replica.edit_in_order(author, now_ms, |value, cx| {
-            cx.share_rights(self.site.is_some());
-            (edit(value, cx), cx.has_spent_rights())
-        });
+        let (mut change, (result, spends_rights, has_removed, has_ended_struct)) =
+            replica.edit_in_order(author, now_ms, |value, cx| {
+                cx.share_rights(self.site.is_some());
+                (edit(value, cx), cx.has_spent_rights(), cx.has_removed(), cx.has_ended_struct())
+            });
         if spends_rights {
             // Any entry may be one in which this site has spent its rights already.
-            decoder.require_entries(|_| true)?;
+            decoder.require(|skipped| !skipped.is_partial)?;
         }
-        let change = (!change.events().is_empty()).then_some(change);
+        // A removal covers unread content only if a store has its dots. A struct cannot keep those of unknown fields.
+        if has_removed {
+            decoder.require(Skipped::is_for_lack_of_variant)?;
+        }
+        if has_ended_struct {
+            decoder.require(|skipped| skipped.is_partial)?;
+        }
+        let change = (!change.events().is_empty() || decoder.is_first_to_mark()).then(|| {
+            decoder.marks().for_each(|mark| replica.pass(mark, &mut change));
+            change
+        });
         Ok(Prepared { spends_rights, ..self.finish(now_ms, decoder, replica, change, result)? })
     }
 
@@ -246,12 +259,30 @@ impl TypedDoc {
     where
         O: PureOp + Encode + Decode + Send + 'static,
     {
-        let (decoder, log) = self.take_view::<PoLog<O>>()?;
+        let (decoder, mut log) = self.take_view::<PoLog<O>>()?;
+        let marking = self.marking_snapshot(&decoder, &mut log);
         let mut ops = Ops { log: *log, now_ms, applied: Vec::new() };
         ops.log.set_author(self.author);
         let result = edit(&mut ops);
         let batch = (!ops.applied.is_empty()).then_some(Batch(ops.applied));
-        self.finish(now_ms, decoder, Box::new(ops.log), batch, result)
+        let marking = marking.filter(|_| batch.is_some() || decoder.is_first_to_mark());
+        let mut prepared = self.finish(now_ms, decoder, Box::new(ops.log), batch, result)?;
+        prepared.entries.splice(..0, marking);
+        Ok(prepared)
+    }
+
+    /// The entry that adds the marks of an operation-based type, whose edits have no room for them. It comes before
+    /// the edit, because a snapshot with a new variant would lock out the apps that lack it.
+    fn marking_snapshot<O>(&mut self, decoder: &Decoder, log: &mut PoLog<O>) -> Option<(Form, Vec<u8>)>
+    where
+        O: PureOp + Encode + Decode + Send + 'static,
+    {
+        if !decoder.schemas().is_marking_due() {
+            return None;
+        }
+        decoder.marks().for_each(|mark| log.pass(mark));
+        let snapshot = self.snapshot_after(0, decoder, log)?;
+        Some((Form::Snapshot, [decoder.schemas().header(Form::Snapshot), snapshot].concat()))
     }
 
     fn finish<S: State, R>(
@@ -262,12 +293,23 @@ impl TypedDoc {
         edit: Option<S::Edit>,
         result: R,
     ) -> Result<Prepared<'_, R>, TypeError> {
-        let type_name = decoder.type_name();
+        let type_name = decoder.schemas().type_name();
         if !name::is_valid(&type_name) {
             return Err(TypeError::InvalidName);
         }
-        let entry = edit.map(|edit| self.entry_for(&decoder, &*state, &edit)).transpose()?;
-        Ok(Prepared { doc: self, now_ms, type_name, decoder, state, entry, spends_rights: false, result })
+        let entries = Vec::from_iter(edit.map(|edit| self.entry_for(&decoder, &*state, &edit)).transpose()?);
+        let pass_entry = Decoder::pass_own_entry::<S>;
+        Ok(Prepared {
+            doc: self,
+            now_ms,
+            type_name,
+            decoder,
+            pass_entry,
+            state,
+            entries,
+            spends_rights: false,
+            result,
+        })
     }
 
     /// Chooses the entry for an edit that has led to `state`: the edit itself, or a snapshot that includes it.
@@ -278,33 +320,42 @@ impl TypedDoc {
         edit: &S::Edit,
     ) -> Result<(Form, Vec<u8>), TypeError> {
         // The edit would use the same dots as an earlier one of its author that was skipped.
-        decoder.require_entries(|author| author == self.author)?;
-        let layout = decoder.layout_to_write();
+        decoder.require(|skipped| !skipped.is_partial && skipped.author == self.author)?;
+        let layout = decoder.schemas().layout_to_write();
         let edit = S::encode_edit(edit, &layout);
         S::decode_edit(&edit, &layout).and_then(Decoded::into_whole).map_err(TypeError::Unencodable)?;
-        let (form, body) = match self.snapshot_if_due(decoder, state) {
+        let (form, body) = match self.snapshot_after(self.snapshot_threshold(), decoder, state) {
             Some(snapshot) => (Form::Snapshot, snapshot),
             None => (Form::Edit, edit),
         };
-        Ok((form, [decoder.header(form), body].concat()))
+        Ok((form, [decoder.schemas().header(form), body].concat()))
     }
 
     /// A snapshot is due when the edits are as large as the snapshots before them. The log then stays within a
     /// small multiple of the state, and snapshots at most about double the traffic.
-    fn snapshot_if_due<S: State>(&mut self, decoder: &Decoder, state: &S) -> Option<Vec<u8>> {
+    fn snapshot_threshold(&self) -> usize {
+        let threshold = self.log.snapshot_bytes().max(MIN_EDIT_BYTES);
+        threshold + threshold / 512 * stagger(self.author)
+    }
+
+    /// A snapshot of `state`, if the edits have at least `threshold` bytes and one can be written.
+    fn snapshot_after<S: State>(
+        &mut self,
+        threshold: usize,
+        decoder: &Decoder,
+        state: &S,
+    ) -> Option<Vec<u8>> {
         if !decoder.skipped().is_empty() {
             return None; // it would destroy what was skipped
         }
-        let threshold = self.log.snapshot_bytes().max(MIN_EDIT_BYTES);
-        let threshold = threshold + threshold / 512 * stagger(self.author);
         if self.log.edit_bytes() < threshold.max(self.retry_snapshot_at) {
             return None;
         }
         // A snapshot destroys the edits that it replaces, so it is decoded once before it is trusted.
         let version_bytes = (self.log.version().len() * VERSION_BYTES_PER_WRITER).max(MIN_VERSION_BYTES);
-        let layout = decoder.layout_to_write();
+        let layout = decoder.schemas().layout_to_write();
         let snapshot = Some(state.encode_snapshot(&layout)).filter(|bytes| {
-            decoder.header(Form::Snapshot).len() + bytes.len() + version_bytes <= MAX_TRANSFER
+            decoder.schemas().header(Form::Snapshot).len() + bytes.len() + version_bytes <= MAX_TRANSFER
                 && S::decode_snapshot(bytes, &layout).and_then(Decoded::into_whole).is_ok()
         });
         self.retry_snapshot_at = if snapshot.is_some() { 0 } else { self.log.edit_bytes().saturating_mul(2) };

@@ -25,7 +25,7 @@ pub(super) struct Entry {
     pub(super) form: Form,
     /// Later than that of every entry that it follows. It decides no conflict, as a payload has its own timestamps.
     /// It only tells a replica that limits clock drift how long the entry has to wait.
-    stamp: Hlc,
+    pub(super) stamp: Hlc,
     /// The entries of other authors that this one follows: the latest ones for an edit, and all for a
     /// snapshot. It also follows its author's previous entry.
     dependencies: VersionVector,

@@ -13,6 +13,8 @@ use crdt::typed::{DocType, TypeError, TypedDoc};
 use crdt::{Crdt, Decode, Encode, Replicated};
 use proptest::prelude::*;
 
+mod removals;
+
 use super::reloaded;
 use crate::support::{id, pull, whole};
 
@@ -131,7 +133,7 @@ fn an_old_app_writes_snapshots_only_while_it_has_skipped_nothing() {
     assert!(fill_old(&mut old));
     pull(&mut old, &new);
     assert!(!fill_old(&mut old));
-    edit_old(&mut old, 0, DotStore::clear);
+    edit_old(&mut old, 0, |book, cx| book.tags.clear(cx));
 
     let mut new = reloaded(&old, id(2));
     assert_eq!(new.view(|book: &v2::Book| (book.readers.get(), book.tags.len())), Ok((3, 0)));
@@ -371,7 +373,7 @@ fn random_old_edit(book: &mut v1::Book, cx: &mut Cx, n: u8) {
     }
 }
 
-/// Returns how many things it has added that only the new release knows.
+/// Returns how many things it has added that only the new release knows, and that no edit removes.
 fn random_new_edit(book: &mut v2::Book, cx: &mut Cx, n: u8) -> u64 {
     match n % 12 {
         0 => book.recipes.update(n % 5, cx, |recipe, cx| recipe.cooked.add(1, cx)),
@@ -381,7 +383,7 @@ fn random_new_edit(book: &mut v2::Book, cx: &mut Cx, n: u8) -> u64 {
         6 => book.tags.insert(v2::Tag::Cheap, cx),
         _ => book.cover.set(n.to_string().repeat(4_000), cx),
     }
-    u64::from(n % 12 < 3)
+    u64::from(matches!(n % 12, 1 | 2))
 }
 
 proptest! {
@@ -410,8 +412,7 @@ proptest! {
         for other in [&docs[3], &docs[0]] {
             prop_assert!(other.view(|book: &v2::Book| *book == new).unwrap());
         }
-        let cooked: u64 = new.recipes.iter().map(|(_, recipe)| recipe.cooked.get()).sum();
-        prop_assert_eq!(cooked + new.readers.get() + new.events.len() as u64, added);
+        prop_assert_eq!(new.readers.get() + new.events.len() as u64, added);
         let stars = new.recipes.iter().map(|(key, recipe)| (key, &recipe.stars)).filter(|(_, stars)| !stars.is_bottom());
         prop_assert!(stars.eq(old.recipes.iter().map(|(key, recipe)| (key, &recipe.stars))));
         prop_assert!(old.cover == new.cover && old.tags.len() == new.tags.len());

@@ -26,6 +26,8 @@ impl<O: PureOp> PoLog<O> {
         if !op.overrides_nothing() {
             let overridden = self.ops.iter().filter(|(_, (_, old))| old.is_overridden_by(&op));
             past = overridden.map(|(dot, _)| (dot.replica, dot.seq)).collect();
+            // Those who can decode these decide whether they are overridden.
+            past.merge(&self.unread);
         }
         past.advance(self.author, previous);
         let dot = Dot::new(self.author, previous + 1);
@@ -43,8 +45,17 @@ impl<O: PureOp> PoLog<O> {
         self.buffer.pass(dot);
         match op {
             Some(op) => self.deliver(Tagged { dot, past, stamp, op }),
-            None => self.clock.observe(stamp),
+            None => {
+                self.unread.advance(dot.replica, dot.seq);
+                self.clock.observe(stamp);
+            }
         }
+    }
+
+    /// Counts an event that has no operation as seen.
+    #[doc(hidden)]
+    pub fn pass(&mut self, dot: Dot) {
+        self.buffer.pass(dot);
     }
 
     /// Whether some operations have lost their ids to [`compact`](Self::compact).
@@ -61,6 +72,7 @@ impl<O: PureOp> PoLog<O> {
         self.ops.retain(|dot, _| !theirs.contains(*dot) || other.ops.contains_key(dot));
         self.ops.extend(other.ops.into_iter().filter(|(dot, _)| !ours.contains(*dot)));
         self.buffer = CausalBuffer::after(ours.clone().merged(theirs), 0);
+        self.unread.merge(&other.unread);
         self.clock.observe(other.clock);
     }
 }

@@ -157,18 +157,29 @@ impl<O: PureOp> PoLog<O> {
             stable.push(O::decode(r)?);
         }
         let mut ops: BTreeMap<Dot, (Hlc, O)> = BTreeMap::new();
+        let mut unread = VersionVector::new();
         for _ in 0..r.count(2)? {
             let (dot, stamp) = <(Dot, Hlc)>::decode(r)?;
-            let Some(op) = r.skippable(O::decode)? else { continue };
+            let op = r.skippable(O::decode)?;
             if ops.last_key_value().is_some_and(|(last, _)| *last >= dot) {
                 return Err(r.invalid("operations must be sorted by event"));
             }
             if !version.contains(dot) || stamp > clock {
                 return Err(r.invalid("an operation is not covered by the log's version"));
             }
-            ops.insert(dot, (stamp, op));
+            match op {
+                Some(op) => _ = ops.insert(dot, (stamp, op)),
+                None => _ = unread.advance(dot.replica, dot.seq),
+            }
         }
-        Ok(PoLog { author: ReplicaId::MIN, clock, buffer: CausalBuffer::after(version, 0), stable, ops })
+        Ok(PoLog {
+            author: ReplicaId::MIN,
+            clock,
+            buffer: CausalBuffer::after(version, 0),
+            stable,
+            ops,
+            unread,
+        })
     }
 }
 
@@ -177,7 +188,7 @@ struct State<'a, O: PureOp>(&'a PoLog<O>);
 
 impl<O: PureOp + Encode> Encode for State<'_, O> {
     fn encode(&self, w: &mut Writer) {
-        let PoLog { author: _, clock, buffer, stable, ops } = self.0;
+        let PoLog { author: _, clock, buffer, stable, ops, unread: _ } = self.0;
         buffer.seen().encode(w);
         clock.encode(w);
         for op in stable {
@@ -189,7 +200,7 @@ impl<O: PureOp + Encode> Encode for State<'_, O> {
         for (dot, (stamp, op)) in ops {
             w.dot(*dot);
             stamp.encode(w);
-            w.frame(|w| op.encode(w));
+            w.value_frame(|w| op.encode(w));
         }
     }
 }

@@ -80,6 +80,8 @@ struct Balances {
 impl Total for Account {
     type Index = Balances;
 
+    const IS_REMOVABLE: bool = false;
+
     fn net(&self) -> i128 {
         i128::from(self.added) - i128::from(self.taken)
     }

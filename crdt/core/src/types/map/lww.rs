@@ -64,7 +64,7 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
     where
         K: Borrow<Q>,
     {
-        let was_in = self.get(key).is_some();
+        let was_in = self.get(key).is_some() || self.0.get(key).is_some_and(LwwRegister::has_unread);
         if was_in {
             self.0.update(key.to_owned(), cx, |register, cx| register.set(None, cx));
         }

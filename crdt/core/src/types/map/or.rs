@@ -74,7 +74,13 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
             value.clear(cx);
             value.is_bottom()
         };
-        self.0.update_visible(key.to_owned(), cx, empty) == Some(true)
+        let (key, used) = (key.to_owned(), cx.used());
+        let had_unread = self.0.end_unread(&key, cx);
+        let is_emptied = cx.with_unknown_fields(|cx| self.0.update_visible(key, cx, empty));
+        if had_unread && cx.used() == used {
+            cx.event();
+        }
+        is_emptied.unwrap_or(had_unread)
     }
 
     /// Returns the value of `key`, or `None` if the key is absent.

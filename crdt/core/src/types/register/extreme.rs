@@ -25,7 +25,8 @@ macro_rules! extreme {
             /// ```
             pub fn set(&mut self, value: T, cx: &mut Cx) {
                 if self.get().is_none_or(|best| value $better *best) {
-                    self.0.set(value, cx);
+                    // A value that could not be decoded may be the better one.
+                    self.0.set_readable(value, cx);
                 }
             }
 

@@ -105,6 +105,10 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
         self.winner().map(|(dot, (stamp, value))| (dot, *stamp, value))
     }
 
+    pub(crate) fn has_unread(&self) -> bool {
+        self.0.has_unread()
+    }
+
     fn winner(&self) -> Option<(Dot, &(Hlc, T))> {
         self.0.iter().max_by_key(|(dot, (stamp, _))| (*stamp, *dot))
     }

@@ -46,6 +46,7 @@ impl<T: Clone + PartialEq + Debug> Default for MvRegister<T> {
 impl<T: Clone + PartialEq + Debug> MvRegister<T> {
     /// Writes a value, replacing all values that this replica has seen.
     pub fn set(&mut self, value: T, cx: &mut Cx) {
+        cx.note_removal();
         self.0.set(value, cx);
     }
 
