@@ -455,6 +455,9 @@ pub enum ApplyError {
         /// The type of the delta.
         theirs: String,
     },
+    /// A part of the file that the document was loaded from is malformed, for this reason. The delta that is the
+    /// first to use that part may have been applied; later ones are not.
+    Damaged(DecodeError),
 }
 
 messages! { ApplyError from DecodeError as Invalid {
@@ -468,6 +471,7 @@ messages! { ApplyError from DecodeError as Invalid {
     Self::Early(stamps) => "events have timestamps in the future (replica {}); the document is unchanged" with Authors(stamps),
     Self::OtherType { ours, theirs } => "the document has the type {ours} here, but {theirs} at the sender; it is \
         unchanged",
+    Self::Damaged(error) => "the document was loaded from a damaged file, and lacks a part of its content: {error}",
     Self::Engine(why) => "the document's engine failed on these events: {why}; the document is unchanged",
 } }
 

@@ -17,6 +17,7 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, ReplicaId, Span};
 
 use crate::compress::Compressed;
+use crate::damage::Damage;
 
 /// Each level of a document can add a level of blocks, and a file adds a few of its own.
 const MAX_DEPTH: usize = Reader::MAX_DEPTH + 4;
@@ -79,11 +80,17 @@ impl Block {
     }
 
     /// Calls `f` with the runs of events in this block and those nested in it. Each run has at least one byte of
-    /// content, and with `one_byte_each` each event has. A list that claims more is cut off.
-    pub(crate) fn for_each_span(&self, one_byte_each: bool, f: &mut dyn FnMut(Span)) {
-        // A malformed list only keeps deltas from finding the block.
-        _ = self.own_spans(one_byte_each, f);
-        self.0.nested.iter().for_each(|nested| nested.for_each_span(one_byte_each, f));
+    /// content, and with `one_byte_each` each event has. A list that claims more is malformed.
+    pub(crate) fn for_each_span(
+        &self,
+        one_byte_each: bool,
+        damage: Option<&Damage>,
+        f: &mut dyn FnMut(Span),
+    ) {
+        if let (Err(error), Some(damage)) = (self.own_spans(one_byte_each, f), damage) {
+            damage.record(error, &|w| self.encode(w));
+        }
+        self.0.nested.iter().for_each(|nested| nested.for_each_span(one_byte_each, damage, f));
     }
 
     fn own_spans(&self, one_byte_each: bool, f: &mut dyn FnMut(Span)) -> Result<(), DecodeError> {
@@ -213,7 +220,7 @@ mod tests {
         }
         out.body.raw(&vec![0; content]);
         let mut found = Vec::new();
-        out.finish().for_each_span(one_byte_each, &mut |span| found.push(span));
+        out.finish().for_each_span(one_byte_each, None, &mut |span| found.push(span));
         found
     }
 

@@ -107,6 +107,11 @@ impl Compressed {
         w.bytes(&self.bytes);
     }
 
+    /// The decompressed size.
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.len == 0
     }

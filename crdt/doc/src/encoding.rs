@@ -9,6 +9,7 @@
 //! | `indexed.rs` | the content of a large one, in blocks |
 //! | `sections.rs` | the content of any other, followed by its history |
 //! | `snapshot.rs` | a whole document inside a delta, for a replica that is new or far behind |
+//! | `stored.rs` | a whole document in blocks inside a delta, for a store |
 //! | `history.rs` | the section of a delta or file that holds a kept history |
 //! | `incremental.rs` | an append-only file of deltas |
 
@@ -17,7 +18,8 @@ pub(crate) mod dependencies;
 pub(crate) mod file;
 pub(crate) mod history;
 pub(crate) mod incremental;
-mod indexed;
+pub(crate) mod indexed;
 pub(crate) mod runs;
 mod sections;
 pub(crate) mod snapshot;
+pub(crate) mod stored;

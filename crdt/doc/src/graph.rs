@@ -29,6 +29,7 @@ use crdt_core::{Dot, ReplicaId, Span, VersionVector, messages};
 use smallvec::SmallVec;
 
 use crate::compress::Compressed;
+use crate::damage::Damage;
 
 pub(crate) use ancestry::Ancestry;
 pub(crate) use horizon::Horizon;
@@ -51,12 +52,17 @@ pub(crate) struct StoredGraph {
     stored: Compressed,
     parents: OnceLock<Parents>,
     linear_order: OnceLock<LinearOrder>,
+    damage: Damage,
 }
 
 impl StoredGraph {
     /// The order of these events; `stored` contains their [`Parents`].
-    pub(crate) fn new(all: Vec<Span>, stored: Compressed) -> StoredGraph {
-        StoredGraph { all, stored, parents: OnceLock::new(), linear_order: OnceLock::new() }
+    pub(crate) fn new(all: Vec<Span>, stored: Compressed, damage: Damage) -> StoredGraph {
+        StoredGraph { all, stored, parents: OnceLock::new(), linear_order: OnceLock::new(), damage }
+    }
+
+    pub(crate) fn damage(&self) -> &Damage {
+        &self.damage
     }
 
     /// All events in an order in which each comes after those it builds on. It depends only on the events; files
@@ -80,9 +86,9 @@ impl StoredGraph {
         &self.all
     }
 
-    /// What the events build on; nothing if the file is forged.
+    /// What the events build on; nothing if that part of the file is malformed.
     fn parents(&self) -> &Parents {
-        self.parents.get_or_init(|| self.decode().unwrap_or_default())
+        self.parents.get_or_init(|| self.damage.or_empty(self.decode(), &|w| self.stored.encode(w)))
     }
 
     fn decode(&self) -> Result<Parents, DecodeError> {

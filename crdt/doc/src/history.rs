@@ -8,11 +8,13 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `steps.rs` | stores the steps, and finds them by their events |
+//! | `steps.rs` | holds the steps, and loads and saves them in batches |
+//! | `log.rs` | finds steps by their events |
 //! | `exchange.rs` | sends and receives steps with deltas |
 //! | `timeline.rs` | remembers the patches of replayed steps, for diffs |
 
 pub(crate) mod exchange;
+mod log;
 mod steps;
 mod timeline;
 
@@ -44,7 +46,8 @@ pub enum HistoryError {
     /// returns this.
     NotBefore,
     /// The history up to this version is invalid, which is the fault of the peer or file that it came from.
-    /// [Trimming](crate::Doc::trim_history) past the damage starts a new history.
+    /// [Trimming](crate::Doc::trim_history) past the damage starts a new history, unless the document itself is
+    /// [damaged](crate::Doc::damage).
     Damaged,
 }
 
@@ -85,6 +88,7 @@ impl<'a> Replay<'a> {
 
     /// Fails if it is clear without a replay that the history does not have `version`.
     pub(crate) fn check(&self, version: &VersionVector) -> Result<(), HistoryError> {
+        self.state.check().map_err(|_| HistoryError::Damaged)?;
         if version.is_empty() && self.history.starts_late() {
             return Err(HistoryError::NotKept);
         }
@@ -140,6 +144,7 @@ impl<'a> Replay<'a> {
                 applied(observers, &step, &new.novel);
             }
         }
+        past.check().map_err(|_| HistoryError::Damaged)?;
         if spans.iter().all(|span| past.version().get(span.replica) == span.to) {
             Ok(())
         } else {

@@ -8,6 +8,7 @@ use crdt_core::Delta;
 use crate::compress::MAX_RATIO_OF_LONG;
 use crate::encoding::history::{self, has_history, split};
 use crate::encoding::snapshot::unpacked;
+use crate::encoding::stored::{self, is_stored};
 
 pub use crate::encoding::runs::{with_runs, without_runs};
 pub use crate::lineage::Lineage;
@@ -16,9 +17,17 @@ pub use savepoint::Savepoint;
 
 /// How many bytes the compressed parts of a delta count for in memory.
 pub fn compressed_weight(delta: &Delta) -> usize {
+    if is_stored(delta) {
+        return stored::unpacked(delta) / MAX_RATIO_OF_LONG;
+    }
     // The events and the history are compressed separately, each up to the limit.
     let unpacked = split(delta).map_or(0, |(events, history)| unpacked(&events).max(history.unpacked()));
     unpacked / MAX_RATIO_OF_LONG
+}
+
+/// Whether a delta is what [`Doc::stored_delta`](crate::Doc::stored_delta) returns.
+pub fn is_in_blocks(delta: &Delta) -> bool {
+    is_stored(&crdt_core::authors::section::strip(delta))
 }
 
 /// The delta without its history, or `None` if it has none.

@@ -31,6 +31,7 @@ mod change;
 mod compress;
 mod conflicts;
 mod convert;
+mod damage;
 mod derived;
 mod encoding;
 pub mod graph;

@@ -27,6 +27,7 @@ use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Span};
 use smallvec::SmallVec;
 
+use crate::damage::Damaged;
 use crate::encoding::delta::{SHALLOW, Source, StateDelta, decode, deletes, in_order};
 use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
 use crate::graph::{Ancestry, GraphError};
@@ -268,16 +269,20 @@ impl<'a> Merge<'a> {
             },
         )?;
         if !here.is_empty() && here.covers(snapshot.forgotten()) {
-            return self.apply(
-                &Diff::new(&snapshot, &here).events_until(snapshot.version()),
-                u64::MAX,
-                source,
-            );
+            let missing = Diff::new(&snapshot, &here).events_until(snapshot.version());
+            snapshot.check().map_err(|Damaged(error)| ApplyError::Invalid(error))?;
+            return self.apply(&missing, u64::MAX, source);
         }
+        Ok(self.replace(snapshot))
+    }
+
+    /// Takes the content of a snapshot that includes all local events.
+    pub(crate) fn replace(&mut self, snapshot: State) -> Applied {
+        let novel = snapshot.version().since(self.state.version()).collect();
         self.observers.begin_replacement(self.state, &snapshot);
         self.state.replace_with(snapshot);
         self.observers.end_merge(self.state);
-        Ok(Applied { novel: self.state.version().since(&here).collect() })
+        Applied { novel }
     }
 
     /// Whether every local event that the snapshot lacks was written after seeing the snapshot's horizon.

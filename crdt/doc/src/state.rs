@@ -52,6 +52,7 @@ use crdt_core::context::CausalContext;
 use crdt_core::dots::{Changes, DotStore, RemovalLog};
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
+use crate::damage::{Damage, Damaged};
 use crate::graph::{EventGraph, GraphError, Parents, Sightings};
 use crate::text::{Ops, Text};
 use container::{Children, Container};
@@ -78,6 +79,8 @@ pub(crate) struct State {
     texts: Texts,
     /// An index of the marks of each rich text, derived from `root` and `texts`.
     marks: Indexes,
+    /// What is wrong with the file or snapshot that the state was loaded from, if there was one.
+    damage: Option<Damage>,
 }
 
 impl State {
@@ -89,6 +92,7 @@ impl State {
             Removals::default(),
             Texts::default(),
             Indexes::new(),
+            None,
         )
     }
 
@@ -105,10 +109,11 @@ impl State {
         removals: Removals,
         texts: Texts,
         marks: Indexes,
+        damage: Option<Damage>,
     ) -> Self {
         // It may have been saved after a garbage collection but before its tombstones expired.
         let expiring = graph.forgotten().clone();
-        State { author, graph, root, removals, expiring, texts, marks }
+        State { author, graph, root, removals, expiring, texts, marks, damage }
     }
 
     /// A copy whose edits are made under `author`.
@@ -152,6 +157,17 @@ impl State {
     #[inline]
     pub(crate) fn version(&self) -> &VersionVector {
         self.graph.version()
+    }
+
+    #[inline]
+    pub(crate) fn damage(&self) -> Option<&Damage> {
+        self.damage.as_ref()
+    }
+
+    /// Fails if a part that has been decoded so far was malformed.
+    #[inline]
+    pub(crate) fn check(&self) -> Result<(), Damaged> {
+        self.damage().map_or(Ok(()), Damage::check)
     }
 
     /// The garbage collection horizon.

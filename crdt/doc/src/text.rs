@@ -489,7 +489,7 @@ impl Text {
     /// The events of each operation, in any order. This does not decode the history of a stored text.
     pub(crate) fn events(&self) -> Vec<Span> {
         match self.stored() {
-            Some(stored) => stored.events().unwrap_or_default(),
+            Some(stored) => stored.events(),
             None => self.all_ops().map(|(at, op)| op.events(at)).collect(),
         }
     }

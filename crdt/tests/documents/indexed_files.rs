@@ -88,6 +88,54 @@ fn a_lazily_loaded_document_behaves_like_one_that_was_decoded_at_once() {
 }
 
 #[test]
+fn a_history_in_batches_shows_the_same_past_as_one_that_is_saved_whole() {
+    let (mut dice, mut lazy, mut versions) = (Dice(3), board(300), Vec::new());
+    lazy.keep_history();
+    let (mut model, mut peer) = (lazy.clone(), lazy.fork(id(2)));
+    for round in 0..8 {
+        for now in 0..1 + dice.below(20) as u64 {
+            let same = dice.below(1 << 30) as u64;
+            for doc in [&mut lazy, &mut model] {
+                doc.transact(now, |tx| edit(tx, &mut Dice(same)));
+            }
+            versions.push(lazy.version().clone());
+        }
+        peer.transact(round, |tx| edit(tx, &mut dice));
+        for doc in [&mut lazy, &mut model] {
+            pull(doc, &peer);
+        }
+        assert_eq!(lazy.delta_since(peer.version()), model.delta_since(peer.version()));
+        pull(&mut peer, &lazy);
+        let files = [lazy.save(), model.save_compatible()];
+        assert_eq!([files[0][FORMAT], files[1][FORMAT]], [10, 9]);
+        if round % 3 < 2 {
+            [lazy, model] = files.map(|file| Doc::load(&file, id(10 + round as usize)).unwrap());
+        }
+    }
+    for version in versions.iter().step_by(7) {
+        assert_eq!(lazy.at(version).unwrap().value(), model.at(version).unwrap().value());
+        assert_eq!(lazy.diff(version, lazy.version()), model.diff(version, model.version()));
+    }
+    assert!(Doc::load_untrusted(&lazy.save(), id(9)).unwrap().save_compatible() == model.save_compatible());
+}
+
+#[test]
+fn a_stored_delta_is_accepted_only_from_storage() {
+    let mut original = board(300);
+    let earlier = original.fork(id(2));
+    original.keep_history();
+    original.transact(1, |tx| tx.put("title", "later"));
+    original.forget(earlier.version());
+    let stored = original.stored_delta();
+    assert!(doc(2).verify(&stored).is_err() && doc(2).apply(&stored).is_err());
+    for mut copy in [doc(2), earlier.clone(), original.fork(id(2))] {
+        copy.apply_stored(&stored).unwrap();
+        assert_eq!((copy.value(), copy.version()), (original.value(), original.version()));
+        assert_eq!(copy.at(earlier.version()).unwrap().value(), earlier.value());
+    }
+}
+
+#[test]
 fn elements_that_are_inserted_together_merge_like_any_others() {
     let mut alice = doc(1);
     alice.transact(0, |tx| tx.list("numbers").push_all(0..2_500));
@@ -187,7 +235,11 @@ fn a_forged_block_is_refused_or_harmless() {
         let checked = Doc::load_untrusted(&forged, id(2));
         found_late += usize::from(matches!(checked, Err(ApplyError::Invalid(_))));
         (0..5).for_each(|now| loaded.transact(now, |tx| edit(tx, &mut dice)));
-        _ = (loaded.value(), doc(3).apply(&whole(&loaded)), loaded.save());
+        _ = loaded.try_transact(5, |tx| Err::<(), _>(edit(tx, &mut dice)));
+        let (_, sent, saved) = (loaded.value(), doc(3).apply(&whole(&loaded)), loaded.save());
+        if loaded.damage().is_some() {
+            assert!(sent.is_err() && Doc::load(&saved, id(4)).unwrap().damage().is_some());
+        }
     }
     assert!(found_late > 20, "{found_late}");
 }

@@ -8,6 +8,7 @@ mod containers;
 mod convergence;
 mod conversion;
 mod cursors;
+mod damaged_files;
 mod erasure;
 mod exhaustive;
 mod forged_edits;

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use crdt_core::codec::DecodeError;
+
+use crate::damage::Damaged;
 use crate::pointer::point;
 
 /// A value could not be written, read or converted. The document is unchanged.
@@ -45,6 +48,9 @@ pub enum ValueErrorKind {
     UnfitRule(&'static str),
     /// Serde or the JSON parser refused the data, for this reason.
     Invalid(String),
+    /// The document is [damaged](crate::Doc::damage), for this reason. A write that is the first to use the malformed
+    /// part may have been made.
+    Damaged(DecodeError),
 }
 
 impl ValueError {
@@ -78,6 +84,12 @@ impl From<ValueErrorKind> for ValueError {
     }
 }
 
+impl From<Damaged> for ValueError {
+    fn from(Damaged(error): Damaged) -> Self {
+        ValueErrorKind::Damaged(error).into()
+    }
+}
+
 impl fmt::Display for ValueError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.path.is_empty() { self.kind.fmt(f) } else { write!(f, "at {}: {}", self.path, self.kind) }
@@ -108,6 +120,7 @@ impl fmt::Display for ValueErrorKind {
             }
             Self::UnfitRule(reason) => write!(f, "the rule for this value cannot apply: {reason}"),
             Self::Invalid(reason) => f.write_str(reason),
+            Self::Damaged(error) => crdt_core::ApplyError::Damaged(error.clone()).fmt(f),
         }
     }
 }

@@ -1,19 +1,20 @@
 //! Saves and loads a document as a file.
 //!
 //! ```text
-//! file    = "CRDT" format  [is_shallow]  version  content  checksum
+//! file    = "CRDT" format  [flags]  version  content  checksum
 //! version = count { replica id, last event, [last garbage-collected event] }*
 //! ```
 //!
 //! The content of a large document is [indexed](super::indexed). That of any other consists of
 //! [sections](super::sections), and its format number tells whether it is shallow.
 
-use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer, seal, unseal};
+use crdt_core::codec::{DecodeError, Reader, Writer, seal, unseal};
 use crdt_core::{ApplyError, ReplicaId, Span};
 
-use super::indexed;
+use super::indexed::{self, Flags, Indexed};
 use super::sections::{Form, decode_sections, encode_sections};
-use crate::compress::Compressed;
+use crate::compress::{Compressed, is_ratio_allowed};
+use crate::damage::Damaged;
 use crate::state::State;
 
 const MAGIC: &[u8; 4] = b"CRDT";
@@ -36,19 +37,18 @@ const INDEXED: u8 = 10;
 /// if that halves it.
 const LONG: usize = 32 * 1024;
 
-/// Encodes a file without a kept history.
-pub(crate) fn encode_file(state: &State) -> Vec<u8> {
-    if !indexed::is_worthwhile(state) {
-        return encode_unindexed(state);
-    }
-    let (events, shallow, mut w) = (state.graph().remembered(), !state.forgotten().is_empty(), Writer::new());
-    shallow.encode(&mut w);
-    write_version(&events, shallow, &mut w);
-    indexed::encode(state, &events, &mut w);
+/// Encodes a file in blocks. `history` has the batches of steps, if the document keeps them.
+pub(crate) fn encode_indexed(state: &State, history: Option<&[Compressed]>) -> Vec<u8> {
+    let events = state.graph().remembered();
+    let (flags, content) = indexed::encode(state, history, &events);
+    let mut w = Writer::with_capacity(content.len() + 20 * events.len() + 10);
+    w.u8(flags.byte());
+    write_version(&events, flags.is_shallow(), &mut w);
+    w.raw(&content);
     seal(MAGIC, INDEXED, &w.into_body())
 }
 
-/// Like [`encode_file`], in the formats that every release reads.
+/// Encodes a file without a kept history, in the formats that every release reads.
 pub(crate) fn encode_unindexed(state: &State) -> Vec<u8> {
     let (events, shallow, mut w) = (state.graph().remembered(), !state.forgotten().is_empty(), Writer::new());
     write_version(&events, shallow, &mut w);
@@ -83,22 +83,29 @@ pub(crate) enum Decoding {
     Whole,
 }
 
-/// Decodes a file without a kept history.
-pub(crate) fn decode_file(bytes: &[u8], author: ReplicaId, decoding: Decoding) -> Result<State, ApplyError> {
+/// Decodes a file of any format but that of a [snapshot with its history](super::history).
+pub(crate) fn decode_file(
+    bytes: &[u8],
+    author: ReplicaId,
+    decoding: Decoding,
+) -> Result<Indexed, ApplyError> {
     let (format, content) = unseal(MAGIC, PLAIN..=INDEXED, bytes)?;
     let mut r = Reader::new(content, &[]);
     if format == INDEXED {
-        let shallow = bool::decode(&mut r)?;
-        let events = read_version(&mut r, shallow)?;
+        let flags = Flags::read(&mut r)?;
+        let events = read_version(&mut r, flags.is_shallow())?;
         if decoding == Decoding::Lazy {
-            return indexed::decode(author, events, &mut r).map(|(state, _)| state);
+            return indexed::decode(author, flags, events, &mut r);
         }
-        indexed::check_ratio(r.clone())?;
-        let (state, file) = indexed::decode(author, events, &mut r)?;
+        // All blocks together may be compressed no more than a single section.
+        if !is_ratio_allowed(r.remaining(), indexed::unpacked_len(flags, r.clone())?) {
+            return Err(r.limit("compression ratio of the blocks").into());
+        }
+        let Indexed { state, history } = indexed::decode(author, flags, events, &mut r)?;
         // The unindexed form has no directories that could be wrong, and its decoder compares the blocks with each other.
         let unindexed = encode_unindexed(&state);
-        file.check()?;
-        return decode_file(&unindexed, author, decoding);
+        state.check().map_err(|Damaged(error)| error)?;
+        return Ok(Indexed { history, ..decode_file(&unindexed, author, decoding)? });
     }
     let form = Form {
         shallow: matches!(format, PLAIN_SHALLOW | PIECES | SHALLOW | EXPIRED),
@@ -106,7 +113,7 @@ pub(crate) fn decode_file(bytes: &[u8], author: ReplicaId, decoding: Decoding) -
         short: format >= FORMAT,
     };
     let events = read_version(&mut r, form.shallow)?;
-    decode_sections(author, events, &mut r, form)
+    Ok(Indexed { state: decode_sections(author, events, &mut r, form)?, history: None })
 }
 
 /// Reads each replica's id and the span of its events that are not garbage-collected.

@@ -1,7 +1,8 @@
 //! Encodes the history of a document that keeps one, in deltas and in files.
 //!
 //! The history is a section in front of an ordinary body, so removing it gives the delta that a document without
-//! history would have sent. A file with history is a snapshot with such a section.
+//! history would have sent. A small file with history is a snapshot with such a section, and an
+//! [indexed](super::indexed) one has batches of steps.
 //!
 //! ```text
 //! body  = 128  form u8  [packed steps]  ordinary body
@@ -101,6 +102,16 @@ fn encode_steps(outer: &Delta, steps: impl Iterator<Item = Step>) -> Vec<u8> {
     w.into_body()
 }
 
+/// Encodes consecutive steps so that they depend on nothing else in their file.
+pub(crate) fn encode_batch(steps: Vec<Step>) -> Compressed {
+    Compressed::new(encode_steps(&Delta::default(), steps.into_iter()))
+}
+
+/// Calls `visit` with each step that [`encode_batch`] wrote, up to the first malformed one.
+pub(crate) fn decode_batch(batch: &Compressed, visit: &mut dyn FnMut(&Step)) -> Result<(), DecodeError> {
+    Steps::new(batch.unpack()?.into(), Vec::new())?.decode(visit)
+}
+
 /// The history section of a delta, still compressed. A delta without one counts as a single step.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Section<'a> {
@@ -148,13 +159,7 @@ impl<'a> Section<'a> {
         if self.form != STEPS {
             return Ok(Steps::default());
         }
-        let bytes = Compressed::read(&mut Reader::new(self.packed, &[]))?;
-        let mut r = Reader::new(&bytes, &[]);
-        let mut table = outer.table();
-        for _ in 0..r.count(16)? {
-            table.push(read_id(&mut r)?);
-        }
-        let steps = Steps { start: r.position(), bytes, table };
+        let steps = Steps::new(Compressed::read(&mut Reader::new(self.packed, &[]))?, outer.table())?;
         let mut nested = 0_usize;
         steps.decode(|step| nested = nested.saturating_add(unpacked(&step.delta)))?;
         let allowed = outer.body.len().saturating_mul(MAX_RATIO_OF_LONG).saturating_add(MAX_NESTED);
@@ -177,7 +182,16 @@ pub(crate) struct Steps<'a> {
     table: Vec<ReplicaId>,
 }
 
-impl Steps<'_> {
+impl<'a> Steps<'a> {
+    /// Reads the ids that extend `table`. The steps are not checked yet.
+    fn new(bytes: Cow<'a, [u8]>, mut table: Vec<ReplicaId>) -> Result<Self, DecodeError> {
+        let mut r = Reader::new(&bytes, &[]);
+        for _ in 0..r.count(16)? {
+            table.push(read_id(&mut r)?);
+        }
+        Ok(Steps { start: r.position(), bytes, table })
+    }
+
     pub(crate) fn for_each(&self, visit: impl FnMut(&Step)) {
         let decoded = self.decode(visit);
         debug_assert!(decoded.is_ok(), "the steps were checked before");

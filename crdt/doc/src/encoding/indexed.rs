@@ -1,7 +1,7 @@
 //! The indexed file format, in which a document is decoded block by block as it is used.
 //!
 //! ```text
-//! content = is_shallow  version  packed graph  packed removals  block
+//! content = packed graph  packed removals  block  [count packed steps*]  [malformed parts]
 //! body    = heads: count dot*   children   directory of the texts   marked texts: count path*
 //! ```
 //!
@@ -16,7 +16,8 @@ use crdt_core::{ApplyError, ReplicaId, Span, VersionVector};
 use super::delta::{decode_dots, encode_dots};
 use super::sections::{check_heads, encode_graph, read_horizon};
 use crate::block::{Block, BlockReader, BlockWriter};
-use crate::compress::{Compressed, is_ratio_allowed};
+use crate::compress::Compressed;
+use crate::damage::Damage;
 use crate::graph::{EventGraph, StoredGraph};
 use crate::state::State;
 use crate::state::blocks::{File, Origin};
@@ -31,10 +32,46 @@ use crate::text::small;
 /// A document with fewer events loads and saves quickly without an index.
 const MIN_EVENTS: u64 = small(1024, 8) as u64;
 
+/// Says which optional parts the content has.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Flags(u8);
+
+impl Flags {
+    const SHALLOW: u8 = 1;
+    const HISTORY: u8 = 2;
+    const DAMAGED: u8 = 4;
+
+    pub(super) fn read(r: &mut Reader<'_>) -> Result<Flags, DecodeError> {
+        let flags = Some(r.u8()?).filter(|flags| *flags < 2 * Flags::DAMAGED);
+        flags.map(Flags).ok_or_else(|| r.invalid("unknown flags in the file"))
+    }
+
+    pub(super) fn byte(self) -> u8 {
+        self.0
+    }
+
+    pub(super) fn is_shallow(self) -> bool {
+        self.0 & Flags::SHALLOW != 0
+    }
+
+    pub(super) fn is_damaged(self) -> bool {
+        self.0 & Flags::DAMAGED != 0
+    }
+}
+
+/// A loaded document.
+#[derive(Debug)]
+pub(crate) struct Indexed {
+    pub(crate) state: State,
+    /// The steps of its history in batches, if it keeps one.
+    pub(crate) history: Option<Vec<Compressed>>,
+}
+
 /// Whether a document gains from an index. One that consists of a single text has only one block.
-pub(super) fn is_worthwhile(state: &State) -> bool {
+pub(crate) fn is_worthwhile(state: &State, keeps_history: bool) -> bool {
     let has_parts = || {
-        !state.root().is_bottom()
+        keeps_history
+            || !state.root().is_bottom()
             || !state.lazy_removals().is_empty()
             || state.texts().iter().filter(|(_, text)| text.is_written()).nth(1).is_some()
     };
@@ -42,7 +79,23 @@ pub(super) fn is_worthwhile(state: &State) -> bool {
 }
 
 /// Encodes what follows the version. `events` are those that are not garbage-collected.
-pub(super) fn encode(state: &State, events: &[Span], w: &mut Writer) {
+pub(super) fn encode(state: &State, history: Option<&[Compressed]>, events: &[Span]) -> (Flags, Vec<u8>) {
+    let (mut flags, mut w) = (if state.forgotten().is_empty() { 0 } else { Flags::SHALLOW }, Writer::new());
+    encode_state(state, events, &mut w);
+    if let Some(batches) = history {
+        flags |= Flags::HISTORY;
+        w.u64(batches.len() as u64);
+        batches.iter().for_each(|batch| batch.encode(&mut w));
+    }
+    // Encoding may have found the damage.
+    if let Some(damage) = state.damage().filter(|damage| damage.check().is_err()) {
+        flags |= Flags::DAMAGED;
+        damage.save(&mut w);
+    }
+    (Flags(flags), w.into_body())
+}
+
+fn encode_state(state: &State, events: &[Span], w: &mut Writer) {
     let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
     match state.graph().stored_parents() {
         Some(stored) => stored.encode(w),
@@ -61,32 +114,41 @@ pub(super) fn encode(state: &State, events: &[Span], w: &mut Writer) {
     out.finish().encode(w);
 }
 
-/// Checks that all blocks together are compressed no more than a single section may be. `r` is after the version.
-pub(super) fn check_ratio(mut r: Reader<'_>) -> Result<(), DecodeError> {
-    let packed = r.remaining();
-    Compressed::skip(&mut r).and(Compressed::skip(&mut r))?;
-    let is_allowed = is_ratio_allowed(packed, Block::decode(&mut r)?.unpacked_len()?);
-    if is_allowed { Ok(()) } else { Err(r.limit("compression ratio of the blocks")) }
+fn read_history(flags: Flags, r: &mut Reader<'_>) -> Result<Option<Vec<Compressed>>, DecodeError> {
+    let read = || (0..r.count(2)?).map(|_| Compressed::decode(r)).collect();
+    (flags.0 & Flags::HISTORY != 0).then(read).transpose()
 }
 
-/// Decodes what [`encode`] wrote. The file tells later whether any of its blocks was malformed.
+/// The decompressed size of all blocks and steps. `r` is after the version.
+pub(super) fn unpacked_len(flags: Flags, mut r: Reader<'_>) -> Result<usize, DecodeError> {
+    Compressed::skip(&mut r).and(Compressed::skip(&mut r))?;
+    let blocks = Block::decode(&mut r)?.unpacked_len()?;
+    Ok(read_history(flags, &mut r)?.iter().flatten().map(Compressed::len).fold(blocks, usize::saturating_add))
+}
+
+/// Decodes what [`encode`] wrote.
 pub(super) fn decode(
     author: ReplicaId,
+    flags: Flags,
     events: Vec<Span>,
     r: &mut Reader<'_>,
-) -> Result<(State, Arc<File>), ApplyError> {
+) -> Result<Indexed, ApplyError> {
     let version: VersionVector = events.iter().map(|span| (span.replica, span.to)).collect();
     let (graph, removals, block) = (Compressed::decode(r)?, Compressed::decode(r)?, Block::decode(r)?);
+    let history = read_history(flags, r)?;
+    let damage = if flags.is_damaged() { Damage::load(r)? } else { Damage::none(version.clone()) };
     r.end()?;
     let horizon = read_horizon(&events, &graph)?;
-    let file = File::new(version.clone(), horizon.cut().clone());
+    let file = File::new(version.clone(), horizon.cut().clone(), damage.clone());
     let (heads, root, texts, marks) = block.read(|r| {
         let (heads, root) = (decode_dots(&mut r.body)?, Children::load(r, &Origin::root(&file))?);
         Ok((heads, root, Texts::load(r, Origin::root(&file))?, read_marked(r)?))
     })?;
     check_heads(&version, &heads)?;
-    let graph = EventGraph::restored(version, heads, Arc::new(StoredGraph::new(events, graph)), horizon);
-    Ok((State::restored(author, graph, root, Removals::load(removals, &file), texts, marks), file))
+    let stored = Arc::new(StoredGraph::new(events, graph, damage.clone()));
+    let (graph, removals) =
+        (EventGraph::restored(version, heads, stored, horizon), Removals::load(removals, &file));
+    Ok(Indexed { state: State::restored(author, graph, root, removals, texts, marks, Some(damage)), history })
 }
 
 fn read_marked(r: &mut BlockReader<'_>) -> Result<Indexes, DecodeError> {

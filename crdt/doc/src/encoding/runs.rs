@@ -16,6 +16,7 @@ use crdt_core::{Delta, Dot, VersionVector};
 use super::delta::{StateDelta, decode_dots, encode_dots, find_state};
 use super::history::without_history;
 use crate::block::{BlockReader, BlockWriter};
+use crate::damage::Damage;
 use crate::state::blocks::{File, Origin};
 use crate::state::container::Children;
 
@@ -58,7 +59,7 @@ pub fn without_runs(delta: &mut Delta) -> Result<(), DecodeError> {
     w.raw(r.body.bytes()?);
     // The events are checked when the ordinary form is applied.
     let any_event = table.iter().map(|replica| (*replica, Dot::MAX_SEQ)).collect();
-    let origin = Origin::root(&File::new(any_event, VersionVector::new()));
+    let origin = Origin::root(&File::new(any_event, VersionVector::new(), Damage::none(VersionVector::new())));
     let (needed, removals) = (decode_dots(&mut r.body)?, RemovalLog::decode(&mut r.body)?);
     w = StateDelta { needed, removals, fragment: Children::load(&mut r, &origin)? }.encode(&delta.spans, w);
     w.raw(r.body.bytes()?);

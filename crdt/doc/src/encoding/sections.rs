@@ -23,6 +23,7 @@ use crdt_core::{ApplyError, Dot, ReplicaId, Span, VersionVector};
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
 use crate::compress::Compressed;
+use crate::damage::Damage;
 use crate::graph::{EventGraph, Horizon, LinearOrder, Parents, StoredGraph};
 use crate::state::State;
 use crate::state::gc::anchors;
@@ -97,7 +98,8 @@ pub(super) fn decode_sections(
     let graph = Compressed::decode(r)?;
     let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
     let horizon = read_horizon(&events, &graph)?;
-    let order = Arc::new(StoredGraph::new(events, graph));
+    let damage = Damage::none(version.clone());
+    let order = Arc::new(StoredGraph::new(events, graph, damage.clone()));
     let s = Reader::new(&state, &replicas);
     let mut s = if form.brief { s.in_compact() } else { s };
     let heads = decode_dots(&mut s)?;
@@ -123,7 +125,7 @@ pub(super) fn decode_sections(
     check(&version, horizon.cut(), &heads, &all, &delta)?;
     let marks = collect_small(delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
     let graph = EventGraph::restored(version, heads, order, horizon);
-    Ok(State::restored(author, graph, delta.fragment, delta.removals.into(), texts, marks))
+    Ok(State::restored(author, graph, delta.fragment, delta.removals.into(), texts, marks, Some(damage)))
 }
 
 /// Checks that a file refers only to events that it contains.

@@ -137,7 +137,8 @@ impl Step {
         }
         let mut state = State::new(ReplicaId::MIN);
         if apply_stored(&mut state, &mut Observers::default(), &self.delta).is_ok() {
-            return Some(Step { delta: Diff::new(&state, version).until(state.version()), ..self });
+            let delta = Diff::new(&state, version).until(state.version());
+            return state.check().is_ok().then_some(Step { delta, ..self });
         }
         (self.delta.body.len() <= MAX_RESENT).then_some(self)
     }

@@ -1,27 +1,50 @@
 //! [`History`]: the steps that a document has taken since it began to keep its history.
 
-use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
-use crdt_core::util::sort::LeanSort;
-use crdt_core::{Delta, ReplicaId, Span, VersionVector};
+use crdt_core::codec::DecodeError;
+use crdt_core::{Span, VersionVector};
 
+use super::log::Log;
 use super::timeline::Timelines;
+use crate::compress::Compressed;
 use crate::encoding::dependencies::dependencies;
-use crate::encoding::history::Step;
+use crate::encoding::history::{Step, decode_batch, encode_batch};
 use crate::encoding::snapshot::encode_snapshot;
 use crate::merge::diff::Diff;
 use crate::state::State;
+use crate::text::small;
+
+/// A batch ends once its steps have this many bytes in memory.
+const BATCH_BYTES: usize = small(128 << 10, 512);
+/// A loaded last batch that is smaller is continued, so that short sessions do not leave a batch each.
+const MIN_BATCH_BYTES: usize = BATCH_BYTES / 8;
+
+/// The steps that came from an indexed file.
+#[derive(Debug)]
+struct Loaded {
+    batches: Vec<Compressed>,
+    /// The steps, as far as they are well formed, and whether all are.
+    decoded: OnceLock<(Log, Result<(), DecodeError>)>,
+}
+
+/// Recent steps that are saved together.
+#[derive(Clone, Debug, Default)]
+struct Batch {
+    /// The index of the first one.
+    first: usize,
+    /// Their encoding, if none has been added since they were saved.
+    saved: OnceLock<Compressed>,
+}
 
 /// The steps of a document in the order of their arrival, which is a causal order. Together they contain all of
 /// its events. Two steps may overlap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
-    /// The encoded steps, each a byte for [`Step::is_start`] and a stand-alone delta.
-    bytes: Vec<u8>,
-    /// The offset of each step in `bytes`.
-    offsets: Vec<usize>,
-    /// For each author, the steps that brought new events of it: the last such event, and the index of the step.
-    by_author: BTreeMap<ReplicaId, Vec<(u64, usize)>>,
+    loaded: Option<Arc<Loaded>>,
+    /// The steps after those.
+    recent: Log,
+    batches: Vec<Batch>,
     /// Whether some event has told other replicas and the store that the document keeps its history.
     is_announced: bool,
     /// Whether this replica already had events when it began or trimmed the history.
@@ -39,21 +62,58 @@ impl History {
         history
     }
 
+    /// Takes what [`save`](Self::save) returned at `version`. It is decoded when one of its steps is first needed.
+    pub(crate) fn load(batches: Vec<Compressed>, version: &VersionVector) -> Self {
+        let loaded = Some(Arc::new(Loaded { batches, decoded: OnceLock::new() }));
+        History { loaded, recent: Log::after(version.clone()), is_announced: true, ..History::default() }
+    }
+
+    fn decoded(&self) -> Option<&(Log, Result<(), DecodeError>)> {
+        let (loaded, version) = (self.loaded.as_ref()?, self.recent.start());
+        Some(loaded.decoded.get_or_init(|| {
+            let mut log = Log::default();
+            let mut add = |step: &Step| _ = step.delta.is_known_to(version) && log.add(step);
+            let read = loaded.batches.iter().try_for_each(|batch| decode_batch(batch, &mut add));
+            let is_whole = log.covers(&Vec::from_iter(version.since(&VersionVector::new())));
+            let gap = DecodeError::Invalid { at: 0, what: "the history lacks events of its document" };
+            (log, read.and(is_whole.then_some(()).ok_or(gap)))
+        }))
+    }
+
+    /// Decodes the loaded steps, and fails if they are malformed.
+    pub(crate) fn check(&self) -> Result<(), DecodeError> {
+        self.decoded().map_or(Ok(()), |(_, result)| result.clone())
+    }
+
+    /// All steps in batches. Those that have not changed since they were loaded or saved are copied.
+    pub(crate) fn save(&self) -> Vec<Compressed> {
+        let mut all = self.loaded.as_ref().map(|loaded| loaded.batches.clone()).unwrap_or_default();
+        let mut steps = Vec::new();
+        let is_continued = |last: &mut Compressed| {
+            !self.batches.is_empty()
+                && last.len() < MIN_BATCH_BYTES
+                && decode_batch(last, &mut |step| steps.push(step.clone())).is_ok()
+        };
+        if all.pop_if(is_continued).is_none() {
+            steps.clear();
+        }
+        for (at, Batch { first, saved }) in self.batches.iter().enumerate() {
+            let end = self.batches.get(at + 1).map_or(self.recent.len(), |next| next.first);
+            let earlier = std::mem::take(&mut steps).into_iter();
+            let own = (*first..end).filter_map(|index| self.recent.step(index));
+            all.push(saved.get_or_init(|| encode_batch(earlier.chain(own).collect())).clone());
+        }
+        all
+    }
+
     /// Appends a step, unless it has no new events or there is a gap before them.
     pub(super) fn add(&mut self, step: &Step) {
-        let spans = &step.delta.spans;
-        if self.covers(spans) || spans.iter().any(|span| span.after > self.last_event(span.replica)) {
-            return;
+        let open = self.batches.last_mut().filter(|last| self.recent.bytes_from(last.first) < BATCH_BYTES);
+        match (self.recent.add(step), open) {
+            (false, _) => {}
+            (true, Some(open)) => _ = open.saved.take(),
+            (true, None) => self.batches.push(Batch { first: self.recent.len() - 1, ..Batch::default() }),
         }
-        for span in spans {
-            if span.to > self.last_event(span.replica) {
-                self.by_author.entry(span.replica).or_default().push((span.to, self.offsets.len()));
-            }
-        }
-        self.offsets.push(self.bytes.len());
-        self.bytes.push(step.is_start.into());
-        self.bytes.extend(step.delta.head(0));
-        self.bytes.extend(&step.delta.body);
     }
 
     /// Appends the local events after `since` as one step, if there are any.
@@ -64,42 +124,26 @@ impl History {
         }
     }
 
-    fn last_event(&self, author: ReplicaId) -> u64 {
-        self.by_author.get(&author).and_then(|steps| steps.last()).map_or(0, |(last, _)| *last)
-    }
-
     /// Whether the steps contain all of these events.
     pub(super) fn covers(&self, spans: &[Span]) -> bool {
-        spans.iter().all(|span| span.to <= self.last_event(span.replica))
+        self.recent.covers(spans)
     }
 
     pub(super) fn starts_late(&self) -> bool {
         self.starts_late
     }
 
-    fn step(&self, index: usize) -> Option<Step> {
-        let end = self.offsets.get(index + 1).copied().unwrap_or(self.bytes.len());
-        let (is_start, delta) = self.bytes.get(*self.offsets.get(index)?..end)?.split_first()?;
-        Some(Step { delta: Delta::from_bytes(delta).ok()?, is_start: *is_start == 1 })
-    }
-
     /// All steps, in order.
     pub(super) fn steps(&self) -> impl Iterator<Item = Step> {
-        (0..self.offsets.len()).filter_map(|index| self.step(index))
+        self.decoded().into_iter().flat_map(|(log, _)| log.steps()).chain(self.recent.steps())
     }
 
-    /// The steps in which the new events of some author end within `spans`, in order. Takes `O(log n)` for each
-    /// span and each step that is returned.
+    /// The steps in which the new events of some author end within `spans`, in order.
     pub(super) fn steps_ending_in(&self, spans: &[Span]) -> impl Iterator<Item = Step> + use<'_> {
-        let mut indexes = Vec::new();
-        for span in spans {
-            let steps = self.by_author.get(&span.replica).map_or(&[][..], Vec::as_slice);
-            let later = steps.iter().skip(steps.partition_point(|(last, _)| *last <= span.after));
-            indexes.extend(later.take_while(|(last, _)| *last <= span.to).map(|(_, index)| *index));
-        }
-        indexes.lean_sort_unstable();
-        indexes.dedup();
-        indexes.into_iter().filter_map(|index| self.step(index))
+        let is_loaded = |span: &Span| span.after < self.recent.start().get(span.replica);
+        let loaded = spans.iter().any(is_loaded).then(|| self.decoded()).flatten();
+        let loaded = loaded.map(|(log, _)| log.steps_ending_in(spans));
+        loaded.into_iter().flatten().chain(self.recent.steps_ending_in(spans))
     }
 
     /// Extends a version by a step, and by the steps that it depends on.

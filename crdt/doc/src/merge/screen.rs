@@ -11,6 +11,7 @@ use crate::encoding::delta::{SHALLOW, Source};
 use crate::encoding::file::read_forgotten;
 use crate::encoding::history::{attach, split};
 use crate::encoding::snapshot::is_snapshot;
+use crate::encoding::stored::is_stored;
 
 /// Screens a delta from `subject` for a document at `version`. Returns the delta to apply instead, if any. What is
 /// malformed passes, and is refused when it is applied.
@@ -21,7 +22,8 @@ pub(crate) fn screen(
     subject: Option<&str>,
 ) -> Result<Option<Delta>, ApplyError> {
     let repeats = |spans: &[Span]| spans.iter().any(|span| span.after < version.get(span.replica));
-    let Some((events, history)) = split(delta).ok().filter(|_| !version.is_empty()) else {
+    let Some((events, history)) = split(delta).ok().filter(|_| !version.is_empty() && !is_stored(delta))
+    else {
         return Ok(None);
     };
     // Only the new events are taken out of a snapshot, unless it replaces the document.

@@ -16,7 +16,7 @@ pub(super) const UNKNOWN_ANCHOR: ApplyError =
     ApplyError::Refused("a text edit refers to an unknown character");
 
 /// Checks that these events can have come from another replica. Unknown events under the local id cannot.
-pub(super) fn validate_spans(state: &State, spans: &[Span]) -> Result<(), ApplyError> {
+pub(crate) fn validate_spans(state: &State, spans: &[Span]) -> Result<(), ApplyError> {
     validate_authors(spans)?;
     if spans
         .iter()

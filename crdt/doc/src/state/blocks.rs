@@ -16,6 +16,7 @@ use crdt_core::{Span, VersionVector};
 
 use super::path::ContainerType;
 use crate::block::{Block, BlockReader, BlockWriter};
+use crate::damage::Damage;
 use index::{Index, SpansOf};
 
 /// What one range holds.
@@ -34,13 +35,12 @@ pub(super) trait Content: Default {
 pub(crate) struct File {
     version: VersionVector,
     horizon: VersionVector,
-    /// Why the first malformed part was refused.
-    damage: OnceLock<DecodeError>,
+    damage: Damage,
 }
 
 impl File {
-    pub(crate) fn new(version: VersionVector, horizon: VersionVector) -> Arc<File> {
-        Arc::new(File { version, horizon, damage: OnceLock::new() })
+    pub(crate) fn new(version: VersionVector, horizon: VersionVector, damage: Damage) -> Arc<File> {
+        Arc::new(File { version, horizon, damage })
     }
 
     pub(super) fn version(&self) -> &VersionVector {
@@ -56,14 +56,8 @@ impl File {
         span.after < self.version.get(span.replica)
     }
 
-    /// The content of a part of the file. A malformed part counts as empty, because reading a document cannot fail.
-    pub(super) fn or_empty<T: Default>(&self, decoded: Result<T, DecodeError>) -> T {
-        decoded.map_err(|error| self.damage.get_or_init(|| error)).unwrap_or_default()
-    }
-
-    /// Fails if any part that has been decoded so far was malformed.
-    pub(crate) fn check(&self) -> Result<(), DecodeError> {
-        self.damage.get().cloned().map_or(Ok(()), Err)
+    pub(super) fn damage(&self) -> &Damage {
+        &self.damage
     }
 }
 
@@ -79,6 +73,11 @@ pub(crate) struct Origin {
 impl Origin {
     pub(crate) fn root(file: &Arc<File>) -> Origin {
         Origin { file: Arc::clone(file), above: None, depth: 0 }
+    }
+
+    /// The content of a block. A malformed one is recorded as damage.
+    pub(super) fn or_empty<T: Default>(&self, decoded: Result<T, DecodeError>, block: &Block) -> T {
+        self.file.damage.or_empty(decoded, &|w| block.encode(w))
     }
 }
 
@@ -175,6 +174,11 @@ impl<C: Content> Blocks<C> {
         self.origin.as_ref()
     }
 
+    /// Where to record a malformed block; `None` if no block is from a file.
+    pub(super) fn damage(&self) -> Option<&Damage> {
+        self.origin().map(|origin| origin.file.damage())
+    }
+
     /// The range to which a key belongs; 0 if there is none yet.
     pub(super) fn position(&self, key: &C::Key) -> usize {
         self.parts.get(1..).unwrap_or_default().partition_point(|part| part.start.as_ref() <= Some(key))
@@ -208,7 +212,9 @@ impl<C: Content> Blocks<C> {
 
     fn decode(&self, at: usize) -> C {
         let saved = self.saved(at).and_then(<[_]>::first).zip(self.origin());
-        saved.map(|(saved, origin)| origin.file.or_empty(C::decode(saved, origin))).unwrap_or_default()
+        saved
+            .map(|(saved, origin)| origin.or_empty(C::decode(saved, origin), &saved.block))
+            .unwrap_or_default()
     }
 
     /// The content of a range, for a change. The first range is created if there is none.

@@ -23,9 +23,10 @@ impl State {
         !self.forgotten().is_empty() && self.texts.iter().any(|(_, text)| text.has_expired())
     }
 
-    /// Garbage-collects the history up to `stable`. Returns `false` if the horizon has reached it already.
+    /// Garbage-collects the history up to `stable`. Returns `false` if the horizon has reached it already,
+    /// or if the state is damaged.
     pub(crate) fn forget(&mut self, stable: &VersionVector) -> bool {
-        if self.forgotten().covers(&stable.meet(self.version())) {
+        if self.forgotten().covers(&stable.meet(self.version())) || self.check().is_err() {
             return false;
         }
         let cut = self.graph.forget(stable);
@@ -58,7 +59,8 @@ impl State {
             self.texts.iter().map(|(path, text)| text.expirable().without(&anchors(&self.root, path)));
         let deleted: DotRanges = deleted.flat_map(|dots| dots.iter_ranges().collect::<Vec<_>>()).collect();
         expired.extend(&deleted.without(self.removals().removed()));
-        if !expired.is_empty() {
+        // A damaged state may not know of a mark that still needs a tombstone.
+        if !expired.is_empty() && self.check().is_ok() {
             self.graph.append(self.author, 1);
             self.removals.get_mut().record_expired(cx.event(), expired);
         }

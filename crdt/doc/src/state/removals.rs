@@ -50,7 +50,9 @@ impl Removals {
 
     #[inline]
     pub(crate) fn get(&self) -> &RemovalLog {
-        let decode = |(stored, file): &(Compressed, Arc<File>)| file.or_empty(decode(stored, file));
+        let decode = |(stored, file): &(Compressed, Arc<File>)| {
+            file.damage().or_empty(decode(stored, file), &|w| stored.encode(w))
+        };
         self.log.get_or_init(|| self.stored.as_deref().map(decode).unwrap_or_default())
     }
 

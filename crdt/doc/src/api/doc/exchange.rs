@@ -6,10 +6,12 @@ use crdt_core::authors::Authors;
 use crdt_core::{Applied, ApplyError, Delta, Replicated, Span, VersionVector};
 
 use super::Doc;
+use crate::damage::Damage;
 use crate::encoding::delta::Source;
 use crate::encoding::dependencies::dependencies;
 use crate::encoding::history::{has_history, without_history};
-use crate::encoding::snapshot::encode_snapshot;
+use crate::encoding::snapshot::{encode_snapshot, is_snapshot};
+use crate::encoding::stored::{decode_stored, encode_stored, is_stored, refusal};
 use crate::history::History;
 use crate::history::exchange::{Incoming, part_with_steps};
 use crate::lineage::Lineage;
@@ -19,7 +21,7 @@ use crate::merge::clock_skew::ClockLimit;
 use crate::merge::contradiction::contradict;
 use crate::merge::diff::Diff;
 use crate::merge::screen::screen;
-use crate::merge::validate::validate_authors;
+use crate::merge::validate::{validate_authors, validate_spans};
 use crate::read::rich::Formatter;
 use crate::value::Value;
 
@@ -29,10 +31,10 @@ impl Replicated for Doc {
     }
 
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        let delta = self.delta_or_snapshot(since, until);
-        match &self.history {
-            Some(history) => history.attach_to(delta, since),
-            None => delta,
+        match (self.complete_delta(since, until), &self.history) {
+            (Some(delta), Some(history)) => history.attach_to(delta, since),
+            (Some(delta), None) => delta,
+            (None, _) => self.stored_delta(),
         }
     }
 
@@ -49,6 +51,9 @@ impl Replicated for Doc {
     }
 
     fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
+        if is_stored(delta) {
+            return Err(refusal(delta));
+        }
         verify_snapshot(self.version(), &without_history(delta))
     }
 
@@ -100,9 +105,14 @@ impl Doc {
     /// [`ApplyError::Behind`] or [`ApplyError::Late`] if one document has
     /// [garbage-collected](Self::collect_garbage) history that the other one's edits need, and
     /// [`ApplyError::Refused`] if `other` has new edits under this document's author. The document is
-    /// unchanged.
+    /// unchanged. [`ApplyError::Damaged`] if it is [damaged](Self::damage), or if it needs events that `other` has
+    /// loaded from a damaged file.
     pub fn merge(&mut self, other: &Doc) -> Result<Applied, ApplyError> {
-        self.apply(&other.delta_since(self.version()))
+        let delta = other.delta_since(self.version());
+        if is_stored(&delta) {
+            other.state.check()?;
+        }
+        self.apply(&delta)
     }
 
     /// Whether the two documents have different edits under the same event ids, so that merging them would lose
@@ -131,7 +141,16 @@ impl Doc {
     /// Returns the delta that [`delta_since`](Replicated::delta_since) would if the document did not
     /// [keep its history](Self::keep_history). If the receiver keeps one, the whole delta is a single step of it.
     pub fn delta_without_history(&self, since: &VersionVector) -> Delta {
-        Diff::new(&self.state, since).until(self.version())
+        self.delta_or_snapshot(since, self.version())
+    }
+
+    /// The delta between two versions, unless something that belongs in it may be missing because of damage.
+    #[inline]
+    fn complete_delta(&self, since: &VersionVector, until: &VersionVector) -> Option<Delta> {
+        let delta = Diff::new(&self.state, since).until(until);
+        let is_affected =
+            |damage: &Damage| damage.affects(since) || is_snapshot(&delta) && damage.check().is_err();
+        (!self.state.damage().is_some_and(is_affected)).then_some(delta)
     }
 
     /// Applies a delta, and records its steps. A delta with history makes this document keep one too.
@@ -143,10 +162,30 @@ impl Doc {
         source: Source,
     ) -> Result<Applied, ApplyError> {
         let delta = &*crdt_core::authors::section::strip(delta);
-        if self.history.is_none() && !has_history(delta) {
-            return self.apply_events(delta, latest_ms, source);
+        self.state.check()?;
+        if is_stored(delta) {
+            return if source == Source::Storage { self.load_stored(delta) } else { Err(refusal(delta)) };
         }
-        self.apply_and_record(delta, latest_ms, source)
+        let result = if self.history.is_none() && !has_history(delta) {
+            self.apply_events(delta, latest_ms, source)
+        } else {
+            self.apply_and_record(delta, latest_ms, source)
+        };
+        self.state.check()?;
+        result
+    }
+
+    /// Applies a [stored delta](Self::stored_delta). An empty document takes its blocks without decoding them.
+    fn load_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        validate_spans(&self.state, &delta.spans)?;
+        let stored = Doc::with_indexed(decode_stored(delta)?);
+        if !self.version().is_empty() || self.keeps_history() && !stored.keeps_history() {
+            let missing = stored.delta_since(self.version());
+            stored.state.check()?;
+            return self.apply_stored(&missing);
+        }
+        self.history = stored.history;
+        Ok(Merge::new(&mut self.state, &mut self.observers, &mut self.ancestry).replace(stored.state))
     }
 
     fn apply_and_record(
@@ -207,12 +246,13 @@ impl Doc {
 
     /// Like [`delta_between`](Replicated::delta_between), without the history.
     pub fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        Diff::new(&self.state, since).until(until)
+        self.complete_delta(since, until).unwrap_or_else(|| encode_stored(&self.state, None))
     }
 
     /// The whole document as a snapshot, without the history.
     pub fn snapshot(&self) -> Delta {
-        encode_snapshot(&self.state)
+        let snapshot = encode_snapshot(&self.state);
+        if self.state.check().is_ok() { snapshot } else { encode_stored(&self.state, None) }
     }
 
     /// Keeps a delta from `subject` from changing events that are here already. Returns the delta to apply instead,

@@ -198,8 +198,10 @@ impl Doc {
     /// # Ok::<(), HistoryError>(())
     /// ```
     pub fn trim_history(&mut self, before: &VersionVector) {
-        if let Ok(replay) = self.replay() {
-            self.history = Some(Box::new(replay.trimmed(before)));
+        let trimmed = self.replay().map(|replay| replay.trimmed(before));
+        // The history of a damaged document may be the only copy of what it lacks.
+        if let (Ok(trimmed), Ok(())) = (trimmed, self.state.check()) {
+            self.history = Some(Box::new(trimmed));
         }
     }
 

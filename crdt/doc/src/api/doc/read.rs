@@ -153,7 +153,9 @@ impl Doc {
     /// ```
     #[cfg(feature = "serde")]
     pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
-        hydrate_found(self.get(path).as_ref(), path)
+        let found = self.get(path);
+        self.state.check()?;
+        hydrate_found(found.as_ref(), path)
     }
 
     /// Copies the value at a JSON pointer that leads through maps and lists. The empty pointer is the whole

@@ -4,10 +4,14 @@ use crdt_core::codec::DecodeError;
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 
 use super::Doc;
-use crate::encoding::file::{Decoding, decode_file, encode_file, encode_unindexed};
+use crate::damage::Damaged;
+use crate::encoding::file::{Decoding, decode_file, encode_indexed, encode_unindexed};
 use crate::encoding::history::{is_file_with_history, seal_with_history, unseal_with_history};
 use crate::encoding::incremental::{encode_increment, read_increment};
+use crate::encoding::indexed::{Indexed, is_worthwhile};
 use crate::encoding::snapshot::encode_snapshot;
+use crate::encoding::stored::encode_stored;
+use crate::history::History;
 use crate::merge::causality::verify_state;
 
 /// The result of [loading a file of incremental saves](Doc::load_incremental).
@@ -32,7 +36,8 @@ impl Doc {
     /// documents with the same horizon give equal bytes, unless they [keep their history](Self::keep_history),
     /// which is saved in the order in which it arrived.
     ///
-    /// A document with more than 1,023 events is saved in blocks, unless it is a single text. Blocks that have not
+    /// A document with more than 1,023 events is saved in blocks, unless it is a single text without a kept
+    /// history. Blocks that have not
     /// changed since they were loaded or saved are copied. Programs that predate
     /// [`save_compatible`](Self::save_compatible) cannot read such a file.
     ///
@@ -45,25 +50,30 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn save(&self) -> Vec<u8> {
-        match &self.history {
-            Some(history) => {
-                seal_with_history(&history.attach_to(encode_snapshot(&self.state), &VersionVector::new()))
-            }
-            None => encode_file(&self.state),
-        }
+        if self.gains_from_blocks() { self.save_in_blocks() } else { self.save_compatible() }
+    }
+
+    fn save_in_blocks(&self) -> Vec<u8> {
+        encode_indexed(&self.state, self.history.as_deref().map(History::save).as_deref())
     }
 
     /// Like [`save`](Self::save), but never in blocks, so that earlier releases can read the result. Those that
     /// cannot keep a history need [`save_without_history`](Self::save_without_history).
+    ///
+    /// The exception is a [damaged](Self::damage) document or history, because only blocks can record that.
     pub fn save_compatible(&self) -> Vec<u8> {
-        if self.history.is_some() { self.save() } else { self.save_without_history() }
+        let Some(history) = &self.history else { return self.save_without_history() };
+        let whole = history.attach_to(encode_snapshot(&self.state), &VersionVector::new());
+        let is_intact = self.state.check().is_ok() && history.check().is_ok();
+        if is_intact { seal_with_history(&whole) } else { self.save_in_blocks() }
     }
 
     /// Serializes the document as [`save_compatible`](Self::save_compatible) would if it did not [keep its history](Self::keep_history).
     /// Unlike the result of [`save_shallow`](Self::save_shallow), this one merges with every replica, and contains
     /// deleted text.
     pub fn save_without_history(&self) -> Vec<u8> {
-        encode_unindexed(&self.state)
+        let file = encode_unindexed(&self.state);
+        if self.state.check().is_ok() { file } else { encode_indexed(&self.state, None) }
     }
 
     /// Serializes the document without its history: only the compressed content and the ids of its
@@ -88,7 +98,7 @@ impl Doc {
     pub fn save_shallow(&self) -> Vec<u8> {
         let mut copy = self.state.clone();
         copy.forget(self.version());
-        encode_file(&copy)
+        Doc::with_state(copy).save()
     }
 
     /// Loads a document from the bytes that [`save`](Self::save) returned. It makes further edits under the
@@ -98,8 +108,8 @@ impl Doc {
     /// decoded when they are first needed, for example by the first edit. To keep that delay away from the first
     /// keystroke, call `doc.text("note").map(|note| note.dot_at(0))` after displaying the document.
     ///
-    /// A block that is malformed although the checksum matches counts as empty. Use
-    /// [`load_untrusted`](Self::load_untrusted) for a file that someone may have forged.
+    /// A part that is malformed although the checksum matches is found at its first use; see [`damage`](Self::damage).
+    /// Use [`load_untrusted`](Self::load_untrusted) for a file that someone may have forged.
     ///
     /// # Errors
     /// [`ApplyError::Invalid`] if the bytes are damaged, are not a saved document, or have a newer format.
@@ -107,15 +117,58 @@ impl Doc {
         Doc::decode(bytes, author, Decoding::Lazy)
     }
 
+    /// Returns why a part of the file that this document was [loaded](Self::load) from could not be decoded, if
+    /// such a part has been used so far. A faulty disk does not cause this, because `load` verifies the checksum; a
+    /// forged file or a faulty writer does.
+    ///
+    /// The part reads as empty, and from then on:
+    /// - [`apply`](Replicated::apply), [`merge`](Self::merge), [`at`](Self::at), [`diff`](Self::diff) and the methods
+    ///   that read and write whole values, such as `hydrate` and `update`, return an error.
+    /// - A replica that lacks any of the loaded events gets a delta that it refuses. Later edits are still sent, so
+    ///   an intact copy can [`merge`](Self::merge) them.
+    /// - Every way of saving keeps the bytes of the part, and a document that is loaded from the result is damaged too.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let file = Doc::new(ReplicaId::from_u128(1)).save();
+    /// let doc = Doc::load(&file, ReplicaId::from_u128(2))?;
+    /// let title = doc.get("/title");
+    /// assert_eq!(doc.damage(), None); // so the title is not missing because of the file
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn damage(&self) -> Option<DecodeError> {
+        self.state.check().err().map(|Damaged(error)| error)
+    }
+
+    /// Whether the document is large enough to be saved in blocks.
+    #[doc(hidden)]
+    pub fn gains_from_blocks(&self) -> bool {
+        is_worthwhile(&self.state, self.history.is_some())
+    }
+
+    /// The whole document in blocks, as a delta that only [`apply_stored`](Replicated::apply_stored) accepts. An
+    /// empty document loads it as lazily as a file.
+    #[doc(hidden)]
+    pub fn stored_delta(&self) -> Delta {
+        encode_stored(&self.state, self.history.as_deref().map(History::save).as_deref())
+    }
+
+    pub(super) fn with_indexed(Indexed { state, history }: Indexed) -> Doc {
+        let history = history.map(|batches| Box::new(History::load(batches, state.version())));
+        Doc { history, ..Doc::with_state(state) }
+    }
+
     /// Like [`load`](Self::load), but decodes and checks all blocks at once.
     #[doc(hidden)]
     pub fn load_whole(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
-        Doc::decode(bytes, author, Decoding::Whole)
+        let doc = Doc::decode(bytes, author, Decoding::Whole)?;
+        doc.history.as_deref().map_or(Ok(()), History::check)?;
+        Ok(doc)
     }
 
     fn decode(bytes: &[u8], author: ReplicaId, decoding: Decoding) -> Result<Doc, ApplyError> {
         if !is_file_with_history(bytes) {
-            return decode_file(bytes, author, decoding).map(Doc::with_state);
+            return decode_file(bytes, author, decoding).map(Doc::with_indexed);
         }
         // A document does not accept events of its own author.
         let mut doc = Doc::new(ReplicaId::MIN);

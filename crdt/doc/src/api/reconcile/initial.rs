@@ -82,6 +82,7 @@ fn initialize(doc: &mut Doc, mut content: Node, shape: &Shape) -> Result<bool, V
     let known = doc.version().iter().filter_map(|(id, _)| Family::of(id, Purpose::Initial)).collect();
     let mut missing = Missing { state: doc.state(), known, parts: Vec::new() };
     missing.add(&Path::default(), entries);
+    doc.state().check()?;
     if missing.parts.is_empty() {
         return Ok(false);
     }

@@ -88,9 +88,10 @@ pub(super) fn with_slot(
     edit: &mut dyn FnMut(Slot<'_, '_>),
 ) -> Result<(), ValueError> {
     let Some((key, rest)) = keys.split_first() else { return Err(ValueErrorKind::NotFound.into()) };
+    map.0.state().check()?;
     if rest.is_empty() {
         edit(Slot::Entry(map, key));
-        return Ok(());
+        return Ok(map.0.state().check()?);
     }
     let keeps = parent == Parent::Keep && rest.len() == 1;
     let result = match map::shown_type(map, key) {
@@ -101,6 +102,7 @@ pub(super) fn with_slot(
         Some(_) => Err(ValueErrorKind::NotAContainer.into()),
         None => Err(ValueErrorKind::NotFound.into()),
     };
+    map.0.state().check()?;
     result.map_err(|error| error.under(key))
 }
 
@@ -146,7 +148,9 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::doc::ValueError>(())
     /// ```
     pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
-        hydrate_found(self.find(path).as_ref(), path)
+        let found = self.find(path);
+        self.0.state().check()?;
+        hydrate_found(found.as_ref(), path)
     }
 
     pub(super) fn find(&self, path: &str) -> Option<Value> {

@@ -78,6 +78,7 @@ impl MapMut<'_> {
         change: impl FnOnce(&mut T) -> R,
     ) -> Result<R, ValueError> {
         let stored = self.find(path);
+        self.0.state().check()?;
         let mut value: T = hydrate_or_empty(stored.as_ref(), path)?;
         let before = to_node(&value);
         let result = change(&mut value);

@@ -177,6 +177,13 @@ struct Write<'a> {
 
 impl Write<'_> {
     fn in_map(self, map: &mut MapMut<'_>, keys: &[String]) -> Result<(), ValueError> {
+        map.0.state().check()?;
+        let result = self.in_intact_map(map, keys);
+        map.0.state().check()?;
+        result
+    }
+
+    fn in_intact_map(self, map: &mut MapMut<'_>, keys: &[String]) -> Result<(), ValueError> {
         let Some((key, rest)) = keys.split_first() else { return self.whole_map(map) };
         let result = match map::shown_type(map, key).filter(|_| !rest.is_empty()) {
             None => self.entry(map, key, rest),

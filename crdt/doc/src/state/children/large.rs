@@ -194,7 +194,7 @@ impl Large {
     fn scan_block(&self, at: usize) -> Vec<(Key, Cow<'_, Container>)> {
         match self.blocks.closed(at).zip(self.blocks.origin()).filter(|_| at > 0) {
             Some((saved, origin)) => {
-                let entries = origin.file.or_empty(stored::read_block(saved, origin));
+                let entries = origin.or_empty(stored::read_block(saved, origin), &saved.block);
                 entries.into_iter().map(|(key, container)| (key, Cow::Owned(container))).collect()
             }
             None => self.entries(at).iter().map(|entry| (entry.key(), entry.container())).collect(),
@@ -224,7 +224,7 @@ impl Large {
 
     fn for_each_span(&self, at: usize, f: &mut dyn FnMut(Span)) {
         match self.blocks.closed(at) {
-            Some(saved) => saved.block.for_each_span(true, f),
+            Some(saved) => saved.block.for_each_span(true, self.blocks.damage(), f),
             None => self.entries(at).for_each_dot(&mut |dot| f(dot.into())),
         }
     }

@@ -171,8 +171,9 @@ impl ByPath {
 
     /// Calls `found` with each text that had operations in these sorted spans when it was loaded, and with some others.
     pub(super) fn loaded_candidates<'a>(&'a self, spans: &[Span], found: &mut dyn FnMut(&'a Slot)) {
+        let damage = self.blocks.damage();
         let spans_of = |block: usize, f: &mut dyn FnMut(Span)| match self.blocks.saved(block) {
-            Some(saved) => saved.iter().for_each(|saved| saved.block.for_each_span(false, f)),
+            Some(saved) => saved.iter().for_each(|saved| saved.block.for_each_span(false, damage, f)),
             None => self.slots(block).iter().for_each(|slot| self.for_each_span(slot, f)),
         };
         let mut blocks = BTreeSet::new();
@@ -189,7 +190,7 @@ impl ByPath {
             let mut is_candidate = closed(slot).is_none();
             closed(slot)
                 .into_iter()
-                .for_each(|long| long.for_each_span(false, &mut |own| is_candidate |= overlaps(own)));
+                .for_each(|long| long.for_each_span(false, damage, &mut |own| is_candidate |= overlaps(own)));
             if is_candidate {
                 found(slot);
             }
@@ -198,7 +199,7 @@ impl ByPath {
 
     fn for_each_span(&self, slot: &Slot, f: &mut dyn FnMut(Span)) {
         match closed(slot) {
-            Some(long) => long.for_each_span(false, f),
+            Some(long) => long.for_each_span(false, self.blocks.damage(), f),
             None => self.text(slot).events().into_iter().for_each(f),
         }
     }

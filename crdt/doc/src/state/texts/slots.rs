@@ -48,7 +48,7 @@ impl Loaded {
 
     pub(super) fn text(&self, origin: Option<&Origin>) -> &Text {
         let decode =
-            |(block, origin): (&Block, &Origin)| origin.file.or_empty(read_long(block, &origin.file));
+            |(block, origin): (&Block, &Origin)| origin.or_empty(read_long(block, &origin.file), block);
         self.text.get_or_init(|| self.block.get().zip(origin).map(decode).unwrap_or_default())
     }
 
@@ -121,13 +121,13 @@ fn read_text(
     }
     let bytes = visible.raw(usize::try_from(r.body.u64()?).unwrap_or(usize::MAX))?;
     let ids = CharacterIds::decode(&mut r.body, file.version(), file.horizon())?;
-    Ok(Loaded::new(path, ids.into_text(bytes, &mut r.body)?))
+    Ok(Loaded::new(path, ids.into_text(bytes, &mut r.body, file.damage())?))
 }
 
 fn read_long(block: &Block, file: &File) -> Result<Text, DecodeError> {
     block.read(|r| {
         let ids = CharacterIds::decode(&mut r.body, file.version(), file.horizon())?;
-        ids.into_text(&Compressed::read(&mut r.rest)?, &mut r.rest)
+        ids.into_text(&Compressed::read(&mut r.rest)?, &mut r.rest, file.damage())
     })
 }
 

@@ -8,6 +8,7 @@ use crdt_core::{ReplicaId, Span};
 use smallvec::SmallVec;
 
 use crate::compress::Compressed;
+use crate::damage::Damage;
 use crate::graph::{LinearOrder, StoredGraph};
 
 use super::columns;
@@ -31,6 +32,7 @@ pub(crate) struct TextSource {
     is_shallow: bool,
     /// Whether the operations use the compact encoding for ids, and the character order is stored as runs.
     short: bool,
+    damage: Damage,
 }
 
 /// The events that a history refers to.
@@ -47,13 +49,19 @@ impl TextSource {
         TextSource {
             replicas: graph.replicas(),
             is_shallow: graph.is_cut(),
+            damage: graph.damage().clone(),
             events: Events::File(graph),
             short,
         }
     }
 
-    pub(super) fn standalone(replicas: Vec<ReplicaId>, turns: Vec<Span>, is_shallow: bool) -> TextSource {
-        TextSource { events: Events::Turns(turns), replicas, is_shallow, short: true }
+    pub(super) fn standalone(
+        replicas: Vec<ReplicaId>,
+        turns: Vec<Span>,
+        is_shallow: bool,
+        damage: &Damage,
+    ) -> TextSource {
+        TextSource { events: Events::Turns(turns), replicas, is_shallow, short: true, damage: damage.clone() }
     }
 
     /// In a shallow file, the events above the horizon, by replica.
@@ -157,7 +165,7 @@ impl LazyText {
     }
 
     /// The text with its history, decoded on the first call. If the history is malformed despite the file's
-    /// checksum, the result is empty.
+    /// checksum, the result is empty, and the damage is recorded.
     pub(in crate::text) fn decoded(&self) -> &Text {
         self.decoded.get_or_init(|| packed(self.decode_or_empty()))
     }
@@ -185,7 +193,18 @@ impl LazyText {
     }
 
     /// The events of each operation. This is much faster than decoding the history, as it replays nothing.
-    pub(in crate::text) fn events(&self) -> Result<Vec<Span>, DecodeError> {
+    pub(in crate::text) fn events(&self) -> Vec<Span> {
+        self.or_empty(self.decode_events())
+    }
+
+    fn or_empty<T: Default>(&self, decoded: Result<T, DecodeError>) -> T {
+        self.source.damage.or_empty(decoded, &|w| {
+            w.str(&self.visible);
+            w.raw(&self.history);
+        })
+    }
+
+    fn decode_events(&self) -> Result<Vec<Span>, DecodeError> {
         let source @ TextSource { replicas, is_shallow, .. } = &*self.source;
         let mut r = Reader::new(&self.history, &[]);
         if *is_shallow {
@@ -199,7 +218,7 @@ impl LazyText {
     /// A malformed history gives an empty text in the full representation, which alone tolerates edits at positions
     /// that only the visible text had.
     fn decode_or_empty(&self) -> Text {
-        self.decode().unwrap_or_else(|_| Text::of_core(Core::default()))
+        self.or_empty(self.decode().map(Some)).unwrap_or_else(|| Text::of_core(Core::default()))
     }
 
     fn decode(&self) -> Result<Text, DecodeError> {

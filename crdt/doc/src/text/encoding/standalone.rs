@@ -20,6 +20,7 @@ use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 use super::lazy::{LazyText, TextSource};
 use super::{columns, order};
 use crate::compress::{Compressed, MIN_LEN};
+use crate::damage::Damage;
 use crate::graph::LinearOrder;
 use crate::text::compact::Compact;
 use crate::text::compact::appended::{Appended, Ids};
@@ -178,14 +179,19 @@ impl CharacterIds {
     }
 
     /// The text with these ids and this visible content. It takes the sections of its history from `r`.
-    pub(crate) fn into_text(self, visible: &[u8], r: &mut Reader<'_>) -> Result<Text, DecodeError> {
+    pub(crate) fn into_text(
+        self,
+        visible: &[u8],
+        r: &mut Reader<'_>,
+        damage: &Damage,
+    ) -> Result<Text, DecodeError> {
         let visible = str::from_utf8(visible).map_err(|_| r.invalid("text is not UTF-8"))?;
         match self.0 {
             Kind::Appended(ids) => {
                 appended_text(visible, ids).ok_or_else(|| r.invalid("the text does not match its history"))
             }
             Kind::Turns { turns, is_shallow } => {
-                let source = Arc::new(TextSource::standalone(authors_of(&turns), turns, is_shallow));
+                let source = Arc::new(TextSource::standalone(authors_of(&turns), turns, is_shallow, damage));
                 Ok(Text(Representation::Stored(Box::new(LazyText::read(visible, r, &source)?))))
             }
         }

@@ -1,0 +1,69 @@
+//! A whole document in [blocks](super::indexed) as a delta, for a store that holds deltas.
+//!
+//! ```text
+//! body = 131  flags u8  { last garbage-collected event }*  content
+//! ```
+//!
+//! Peers refuse it, because its blocks are not checked. A damaged document therefore sends it in place of a delta
+//! that might lack something.
+
+use crdt_core::codec::{Reader, Writer};
+use crdt_core::{ApplyError, Delta, ReplicaId, Span};
+
+use super::file::{check_forgotten, read_forgotten};
+use super::indexed::{self, Flags, Indexed};
+use crate::compress::Compressed;
+use crate::state::State;
+
+/// The first byte of the body. No ordinary body has these flags.
+const STORED: u8 = 131;
+
+#[inline]
+pub(crate) fn is_stored(delta: &Delta) -> bool {
+    delta.body.first() == Some(&STORED)
+}
+
+pub(crate) fn encode_stored(state: &State, history: Option<&[Compressed]>) -> Delta {
+    let events = state.graph().remembered();
+    let (flags, content) = indexed::encode(state, history, &events);
+    let mut w = Writer::with_capacity(content.len() + 2);
+    w.raw(&[STORED, flags.byte()]);
+    events.iter().filter(|_| flags.is_shallow()).for_each(|span| w.u64(span.after));
+    w.raw(&content);
+    let spans = events.into_iter().map(|span| Span { after: 0, ..span }).collect();
+    Delta { spans, others: Vec::new(), body: w.into_body() }
+}
+
+/// Decodes a document that has no author yet.
+pub(crate) fn decode_stored(delta: &Delta) -> Result<Indexed, ApplyError> {
+    let (flags, events, mut r) = read_head(delta)?;
+    indexed::decode(ReplicaId::MIN, flags, events, &mut r)
+}
+
+/// The decompressed size of the content; 0 if it is malformed.
+pub(crate) fn unpacked(delta: &Delta) -> usize {
+    read_head(delta).ok().and_then(|(flags, _, r)| indexed::unpacked_len(flags, r).ok()).unwrap_or(0)
+}
+
+/// Why a peer's delta of this form is not applied.
+pub(crate) fn refusal(delta: &Delta) -> ApplyError {
+    ApplyError::Refused(match read_head(delta) {
+        Ok((flags, ..)) if flags.is_damaged() => "the sender's copy of the document is damaged",
+        _ => "a document in blocks is accepted only from storage",
+    })
+}
+
+fn read_head(delta: &Delta) -> Result<(Flags, Vec<Span>, Reader<'_>), ApplyError> {
+    let mut r = Reader::new(&delta.body, &[]);
+    r.u8()?;
+    let flags = Flags::read(&mut r)?;
+    if !delta.others.is_empty() || delta.spans.iter().any(|span| span.after > 0) {
+        return Err(r.invalid("the snapshot does not contain the complete document").into());
+    }
+    let mut events = delta.spans.clone();
+    for span in events.iter_mut().filter(|_| flags.is_shallow()) {
+        span.after = read_forgotten(&mut r, span)?;
+    }
+    check_forgotten(&events, &r, flags.is_shallow())?;
+    Ok((flags, events, r))
+}
