@@ -193,6 +193,19 @@ impl AnyDoc {
         }
     }
 
+    /// The whole document [in blocks](Doc::stored_delta), if it is a [`Doc`] that gains from them.
+    #[doc(hidden)]
+    pub fn in_blocks(&self) -> Option<Delta> {
+        let doc = self.as_doc().filter(|doc| doc.gains_from_blocks())?;
+        Some(section::attach(doc.stored_delta(), doc.attributions()))
+    }
+
+    /// Whether a delta of a [`Doc`] is what [`in_blocks`](Self::in_blocks) returns.
+    #[doc(hidden)]
+    pub fn is_in_blocks(delta: &Delta) -> bool {
+        hosting::is_in_blocks(delta)
+    }
+
     fn inner(&self) -> &dyn Replicated {
         match self {
             AnyDoc::Doc(doc) => doc,

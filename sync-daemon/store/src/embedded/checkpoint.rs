@@ -31,7 +31,7 @@ const MAX_WAITING: usize = 32;
 pub(super) enum Job {
     /// Move half of the log into the tables.
     Checkpoint(WalFile, Vec<Record>),
-    /// Compact a Yjs document, however few deltas it has.
+    /// Compact a `Doc` or a Yjs document, however few deltas it has.
     Compact(DocId),
     /// Replace a document's deltas with a snapshot. `None` if compaction failed.
     Replace(Option<compact::Snapshot>),
@@ -95,7 +95,7 @@ impl Checkpointer {
         state: Arc<StoreState>,
     ) -> Result<Started, Error> {
         let start = || {
-            migrate::add_feed(&db, &state)?;
+            migrate::upgrade(&db, &state)?;
             state.retention().start(&db)?;
             let (id, log) = (tables::id(&db)?, replay::start(&db, halves, log_bytes, &state)?);
             state.feed().open(&db)?;
@@ -252,7 +252,9 @@ impl Checkpointer {
                 Ok(())
             }
             Job::Compact(doc) => {
-                if tables::find(&self.db, &doc)?.is_some_and(|(_, row)| row.kind == Kind::YJS) {
+                if tables::find(&self.db, &doc)?
+                    .is_some_and(|(_, row)| matches!(row.kind, Kind::DOC | Kind::YJS))
+                {
                     self.compact(doc);
                 }
                 Ok(())

@@ -1,4 +1,5 @@
-//! Compaction: a separate thread merges the deltas of a document into one snapshot.
+//! Compaction: a separate thread merges the deltas of a document into one snapshot. That of a large [`Doc`] is in
+//! blocks, so it loads lazily.
 //!
 //! The snapshot is loaded back and its version compared before anything is replaced. The checkpointer then
 //! [installs](install) it in short transactions. Deltas that arrive in the meantime stay, and follow the
@@ -11,7 +12,7 @@ use std::sync::{Arc, mpsc as threads};
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document};
-use crdt::{Delta, ReplicaId, Replicated, VersionVector};
+use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 use redb::{Database, ReadableDatabase};
 use tokio::sync::mpsc;
 
@@ -145,9 +146,18 @@ fn encode_snapshot(
     if let Some(trim) = &mut trim {
         trim.erased = parts.doc.trim(&trim.before);
     }
-    let bytes = parts.doc.delta_since(&VersionVector::new()).to_bytes();
+    let nothing = VersionVector::new();
+    let blocks = parts.doc.in_blocks();
+    let is_in_blocks = blocks.is_some();
+    let bytes = blocks.unwrap_or_else(|| parts.doc.delta_since(&nothing)).to_bytes();
     let mut copy = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or("unknown kind of document")?;
-    let whole = Delta::from_bytes(&bytes)?;
+    let mut whole = Delta::from_bytes(&bytes)?;
+    if is_in_blocks {
+        // What a new peer would get decodes every block, and is refused if one is malformed.
+        let mut lazy = AnyDoc::Doc(Doc::new(ReplicaId::MIN));
+        lazy.apply_stored(&whole)?;
+        whole = lazy.delta_since(&nothing);
+    }
     copy.verify(&whole)?;
     copy.apply_stored(&whole)?;
     if copy.version() != parts.doc.version() {

@@ -10,9 +10,10 @@ use crdt::sync::{DocId, Document, Kind};
 use crdt::{Replicated, VersionVector};
 use tokio::sync::{mpsc, oneshot};
 
+use super::checkpoint::Job;
 use super::recovery::quarantine::Report;
 use super::tables::shared::SharedDatabase;
-use super::tables::{self, Row};
+use super::tables::{self, Loaded, Row};
 use super::{Error, RESET, StoreState, Task, reading};
 use crate::storage::Read;
 
@@ -70,10 +71,14 @@ impl Reader {
         }
     }
 
-    /// Reads a document. If that fails, also returns what to tell the writer before the answer is sent.
+    /// Reads a document. Also returns what to tell the writer before the answer is sent: that reading has failed, or that
+    /// a compaction would make it faster.
     fn answer(&self, doc: DocId, expected: VersionVector) -> (Read, Option<Task>) {
-        let error = match reading(|| self.read(&doc, &expected)) {
-            Ok(read) => return (Some(read), None),
+        let error = match reading(|| self.load(&doc, &expected)) {
+            Ok(parts) => {
+                let task = parts.lacks_blocks().then(|| Task::Forward(Job::Compact(doc)));
+                return (Some((Box::new(parts.doc), parts.weight)), task);
+            }
             Err(error) => error,
         };
         let logged = self.state.memtable().get(&doc).map(|logged| logged.version()).unwrap_or_default();
@@ -84,6 +89,10 @@ impl Reader {
     }
 
     pub(super) fn read(&self, doc: &DocId, expected: &VersionVector) -> Result<(Box<AnyDoc>, usize), Error> {
+        self.load(doc, expected).map(|parts| (Box::new(parts.doc), parts.weight))
+    }
+
+    fn load(&self, doc: &DocId, expected: &VersionVector) -> Result<Loaded, Error> {
         // Read the log first: what is moved into the tables meanwhile is then seen twice, rather than missed.
         let logged = self.state.memtable().get(doc);
         // Read both in one transaction, because the deltas of a deleted document are soon removed.
@@ -105,6 +114,6 @@ impl Reader {
         if row.kind != Kind::DELETED && !parts.doc.version().covers(expected) {
             return Err("it lacks edits that were stored earlier".into());
         }
-        Ok((Box::new(parts.doc), parts.weight))
+        Ok(parts)
     }
 }

@@ -39,9 +39,11 @@ pub(super) const PIECES: Definition<(u64, u64, u64), &[u8]> = Definition::new("p
 pub(super) const WHOLE: Definition<u64, (u64, u64, u64)> = Definition::new("whole.checked");
 /// The names of all documents in the order in which peers compare them: by lane, and by [place](DocId::place).
 pub(super) const PLACES: Definition<(u8, u64, &str), ()> = Definition::new("places.checked");
-pub(super) const FORMAT: u64 = 10;
-/// The first format whose rows have checksums. Later ones only add tables.
+pub(super) const FORMAT: u64 = 11;
+/// The first format whose rows have checksums. Format 10 adds tables, and format 11 documents in blocks.
 pub(super) const FIRST_CHECKED: u64 = 9;
+/// A smaller document loads quickly in any form.
+const BLOCKS_AFTER_BYTES: usize = 32 << 10;
 /// The number of the format.
 pub(super) const FORMAT_KEY: &str = "format";
 /// The fields of [`Generations`].
@@ -176,6 +178,17 @@ pub(super) struct Loaded {
     pub(super) weight: usize,
     /// The number of the last one.
     pub(super) last: u64,
+    /// Whether the first one is [in blocks](AnyDoc::in_blocks).
+    is_in_blocks: bool,
+}
+
+impl Loaded {
+    /// Whether the document would load much faster after a compaction, which puts it in blocks.
+    pub(super) fn lacks_blocks(&self) -> bool {
+        !self.is_in_blocks
+            && self.bytes >= BLOCKS_AFTER_BYTES
+            && self.doc.as_doc().is_some_and(crdt::Doc::gains_from_blocks)
+    }
 }
 
 /// A document and its index row.
@@ -547,11 +560,12 @@ pub(super) fn load(db: &Database, row: &Row) -> Result<Loaded, Error> {
 /// Reads a document, with the nil id as its author.
 pub(super) fn load_in(tx: &ReadTransaction, row: &Row) -> Result<Loaded, Error> {
     let doc = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or(UNKNOWN_KIND)?;
-    let mut parts = Loaded { doc, deltas: 0, bytes: 0, weight: 0, last: 0 };
+    let mut parts = Loaded { doc, deltas: 0, bytes: 0, weight: 0, last: 0, is_in_blocks: false };
     let add = |parts: &mut Loaded, bytes: &[u8]| -> Result<(), Error> {
         parts.deltas += 1;
         parts.bytes += bytes.len();
         let delta = Delta::from_bytes(bytes)?;
+        parts.is_in_blocks |= parts.deltas == 1 && AnyDoc::is_in_blocks(&delta);
         parts.weight += parts.doc.weight(&delta);
         parts.doc.apply_stored(&delta)?;
         Ok(())

@@ -13,6 +13,8 @@ mod side;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crdt::doc::AnyDoc;
+use crdt::sync::{Attribution, Basis, Document};
 use crdt::{Delta, ReplicaId, Replicated};
 use futures_util::FutureExt;
 use redb::ReadableDatabase;
@@ -233,6 +235,38 @@ async fn deltas_are_joined_while_more_come() {
     assert_eq!(row.next, written as u64);
     let parts = tables::load(&db, &row).unwrap();
     assert_eq!(parts.doc.as_doc().unwrap().value(), doc.value());
+}
+
+#[tokio::test]
+async fn a_large_document_is_put_in_blocks_once_it_has_been_read() {
+    let (dir, mut doc) = (tempfile::tempdir().unwrap(), crdt::Doc::new(id(1)));
+    doc.transact(0, |tx| (0..3_000).for_each(|n| tx.map("keys").put(&format!("key {n}"), fastrand::i64(..))));
+    let mut attributed = AnyDoc::Doc(doc.clone());
+    let (everything, author) = (VersionVector::new(), Attribution::new("ada".into(), Basis::Owner));
+    attributed.authors_mut().unwrap().attribute(doc.version().since(&everything).next().unwrap(), &author);
+    let delta = Arc::new(attributed.delta_since(&everything));
+    let opened = Store::open(dir.path()).unwrap();
+    opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
+    opened.close().await;
+
+    let opened = Store::open(dir.path()).unwrap();
+    read(&opened.store, "d").await.unwrap();
+    while opened.store.state.compaction().done == 0 {
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    let last = record(&mut doc, 1);
+    attributed.apply(&last.delta).unwrap();
+    opened.store.append(last).await;
+    opened.close().await;
+
+    let opened = Store::open(dir.path()).unwrap();
+    let parts =
+        tables::load(&opened.store.db.get(), &tables::row(&opened.store.db.get(), "d").unwrap().unwrap());
+    assert!(parts.is_ok_and(|parts| parts.deltas == 2 && !parts.lacks_blocks()));
+    // Peers and backups get the form that every release reads.
+    let (read, _) = read(&opened.store, "d").await.unwrap();
+    assert!(read.delta_since(&everything) == attributed.delta_since(&everything));
+    opened.close().await;
 }
 
 /// A record larger than the log is stored all the same, and the file then has its intended length.

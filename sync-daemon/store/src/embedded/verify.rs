@@ -268,7 +268,7 @@ impl Check<'_> {
         self.findings.estimated = reading(|| INDEX.read(&tx)?.len()).unwrap_or_default();
         if self.rows(&tx) {
             self.part("the index", |_| check_index(&tx));
-            if reading(|| tables::format(db)).is_ok_and(|format| format == tables::FORMAT) {
+            if reading(|| tables::format(db)).is_ok_and(|format| format > tables::FIRST_CHECKED) {
                 self.part("the table `changes`", |_| feed::rows::check(&tx));
                 self.part("the table `side`", |_| side::rows::check(&tx));
             }

@@ -1,5 +1,5 @@
-//! Upgrades stores of earlier formats. One of format 9 gets the tables that it lacks. One of format 1 to 8, whose
-//! rows had no checksums, is copied into a new database.
+//! Upgrades stores of earlier formats. One of format 9 or 10 gets the new number, and the tables that it lacks. One of
+//! format 1 to 8, whose rows had no checksums, is copied into a new database.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,15 +28,18 @@ const QUARANTINE_8: TableDefinition<'_, &str, &str> = TableDefinition::new("quar
 /// The size of the head of a log record: generation, length and checksum.
 const HEAD: usize = 16;
 
-/// Upgrades a database of format 9 in one transaction, and leaves any other as it is.
-pub(in crate::embedded) fn add_feed(db: &Database, state: &StoreState) -> Result<(), Error> {
-    if tables::format(db)? != tables::FIRST_CHECKED {
+/// Upgrades a database of format 9 or 10 in one transaction, and leaves any other as it is.
+pub(in crate::embedded) fn upgrade(db: &Database, state: &StoreState) -> Result<(), Error> {
+    let format = tables::format(db)?;
+    if !(tables::FIRST_CHECKED..tables::FORMAT).contains(&format) {
         return Ok(());
     }
-    tracing::info!(from = tables::FIRST_CHECKED, to = tables::FORMAT, "upgrading the format of the store");
+    tracing::info!(from = format, to = tables::FORMAT, "upgrading the format of the store");
     let tx = tables::begin(db)?;
-    timelines::create(&tx)?;
-    feed::rows::add_all(&tx)?;
+    if format == tables::FIRST_CHECKED {
+        timelines::create(&tx)?;
+        feed::rows::add_all(&tx)?;
+    }
     tables::set_format(&tx)?;
     tx.commit()?;
     state.health().check()

@@ -46,7 +46,7 @@ pub(in crate::embedded) fn verify(db: &mut Database) -> Result<(), Error> {
     intact(&tx, &FOLDERS)?;
     intact(&tx, &SUMS)?;
     intact(&tx, &SKETCHES)?;
-    if tables::format(db)? == tables::FORMAT {
+    if tables::format(db)? > tables::FIRST_CHECKED {
         intact(&tx, &CHANGES)?;
         intact(&tx, &CHANGED)?;
         intact(&tx, &TIMELINES)?;

@@ -171,7 +171,7 @@ fn assert_is_upgraded(disk: &Disk) {
     let unchecked = db.begin_read().unwrap().open_table(META.unchecked()).unwrap();
     assert_eq!(
         (tables::format(db).unwrap(), unchecked.get(tables::FORMAT_KEY).unwrap().unwrap().value()),
-        (10, 10)
+        (11, 11)
     );
 }
 
@@ -183,6 +183,17 @@ fn a_store_of_format_9_gets_a_feed_despite_a_power_cut_at_any_operation() {
     let cuts = disk.take_cuts();
     assert!(cuts.len() > 20);
     cuts.iter().step_by(3).for_each(assert_is_upgraded);
+}
+
+#[test]
+fn a_store_of_format_10_keeps_its_feed_and_gets_a_number_that_its_program_refuses() {
+    let mut store = Stepped::open(&Disk::default());
+    store.add(5);
+    let tx = store.checkpointer.db.begin_write().unwrap();
+    META.write(&tx).unwrap().insert(tables::FORMAT_KEY, 10).unwrap();
+    tx.open_table(META.unchecked()).unwrap().insert(tables::FORMAT_KEY, 10).unwrap();
+    tx.commit().unwrap();
+    assert_is_upgraded(&store.disk.copy());
 }
 
 #[test]
