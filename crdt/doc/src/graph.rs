@@ -88,7 +88,17 @@ impl StoredGraph {
 
     /// What the events build on; nothing if that part of the file is malformed.
     fn parents(&self) -> &Parents {
-        self.parents.get_or_init(|| self.damage.or_empty(self.decode(), &|w| self.stored.encode(w)))
+        self.parents.get_or_init(|| self.decode_or_empty())
+    }
+
+    fn decode_or_empty(&self) -> Parents {
+        self.damage.or_empty(self.decode(), &|w| self.stored.encode(w))
+    }
+
+    /// Whether some of these events are in the file.
+    fn has_some_of(&self, span: &Span) -> bool {
+        let at = self.all.binary_search_by_key(&span.replica, |own| own.replica);
+        at.is_ok_and(|at| span.after < self.all[at].to)
     }
 
     fn decode(&self) -> Result<Parents, DecodeError> {
@@ -129,10 +139,12 @@ pub struct EventGraph {
     version: VersionVector,
     /// The events that no other builds on; sorted.
     heads: Vec<Dot>,
-    /// Empty while `stored` is set.
+    /// While `stored` is set, only those of later events.
     parents: Parents,
-    /// The graph as loaded from a file, until its parents have to change.
+    /// The graph as loaded from a file, until it changes after its parents have been needed.
     stored: Option<Arc<StoredGraph>>,
+    /// The parents of `stored` and the later ones together, if there are both.
+    joined: OnceLock<Box<Parents>>,
     horizon: Horizon,
     /// Which heads of the horizon each event has seen; computed when first needed.
     sightings: Option<Sightings>,
@@ -173,6 +185,7 @@ impl EventGraph {
             heads: Vec::new(),
             parents: Parents(SortedMap::Few(Vec::new())),
             stored: None,
+            joined: OnceLock::new(),
             horizon: Horizon::new(VersionVector::new(), Vec::new()),
             sightings: None,
             landmarks: Landmarks::new(),
@@ -191,7 +204,8 @@ impl EventGraph {
 
     /// The encoding of the parents in the file that the graph was loaded from, if a new file can have the same.
     pub(crate) fn stored_parents(&self) -> Option<&Compressed> {
-        self.stored.as_ref().filter(|file| file.all.len() == self.version.len()).map(|file| &file.stored)
+        let file = self.stored.as_ref().filter(|_| self.parents.0.is_empty())?;
+        (file.all.len() == self.version.len()).then_some(&file.stored)
     }
 
     /// A graph that knows only the last events of a version, for writing events that depend on exactly those.
@@ -278,16 +292,32 @@ impl EventGraph {
         self.horizon.sight(&ordered, parents, known, true).ok_or(GraphError::Late)
     }
 
-    fn all_parents(&self) -> &Parents {
-        self.stored.as_ref().map_or(&self.parents, |stored| stored.parents())
+    pub(crate) fn all_parents(&self) -> &Parents {
+        match &self.stored {
+            None => &self.parents,
+            Some(stored) if self.parents.0.is_empty() => stored.parents(),
+            Some(stored) => self.joined.get_or_init(|| {
+                let mut all = stored.parents.get().cloned().unwrap_or_else(|| stored.decode_or_empty());
+                all.0.extend_sorted(self.parents.0.clone().into_entries());
+                Box::new(all)
+            }),
+        }
     }
 
     /// The parents, for changing them. Decodes them first if they are still stored.
     fn parents_mut(&mut self) -> &mut SortedMap<Dot, ParentList> {
-        if let Some(stored) = self.stored.take() {
-            self.parents = stored.parents().clone();
+        if self.stored.is_some() {
+            self.all_parents();
+            self.parents = self.joined.take().map_or_else(|| self.all_parents().clone(), |all| *all);
+            self.stored = None;
         }
         &mut self.parents.0
+    }
+
+    /// The parents, for adding those of new events. This does not decode the stored ones.
+    fn parents_to_extend(&mut self) -> &mut SortedMap<Dot, ParentList> {
+        let is_decoded = |stored: &StoredGraph| stored.parents.get().is_some() || self.joined.get().is_some();
+        if self.stored.as_deref().is_some_and(is_decoded) { self.parents_mut() } else { &mut self.parents.0 }
     }
 
     /// The version vector of all events in the graph.
@@ -318,7 +348,8 @@ impl EventGraph {
 
     /// Offers the current version as a landmark, before events with parents are added.
     fn offer_landmark(&mut self) {
-        let entries = self.all_parents().0.len();
+        // Nearly every writer in a file has an event with parents.
+        let entries = self.parents.0.len() + self.stored.as_ref().map_or(0, |stored| stored.all.len());
         self.landmarks.offer(entries, &self.heads, &self.version);
     }
 
@@ -339,7 +370,7 @@ impl EventGraph {
                 let others: ParentList =
                     heads.iter().filter(|head| head.replica != author).copied().collect();
                 if !others.is_empty() {
-                    self.parents_mut().insert(Dot::new(author, last + 1), others);
+                    self.parents_to_extend().insert(Dot::new(author, last + 1), others);
                 }
                 self.heads = vec![Dot::new(author, last + count)];
             }
@@ -433,7 +464,7 @@ impl EventGraph {
         let mut new = new.map(|(event, named)| (*event, named.clone())).peekable();
         if new.peek().is_some() {
             let new: SmallVec<[(Dot, ParentList); 1]> = new.collect();
-            self.parents_mut().extend_sorted(new);
+            self.parents_to_extend().extend_sorted(new);
         }
         if let [span] = ordered {
             self.version.advance(span.replica, span.to);
@@ -482,10 +513,9 @@ impl EventGraph {
         let some = spans.iter().filter(|span| span.after < span.to);
         let in_span = |span: &Span| {
             let first = Dot::new(span.replica, span.after.saturating_add(1));
-            self.all_parents()
-                .0
-                .range(first..=Dot::new(span.replica, span.to))
-                .map(|(dot, p)| (*dot, p.clone()))
+            let is_stored = self.stored.as_ref().is_some_and(|stored| stored.has_some_of(span));
+            let parents = if is_stored { self.all_parents() } else { &self.parents };
+            parents.0.range(first..=Dot::new(span.replica, span.to)).map(|(dot, p)| (*dot, p.clone()))
         };
         Parents(some.flat_map(in_span).collect())
     }
@@ -612,13 +642,16 @@ impl Parents {
         until
     }
 
-    /// For each span: the number of events with parents, then for each the distance from the previous one, the number
-    /// of its parents, and these.
+    /// For each of the sorted spans: the number of events with parents, then for each the distance from the previous
+    /// one, the number of its parents, and these.
     pub(crate) fn encode(&self, spans: &[Span], w: &mut Writer) {
+        let mut all = self.0.iter().peekable();
         for span in spans {
-            let first = Dot::new(span.replica, span.after + 1);
-            let last = Dot::new(span.replica, span.to);
-            let named: Vec<_> = if first <= last { self.0.range(first..=last).collect() } else { vec![] };
+            let up_to_last =
+                || all.next_if(|(event, _)| (event.replica, event.seq) <= (span.replica, span.to));
+            let named: SmallVec<[_; 4]> = std::iter::from_fn(up_to_last)
+                .filter(|(event, _)| event.replica == span.replica && event.seq > span.after)
+                .collect();
             w.u64(named.len() as u64);
             let mut at = span.after;
             for (event, parents) in named {

@@ -186,7 +186,7 @@ impl<'a> Merge<'a> {
                 }
             });
         }
-        self.observers.track_removals(self.state.removals(), &delta.removals);
+        self.observers.track_removals(self.state, &delta.removals);
         self.state.join_containers(&ours, &delta.fragment, &theirs, &delta.removals);
         mark_changes
     }

@@ -167,9 +167,9 @@ impl Observers {
     }
 
     /// Records which dots become contested when `incoming` is merged into the `local` removal log.
-    pub(crate) fn track_removals(&mut self, local: &RemovalLog, incoming: &RemovalLog) {
+    pub(crate) fn track_removals(&mut self, state: &State, incoming: &RemovalLog) {
         match &mut self.recorder {
-            Some(recorder) => recorder.set_contested(self.contested.added_by(local, incoming)),
+            Some(recorder) => recorder.set_contested(self.contested.added_by(state.removals(), incoming)),
             None => self.contested = Contested::default(),
         }
     }

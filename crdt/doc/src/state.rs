@@ -276,7 +276,7 @@ impl State {
     ) {
         self.root.join(ours, fragment, theirs, &mut Changes::default());
         if !removals.is_empty() {
-            self.removals.get_mut().merge_after(removals, self.graph.forgotten());
+            self.removals.merge(removals, self.graph.forgotten());
         }
     }
 

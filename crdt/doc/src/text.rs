@@ -509,9 +509,17 @@ impl Text {
     }
 
     /// Encodes all operations and the deleted text, for a file. `linear_order` is
-    /// [`StoredGraph::of`](crate::graph::StoredGraph::of) all events of the document, and `replicas` are their
+    /// [`StoredGraph::of`](crate::graph::StoredGraph::of) all `events` of the document, and `replicas` are their
     /// authors.
-    pub(crate) fn history(&self, linear_order: &LinearOrder, replicas: &[ReplicaId]) -> [Compressed; 2] {
+    pub(crate) fn history(
+        &self,
+        events: &[Span],
+        linear_order: &LinearOrder,
+        replicas: &[ReplicaId],
+    ) -> [Compressed; 2] {
+        if let Some(unchanged) = self.stored().and_then(|stored| stored.history_among(events)) {
+            return unchanged;
+        }
         let text = self.decoded();
         if let Some(Compact::Appended(appended)) = text.compact()
             && let Some(ops) = encoding::columns::encode_appended(appended, linear_order)

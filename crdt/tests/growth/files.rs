@@ -60,3 +60,56 @@ fn saving_again_encodes_little() {
     }
     assert_eq!(board.save(), loaded.save());
 }
+
+#[test]
+fn a_kept_history_is_neither_decoded_nor_encoded_for_an_edit() {
+    let mut board = board();
+    board.keep_history();
+    (0..CARDS).for_each(|card| type_in(&mut board, card));
+    let [lazy, eager] = [board.save(), board.save_compatible()].map(|saved| {
+        cost(|| {
+            let mut loaded = Doc::load(&saved, id(CARDS)).unwrap();
+            type_in(&mut loaded, 500);
+            assert_eq!(loaded.delta_since(board.version()).events(), 1);
+            assert!(Doc::load(&loaded.save(), id(CARDS)).unwrap().keeps_history());
+        })
+    });
+    assert!(lazy.allocations * 4 < eager.allocations, "{lazy:?} with an index, {eager:?} without");
+}
+
+#[test]
+fn an_edit_after_loading_decodes_nothing_for_past_writers() {
+    let [few, many] = [200, 2_000].map(|writers| {
+        let mut doc = doc(0);
+        doc.transact(0, |tx| tx.text("note").insert(0, &"words ".repeat(200)));
+        for n in 1..writers {
+            doc.set_author(id(n));
+            doc.transact(0, |tx| tx.put(&format!("key {}", n % 2), n as i64));
+            doc.transact(0, |tx| tx.set("open").insert(1));
+        }
+        let mut loaded = Doc::load(&doc.save(), id(writers + 1)).unwrap();
+        let before = doc.version().clone();
+        doc.set_author(id(writers));
+        doc.transact(1, |tx| tx.map("new").put("x", 1));
+        doc.transact(1, |tx| tx.map("new").put("x", 2));
+        let (remote, before) = (doc.delta_since(&before), loaded.version().clone());
+        let cost = cost(|| {
+            loaded.apply(&remote).unwrap();
+            loaded.transact(2, |tx| tx.text("note").insert(3, "!"));
+            assert_eq!(loaded.delta_since(&before).events(), remote.events() + 1);
+        });
+        pull(&mut doc, &loaded);
+        assert!(doc.save() == loaded.save());
+        cost.bytes
+    });
+    assert!(many < 2 * few, "{few} bytes with few writers, {many} with many");
+}
+
+#[test]
+fn saving_a_loaded_text_copies_its_history() {
+    let mut doc = doc(1);
+    (0..2_000).for_each(|n| doc.transact(0, |tx| tx.text("note").insert(n * 7 % (n + 1), "ab")));
+    let (saved, loaded) = (doc.save(), Doc::load(&doc.save(), id(2)).unwrap());
+    let (again, cost) = measure(|| loaded.save());
+    assert!(again == saved && cost.allocations < 100, "{cost:?}");
+}

@@ -99,7 +99,7 @@ fn encode_state(state: &State, events: &[Span], w: &mut Writer) {
     let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
     match state.graph().stored_parents() {
         Some(stored) => stored.encode(w),
-        None => encode_graph(state.graph(), events, &state.graph().parents_in(events)).encode(w),
+        None => encode_graph(state.graph(), events, state.graph().all_parents()).encode(w),
     }
     state.lazy_removals().save(&replicas).encode(w);
 

@@ -59,7 +59,8 @@ pub fn without_runs(delta: &mut Delta) -> Result<(), DecodeError> {
     w.raw(r.body.bytes()?);
     // The events are checked when the ordinary form is applied.
     let any_event = table.iter().map(|replica| (*replica, Dot::MAX_SEQ)).collect();
-    let origin = Origin::root(&File::new(any_event, VersionVector::new(), Damage::none(VersionVector::new())));
+    let origin =
+        Origin::root(&File::new(any_event, VersionVector::new(), Damage::none(VersionVector::new())));
     let (needed, removals) = (decode_dots(&mut r.body)?, RemovalLog::decode(&mut r.body)?);
     w = StateDelta { needed, removals, fragment: Children::load(&mut r, &origin)? }.encode(&delta.spans, w);
     w.raw(r.body.bytes()?);

@@ -51,13 +51,13 @@ pub(super) fn encode_sections(
     let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
     let mut parts = vec![pack(encode_content(state, &replicas))];
     let shallow = !state.forgotten().is_empty();
-    let parents = state.graph().parents_in(events);
-    parts.push(encode_graph(state.graph(), events, &parents));
-    let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, &parents) };
+    let parents = state.graph().all_parents();
+    parts.push(encode_graph(state.graph(), events, parents));
+    let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, parents) };
     for (path, text) in written_texts(state) {
         parts.extend(match shallow {
             true => text.shallow(events, &replicas, &anchors(state.root(), path)),
-            false => text.history(&linear_order, &replicas),
+            false => text.history(events, &linear_order, &replicas),
         });
     }
     parts

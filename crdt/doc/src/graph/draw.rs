@@ -60,7 +60,7 @@ impl EventGraph {
     /// event.
     fn segments(&self) -> BTreeMap<Dot, Span> {
         let mut ends: BTreeSet<Dot> = BTreeSet::new();
-        for (event, parents) in self.parents.0.iter() {
+        for (event, parents) in self.all_parents().0.iter() {
             ends.insert(Dot::new(event.replica, event.seq - 1));
             ends.extend(parents.iter().copied());
         }

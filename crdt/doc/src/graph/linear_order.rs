@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, ReplicaId, Span};
 
+const FEW_TURNS: usize = 8;
+
 /// A run of one replica's events, preceded by the number of events before it in the order.
 pub(crate) type Turn = (u64, Span);
 
@@ -37,6 +39,11 @@ impl LinearOrder {
         let (first, span) = self.all.get(next.checked_sub(1)?)?;
         let done = before - first;
         (done < span.len()).then(|| (Dot::new(span.replica, span.after + 1 + done), span.len() - done))
+    }
+
+    /// Like [`with`](Self::with), but may return other turns too. That saves looking at each event if there are few.
+    pub(crate) fn around(&self, events: impl Iterator<Item = Span>) -> Vec<Turn> {
+        if self.all.len() <= FEW_TURNS { self.all.clone() } else { self.with(events) }
     }
 
     /// The turns in which some of these events are, in order.

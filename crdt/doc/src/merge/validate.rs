@@ -122,7 +122,8 @@ impl<'a, 'b> Validator<'a, 'b> {
             return Err(ApplyError::Refused("a removal refers to an unknown event"));
         }
         // Only new events are checked: the removals of known ones may have been garbage-collected.
-        if !body.accounts_for(ordered, state.removals().removed()) {
+        let none = DotRanges::new();
+        if !body.accounts_for(ordered, state.lazy_removals().recent().map_or(&none, |log| log.removed())) {
             return Err(ApplyError::Refused("the delta lists events that have no effect"));
         }
         Ok(())

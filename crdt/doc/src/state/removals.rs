@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crdt_core::ReplicaId;
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::context::DotRanges;
 use crdt_core::dots::RemovalLog;
+use crdt_core::{ReplicaId, VersionVector};
 
 use super::blocks::File;
 use crate::compress::Compressed;
@@ -13,13 +13,15 @@ use crate::compress::Compressed;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Removals {
     log: OnceLock<RemovalLog>,
-    /// The encoding in the file, until the log changes.
+    /// The encoding in the file, until the log changes after it has been decoded.
     stored: Option<Arc<(Compressed, Arc<File>)>>,
+    /// What has been merged into `stored`.
+    merged: Option<Box<RemovalLog>>,
 }
 
 impl From<RemovalLog> for Removals {
     fn from(log: RemovalLog) -> Self {
-        Removals { log: log.into(), stored: None }
+        Removals { log: log.into(), ..Removals::default() }
     }
 }
 
@@ -27,13 +29,15 @@ impl Removals {
     /// Takes what [`save`](Self::save) returned.
     pub(crate) fn load(stored: Compressed, file: &Arc<File>) -> Self {
         let stored = (!stored.is_empty()).then(|| Arc::new((stored, Arc::clone(file))));
-        Removals { log: OnceLock::new(), stored }
+        Removals { log: OnceLock::new(), stored, merged: None }
     }
 
     /// Encodes the log for a file whose version has these replicas.
     pub(crate) fn save(&self, replicas: &[ReplicaId]) -> Compressed {
         match self.stored.as_deref() {
-            Some((stored, file)) if file.version().len() == replicas.len() => stored.clone(),
+            Some((stored, file)) if self.merged.is_none() && file.version().len() == replicas.len() => {
+                stored.clone()
+            }
             _ if self.is_empty() => Compressed::default(),
             _ => {
                 let mut w = Writer::with_table(replicas.iter().copied()).in_compact();
@@ -53,12 +57,28 @@ impl Removals {
         let decode = |(stored, file): &(Compressed, Arc<File>)| {
             file.damage().or_empty(decode(stored, file), &|w| stored.encode(w))
         };
-        self.log.get_or_init(|| self.stored.as_deref().map(decode).unwrap_or_default())
+        self.log.get_or_init(|| {
+            let mut log: RemovalLog = self.stored.as_deref().map(decode).unwrap_or_default();
+            self.merged.iter().for_each(|merged| log.merge(merged));
+            log
+        })
+    }
+
+    /// A log that has the entries of all events that are later than the file. This decodes nothing.
+    pub(crate) fn recent(&self) -> Option<&RemovalLog> {
+        self.log.get().or(self.merged.as_deref())
+    }
+
+    /// Adds the entries of a delta, without decoding the log.
+    pub(crate) fn merge(&mut self, entries: &RemovalLog, forgotten: &VersionVector) {
+        let is_closed = self.stored.is_some() && self.log.get().is_none();
+        let log = if is_closed { self.merged.get_or_insert_default() } else { self.get_mut() };
+        log.merge_after(entries, forgotten);
     }
 
     pub(crate) fn get_mut(&mut self) -> &mut RemovalLog {
         self.get();
-        self.stored = None;
+        (self.stored, self.merged) = (None, None);
         self.log.get_mut().unwrap_or_else(|| unreachable!("the log has just been decoded"))
     }
 
@@ -66,7 +86,7 @@ impl Removals {
     pub(crate) fn part(&self, wanted: &DotRanges) -> RemovalLog {
         match self.stored.as_deref() {
             Some((_, file)) if !wanted.iter_ranges().any(|span| file.has_some_of(span)) => {
-                RemovalLog::default()
+                self.recent().map(|log| log.part(wanted)).unwrap_or_default()
             }
             _ => self.get().part(wanted),
         }

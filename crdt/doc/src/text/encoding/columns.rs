@@ -52,7 +52,7 @@ pub(in crate::text) fn encode(
     linear_order: &LinearOrder,
     replicas: &[ReplicaId],
 ) -> (Vec<u8>, String) {
-    let turns = linear_order.with(core.events());
+    let turns = linear_order.around(core.events());
     let (mut columns, mut replay) = (Columns { replicas, ..Columns::default() }, Replay::new(core, &turns));
     for (before, span) in turns {
         for (at, op) in core.ops(span) {

@@ -160,6 +160,17 @@ impl LazyText {
         Some((turns, &self.history))
     }
 
+    /// The sections of the history, if they are those of a file with exactly these events.
+    pub(in crate::text) fn history_among(&self, events: &[Span]) -> Option<[Compressed; 2]> {
+        // Comparing more events for each text could take longer than encoding it.
+        let is_worthwhile = self.source.short && events.len() <= self.history.len();
+        if !matches!(&self.source.events, Events::File(graph) if is_worthwhile && graph.events() == events) {
+            return None;
+        }
+        let mut r = Reader::new(&self.history, &[]);
+        Some([Compressed::decode(&mut r).ok()?, Compressed::decode(&mut r).ok()?])
+    }
+
     fn blocks(&self) -> &FlatIndex {
         self.blocks.get_or_init(|| Box::new(FlatIndex::of(&self.visible)))
     }

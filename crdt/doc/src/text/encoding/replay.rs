@@ -5,6 +5,8 @@
 //! deleted together. Replaying an operation shows or hides parts, and a position is a prefix sum over the
 //! parts.
 
+use std::cell::Cell;
+
 use crdt_core::Dot;
 
 use crate::graph::Turn;
@@ -28,6 +30,7 @@ pub(in crate::text) struct Replay<'a> {
     shown: FenwickTree,
     there: BitSet,
     redeleted: Redeleted,
+    last_found: Cell<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -74,13 +77,32 @@ impl<'a> Replay<'a> {
         }
         let by_number = by_number(parts.iter().map(|part| part.first).zip(0..));
         let (shown, there) = (FenwickTree::new(parts.len()), BitSet::new(parts.len()));
-        Replay { core, parts, by_number, shown, there, redeleted: Redeleted::default() }
+        Replay {
+            core,
+            parts,
+            by_number,
+            shown,
+            there,
+            redeleted: Redeleted::default(),
+            last_found: Cell::new(0),
+        }
     }
 
     /// The part that contains a character, and the offset in it.
     fn find(&self, id: Id) -> Option<(usize, u64)> {
+        // Most operations refer to the part that was found last, or to one beside it in the text.
+        let last = self.last_found.get();
+        for (part, Part { first, len, .. }) in
+            self.parts.iter().enumerate().skip(last.saturating_sub(1)).take(3)
+        {
+            if first.replica == id.replica && id.seq.wrapping_sub(first.seq) < *len {
+                self.last_found.set(part);
+                return Some((part, id.seq - first.seq));
+            }
+        }
         let parts = self.by_number.get(id.replica as usize)?;
         let (first, part) = parts[parts.partition_point(|(first, _)| *first <= id.seq).checked_sub(1)?];
+        self.last_found.set(part as usize);
         let inside = id.seq - first;
         (inside < self.parts[part as usize].len).then_some((part as usize, inside))
     }
