@@ -30,6 +30,7 @@ mod metrics;
 mod namespaces;
 mod native;
 mod network;
+mod offloading;
 mod openapi;
 mod packaging;
 mod permissions;
