@@ -241,7 +241,7 @@ async fn deltas_are_joined_while_more_come() {
 async fn a_large_document_is_put_in_blocks_once_it_has_been_read() {
     let (dir, mut doc) = (tempfile::tempdir().unwrap(), crdt::Doc::new(id(1)));
     doc.transact(0, |tx| (0..3_000).for_each(|n| tx.map("keys").put(&format!("key {n}"), fastrand::i64(..))));
-    let mut attributed = AnyDoc::Doc(doc.clone());
+    let mut attributed = AnyDoc::Doc(doc.fork(id(2)));
     let (everything, author) = (VersionVector::new(), Attribution::new("ada".into(), Basis::Owner));
     attributed.authors_mut().unwrap().attribute(doc.version().since(&everything).next().unwrap(), &author);
     let delta = Arc::new(attributed.delta_since(&everything));
