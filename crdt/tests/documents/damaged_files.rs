@@ -111,7 +111,6 @@ fn every_way_of_saving_keeps_the_malformed_block_and_the_later_edits() {
     }
 }
 
-/// Each changed byte is refused, reported, or gives a document that a new replica gets as it is shown.
 #[test]
 fn a_malformed_history_of_a_text_is_reported_in_a_file_without_blocks() {
     let mut original = doc(1);
@@ -141,7 +140,7 @@ fn a_malformed_kept_history_is_reported_and_kept() {
     original.transact(1, |tx| tx.put("title", "second"));
     let then = original.version().clone();
     original.transact(2, |tx| tx.put("title", "last"));
-    // The last step loses the byte that ends the length of its body.
+    // The last step claims a longer body than it has.
     let body = original.delta_without_history(&then).body;
     let file = forge(&original.save(), |content| content[content.len() - body.len() - 1] = 0x7f);
     assert!(Doc::load_untrusted(&file, id(2)).is_err());

@@ -235,7 +235,10 @@ fn a_forged_block_is_refused_or_harmless() {
         let checked = Doc::load_untrusted(&forged, id(2));
         found_late += usize::from(matches!(checked, Err(ApplyError::Invalid(_))));
         (0..5).for_each(|now| loaded.transact(now, |tx| edit(tx, &mut dice)));
-        _ = loaded.try_transact(5, |tx| Err::<(), _>(edit(tx, &mut dice)));
+        _ = loaded.try_transact(5, |tx| {
+            edit(tx, &mut dice);
+            Err::<(), _>("rolled back")
+        });
         let (_, sent, saved) = (loaded.value(), doc(3).apply(&whole(&loaded)), loaded.save());
         if loaded.damage().is_some() {
             assert!(sent.is_err() && Doc::load(&saved, id(4)).unwrap().damage().is_some());

@@ -88,11 +88,10 @@ fn an_edit_after_loading_decodes_nothing_for_past_writers() {
             doc.transact(0, |tx| tx.set("open").insert(1));
         }
         let mut loaded = Doc::load(&doc.save(), id(writers + 1)).unwrap();
-        let before = doc.version().clone();
         doc.set_author(id(writers));
         doc.transact(1, |tx| tx.map("new").put("x", 1));
         doc.transact(1, |tx| tx.map("new").put("x", 2));
-        let (remote, before) = (doc.delta_since(&before), loaded.version().clone());
+        let (remote, before) = (doc.delta_since(loaded.version()), loaded.version().clone());
         let cost = cost(|| {
             loaded.apply(&remote).unwrap();
             loaded.transact(2, |tx| tx.text("note").insert(3, "!"));
