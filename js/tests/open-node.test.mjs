@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { crc32 } from 'node:zlib'
-import { open, SyncError } from '@sync-daemon/crdt'
+import { Doc, open, SyncError } from '@sync-daemon/crdt'
 import { Daemon, daemonWithKeys, defer, Relay, until } from './support/index.mjs'
 
 function newDirectory(t) {
@@ -167,12 +167,42 @@ test('a deleted directory is written again, and a later format is left alone', a
 
   const files = filesIn(directory, '')
   const bytes = readFileSync(files.at(-1))
-  bytes[4] = 2
+  bytes[4] = 3
   bytes.writeUInt32LE(crc32(bytes.subarray(4)))
   writeFileSync(files.at(-1), bytes)
   await assert.rejects(open({ name: 'notes', directory }), { code: 'storage-too-new' })
   assert.deepEqual(filesIn(directory, ''), files)
   await assert.rejects(open({ name: 'notes', directory: files.at(-1) }), { code: 'storage-failed', message: /ENOTDIR/ })
+})
+
+test('a large document is stored in blocks, and opens with its later edits', async t => {
+  const directory = newDirectory(t)
+  const first = await openDoc(t, { directory })
+  first.transact(() => {
+    for (let n = 0; n < 2000; n++) first.map('numbers').put(`key ${n}`, n)
+  })
+  await first.close()
+  assert.ok(filesIn(directory, '').some(file => statSync(file).isFile() && readFileSync(file)[4] === 2))
+  const second = await openDoc(t, { directory })
+  second.map('numbers').put('key 7', 'changed')
+  await second.close()
+  const { numbers } = (await openDoc(t, { directory })).toJSON()
+  assert.deepEqual([Object.keys(numbers).length, numbers['key 7'], numbers['key 1999']], [2000, 'changed', 1999])
+})
+
+test('a malformed block makes reads and edits throw', () => {
+  const original = new Doc()
+  original.transact(() => {
+    for (let n = 0; n < 2000; n++) original.map('numbers').put(`key ${n}`, n)
+    original.text('note').insert(0, 'the only copy')
+  })
+  const file = Buffer.from(original.save())
+  file[file.indexOf('the only copy')] = 0xff
+  file.writeUInt32LE(crc32(file.subarray(0, -4)), file.length - 4)
+  const doc = Doc.load(file)
+  for (const use of [() => doc.text('note').toString(), () => doc.toJSON(), () => doc.put('x', 1), () => Doc.load(doc.save())]) {
+    assert.throws(use, /damaged file/)
+  }
 })
 
 test('every valid name gets a directory of its own, and wrong options throw', async t => {

@@ -77,8 +77,8 @@ export class Log {
 
   /** Writes what the store lacks, if anything. Returns false if the store has to be read, because records may be gone. */
   async append(outbox: readonly Uint8Array[]): Promise<boolean> {
-    const delta = this.#replica.deltaAfter(this.#version)
-    return (delta === undefined && outbox.length === 0) || this.#write({ delta, outbox }, [])
+    const record = this.#recordAfter(this.#version, outbox)
+    return (record.delta === undefined && outbox.length === 0) || this.#write(record, [])
   }
 
   /** Like `append`, but it may run at any time, and nobody learns its outcome. It is for a page that is about to end. */
@@ -93,10 +93,15 @@ export class Log {
     const version = this.#replica.version
     const replaces = [...this.#entries].filter(([, { spans }]) => spans === undefined || covers(version, spans)).map(([key]) => key)
     try {
-      await this.#write({ delta: this.#replica.deltaAfter(joinSpans([])), outbox: [this.#replica.saveOutbox()] }, replaces)
+      await this.#write(this.#recordAfter(joinSpans([]), [this.#replica.saveOutbox()]), replaces)
     } finally {
       this.#left = { weight: this.#weigh().others, records: this.#entries.size }
     }
+  }
+
+  #recordAfter(version: Spans, outbox: readonly Uint8Array[]): StoredRecord {
+    const blocks = covers(joinSpans([]), version) ? this.#replica.inBlocks() : undefined
+    return { delta: blocks ?? this.#replica.deltaAfter(version), isInBlocks: blocks !== undefined, outbox }
   }
 
   #weigh(): { largest: number; others: number } {
@@ -111,8 +116,9 @@ export class Log {
   /** Returns what is wrong with the record, if anything. */
   #load(key: string, bytes: Uint8Array): string | undefined {
     try {
-      const { delta, outbox } = decodeRecord(bytes)
-      if (delta !== undefined) this.#replica.apply(delta)
+      const { delta, isInBlocks, outbox } = decodeRecord(bytes)
+      if (delta !== undefined && isInBlocks === true) this.#replica.applyBlocks(delta)
+      else if (delta !== undefined) this.#replica.apply(delta)
       for (const part of outbox) this.#replica.mergeOutbox(part)
       this.#entries.set(key, { spans: delta && spansOf(delta), weight: bytes.length + RECORD_WEIGHT })
       return undefined

@@ -4,16 +4,19 @@ import { crc32 } from '../generated/bindings.js'
 import { SyncError } from '../sync/status.js'
 
 const FORMAT = 1
+/** The format of a record whose delta is in blocks. */
+const IN_BLOCKS = 2
 /** The checksum and the format. */
 const HEADER_BYTES = 5
 const LENGTH_BYTES = 4
 
 export interface StoredRecord {
   delta: Uint8Array | undefined
+  isInBlocks?: boolean
   outbox: readonly Uint8Array[]
 }
 
-export function encodeRecord({ delta = new Uint8Array(), outbox }: StoredRecord): Uint8Array {
+export function encodeRecord({ delta = new Uint8Array(), isInBlocks = false, outbox }: StoredRecord): Uint8Array {
   const parts = [delta, ...outbox]
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + LENGTH_BYTES + part.length, HEADER_BYTES))
   const view = new DataView(bytes.buffer)
@@ -23,7 +26,7 @@ export function encodeRecord({ delta = new Uint8Array(), outbox }: StoredRecord)
     bytes.set(part, offset + LENGTH_BYTES)
     offset += LENGTH_BYTES + part.length
   }
-  view.setUint8(4, FORMAT)
+  view.setUint8(4, isInBlocks ? IN_BLOCKS : FORMAT)
   view.setUint32(0, crc32(bytes.subarray(4)), true)
   return bytes
 }
@@ -32,7 +35,8 @@ export function encodeRecord({ delta = new Uint8Array(), outbox }: StoredRecord)
 export function decodeRecord(bytes: Uint8Array): StoredRecord {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   if (bytes.length < HEADER_BYTES || view.getUint32(0, true) !== crc32(bytes.subarray(4))) throw new Error('its checksum is wrong')
-  if (view.getUint8(4) !== FORMAT) throw tooNew()
+  const isInBlocks = view.getUint8(4) === IN_BLOCKS
+  if (!isInBlocks && view.getUint8(4) !== FORMAT) throw tooNew()
   const parts = []
   for (let offset = HEADER_BYTES; offset < bytes.length; ) {
     const start = offset + LENGTH_BYTES
@@ -40,7 +44,7 @@ export function decodeRecord(bytes: Uint8Array): StoredRecord {
     parts.push(bytes.subarray(start, offset))
   }
   const [delta, ...outbox] = parts
-  return { delta: delta?.length ? delta : undefined, outbox }
+  return { delta: delta?.length ? delta : undefined, isInBlocks, outbox }
 }
 
 export function tooNew(): SyncError {

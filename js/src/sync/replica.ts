@@ -1,5 +1,5 @@
 import type { Engine } from '../engine.js'
-import { covers, deltaAfter, RawOutbox, RawSession, versionOf } from '../generated/bindings.js'
+import { applyBlocks, covers, deltaAfter, inBlocks, RawOutbox, RawSession, versionOf } from '../generated/bindings.js'
 
 /** Ranges of events, in bytes that only `js/wasm/src/spans.rs` reads. A version is one range from the start for each replica. */
 export type Spans = Uint8Array
@@ -46,6 +46,16 @@ export class Replica {
 
   deltaAfter(version: Spans): Uint8Array | undefined {
     return deltaAfter(this.#engine.raw, version)
+  }
+
+  /** The whole document as a delta that loads lazily, if it is large. Only a store may hold it. */
+  inBlocks(): Uint8Array | undefined {
+    return inBlocks(this.#engine.raw)
+  }
+
+  /** Like `apply`, for the result of `inBlocks`. */
+  applyBlocks(blocks: Uint8Array): void {
+    applyBlocks(this.#engine.raw, blocks)
   }
 
   /** Returns false if the delta has to wait for earlier ones, and throws if it is invalid. `announce` must follow. */

@@ -40,6 +40,11 @@ fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc> {
     Doc::load(bytes, author).map_err(|cause| error(format_args!("cannot load the document: {cause}")))
 }
 
+/// Fails if the document has met a malformed part of the file that it was loaded from.
+fn check_intact(doc: &Doc) -> Result<()> {
+    doc.damage().map_or(Ok(()), |cause| Err(error(crdt::ApplyError::Damaged(cause))))
+}
+
 impl RawDoc {
     pub(crate) fn of(doc: Doc) -> Self {
         let (early, changes, undo) = Default::default();
@@ -77,10 +82,12 @@ impl RawDoc {
 
     fn run(&self, work: Transaction<'_>) -> Result<()> {
         let mut doc = self.doc.borrow_mut();
-        match &self.transaction {
+        check_intact(&doc)?;
+        let result = match &self.transaction {
             Some(open) => work(&mut open.edit(&mut doc)),
             None => doc.transact(now(), work),
-        }
+        };
+        check_intact(&doc).and(result)
     }
 
     /// Edits the container at an address.
@@ -91,7 +98,7 @@ impl RawDoc {
 
     /// Reads through the handles of a transaction, which select a container by its type and do not copy it.
     pub(crate) fn peek(&self, address: &str, read: Edit<'_>) -> Result<()> {
-        let Some(place) = Place::for_read(&self.read(), address)? else { return Ok(()) };
+        let Some(place) = Place::for_read(&self.read(), address)? else { return check_intact(&self.read()) };
         self.run(&mut |tx| place.edit(tx, read))
     }
 
@@ -102,7 +109,8 @@ impl RawDoc {
         read: impl FnOnce(&Doc, &str) -> Option<R>,
     ) -> Result<Option<R>> {
         let doc = self.read();
-        Ok(pointer_of(&doc, address)?.and_then(|pointer| read(&doc, &pointer)))
+        let found = pointer_of(&doc, address)?.and_then(|pointer| read(&doc, &pointer));
+        check_intact(&doc).map(|()| found)
     }
 }
 
@@ -114,7 +122,8 @@ impl RawDoc {
     }
 
     pub fn load(bytes: &[u8], author: &str) -> Result<RawDoc> {
-        load(bytes, parse_replica(author)?).map(RawDoc::of)
+        let doc = load(bytes, parse_replica(author)?)?;
+        check_intact(&doc).map(|()| RawDoc::of(doc))
     }
 
     pub fn fork(&self, author: &str) -> Result<RawDoc> {

@@ -66,6 +66,18 @@ pub fn delta_after(doc: &RawDoc, version: &[u8]) -> Result<Option<Vec<u8>>> {
     Ok((!version.covers(doc.version())).then(|| doc.delta_since(&version).to_bytes()))
 }
 
+/// The whole document in blocks, if it is large. Only `applyBlocks` accepts the result.
+#[wasm_bindgen(js_name = inBlocks)]
+pub fn in_blocks(doc: &RawDoc) -> Result<Option<Vec<u8>>> {
+    let doc = doc.settled()?;
+    Ok(doc.gains_from_blocks().then(|| doc.stored_delta().to_bytes()))
+}
+
+#[wasm_bindgen(js_name = applyBlocks)]
+pub fn apply_blocks(doc: &RawDoc, blocks: &[u8]) -> Result<()> {
+    doc.settled()?.apply_stored(&Delta::from_bytes(blocks).map_err(error)?).map(drop).map_err(error)
+}
+
 /// The checksum of a stored record. A delta has none of its own.
 #[wasm_bindgen]
 pub fn crc32(bytes: &[u8]) -> u32 {
