@@ -54,6 +54,7 @@ use crdt_core::context::CausalContext;
 use crdt_core::dots::{Changes, DotStore, RemovalLog};
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
+use crate::damage::{Damage, Damaged};
 use crate::graph::{EventGraph, GraphError, Parents, Sightings};
 use crate::text::{Ops, Text};
 use container::{Children, Container};
@@ -80,6 +81,8 @@ pub(crate) struct State {
     texts: Texts,
     /// An index of the marks of each rich text, derived from `root` and `texts`.
     marks: Indexes,
+    /// What is wrong with the file or snapshot that the state was loaded from, if there was one.
+    damage: Option<Damage>,
 }
 
 impl State {
@@ -91,6 +94,7 @@ impl State {
             Removals::default(),
             Texts::default(),
             Indexes::new(),
+            None,
         )
     }
 
@@ -107,10 +111,11 @@ impl State {
         removals: Removals,
         texts: Texts,
         marks: Indexes,
+        damage: Option<Damage>,
     ) -> Self {
         // It may have been saved after a garbage collection but before its tombstones expired.
         let expiring = graph.forgotten().clone();
-        State { author, graph, root, removals, expiring, texts, marks }
+        State { author, graph, root, removals, expiring, texts, marks, damage }
     }
 
     /// A copy whose edits are made under `author`.
@@ -154,6 +159,17 @@ impl State {
     #[inline]
     pub(crate) fn version(&self) -> &VersionVector {
         self.graph.version()
+    }
+
+    #[inline]
+    pub(crate) fn damage(&self) -> Option<&Damage> {
+        self.damage.as_ref()
+    }
+
+    /// Fails if a part that has been decoded so far was malformed.
+    #[inline]
+    pub(crate) fn check(&self) -> Result<(), Damaged> {
+        self.damage().map_or(Ok(()), Damage::check)
     }
 
     /// The garbage collection horizon.
@@ -262,7 +278,7 @@ impl State {
     ) {
         self.root.join(ours, fragment, theirs, &mut Changes::default());
         if !removals.is_empty() {
-            self.removals.get_mut().merge_after(removals, self.graph.forgotten());
+            self.removals.merge(removals, self.graph.forgotten());
         }
     }
 

@@ -489,7 +489,7 @@ impl Text {
     /// The events of each operation, in any order. This does not decode the history of a stored text.
     pub(crate) fn events(&self) -> Vec<Span> {
         match self.stored() {
-            Some(stored) => stored.events().unwrap_or_default(),
+            Some(stored) => stored.events(),
             None => self.all_ops().map(|(at, op)| op.events(at)).collect(),
         }
     }
@@ -509,9 +509,17 @@ impl Text {
     }
 
     /// Encodes all operations and the deleted text, for a file. `linear_order` is
-    /// [`StoredGraph::of`](crate::graph::StoredGraph::of) all events of the document, and `replicas` are their
+    /// [`StoredGraph::of`](crate::graph::StoredGraph::of) all `events` of the document, and `replicas` are their
     /// authors.
-    pub(crate) fn history(&self, linear_order: &LinearOrder, replicas: &[ReplicaId]) -> [Compressed; 2] {
+    pub(crate) fn history(
+        &self,
+        events: &[Span],
+        linear_order: &LinearOrder,
+        replicas: &[ReplicaId],
+    ) -> [Compressed; 2] {
+        if let Some(unchanged) = self.stored().and_then(|stored| stored.history_among(events)) {
+            return unchanged;
+        }
         let text = self.decoded();
         if let Some(Compact::Appended(appended)) = text.compact()
             && let Some(ops) = encoding::columns::encode_appended(appended, linear_order)

@@ -8,6 +8,7 @@ mod containers;
 mod convergence;
 mod conversion;
 mod cursors;
+mod damaged_files;
 mod defaults;
 mod erasure;
 mod exhaustive;

@@ -16,7 +16,7 @@ pub(super) const UNKNOWN_ANCHOR: ApplyError =
     ApplyError::Refused("a text edit refers to an unknown character");
 
 /// Checks that these events can have come from another replica. Unknown events under the local id cannot.
-pub(super) fn validate_spans(state: &State, spans: &[Span]) -> Result<(), ApplyError> {
+pub(crate) fn validate_spans(state: &State, spans: &[Span]) -> Result<(), ApplyError> {
     validate_authors(spans)?;
     if spans
         .iter()
@@ -122,7 +122,8 @@ impl<'a, 'b> Validator<'a, 'b> {
             return Err(ApplyError::Refused("a removal refers to an unknown event"));
         }
         // Only new events are checked: the removals of known ones may have been garbage-collected.
-        if !body.accounts_for(ordered, state.removals().removed()) {
+        let none = DotRanges::new();
+        if !body.accounts_for(ordered, state.lazy_removals().recent().map_or(&none, |log| log.removed())) {
             return Err(ApplyError::Refused("the delta lists events that have no effect"));
         }
         Ok(())

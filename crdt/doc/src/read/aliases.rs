@@ -25,6 +25,7 @@ pub(crate) fn hydrate_found<T: DeserializeOwned>(
     found: Option<&mut Value>,
     path: &str,
 ) -> Result<T, ValueError> {
+    state.check()?;
     let result = found.map_or_else(hydrate_nothing, |value| {
         let (read, passed_over) = value.hydrate_with_aliases()?;
         if passed_over.is_empty() || !unite(state, &mut pointer.to_owned(), value, &passed_over) {

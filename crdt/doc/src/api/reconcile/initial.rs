@@ -90,6 +90,7 @@ fn initialize(doc: &mut Doc, mut content: Node, shape: &Shape) -> Result<bool, V
         withdrawals: Vec::new(),
     };
     missing.add(&Path::default(), entries);
+    doc.state().check()?;
     let Missing { parts, withdrawals, .. } = missing;
     let refused =
         |error| ValueError::from(ValueErrorKind::Invalid(format!("the content cannot be added: {error}")));

@@ -79,6 +79,7 @@ impl MapMut<'_> {
         change: impl FnOnce(&mut T) -> R,
     ) -> Result<R, ValueError> {
         let mut stored = self.find(path);
+        self.0.state().check()?;
         let mut value: T = self.hydrate_found(stored.as_mut(), path).or_else(|error| {
             let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
             empty.iter().filter(|_| stored.is_none()).find_map(|empty| empty.hydrate().ok()).ok_or(error)

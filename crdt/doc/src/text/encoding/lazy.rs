@@ -8,6 +8,7 @@ use crdt_core::{ReplicaId, Span};
 use smallvec::SmallVec;
 
 use crate::compress::Compressed;
+use crate::damage::Damage;
 use crate::graph::{LinearOrder, StoredGraph};
 
 use super::columns;
@@ -31,6 +32,7 @@ pub(crate) struct TextSource {
     is_shallow: bool,
     /// Whether the operations use the compact encoding for ids, and the character order is stored as runs.
     short: bool,
+    damage: Damage,
 }
 
 /// The events that a history refers to.
@@ -47,13 +49,19 @@ impl TextSource {
         TextSource {
             replicas: graph.replicas(),
             is_shallow: graph.is_cut(),
+            damage: graph.damage().clone(),
             events: Events::File(graph),
             short,
         }
     }
 
-    pub(super) fn standalone(replicas: Vec<ReplicaId>, turns: Vec<Span>, is_shallow: bool) -> TextSource {
-        TextSource { events: Events::Turns(turns), replicas, is_shallow, short: true }
+    pub(super) fn standalone(
+        replicas: Vec<ReplicaId>,
+        turns: Vec<Span>,
+        is_shallow: bool,
+        damage: &Damage,
+    ) -> TextSource {
+        TextSource { events: Events::Turns(turns), replicas, is_shallow, short: true, damage: damage.clone() }
     }
 
     /// In a shallow file, the events above the horizon, by replica.
@@ -152,12 +160,23 @@ impl LazyText {
         Some((turns, &self.history))
     }
 
+    /// The sections of the history, if they are those of a file with exactly these events.
+    pub(in crate::text) fn history_among(&self, events: &[Span]) -> Option<[Compressed; 2]> {
+        // Comparing more events for each text could take longer than encoding it.
+        let is_worthwhile = self.source.short && events.len() <= self.history.len();
+        if !matches!(&self.source.events, Events::File(graph) if is_worthwhile && graph.events() == events) {
+            return None;
+        }
+        let mut r = Reader::new(&self.history, &[]);
+        Some([Compressed::decode(&mut r).ok()?, Compressed::decode(&mut r).ok()?])
+    }
+
     fn blocks(&self) -> &FlatIndex {
         self.blocks.get_or_init(|| Box::new(FlatIndex::of(&self.visible)))
     }
 
     /// The text with its history, decoded on the first call. If the history is malformed despite the file's
-    /// checksum, the result is empty.
+    /// checksum, the result is empty, and the damage is recorded.
     pub(in crate::text) fn decoded(&self) -> &Text {
         self.decoded.get_or_init(|| packed(self.decode_or_empty()))
     }
@@ -185,7 +204,18 @@ impl LazyText {
     }
 
     /// The events of each operation. This is much faster than decoding the history, as it replays nothing.
-    pub(in crate::text) fn events(&self) -> Result<Vec<Span>, DecodeError> {
+    pub(in crate::text) fn events(&self) -> Vec<Span> {
+        self.or_empty(self.decode_events())
+    }
+
+    fn or_empty<T: Default>(&self, decoded: Result<T, DecodeError>) -> T {
+        self.source.damage.or_empty(decoded, &|w| {
+            w.str(&self.visible);
+            w.raw(&self.history);
+        })
+    }
+
+    fn decode_events(&self) -> Result<Vec<Span>, DecodeError> {
         let source @ TextSource { replicas, is_shallow, .. } = &*self.source;
         let mut r = Reader::new(&self.history, &[]);
         if *is_shallow {
@@ -199,7 +229,7 @@ impl LazyText {
     /// A malformed history gives an empty text in the full representation, which alone tolerates edits at positions
     /// that only the visible text had.
     fn decode_or_empty(&self) -> Text {
-        self.decode().unwrap_or_else(|_| Text::of_core(Core::default()))
+        self.or_empty(self.decode().map(Some)).unwrap_or_else(|| Text::of_core(Core::default()))
     }
 
     fn decode(&self) -> Result<Text, DecodeError> {
