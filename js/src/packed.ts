@@ -34,25 +34,25 @@ export const Tag = {
 
 /** Up to this length, a loop copies ASCII faster than a call of the encoder. */
 const SHORT_STRING = 48
-const KEPT_BYTES = 1 << 16
+const REMEMBERED_KEYS = 64
+const BUFFER_BYTES = 1 << 15
 
 const encoder = new TextEncoder()
 
 /** Writes values that have been checked and copied, so no code of the app runs meanwhile. */
 export class Packer {
   static #shared = new Packer()
-  #bytes = new Uint8Array(1024)
+  #bytes = new Uint8Array(BUFFER_BYTES)
   #view = new DataView(this.#bytes.buffer)
   #end = 0
 
-  /** The bytes of the value that `write` packs. */
+  /** The bytes of the value that `write` packs. Values share a buffer until that is half full, because allocating one is slow. */
   static build(write: (out: Packer) => void): Uint8Array {
     const out = Packer.#shared
-    out.#end = 0
+    const start = out.#end
     write(out)
-    if (out.#bytes.length <= KEPT_BYTES) return out.#bytes.slice(0, out.#end)
-    Packer.#shared = new Packer()
-    return out.#bytes.subarray(0, out.#end)
+    if (out.#end > BUFFER_BYTES / 2) Packer.#shared = new Packer()
+    return out.#bytes.subarray(start, out.#end)
   }
 
   byte(byte: number): this {
@@ -136,6 +136,8 @@ class Unpacker {
   readonly #strings: string
   #at: number
   #inStrings = 0
+  /** For each depth, the first keys of the previous object. A string that has been a key before is faster to use as one. */
+  readonly #keys: string[][] = []
 
   constructor(bytes: Uint8Array, strings: string) {
     this.#view = new DataView(bytes.buffer)
@@ -143,7 +145,7 @@ class Unpacker {
     this.#strings = strings
   }
 
-  value(): unknown {
+  value(depth = 0): unknown {
     const tag = this.#view.getUint8(this.#take(1))
     switch (tag) {
       case Tag.Null:
@@ -163,17 +165,27 @@ class Unpacker {
       }
       case Tag.Array: {
         const elements = []
-        for (let count = this.#length(); count > 0; count--) elements.push(this.value())
+        for (let count = this.#length(); count > 0; count--) elements.push(this.value(depth))
         return elements
       }
-      case Tag.Object: {
-        const object = {}
-        for (let count = this.#length(); count > 0; count--) setEntry(object, this.#string(), this.value())
-        return object
-      }
+      case Tag.Object:
+        return this.#object(depth)
       default:
         return undefined
     }
+  }
+
+  #object(depth: number): object {
+    const object = {}
+    const keys = (this.#keys[depth] ??= [])
+    for (let index = 0, count = this.#length(); index < count; index++) {
+      let key = this.#string()
+      const previous = keys[index]
+      if (previous === key) key = previous
+      else if (index < REMEMBERED_KEYS) keys[index] = key
+      setEntry(object, key, this.value(depth + 1))
+    }
+    return object
   }
 
   #take(count: number): number {

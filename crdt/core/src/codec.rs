@@ -178,6 +178,12 @@ impl Writer {
         Writer { body: Vec::with_capacity(bytes), ..Self::default() }
     }
 
+    /// A writer that appends to these bytes.
+    #[doc(hidden)]
+    pub fn appending_to(body: Vec<u8>) -> Self {
+        Writer { body, ..Self::default() }
+    }
+
     /// An empty body whose table already holds `table`, in that order.
     pub fn with_table(table: impl IntoIterator<Item = ReplicaId>) -> Self {
         let mut w = Self::with_capacity(48);

@@ -14,7 +14,7 @@
 //! | `marks.rs` | the rich-text marks of a text |
 //! | `texts.rs` | all texts, including those that order lists |
 //! | `removals.rs` | the removal log |
-//! | `blocks.rs`, `dot_column.rs` | the blocks in which children and texts are loaded and saved |
+//! | `blocks.rs`, `dot_column.rs`, `finger.rs` | the blocks in which children and texts are loaded, searched and saved |
 //! | `path.rs` | the address of a container |
 //!
 //! | file | does with the whole state |
@@ -31,6 +31,7 @@ pub(crate) mod blocks;
 mod children;
 pub(crate) mod container;
 mod dot_column;
+mod finger;
 pub(crate) mod gc;
 pub(crate) mod generation;
 pub(crate) mod list;

@@ -4,6 +4,7 @@ import { checkArray, checkIndex, isPlainObject, wrongType } from '../check.js'
 import { segment } from '../handles/handle.js'
 import type { TreeRow } from '../handles/structure.js'
 import { setEntry, Tag } from '../packed.js'
+import { storedKeys } from '../snapshot/keys.js'
 import { readAnew } from '../snapshot/snapshot.js'
 import { noInitialContent, replaceCollection } from './containers.js'
 import { ObjectHandle, RecordHandle, TypedListHandle, TypedTreeHandle, type Fields, type ObjectContent, type ObjectInit } from './handles.js'
@@ -32,12 +33,13 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
     if (field === undefined) throw new TypeError(`the schema has no field ${JSON.stringify(key)}`)
     return field
   }
+  const inOrder = Array.from(all, ([key, { behaviour }]) => ({ key, behaviour }))
   const schema: ObjectSchema<Of> = new Schema('map', {
     depth: 1 + Math.max(0, ...Array.from(all.values(), (field) => field.behaviour.depth)),
     accepts: isPlainObject,
     read: (stored, readPart = readAnew) => {
       const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
-      for (const [key, field] of all) setEntry(content, key, readPart(field.behaviour, Object.hasOwn(entries, key) ? entries[key] : undefined))
+      for (const { key, behaviour } of inOrder) setEntry(content, key, readPart(behaviour, Object.hasOwn(entries, key) ? entries[key] : undefined))
       return content as ObjectContent<Of>
     },
     check: (input, name) => checkEntries(input, name, fieldAt),
@@ -48,7 +50,7 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
     isEmpty: (input) => Object.keys(input).every((key) => fieldAt(key).behaviour.isEmpty(input[key])),
     pack(input, out) {
       out.byte(Tag.Map).byte(0).byte(Number(this.isEmpty(input))).length(Object.keys(input).length)
-      for (const [key, field] of all) if (Object.hasOwn(input, key)) field.behaviour.pack(input[key], out.string(key))
+      for (const { key, behaviour } of inOrder) if (Object.hasOwn(input, key)) behaviour.pack(input[key], out.string(key))
     },
     replace: replaceCollection,
   })
@@ -67,7 +69,7 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
     accepts: isPlainObject,
     read: (stored, readPart = readAnew) => {
       const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
-      for (const key of Object.keys(entries)) {
+      for (const key of storedKeys(entries)) {
         const value = entries[key]
         if (behaviour.accepts(value)) setEntry(content, key, readPart(behaviour, value))
       }

@@ -2,6 +2,7 @@ import { isPlainObject } from '../check.js'
 import { setEntry } from '../packed.js'
 import { applyPatch, keysOf } from '../patch.js'
 import type { Patch, Value } from '../types.js'
+import { inheritKeys, storedKeys } from './keys.js'
 import { share } from './share.js'
 
 type Container = Record<string, Value>
@@ -9,7 +10,7 @@ type Container = Record<string, Value>
 /** This loop takes half as long as a spread for a large object. */
 function copyOfMap(map: Container): Container {
   const copy = {}
-  for (const key of Object.keys(map)) setEntry(copy, key, map[key])
+  for (const key of storedKeys(map)) setEntry(copy, key, map[key])
   return copy
 }
 
@@ -69,6 +70,7 @@ export class Draft {
     const edited = this.#edited.get(next)
     if (edited === undefined || edited.original !== old) return share(old, next)
     const [{ original, keys }, copy] = [edited, next as Record<string, unknown>]
+    inheritKeys(copy, original)
     for (const key of keys) copy[key] = this.#settle(original[key], copy[key])
     return [...keys].every((key) => Object.is(original[key], copy[key])) ? old : next
   }

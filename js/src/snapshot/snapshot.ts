@@ -5,6 +5,7 @@ import { setEntry } from '../packed.js'
 import type { Change, Patch, Unsubscribe } from '../types.js'
 import type { Batch } from './batch.js'
 import { Draft } from './draft.js'
+import { storedKeys } from './keys.js'
 import { afterSplice, isWithin } from './position.js'
 import { share } from './share.js'
 
@@ -23,7 +24,7 @@ export const UNTYPED: Reader = {
     if (Array.isArray(stored)) return stored.map((element) => readPart(UNTYPED, element))
     if (!isPlainObject(stored)) return stored instanceof Uint8Array ? stored.slice() : stored
     const content = {}
-    for (const key of Object.keys(stored)) setEntry(content, key, readPart(UNTYPED, stored[key]))
+    for (const key of storedKeys(stored)) setEntry(content, key, readPart(UNTYPED, stored[key]))
     return content
   },
 }

@@ -104,7 +104,8 @@ impl RawDoc {
         }
         let scalar = |value| if let Value::Scalar(scalar) = value { Some(scalar) } else { None };
         let mut scalars: Vec<Scalar> = values.into_iter().filter_map(scalar).collect();
-        self.edit(address, Target::List, &mut |slot| {
+        // A list that has a length is shown, which need not be checked again.
+        self.edit(address, if len > 0 { Target::Shown } else { Target::List }, &mut |slot| {
             slot.list().map(|mut list| list.insert_all(index, std::mem::take(&mut scalars)))
         })
     }

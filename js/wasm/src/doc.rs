@@ -12,6 +12,7 @@ use crate::address::{Edit, Place, Target, pointer_of};
 use crate::changes::ChangeQueue;
 use crate::convert::parse_replica;
 use crate::error::{Result, error, range_error};
+use crate::memory::keep_room;
 use crate::pack::to_js;
 use crate::undo::UndoManagers;
 use crate::unpack::Unpacker;
@@ -37,6 +38,7 @@ pub(crate) fn now() -> u64 {
 }
 
 fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc> {
+    keep_room();
     Doc::load(bytes, author).map_err(|cause| error(format_args!("cannot load the document: {cause}")))
 }
 
@@ -51,11 +53,13 @@ impl RawDoc {
     }
 
     pub(crate) fn read(&self) -> Ref<'_, Doc> {
+        keep_room();
         self.doc.borrow()
     }
 
     /// The document, for work that cannot be a part of a transaction.
     pub(crate) fn settled(&self) -> Result<RefMut<'_, Doc>> {
+        keep_room();
         match self.transaction {
             Some(_) => Err(error("this cannot be done inside a transaction")),
             None => Ok(self.doc.borrow_mut()),
@@ -76,6 +80,7 @@ impl RawDoc {
     }
 
     fn run(&self, work: Transaction<'_>) -> Result<()> {
+        keep_room();
         let mut doc = self.doc.borrow_mut();
         match &self.transaction {
             Some(open) => work(&mut open.edit(&mut doc)),

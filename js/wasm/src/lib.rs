@@ -13,6 +13,7 @@ mod error;
 mod history;
 mod hosted;
 mod leaves;
+mod memory;
 mod outbox;
 mod pack;
 mod session;

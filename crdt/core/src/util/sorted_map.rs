@@ -280,7 +280,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         })
     }
 
-    pub(crate) fn last_mut(&mut self) -> Option<(&K, &mut V)> {
+    pub fn last_mut(&mut self) -> Option<(&K, &mut V)> {
         match self {
             SortedMap::Few(list) => list.last_mut().map(|(key, value)| (&*key, value)),
             SortedMap::Many(chunks) => chunks.last_mut(),

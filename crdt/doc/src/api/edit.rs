@@ -165,7 +165,7 @@ impl<'a> Place<'a> {
 
     /// The child `key` of this place. Panics beyond [`Doc::MAX_DEPTH`].
     pub(crate) fn child(&mut self, key: Key) -> Place<'_> {
-        self.here().into_child(key)
+        self.at(self.path.with_room()).into_child(key)
     }
 
     /// Like [`child`](Self::child), but the result borrows the document for as long as this place did.

@@ -14,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 use crdt_core::codec::{Decode, DecodeError, Encode};
 use crdt_core::{Span, VersionVector};
 
+use super::finger::Finger;
 use super::path::ContainerType;
 use crate::block::{Block, BlockReader, BlockWriter};
 use index::{Index, SpansOf};
@@ -136,11 +137,12 @@ pub(super) struct Blocks<C: Content> {
     parts: Vec<Box<Part<C::Key, C>>>,
     origin: Option<Origin>,
     index: OnceLock<Box<Index<C::Key>>>,
+    finger: Finger,
 }
 
 impl<C: Content> Default for Blocks<C> {
     fn default() -> Self {
-        Blocks { parts: Vec::new(), origin: None, index: OnceLock::new() }
+        Blocks { parts: Vec::new(), origin: None, index: OnceLock::new(), finger: Finger::default() }
     }
 }
 
@@ -177,7 +179,8 @@ impl<C: Content> Blocks<C> {
 
     /// The range to which a key belongs; 0 if there is none yet.
     pub(super) fn position(&self, key: &C::Key) -> usize {
-        self.parts.get(1..).unwrap_or_default().partition_point(|part| part.start.as_ref() <= Some(key))
+        let later = self.parts.get(1..).unwrap_or_default();
+        self.finger.partition_point(later, |part| part.start.as_ref() <= Some(key))
     }
 
     /// The ranges that may have a key from `first` to `last`.

@@ -10,9 +10,8 @@
 //! | `dot_index.rs` | finds the keys of dots |
 //! | `stored.rs` | the encoding in an indexed file |
 //!
-//! [`get`](Children::get), [`iter`](Children::iter) and [`range`](Children::range) return references, so they keep
-//! the blocks and rows that they decode. Code that visits many entries should use [`scan`](Children::scan) or
-//! [`walk`](Children::walk), which do not.
+//! [`get`](Children::get) and [`iter`](Children::iter) return references, so they keep the blocks and rows that they
+//! decode. Code that visits many entries should use [`scan`](Children::scan) or [`walk`](Children::walk), which do not.
 
 mod dot_index;
 mod entries;
@@ -24,7 +23,6 @@ mod stored;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::ops::RangeInclusive;
 
 use crdt_core::codec::{DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
@@ -182,10 +180,24 @@ impl Children {
         last.is_some_and(|key| matches!(key.name, Name::Renewed(_)))
     }
 
-    pub(crate) fn range(&self, keys: RangeInclusive<Key>) -> impl Iterator<Item = (&Key, &Container)> {
-        let blocks = self.large().map(|large| large.within(keys.start(), keys.end()));
-        let blocks = self.few().into_iter().chain(blocks.into_iter().flatten());
-        blocks.flat_map(move |entries| entries.range(keys.clone())).map(Entry::cached)
+    /// Calls `f` with the generation register of a key, and then with the containers of its generations after the first.
+    pub(crate) fn for_each_renewed<'a>(&'a self, key: &str, f: &mut dyn FnMut(&'a Key, &'a Container)) {
+        let first = Key::generation_of(key);
+        // Returns whether the next block may have more.
+        let mut visit = |entries: &'a Entries| {
+            for (child, container) in entries.loose().onward(&first) {
+                match &child.name {
+                    Name::Renewed(renewed) if renewed.0 == key => f(child, container),
+                    _ if *child > first => return false,
+                    _ => {}
+                }
+            }
+            true
+        };
+        match &self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => _ = visit(entries),
+            Form::Large(large) => _ = large.with_string_of(&first).all(visit),
+        }
     }
 
     /// The types of the containers with this name, in no particular order.
@@ -256,7 +268,7 @@ impl Children {
         };
         let result = entries.change(key, change);
         if let (Form::Large(large), Some(block)) = (&mut self.0, block) {
-            large.pack_if_due(block);
+            large.pack_if_due(block, key);
         }
         result
     }

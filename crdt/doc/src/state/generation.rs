@@ -15,6 +15,7 @@
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::dots::{Cx, DotStore};
 use crdt_core::{Hlc, ReplicaId};
+use smallvec::SmallVec;
 
 use super::container::{Children, Container};
 use super::path::{ContainerType, Key, Name};
@@ -41,11 +42,6 @@ struct Id {
 impl Generation {
     /// The generation of a key that was never deleted or replaced.
     pub(crate) const FIRST: Generation = Generation::new(Id { replacement: None, deletions: 0 });
-
-    const LAST: Generation = Generation::new(Id {
-        replacement: Some((Hlc::from_bits(u64::MAX), ReplicaId::from_u128(u128::MAX))),
-        deletions: u64::MAX,
-    });
 
     const fn new(id: Id) -> Generation {
         Generation { id, origin: id }
@@ -93,19 +89,38 @@ impl Generation {
         self.id.replacement.is_some() && self.id.deletions == 0
     }
 
+    /// The generation that this container holds, if it is the generation register of a key.
+    pub(super) fn held_by(container: &Container) -> Option<Generation> {
+        if let Container::Generation(register) = container { register.get().copied() } else { None }
+    }
+
     /// The greatest generation of a key of the map with these children.
     pub(crate) fn greatest(children: Option<&Children>, key: &str) -> Generation {
         let children = children.filter(|children| has_deleted_keys(children));
-        match children.and_then(|children| children.get(&Key::generation_of(key))) {
-            Some(Container::Generation(register)) => register.get().copied().unwrap_or(Generation::FIRST),
-            _ => Generation::FIRST,
-        }
+        let register = children.and_then(|children| children.get(&Key::generation_of(key)));
+        register.and_then(Generation::held_by).unwrap_or(Generation::FIRST)
     }
 
     /// The generation that a key of the map with these children shows.
     pub(crate) fn current(children: Option<&Children>, key: &str) -> Generation {
-        let greatest = Generation::greatest(children, key);
-        let (Some(children), Some(replacement)) = (children, greatest.replacement()) else { return greatest };
+        Generation::current_and_greatest(children, key).0
+    }
+
+    fn current_and_greatest(children: Option<&Children>, key: &str) -> (Generation, Generation) {
+        let Some(children) = children.filter(|children| has_deleted_keys(children)) else {
+            return (Generation::FIRST, Generation::FIRST);
+        };
+        let (mut greatest, mut plain) = (Generation::FIRST, SmallVec::<[_; 2]>::new());
+        children.for_each_renewed(key, &mut |Key { name, .. }, container| match container {
+            Container::Register(register) => plain.push((name, register)),
+            _ => greatest = Generation::held_by(container).unwrap_or(greatest),
+        });
+        let Some(replacement) = greatest.replacement() else { return (greatest, greatest) };
+        let first = Key::new(key, ContainerType::Register);
+        let first = match children.get(&first) {
+            Some(Container::Register(register)) => Some((&first.name, register)),
+            _ => None,
+        };
         // A map or list would hide the plain value next to it, and may have lost a part of its content.
         let can_override = |name: &Name| {
             let has = |ty| children.contains(&Key { name: name.clone(), ty });
@@ -114,22 +129,21 @@ impl Generation {
                 && !has(ContainerType::List)
         };
         let mut latest = (replacement, greatest);
-        for (Key { name, .. }, container) in in_all_generations(children, key) {
-            if let Container::Register(register) = container
-                && let Some((dot, stamp, _)) = register.latest()
+        for (name, register) in first.into_iter().chain(plain.iter().copied()) {
+            if let Some((dot, stamp, _)) = register.latest()
                 && (name.generation() == greatest || can_override(name))
                 && (stamp, dot.replica) > latest.0
             {
                 latest = ((stamp, dot.replica), name.generation());
             }
         }
-        latest.1
+        (latest.1, greatest)
     }
 
     /// Whether a key shows a plain value that has won over a concurrent replacement.
     pub(crate) fn is_overridden(children: Option<&Children>, key: &str) -> bool {
-        let greatest = Generation::greatest(children, key);
-        greatest.replacement().is_some() && Generation::current(children, key) != greatest
+        let (current, greatest) = Generation::current_and_greatest(children, key);
+        current != greatest
     }
 }
 
@@ -166,16 +180,6 @@ impl Decode for Generation {
         }
         Ok(Generation { id, origin: origin.unwrap_or(id) })
     }
-}
-
-/// The containers of all generations of a key, and its generation register.
-pub(crate) fn in_all_generations<'a>(
-    children: &'a Children,
-    key: &str,
-) -> impl Iterator<Item = (&'a Key, &'a Container)> + use<'a> {
-    let last = |generation| Key { name: Name::in_generation(key, generation), ty: ContainerType::LAST };
-    let first = children.range(Key::new(key, ContainerType::FIRST)..=last(Generation::FIRST));
-    first.chain(children.range(Key::generation_of(key)..=last(Generation::LAST)))
 }
 
 /// Whether any key of a map has a generation.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::State;
 use super::container::Container;
-use super::generation::{Generation, has_deleted_keys, in_all_generations, is_deleted};
+use super::generation::{Generation, has_deleted_keys, is_deleted};
 use super::path::{ContainerType, Key, Name, Path};
 
 impl State {
@@ -15,17 +15,17 @@ impl State {
 
     /// The names of the generations of a key that may have content. It may leave out the first one if there is no other.
     pub(crate) fn generation_names(&self, map: &Path, key: &str) -> BTreeSet<Name> {
-        let children = self.children(map).filter(|map| has_deleted_keys(map));
         let mut names = BTreeSet::new();
-        for (child, container) in children.into_iter().flat_map(|map| in_all_generations(map, key)) {
-            match container {
-                // A generation that holds only a text has no container.
-                Container::Generation(register) => {
-                    names.extend(register.candidates().map(|(_, held)| Name::in_generation(key, *held)));
-                }
-                _ => _ = names.insert(child.name.clone()),
+        let Some(children) = self.children(map).filter(|map| has_deleted_keys(map)) else { return names };
+        let first = Name::from(key);
+        names.extend(children.types_of(&first).next().map(|_| first));
+        children.for_each_renewed(key, &mut |child, container| match container {
+            // A generation that holds only a text has no container.
+            Container::Generation(register) => {
+                names.extend(register.candidates().map(|(_, held)| Name::in_generation(key, *held)));
             }
-        }
+            _ => _ = names.insert(child.name.clone()),
+        });
         names
     }
 

@@ -1,5 +1,6 @@
 //! [`Path`]: the address of a container in a document, with one [`Key`] for each level.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use crdt_core::Dot;
@@ -105,8 +106,8 @@ impl ContainerType {
     }
 }
 
-/// The name of a container within its parent.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+/// The name of a container within its parent. Names sort by their variant, and then by their content.
+#[derive(Clone, Debug)]
 pub(crate) enum Name {
     /// A key of a map, in its first generation.
     Str(SmolStr),
@@ -148,6 +149,54 @@ impl Name {
             Name::Str(_) | Name::Item(_) => Generation::FIRST,
         }
     }
+}
+
+impl Ord for Name {
+    fn cmp(&self, other: &Self) -> Ordering {
+        match (self, other) {
+            (Name::Str(a), Name::Str(b)) => compare(a.as_bytes(), b.as_bytes()),
+            (Name::Item(a), Name::Item(b)) => a.cmp(b),
+            (Name::Renewed(a), Name::Renewed(b)) if Arc::ptr_eq(a, b) => Ordering::Equal,
+            (Name::Renewed(a), Name::Renewed(b)) => {
+                compare(a.0.as_bytes(), b.0.as_bytes()).then_with(|| a.1.cmp(&b.1))
+            }
+            (Name::Str(_), _) | (_, Name::Renewed(_)) => Ordering::Less,
+            (_, Name::Str(_)) | (Name::Renewed(_), _) => Ordering::Greater,
+        }
+    }
+}
+
+impl PartialOrd for Name {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Name {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Name {}
+
+/// The order of slices. For short keys, this is faster than a call of `memcmp`, which in WebAssembly goes byte by byte.
+#[inline(always)]
+fn compare(a: &[u8], b: &[u8]) -> Ordering {
+    let (common, mut at) = (a.len().min(b.len()), 0);
+    while let (Some(x), Some(y)) = (a[at..].first_chunk(), b[at..].first_chunk()) {
+        let difference = u64::from_le_bytes(*x) ^ u64::from_le_bytes(*y);
+        at += difference.trailing_zeros() as usize / 8;
+        if difference != 0 {
+            break;
+        }
+    }
+    while at < common && a[at] == b[at] {
+        at += 1;
+    }
+    if at < common { a[at].cmp(&b[at]) } else { a.len().cmp(&b.len()) }
 }
 
 impl From<&str> for Name {
@@ -285,8 +334,17 @@ impl Path {
 
     /// The path of the child `key`.
     pub(crate) fn child(&self, key: Key) -> Path {
-        let mut keys = self.0.clone();
-        keys.push(key);
+        let mut path = self.with_room();
+        path.push(key);
+        path
+    }
+
+    /// A copy that can take one more key without growing.
+    pub(crate) fn with_room(&self) -> Path {
+        let mut keys = SmallVec::with_capacity(self.depth() + 1);
+        for key in self.keys() {
+            keys.push(key.clone());
+        }
         Path(keys)
     }
 
@@ -461,5 +519,21 @@ impl Decode for Path {
             above = Some(key.ty);
         }
         Ok(path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn keys_sort_like_strings(start in "[aé]{0,20}", a in "[aé\0]{0,12}", b in "[aé\0]{0,12}") {
+            let (a, b) = (format!("{start}{a}"), format!("{start}{b}"));
+            prop_assert_eq!(Name::from(&*a).cmp(&Name::from(&*b)), a.cmp(&b));
+            prop_assert_eq!(Key::generation_of(&a).cmp(&Key::generation_of(&b)), a.cmp(&b));
+        }
     }
 }

@@ -8,7 +8,7 @@ use crdt_core::util::sorted_map::collect_small;
 
 use super::State;
 use super::container::{Children, Container};
-use super::generation::deleted_among;
+use super::generation::{Generation, deleted_among};
 use super::list::List;
 use super::path::{ContainerType, Key, Name, Path};
 use crate::text::Text;
@@ -23,13 +23,23 @@ impl State {
     /// The visible entries of a map.
     fn entries(&self, path: &Path, children: Option<&Children>) -> BTreeMap<String, Value> {
         let (mut entries, mut is_deleted) = (BTreeMap::new(), deleted_among(children));
+        let (mut greatest, mut shown): (Option<(Name, Generation)>, Option<Name>) = (None, None);
         self.for_each_child(path, children, &mut |key, container| {
+            if let Some(generation) = container.and_then(Generation::held_by) {
+                greatest = Some((key.name, generation));
+                return;
+            }
+            // The greatest generation needs no search: if a plain value overrides it, that has been added before.
+            let is_greatest = |(register, generation): &(Name, Generation)| {
+                *generation == key.name.generation() && register.as_str() == key.name.as_str()
+            };
             if let Some(name) = key.name.as_str()
-                && !is_deleted(&key)
-                && !entries.contains_key(name)
+                && shown.as_ref() != Some(&key.name)
+                && (greatest.as_ref().is_some_and(is_greatest) || !is_deleted(&key))
                 && let Some(value) = self.visible_child(path, &key, container)
             {
-                entries.insert(name.to_string(), value);
+                entries.entry(name.to_owned()).or_insert(value);
+                shown = Some(key.name);
             }
         });
         entries
@@ -84,7 +94,7 @@ impl State {
         let (_, key) = path.parent()?;
         match key.ty {
             ContainerType::Text => {
-                self.texts.get(path).filter(|text| !text.is_empty()).map(|text| text.to_string().into())
+                self.texts.get(path).filter(|text| !text.is_empty()).map(|text| string_of(text).into())
             }
             ContainerType::List => {
                 let values = self.element_values(path, container.and_then(Container::list));
@@ -255,4 +265,10 @@ impl State {
             !hidden
         })
     }
+}
+
+fn string_of(text: &Text) -> String {
+    let mut string = String::with_capacity(text.len_utf8());
+    text.chunks().for_each(|chunk| string.push_str(chunk));
+    string
 }

@@ -232,9 +232,13 @@ impl ListMut<'_> {
     }
 
     fn view<R>(&self, read: impl FnOnce(&List, &Text) -> R) -> R {
-        let (nothing, no_text) = (List::default(), Text::default());
-        let list = self.0.container().and_then(Container::list).unwrap_or(&nothing);
-        read(list, self.0.state().texts().get(&self.0.path).unwrap_or(&no_text))
+        let (mut nothing, mut no_text) = (None, None);
+        let list =
+            self.0.container().and_then(Container::list).unwrap_or_else(|| nothing.insert(List::default()));
+        read(
+            list,
+            self.0.state().texts().get(&self.0.path).unwrap_or_else(|| no_text.insert(Text::default())),
+        )
     }
 
     fn position(&self, index: usize) -> usize {

@@ -37,6 +37,14 @@ impl DotIndex {
 
     /// Records that a dot is stored under a key.
     pub(super) fn insert(&mut self, dot: Dot, key: &Key) {
+        if let Some((first, (last, other))) = self.ranges.last_mut()
+            && *last < dot.seq
+            && first.replica.cmp(&dot.replica).is_eq()
+            && *other == *key
+        {
+            *last = dot.seq;
+            return;
+        }
         let before = self.ranges.onward(&dot).next().map(|(first, _)| *first);
         let before = before.filter(|first| first.replica == dot.replica && first.seq <= dot.seq);
         if let Some((last, other)) = before.and_then(|first| self.ranges.get_mut(&first)) {

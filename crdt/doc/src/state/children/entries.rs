@@ -4,13 +4,12 @@
 //! its entry loose.
 
 use std::borrow::Cow;
-use std::ops::{Range, RangeInclusive};
 
 use crdt_core::Dot;
 use crdt_core::dots::DotStore;
 use crdt_core::util::sorted_map::SortedMap;
 
-use super::packed::{Packed, Packer};
+use super::packed::{NewElement, Packed, Packer};
 use crate::state::container::Container;
 use crate::state::path::{ContainerType, Key, Name};
 
@@ -77,24 +76,12 @@ impl Entries {
         }
     }
 
+    /// Merges the loose entries with the live rows, by key.
     pub(super) fn iter(&self) -> impl Iterator<Item = Entry<'_>> {
-        self.merged(self.loose.iter(), self.packed().map_or(0..0, Packed::all_rows))
-    }
-
-    pub(super) fn range(&self, keys: RangeInclusive<Key>) -> impl Iterator<Item = Entry<'_>> {
-        let rows = self.packed().map_or(0..0, |packed| packed.rows_within(&keys));
-        self.merged(self.loose.range(keys), rows)
-    }
-
-    /// Merges loose entries with the live ones among `rows`, by key.
-    fn merged<'a>(
-        &'a self,
-        loose: impl Iterator<Item = (&'a Key, &'a Container)>,
-        rows: Range<usize>,
-    ) -> impl Iterator<Item = Entry<'a>> {
         let packed = self.packed();
+        let rows = packed.map_or(0..0, Packed::all_rows);
         let mut rows = rows.filter(move |row| packed.is_some_and(|packed| packed.is_live(*row))).peekable();
-        let mut loose = loose.peekable();
+        let mut loose = self.loose.iter().peekable();
         std::iter::from_fn(move || {
             if let Some(packed) = packed
                 && let Some(row) =
@@ -149,6 +136,34 @@ impl Entries {
         if let Some(container) = self.packed.as_mut().and_then(|packed| packed.take(key)) {
             self.loose.insert(key.clone(), container);
         }
+    }
+
+    /// Whether the last entry has this key, is loose, and is a new list element that can be appended to the rows.
+    pub(super) fn ends_with_new(&mut self, key: &Key) -> bool {
+        self.loose.last_mut().is_some_and(|(last, new)| NewElement::of(last, new).is_some() && last == key)
+            && self.packed().is_none_or(|packed| packed.ends_before(key))
+    }
+
+    /// Packs a loose entry for which [`ends_with_new`](Self::ends_with_new) holds.
+    pub(super) fn pack_new(&mut self, key: &Key) {
+        let packed = self.packed.get_or_insert_default();
+        let mut append =
+            |container: &Container| NewElement::of(key, container).is_some_and(|new| packed.append(&new));
+        self.loose.change(
+            key,
+            |container| {
+                if append(container) {
+                    *container = Container::Empty
+                }
+            },
+            |kept| !kept.is_bottom(),
+        );
+    }
+
+    /// Splits off a loose entry, which must be the last one.
+    pub(super) fn split_off(&mut self, key: &Key) -> Entries {
+        self.packed.iter_mut().for_each(|packed| packed.shrink_to_fit());
+        Entries::unpacked(vec![(key.clone(), self.loose.change(key, std::mem::take, |_| false))])
     }
 
     /// Passes all entries to `f`, in order.

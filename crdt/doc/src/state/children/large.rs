@@ -1,21 +1,24 @@
 //! [`Large`]: children that are divided into [blocks](Blocks), with indexes from events to keys.
 //!
 //! A block packs its loose entries again once there are enough of them to pay for that, so an edit takes amortized
-//! `O(log n)`.
+//! `O(log n)`. A new list element at the end of a block is packed at once. It needs no index either, because its value is
+//! written a few events before its id, and so can be found by its name.
 
 use std::borrow::Cow;
 use std::sync::OnceLock;
 
 use crdt_core::codec::DecodeError;
+use crdt_core::dots::DotStore;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Span};
 
 use super::dot_index::DotIndex;
 use super::entries::{Entries, Packing};
+use super::packed::distance;
 use super::{MIN_PACKED, small, stored};
 use crate::state::blocks::{Blocks, Content, Origin, Saved};
 use crate::state::container::Container;
-use crate::state::path::Key;
+use crate::state::path::{ContainerType, Key};
 
 /// On average, a block has this many maps, lists and trees, or this many other entries.
 const NESTING_IN_BLOCK: u64 = small(32, 4) as u64;
@@ -27,11 +30,13 @@ const MIN_IN_BLOCK: usize = small(8, 2);
 pub(super) struct Large {
     /// None is empty.
     blocks: Blocks<Indexed>,
-    /// Covers the dots that were added since the indexes of the blocks were dropped.
+    /// Covers the dots that were added since the indexes of the blocks were dropped, except the values of new elements.
     recent: DotIndex,
+    /// The greatest distance of such a value from the id of its element; 0 if there is none.
+    reach: u16,
     /// The size of `recent` at which it is cheaper to index the blocks again.
     limit: usize,
-    /// Whether `recent` has all dots that are not from a file.
+    /// Whether `recent` and `reach` cover all dots that are not from a file.
     is_recent_complete: bool,
 }
 
@@ -55,18 +60,28 @@ impl Indexed {
         Indexed { entries, ..Indexed::default() }
     }
 
-    /// Whether enough has changed to pay for packing. The last block is where a list grows, so it waits longer.
+    /// Whether enough has changed to pay for packing. The last block is where a list grows, so it waits longer. So
+    /// does one of which nothing could be packed.
     fn needs_packing(&self, is_last: bool) -> bool {
         let (rows, dead) = self.entries.packed().map_or((0, 0), |rows| (rows.len(), rows.dead_rows()));
         let changed = self.entries.loose().len().saturating_sub(self.unpackable) + dead;
         let size = rows + self.unpackable;
-        changed >= if is_last { MIN_PACKED.max(size) } else { MIN_PACKED.max(size) / 4 + 1 }
+        changed
+            >= if is_last || rows == 0 && self.unpackable > 0 {
+                MIN_PACKED.max(size)
+            } else {
+                MIN_PACKED.max(size) / 4 + 1
+            }
     }
 
     /// Adds the keys that had a dot in a span when the block was packed or indexed.
     fn candidates(&self, span: Span, keys: &mut Vec<Key>) {
         let loose = self.loose.get_or_init(|| DotIndex::of(self.entries.loose()));
         keys.extend(loose.within(span).cloned());
+        self.rows_written_by(span, keys);
+    }
+
+    fn rows_written_by(&self, span: Span, keys: &mut Vec<Key>) {
         if let Some(packed) = self.entries.packed() {
             let mut rows: Vec<usize> = packed.rows_written_by(span).collect();
             rows.lean_sort_unstable();
@@ -129,7 +144,7 @@ impl Dividing {
 impl Large {
     pub(super) fn new(blocks: Blocks<Indexed>) -> Large {
         let is_recent_complete = blocks.origin().is_some();
-        let mut large = Large { blocks, recent: DotIndex::default(), limit: 0, is_recent_complete };
+        let mut large = Large { blocks, recent: DotIndex::default(), reach: 0, limit: 0, is_recent_complete };
         large.set_limit();
         large
     }
@@ -177,6 +192,17 @@ impl Large {
     /// The entries of the blocks that may have a key from `first` to `last`.
     pub(super) fn within(&self, first: &Key, last: &Key) -> impl Iterator<Item = &Entries> + use<'_> {
         self.blocks.within(first, last).map(|at| self.entries(at))
+    }
+
+    /// The entries of the blocks that may have `first`, or later keys with the same string.
+    pub(super) fn with_string_of<'a>(&'a self, first: &Key) -> impl Iterator<Item = &'a Entries> {
+        let is_past = move |saved: &Saved<Key>| {
+            saved.first > *first && saved.first.name.as_str() != first.name.as_str()
+        };
+        (self.blocks.position(first)..self.blocks.len())
+            .take_while(move |at| !self.blocks.closed(*at).is_some_and(is_past))
+            .filter(move |at| self.blocks.closed(*at).is_none_or(|saved| saved.last >= *first))
+            .map(|at| self.entries(at))
     }
 
     /// The greatest key, unless it is packed.
@@ -235,6 +261,9 @@ impl Large {
         let file = self.blocks.origin().filter(|_| self.is_recent_complete).map(|origin| &origin.file);
         for span in spans.filter(|span| span.after < span.to) {
             keys.extend(self.recent.within(span).cloned());
+            if self.reach > 0 {
+                self.new_elements(span, &mut keys);
+            }
             if file.is_some_and(|file| !file.has_some_of(span)) {
                 continue;
             }
@@ -244,6 +273,21 @@ impl Large {
             blocks.drain(..).for_each(|at| self.blocks.content(at).candidates(span, &mut keys));
         }
         keys
+    }
+
+    /// Adds the elements within reach of a span that have a dot in it.
+    fn new_elements(&self, span: Span, keys: &mut Vec<Key>) {
+        let [first, last] = [span.after, span.to.saturating_add(self.reach.into())]
+            .map(|seq| Key::item(Dot { replica: span.replica, seq }, ContainerType::Register));
+        for at in self.blocks.within(&first, &last).filter(|at| self.blocks.closed(*at).is_none()) {
+            self.blocks.content(at).rows_written_by(span, keys);
+            let loose = self.entries(at).loose().onward(&first).take_while(|(key, _)| **key <= last);
+            for (key, container) in loose.filter(|(key, _)| key.ty == ContainerType::Register) {
+                let mut is_within = false;
+                container.for_each_dot(&mut |dot| is_within |= span.includes(&dot.into()));
+                keys.extend(is_within.then(|| key.clone()));
+            }
+        }
     }
 
     pub(super) fn get_mut(&mut self, key: &Key) -> Option<&mut Container> {
@@ -258,8 +302,12 @@ impl Large {
         (&mut self.blocks.edit(at).entries, Some(at))
     }
 
-    /// Packs a block that has changed enough and divides it at its boundaries. An empty block is dropped.
-    pub(super) fn pack_if_due(&mut self, at: usize) {
+    /// Packs a block that has changed enough and divides it at its boundaries. An empty block is dropped. `changed` is
+    /// the key of the latest change.
+    pub(super) fn pack_if_due(&mut self, at: usize, changed: &Key) {
+        if changed.ty == ContainerType::Register && self.blocks.edit(at).entries.ends_with_new(changed) {
+            return self.pack_new(at, changed);
+        }
         let block = self.blocks.content(at);
         if block.entries.len() > 0 && !block.needs_packing(at + 1 == self.blocks.len()) {
             return;
@@ -270,6 +318,16 @@ impl Large {
         self.blocks.replace(at, dividing.into_blocks());
     }
 
+    /// Packs the new element at the end of a block, or starts the next block with it.
+    fn pack_new(&mut self, mut at: usize, key: &Key) {
+        if self.entries(at).len() > MIN_IN_BLOCK && Indexed::is_boundary(key) {
+            let next = Indexed::unpacked(self.blocks.edit(at).entries.split_off(key));
+            self.blocks.insert_after(at, key.clone(), next);
+            at += 1;
+        }
+        self.blocks.edit(at).entries.pack_new(key);
+    }
+
     /// Whether this many new dots are few enough to be indexed one by one.
     pub(super) fn has_room_for(&self, dots: usize) -> bool {
         self.recent.len() + dots <= self.limit
@@ -278,7 +336,13 @@ impl Large {
     /// Indexes the dots that a change added.
     pub(super) fn record<'a>(&mut self, added: impl ExactSizeIterator<Item = (Dot, &'a Key)>) {
         if self.has_room_for(added.len()) {
-            added.for_each(|(dot, key)| self.recent.insert(dot, key));
+            for (dot, key) in added {
+                let element = key.item_name().filter(|_| key.ty == ContainerType::Register);
+                match element.and_then(|element| distance(dot, element)) {
+                    Some(distance) => self.reach = self.reach.max(distance),
+                    None => self.recent.insert(dot, key),
+                }
+            }
         } else {
             self.drop_indexes();
         }
@@ -286,7 +350,7 @@ impl Large {
 
     /// Makes the next search index all dots.
     pub(super) fn drop_indexes(&mut self) {
-        (self.recent, self.is_recent_complete) = (DotIndex::default(), false);
+        (self.recent, self.reach, self.is_recent_complete) = (DotIndex::default(), 0, false);
         self.blocks.drop_index();
         self.blocks.open_mut().for_each(|block| _ = block.loose.take());
         self.set_limit();

@@ -4,7 +4,7 @@
 //! a list element that was never changed is shorter still: its dot is a little before the element's id, so
 //! the dot is not indexed. These bytes never leave memory.
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 
 use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::dots::DotStore;
@@ -24,9 +24,12 @@ const MAX_ROW_WEIGHT: usize = 1024;
 const DOT_WEIGHT: usize = 32;
 /// No rows are added beyond this many bytes, so that offsets fit in 32 bits.
 const MAX_BYTES: usize = 1 << 30;
+/// The length of the longest run of elements that one call inserts.
+const MAX_DISTANCE: u64 = 1024;
 
-/// Entries sorted by key. Rows cannot be added or changed, but a row can be taken out, which leaves it dead.
-#[derive(Clone)]
+/// Entries sorted by key. Rows cannot be changed. A new list element can be appended, and a row can be taken out, which
+/// leaves it dead.
+#[derive(Clone, Default)]
 pub(super) struct Packed {
     names: Names,
     rows: Vec<Row>,
@@ -156,12 +159,6 @@ impl Packed {
         start..start + (start..self.rows.len()).take_while(|row| self.names.get(*row) == name).count()
     }
 
-    pub(super) fn rows_within(&self, keys: &RangeInclusive<Key>) -> Range<usize> {
-        let [first, last] = [keys.start(), keys.end()].map(|key| self.rows_named(&key.name));
-        let start = first.start + self.rows[first].partition_point(|row| row.ty < keys.start().ty);
-        start..last.start + self.rows[last].partition_point(|row| row.ty <= keys.end().ty)
-    }
-
     /// The types of the live rows with this name.
     pub(super) fn types_of<'a>(&'a self, name: &Name) -> impl Iterator<Item = ContainerType> + use<'a> {
         self.rows[self.rows_named(name)].iter().filter(|row| row.is_live).map(|row| row.ty)
@@ -247,6 +244,65 @@ impl Packed {
         self.first_live += self.rows[self.first_live..].iter().take_while(|row| !row.is_live).count();
         Some(self.container(row))
     }
+
+    /// Whether a key is greater than those of all rows, live or dead.
+    pub(super) fn ends_before(&self, key: &Key) -> bool {
+        self.rows.len().checked_sub(1).is_none_or(|last| self.precedes(last, key))
+    }
+
+    /// Adds a row, which must sort after all others. Returns `false` if there is no room.
+    pub(super) fn append(&mut self, new: &NewElement<'_>) -> bool {
+        if self.bytes.len() > MAX_BYTES {
+            return false;
+        }
+        let mut bytes = Writer::appending_to(std::mem::take(&mut self.bytes));
+        write_implicit(&mut bytes, &mut self.epoch, new.stamp, new.value);
+        self.bytes = bytes.into_body();
+        self.names.items.push(new.id);
+        let (end, distance) = (self.bytes.len() as u32, new.distance);
+        self.rows.push(Row { end, ty: ContainerType::Register, distance, is_live: true });
+        self.max_distance = self.max_distance.max(distance);
+        self.cache.grow_to(self.rows.len());
+        true
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.names.text.shrink_to_fit();
+        self.names.ends.shrink_to_fit();
+        self.names.items.shrink_to_fit();
+        self.rows.shrink_to_fit();
+        self.bytes.shrink_to_fit();
+        self.replicas.shrink_to_fit();
+        self.dots.shrink_to_fit();
+    }
+}
+
+/// A list element that has only the short plain value with which it was inserted.
+pub(super) struct NewElement<'a> {
+    id: Dot,
+    distance: u16,
+    stamp: Hlc,
+    value: &'a Scalar,
+}
+
+impl<'a> NewElement<'a> {
+    pub(super) fn of(key: &Key, container: &'a Container) -> Option<Self> {
+        let (Some(id), Container::Register(register)) = (key.item_name(), container) else { return None };
+        let (dot, stamp, value) = register.only()?;
+        let new = NewElement { id, distance: distance(dot, id)?, stamp, value };
+        (value.content_len() <= MAX_ROW_WEIGHT - DOT_WEIGHT).then_some(new)
+    }
+}
+
+/// How many events before the id of an element a dot is, if that is a few.
+pub(super) fn distance(dot: Dot, element: Dot) -> Option<u16> {
+    let distance = element.seq.checked_sub(dot.seq).filter(|n| (1..=MAX_DISTANCE).contains(n))?;
+    element.replica.cmp(&dot.replica).is_eq().then_some(distance as u16)
+}
+
+fn write_implicit(bytes: &mut Writer, epoch: &mut Option<Hlc>, stamp: Hlc, value: &impl Encode) {
+    bytes.i64(stamp.to_bits().wrapping_sub(epoch.get_or_insert(stamp).to_bits()) as i64);
+    value.encode(bytes);
 }
 
 /// The event that is a given distance before the id of an element.
@@ -271,11 +327,14 @@ impl Packer {
 
     /// Adds an entry, and returns whether it could be packed.
     pub(super) fn push(&mut self, key: &Key, container: &Container) -> bool {
+        if matches!(key.name, Name::Renewed(_)) {
+            return false;
+        }
         let name_len = key.name.as_str().map_or(0, str::len);
         let fits =
             MAX_ROW_WEIGHT.checked_sub(name_len).and_then(|room| room_after(container, room)).is_some();
         let is_full = self.bytes.len() + self.names.text.len() > MAX_BYTES;
-        if !fits || is_full || matches!(key.name, Name::Renewed(_)) {
+        if !fits || is_full {
             return false;
         }
         let distance = match container {
@@ -296,32 +355,22 @@ impl Packer {
     /// Writes the only value of a register if it was created with its element, and then returns its distance.
     fn write_implicit(&mut self, key: &Key, only: Option<(Dot, Hlc, &impl Encode)>) -> Option<u16> {
         let (element, (dot, stamp, value)) = key.item_name().zip(only)?;
-        let distance =
-            element.seq.checked_sub(dot.seq).filter(|n| *n > 0 && element.replica == dot.replica)?;
-        let distance = u16::try_from(distance).ok()?;
-        self.bytes.i64(stamp.to_bits().wrapping_sub(self.epoch.get_or_insert(stamp).to_bits()) as i64);
-        value.encode(&mut self.bytes);
+        let distance = distance(dot, element)?;
+        write_implicit(&mut self.bytes, &mut self.epoch, stamp, value);
         Some(distance)
     }
 
     /// Returns the rows, or `None` if there are none.
     pub(super) fn finish(self) -> Option<Box<Packed>> {
-        let Packer { mut names, mut rows, bytes, epoch, dots: mut unsorted } = self;
+        let Packer { names, rows, bytes, epoch, dots: mut unsorted } = self;
         let max_distance = rows.iter().map(|row| row.distance).max()?;
         unsorted.lean_sort();
         let (mut dots, dot_rows) = (DotColumn::default(), unsorted.iter().map(|(_, row)| *row).collect());
         unsorted.into_iter().for_each(|(dot, _)| dots.push(dot));
 
-        let (mut bytes, mut replicas) = bytes.into_parts();
-        names.text.shrink_to_fit();
-        names.ends.shrink_to_fit();
-        names.items.shrink_to_fit();
-        rows.shrink_to_fit();
-        bytes.shrink_to_fit();
-        replicas.shrink_to_fit();
-        dots.shrink_to_fit();
-        let (cache, dead_rows, first_live) = (RowCache::new(rows.len()), 0, 0);
-        Some(Box::new(Packed {
+        let ((bytes, replicas), cache) = (bytes.into_parts(), RowCache::new(rows.len()));
+        let (dead_rows, first_live) = (0, 0);
+        let mut packed = Packed {
             names,
             rows,
             bytes,
@@ -333,7 +382,9 @@ impl Packer {
             dead_rows,
             first_live,
             cache,
-        }))
+        };
+        packed.shrink_to_fit();
+        Some(Box::new(packed))
     }
 }
 

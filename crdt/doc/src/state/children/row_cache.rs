@@ -12,8 +12,9 @@ const BLOCK: usize = 32;
 type Block = [OnceLock<Box<(Key, Container)>>; BLOCK];
 
 /// A slot for each row, which is filled on first use. A clone starts empty.
+#[derive(Default)]
 pub(super) struct RowCache {
-    blocks: Box<[OnceLock<Box<Block>>]>,
+    blocks: Vec<OnceLock<Box<Block>>>,
     filled: AtomicUsize,
 }
 
@@ -21,6 +22,12 @@ impl RowCache {
     pub(super) fn new(rows: usize) -> Self {
         let blocks = (0..rows.div_ceil(BLOCK)).map(|_| OnceLock::new()).collect();
         RowCache { blocks, filled: AtomicUsize::new(0) }
+    }
+
+    pub(super) fn grow_to(&mut self, rows: usize) {
+        if self.blocks.len() * BLOCK < rows {
+            self.blocks.resize_with(rows.div_ceil(BLOCK), OnceLock::new);
+        }
     }
 
     pub(super) fn get(&self, row: usize, decode: impl FnOnce() -> (Key, Container)) -> &(Key, Container) {

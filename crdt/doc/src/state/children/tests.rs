@@ -86,10 +86,8 @@ impl Replica {
         let Replica { children, model, .. } = self;
         assert!(children.iter().eq(model.iter()));
         let entries: Vec<_> = model.iter().collect();
-        for window in entries.windows(3) {
-            let (key, container) = window[0];
+        for (key, container) in entries.iter().copied() {
             assert_eq!(children.get(key), Some(container));
-            assert!(children.range(key.clone()..=window[2].0.clone()).eq(window.iter().copied()));
             let types = entries.iter().filter(|(other, _)| other.name == key.name).map(|(other, _)| other.ty);
             assert_eq!(children.types_of(&key.name).collect::<BTreeSet<_>>(), types.collect());
         }
@@ -128,6 +126,12 @@ proptest! {
                     let above = Some(if is_list { ContainerType::List } else { Map });
                     let loaded = Children::decode(above, &mut Reader::new(&body, &table).in_compact());
                     replica.children = loaded.unwrap();
+                }
+                (0..4, ..) if is_list => {
+                    for n in n..n + n % 30 {
+                        let element = Key::item(Dot::new(id(at), replica.last + 2), Register);
+                        replica.edit(at, Some(element), |container, cx| write(container, Register, n, cx));
+                    }
                 }
                 (95..99, ..) => replica.check_lookups(),
                 (99, ..) => replica.edit(at, None, Container::clear),

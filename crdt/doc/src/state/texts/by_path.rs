@@ -9,6 +9,7 @@ use crdt_core::codec::DecodeError;
 use super::slots::{Loaded, Slot, Slots, SlotsWriter};
 use crate::block::{Block, BlockReader, BlockWriter};
 use crate::state::blocks::{Blocks, Content, Origin};
+use crate::state::finger::Finger;
 use crate::state::path::Path;
 use crate::text::{Standalone, Text, small};
 
@@ -30,12 +31,14 @@ struct Edited {
 pub(super) struct ByPath {
     blocks: Blocks<Slots>,
     edited: Vec<Edited>,
+    /// For the search within a block.
+    finger: Finger,
 }
 
 impl ByPath {
     /// Reads what [`save`](Self::save) wrote, without opening its blocks.
     pub(super) fn load(r: &mut BlockReader<'_>, origin: Origin) -> Result<ByPath, DecodeError> {
-        Ok(ByPath { blocks: Blocks::read(r.body.u64()?, r, origin)?, edited: Vec::new() })
+        Ok(ByPath { blocks: Blocks::read(r.body.u64()?, r, origin)?, ..ByPath::default() })
     }
 
     /// Adds a loaded text, whose path must be the greatest so far.
@@ -88,7 +91,9 @@ impl ByPath {
     /// The block to which a path belongs, and the result of searching that block.
     fn find(&self, path: &Path) -> (usize, Result<usize, usize>) {
         let block = self.blocks.position(path);
-        (block, self.slots(block).binary_search_by(|slot| self.path(slot).cmp(path)))
+        let slots = self.slots(block);
+        let at = self.finger.partition_point(slots, |slot| self.path(slot) < path);
+        (block, if slots.get(at).is_some_and(|slot| self.path(slot) == path) { Ok(at) } else { Err(at) })
     }
 
     pub(super) fn get(&self, path: &Path) -> Option<&Slot> {
