@@ -111,7 +111,8 @@ export function checkValue(value: unknown, name: string, depth = 0): Value {
   }
   if (!isPlainObject(value)) throw wrongType(name, 'JSON, a bigint or a Uint8Array', value)
   const copy = {}
-  for (const [key, field] of Object.entries(value)) {
+  for (const key of Object.keys(value)) {
+    const field = value[key]
     if (field !== undefined) setEntry(copy, key, isAlwaysValid(field) ? field : checkValue(field, `${name}.${key}`, depth + 1))
   }
   return copy

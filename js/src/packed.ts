@@ -96,9 +96,9 @@ export class Packer {
       this.byte(Tag.Array).length(value.length)
       for (const element of value) this.value(element)
     } else {
-      const entries = Object.entries(value)
-      this.byte(Tag.Object).length(entries.length)
-      for (const [key, field] of entries) this.string(key).value(field)
+      const keys = Object.keys(value)
+      this.byte(Tag.Object).length(keys.length)
+      for (const key of keys) this.string(key).value(value[key] as Value)
     }
   }
 

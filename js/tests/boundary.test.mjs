@@ -95,6 +95,17 @@ test('closed documents give their memory back, even while the app holds them', a
   assert.equal(closed[7].get('photo')[0], 7)
 })
 
+test('the memory grows in few steps', () => {
+  const [doc, sizes] = [new Doc(), new Set()]
+  const { memory } = initSync()
+  const before = memory.buffer.byteLength
+  for (let n = 0; memory.buffer.byteLength < 3 * before; n++) {
+    doc.put(String(n), new Uint8Array(20_000))
+    sizes.add(memory.buffer.byteLength)
+  }
+  assert.ok(sizes.size < 30, `${sizes.size} steps from ${before} bytes`)
+})
+
 test('a closed document can still be read, watched, edited and undone', async t => {
   const directory = newDirectory(t)
   const [doc, undone] = [await open({ name: 'a', directory }), await open({ name: 'b', directory })]

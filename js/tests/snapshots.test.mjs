@@ -149,3 +149,26 @@ test('an app that sorts its snapshot in place does not spoil the next one', () =
   doc.list('list').map(0).put('title', 'Changed')
   assert.deepEqual(snapshot.get(), doc.get('list'))
 })
+
+test('a snapshot of a large map follows edits between additions and deletions of keys', () => {
+  const doc = new Doc()
+  const items = doc.map('items').as(schema.record(Item))
+  doc.transact(() => {
+    for (let n = 0; n < 150; n++) items.put(`item ${n}`, { votes: n })
+  })
+  const watched = [items, items.untyped].map(handle => [handle, follow(handle)])
+  const vote = n => items.at(`item ${n}`).at('votes').add()
+  const steps = [
+    () => vote(1),
+    () => vote(2),
+    () => items.put('item 1a', { votes: 1 }),
+    () => vote(3),
+    () => doc.transact(() => [vote(4), items.delete('item 5')]),
+    () => doc.transact(() => [items.delete('item 6'), items.put('another', { votes: 1 }), vote(7)]),
+    () => vote(8),
+  ]
+  for (const step of steps) {
+    step()
+    for (const [handle, snapshot] of watched) assert.equal(shown(snapshot.get()), shown(handle.toJSON()))
+  }
+})

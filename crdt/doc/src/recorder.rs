@@ -216,7 +216,8 @@ impl Recorder {
     /// The patches of the attributes of texts.
     fn mark_patches(&self, state: &State, shown: impl Fn(&Path) -> Option<String>, patches: &mut Vec<Patch>) {
         let (nothing, none) = (MarkChanges::default(), Index::default());
-        let paths: BTreeSet<Path> = collect_small(self.inserted.keys().chain(self.marks.keys()).cloned());
+        let marked = self.inserted.keys().filter(|path| state.has_marks(path));
+        let paths: BTreeSet<Path> = collect_small(marked.chain(self.marks.keys()).cloned());
         for path in &paths {
             if let (Some(pointer), Some(text)) = (shown(path), state.texts().get(path)) {
                 let index = state.marks_of(path).unwrap_or(&none);

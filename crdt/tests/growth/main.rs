@@ -7,6 +7,7 @@ mod bulk;
 mod edits;
 mod files;
 mod long_lived;
+mod records;
 mod set_patches;
 
 mod compact;

@@ -18,8 +18,12 @@ function entriesOf(input: unknown, name: string): [string, unknown][] {
 
 /** Checks the properties that are not undefined, and returns their copies. */
 function checkEntries(input: unknown, name: string, fieldAt: (key: string) => Schema): Record<string, unknown> {
+  if (!isPlainObject(input)) throw wrongType(name, 'a plain object', input)
   const checked = {}
-  for (const [key, value] of entriesOf(input, name)) setEntry(checked, key, fieldAt(key).behaviour.check(value, `${name}.${key}`))
+  for (const key of Object.keys(input)) {
+    const value = input[key]
+    if (value !== undefined) setEntry(checked, key, fieldAt(key).behaviour.check(value, `${name}.${key}`))
+  }
   return checked
 }
 

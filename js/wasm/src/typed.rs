@@ -60,7 +60,7 @@ impl<'a> Typed<'a> {
         }
     }
 
-    /// Writes it under an unused key. An empty container is kept, so that other programs find it and edit it in place.
+    /// Writes it under an empty key. An empty container is kept, so that other programs find it and edit it in place.
     fn fill(&self, map: &mut MapMut<'_>, key: &str) -> Result<()> {
         match self {
             Typed::Plain(value) => map.put(key, value.clone()),
@@ -80,6 +80,19 @@ impl<'a> Typed<'a> {
         Ok(())
     }
 
+    /// Like [`fill`](Self::fill) in a new map, where the commonest fields need not look for earlier values.
+    fn fill_field(&self, map: &mut MapMut<'_>, key: &str) -> Result<()> {
+        let integer = |value: &Scalar| if let Scalar::Int(n) = value { Some(*n) } else { None };
+        match self {
+            Typed::Plain(value) => map.put_unused(key, value.clone()),
+            Typed::Text(text) if !text.is_empty() => map.unused_text(key).insert(0, text),
+            Typed::Leaf(Leaf::Counter, writes) => map.count_unused(key, writes.iter().filter_map(integer)),
+            Typed::Leaf(Leaf::Set, members) if !members.is_empty() => map.insert_unused(key, members),
+            _ => return self.fill(map, key),
+        }
+        Ok(())
+    }
+
     /// Writes a flag, or a container that shows as an object or an array, in place of the value under a key.
     fn replace(&self, map: &mut MapMut<'_>, key: &str) -> Result<()> {
         if let Typed::Leaf(leaf, writes) = self
@@ -87,10 +100,10 @@ impl<'a> Typed<'a> {
         {
             return leaf.write(map, key, Scalar::Bool(!writes.is_empty()));
         }
-        map.begin_replacement(key);
         if let Typed::Map(inner) = self {
-            return inner.fill(&mut map.create_map(key));
+            return inner.fill(&mut map.replace_with_map(key));
         }
+        map.begin_replacement(key);
         map.create_list(key);
         self.fill(map, key)
     }
@@ -103,7 +116,7 @@ impl<'a> Typed<'a> {
 impl Map<'_> {
     fn fill(&self, map: &mut MapMut<'_>) -> Result<()> {
         for (key, entry) in &self.entries {
-            entry.fill(map, key)?;
+            entry.fill_field(map, key)?;
             if self.is_record && entry.is_blank() && map.get(key).is_none() {
                 entry.replace(map, key)?;
             }

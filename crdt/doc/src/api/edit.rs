@@ -15,6 +15,7 @@
 //! | `conversion.rs` | how a text, counter, flag or set continues from a plain value |
 //! | `reset.rs` | what resetting a counter writes |
 //! | `revert.rs` | what an undo writes in a container that others may have edited too |
+//! | `unused.rs` | the shortcuts for keys that were never used |
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
 //! | `chain.rs` | the `into_` methods, which consume a handle |
 
@@ -29,6 +30,7 @@ mod reset;
 mod revert;
 mod text;
 mod tree;
+mod unused;
 
 use std::ops::{Deref, DerefMut};
 

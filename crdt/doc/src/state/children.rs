@@ -147,6 +147,14 @@ impl Children {
         few.chain(self.large().into_iter().flat_map(Large::scan))
     }
 
+    /// Like [`scan`](Self::scan), but copies nothing that is not packed.
+    pub(crate) fn for_each(&self, f: &mut dyn FnMut(&Key, &Container)) {
+        match &self.0 {
+            Form::Fragment(entries) | Form::Small(entries, _) => entries.for_each(f),
+            Form::Large(large) => large.for_each(f),
+        }
+    }
+
     /// Calls `f` with the path of the parent, the siblings, the key and the content of each container below
     /// `path`, which leads to these children. `f` returns whether to visit the children of that container.
     pub(crate) fn walk(&self, path: &Path, f: &mut dyn FnMut(&Path, &Children, &Key, &Container) -> bool) {

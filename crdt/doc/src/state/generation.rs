@@ -197,6 +197,7 @@ pub(crate) fn is_deleted(children: Option<&Children>, key: &Key) -> bool {
 /// Like [`is_deleted`], for a pass over the children. It finds the current generation once for adjacent generations of a
 /// key, of which many concurrent replacements leave as many.
 pub(crate) fn deleted_among(children: Option<&Children>) -> impl FnMut(&Key) -> bool {
+    let children = children.filter(|children| has_deleted_keys(children));
     let mut known: Option<(Name, Generation)> = None;
     move |key| {
         let (Name::Renewed(_), Some(name)) = (&key.name, key.name.as_str()) else {

@@ -123,12 +123,7 @@ impl State {
     /// generations of keys are left out.
     pub(crate) fn keys_below(&self, path: &Path, children: Option<&Children>) -> Vec<Key> {
         let mut keys: Vec<Key> = children.into_iter().flat_map(Children::keys).collect();
-        let depth = path.depth();
-        for key in self.texts_below(path).filter_map(|text| text.keys().get(depth)) {
-            if keys.last() != Some(key) {
-                keys.push(key.clone());
-            }
-        }
+        keys.extend(self.keys_with_texts(path).cloned());
         keys.lean_sort_unstable();
         keys.dedup();
         let mut is_deleted = deleted_among(children);
@@ -143,12 +138,16 @@ impl State {
         children: Option<&'a Children>,
     ) -> impl Iterator<Item = &'a Key> {
         let containers = children.into_iter().flat_map(|children| children.iter().map(|(key, _)| key));
+        let has_no_container = move |key: &&Key| children.is_none_or(|children| !children.contains(key));
+        containers.chain(self.keys_with_texts(path).filter(has_no_container))
+    }
+
+    /// The keys of the children at a path that are or contain texts, in order and with deleted generations.
+    pub(super) fn keys_with_texts<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Key> {
         let texts = self.texts_below(path).filter_map(|text| text.keys().get(path.depth()));
         // The texts below one child are adjacent.
         let mut last = None;
-        containers.chain(texts.filter(move |key| {
-            last.replace(*key) != Some(*key) && children.is_none_or(|children| !children.contains(key))
-        }))
+        texts.filter(move |key| last.replace(*key) != Some(*key))
     }
 
     /// Calls `f` with each child at a path in order of their keys, including those that hold only texts.
@@ -156,22 +155,20 @@ impl State {
         &self,
         path: &Path,
         children: Option<&Children>,
-        f: &mut dyn FnMut(Key, Option<&Container>),
+        f: &mut dyn FnMut(&Key, Option<&Container>),
     ) {
-        let mut last = None;
-        let texts = self.texts_below(path).filter_map(|text| text.keys().get(path.depth()));
-        let mut texts = texts.filter(|key| last.replace(*key) != Some(*key)).peekable();
-        children.into_iter().flat_map(Children::scan).for_each(|(key, container)| {
-            while let Some(text) = texts.next_if(|text| **text <= key) {
-                if *text != key {
-                    f(text.clone(), None);
+        let mut texts = self.keys_with_texts(path).peekable();
+        if let Some(children) = children {
+            children.for_each(&mut |key, container| {
+                while let Some(text) = texts.next_if(|text| *text <= key) {
+                    if text != key {
+                        f(text, None);
+                    }
                 }
-            }
-            f(key, Some(&container));
-        });
-        for text in texts {
-            f(text.clone(), None);
+                f(key, Some(container));
+            });
         }
+        texts.for_each(|text| f(text, None));
     }
 
     pub(super) fn tree_state(&self, path: &Path) -> Option<&TreeState> {

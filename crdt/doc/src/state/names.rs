@@ -29,6 +29,15 @@ impl State {
         names
     }
 
+    /// Whether a key of the map at `map` has neither content nor generations.
+    pub(crate) fn is_unused(&self, map: &Path, key: &str) -> bool {
+        let mut is_unused = self.keys_named(map, &Name::from(key)).next().is_none();
+        if let Some(children) = self.children(map) {
+            children.for_each_renewed(key, &mut |_, _| is_unused = false);
+        }
+        is_unused
+    }
+
     /// Whether a path ends in a key that [is overridden](Generation::is_overridden).
     pub(crate) fn is_overridden(&self, path: &Path) -> bool {
         let Some((map, key)) = path.parent() else { return false };

@@ -22,24 +22,14 @@ impl State {
 
     /// The visible entries of a map.
     fn entries(&self, path: &Path, children: Option<&Children>) -> BTreeMap<String, Value> {
-        let (mut entries, mut is_deleted) = (BTreeMap::new(), deleted_among(children));
-        let (mut greatest, mut shown): (Option<(Name, Generation)>, Option<Name>) = (None, None);
+        let (mut entries, mut may_show) = (BTreeMap::<String, Value>::new(), showing_among(children));
         self.for_each_child(path, children, &mut |key, container| {
-            if let Some(generation) = container.and_then(Generation::held_by) {
-                greatest = Some((key.name, generation));
-                return;
-            }
-            // The greatest generation needs no search: if a plain value overrides it, that has been added before.
-            let is_greatest = |(register, generation): &(Name, Generation)| {
-                *generation == key.name.generation() && register.as_str() == key.name.as_str()
-            };
-            if let Some(name) = key.name.as_str()
-                && shown.as_ref() != Some(&key.name)
-                && (greatest.as_ref().is_some_and(is_greatest) || !is_deleted(&key))
-                && let Some(value) = self.visible_child(path, &key, container)
+            if may_show(key, container)
+                && let Some(name) = key.name.as_str()
+                && entries.last_key_value().is_none_or(|(last, _)| last != name)
+                && let Some(value) = self.visible_child(path, key, container)
             {
                 entries.entry(name.to_owned()).or_insert(value);
-                shown = Some(key.name);
             }
         });
         entries
@@ -61,7 +51,7 @@ impl State {
         self.for_each_child(path, list.map(List::items), &mut |key, container| {
             if let Some(element) = key.item_name()
                 && shown.last().is_none_or(|(last, _)| *last != element)
-                && let Some(value) = self.visible_child(path, &key, container)
+                && let Some(value) = self.visible_child(path, key, container)
             {
                 shown.push((element, Some(value)));
             }
@@ -115,16 +105,29 @@ impl State {
         match key.ty {
             ContainerType::Text => self.texts.get(path).is_some_and(|text| !text.is_empty()),
             ContainerType::List => self.list_len(path) > 0,
-            ContainerType::Map => {
-                let children = container().and_then(Container::children);
-                let mut is_deleted = deleted_among(children);
-                let mut below = self.child_keys(path, children).filter(|key| !is_deleted(key));
-                below.any(|key| self.is_visible(&path.child(key.clone())))
-            }
+            ContainerType::Map => self.has_visible_entry(path, container().and_then(Container::children)),
             ContainerType::Tree => matches!(container(), Some(Container::Tree(tree)) if !tree.is_empty()),
             ContainerType::Present | ContainerType::Marks => false,
             _ => self.peek(path).is_some_and(|container| container.shows()),
         }
+    }
+
+    /// Whether the map at a path, which has these children, has any visible content.
+    fn has_visible_entry(&self, path: &Path, children: Option<&Children>) -> bool {
+        let (mut may_show, mut is_deleted) = (showing_among(children), deleted_among(children));
+        let is_visible = |key: &Key, container: &Container| match container {
+            Container::Map(below) => self.has_visible_entry(&path.child(key.clone()), Some(below)),
+            Container::List(_) | Container::Tree(_) => self.is_visible(&path.child(key.clone())),
+            Container::Present(_) | Container::Marks(_) => false,
+            leaf => leaf.shows(),
+        };
+        let mut stored = children.into_iter().flat_map(Children::iter);
+        stored.any(|(key, container)| may_show(key, Some(container)) && is_visible(key, container))
+            || self.keys_with_texts(path).any(|key| {
+                children.is_none_or(|children| !children.contains(key))
+                    && !is_deleted(key)
+                    && self.is_visible(&path.child(key.clone()))
+            })
     }
 
     pub(crate) fn value_of(&self, path: &Path) -> Option<Value> {
@@ -264,6 +267,22 @@ impl State {
             above.push(key.clone());
             !hidden
         })
+    }
+}
+
+/// For a pass over the children of a map in their order: whether a child is in the current or the greatest generation of
+/// its key. The greatest needs no search. If a plain value overrides it, that value has come before.
+fn showing_among(children: Option<&Children>) -> impl FnMut(&Key, Option<&Container>) -> bool {
+    let (mut greatest, mut is_deleted) = (None::<(Name, Generation)>, deleted_among(children));
+    move |key, container| {
+        if key.ty == ContainerType::Generation {
+            greatest = container.and_then(Generation::held_by).map(|held| (key.name.clone(), held));
+            return false;
+        }
+        let is_greatest = |(register, generation): &(Name, Generation)| {
+            *generation == key.name.generation() && register.as_str() == key.name.as_str()
+        };
+        greatest.as_ref().is_some_and(is_greatest) || !is_deleted(key)
     }
 }
 

@@ -169,7 +169,7 @@ impl Place<'_> {
     }
 
     /// The generation for a replacement of the value of a key of this map.
-    fn replacing(&self, key: &str) -> Generation {
+    pub(super) fn replacing(&self, key: &str) -> Generation {
         let greatest = Generation::greatest(self.state().children(&self.path), key);
         let now = greatest.time_of_edit(self.stamp.with_room());
         let plain = self.plain_value(key).and_then(LwwRegister::stamp);
@@ -245,7 +245,7 @@ impl Place<'_> {
         }
     }
 
-    fn set_generation(&mut self, generation: Generation) {
+    pub(super) fn set_generation(&mut self, generation: Generation) {
         self.touch_generation();
         self.mutate(|container, cx| {
             if let Container::Generation(register) = container {

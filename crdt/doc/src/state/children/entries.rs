@@ -93,6 +93,15 @@ impl Entries {
         })
     }
 
+    pub(super) fn for_each(&self, f: &mut dyn FnMut(&Key, &Container)) {
+        for entry in self.iter() {
+            match entry {
+                Entry::Loose(key, container) => f(key, container),
+                Entry::Row(packed, row) => f(&packed.key(row), &packed.container(row)),
+            }
+        }
+    }
+
     /// The types of the containers with this name, in no particular order.
     pub(super) fn types_of<'a>(&'a self, name: &'a Name) -> impl Iterator<Item = ContainerType> {
         let first = Key::new(name.clone(), ContainerType::FIRST);

@@ -217,14 +217,29 @@ impl Large {
         (0..self.blocks.len()).flat_map(|at| self.scan_block(at))
     }
 
+    /// Calls `f` with the entries that [`scan`](Self::scan) returns.
+    pub(super) fn for_each(&self, f: &mut dyn FnMut(&Key, &Container)) {
+        for at in 0..self.blocks.len() {
+            match self.read_closed(at) {
+                Some(entries) => entries.iter().for_each(|(key, container)| f(key, container)),
+                None => self.entries(at).for_each(f),
+            }
+        }
+    }
+
     fn scan_block(&self, at: usize) -> Vec<(Key, Cow<'_, Container>)> {
-        match self.blocks.closed(at).zip(self.blocks.origin()).filter(|_| at > 0) {
-            Some((saved, origin)) => {
-                let entries = origin.file.or_empty(stored::read_block(saved, origin));
+        match self.read_closed(at) {
+            Some(entries) => {
                 entries.into_iter().map(|(key, container)| (key, Cow::Owned(container))).collect()
             }
             None => self.entries(at).iter().map(|entry| (entry.key(), entry.container())).collect(),
         }
+    }
+
+    /// Decodes a closed block other than the first without opening it.
+    fn read_closed(&self, at: usize) -> Option<Vec<(Key, Container)>> {
+        let (saved, origin) = self.blocks.closed(at).zip(self.blocks.origin()).filter(|_| at > 0)?;
+        Some(origin.file.or_empty(stored::read_block(saved, origin)))
     }
 
     /// The number of dots at any depth. Counting may stop once it has reached `enough`.
