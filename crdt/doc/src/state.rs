@@ -14,7 +14,7 @@
 //! | `marks.rs` | the rich-text marks of a text |
 //! | `texts.rs` | all texts, including those that order lists |
 //! | `removals.rs` | the removal log |
-//! | `blocks.rs`, `dot_column.rs` | the blocks in which children and texts are loaded and saved |
+//! | `blocks.rs`, `dot_column.rs`, `finger.rs` | the blocks in which children and texts are loaded, searched and saved |
 //! | `path.rs` | the address of a container |
 //!
 //! | file | does with the whole state |
@@ -32,6 +32,7 @@ pub(crate) mod blocks;
 mod children;
 pub(crate) mod container;
 mod dot_column;
+mod finger;
 pub(crate) mod gc;
 pub(crate) mod generation;
 pub(crate) mod initial;
@@ -219,13 +220,6 @@ impl State {
         self.open_selected_text()
     }
 
-    /// Like [`open_text`](Self::open_text) for a text at a root, without building its path.
-    #[inline]
-    pub(crate) fn open_root_text(&mut self, root: &str) -> OpenText<'_> {
-        self.texts.select_root(root);
-        self.open_selected_text()
-    }
-
     /// Whether the text at a root has characters. It selects that text, so opening it next needs no search.
     #[inline]
     pub(crate) fn has_root_text(&mut self, root: &str) -> bool {
@@ -233,8 +227,9 @@ impl State {
         !self.texts.is_selected_empty()
     }
 
+    /// Opens the text that was selected last.
     #[inline]
-    fn open_selected_text(&mut self) -> OpenText<'_> {
+    pub(crate) fn open_selected_text(&mut self) -> OpenText<'_> {
         let State { author, graph, root, removals, texts, marks, .. } = self;
         let (path, text) = texts.edit_selected(*author, graph.version());
         (StateMut { author: *author, graph, root, removals }, path, text, marks)

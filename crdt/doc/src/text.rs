@@ -120,8 +120,13 @@ impl Text {
     }
 
     /// Whether there are none.
+    #[inline]
     pub fn is_empty(&self) -> bool {
-        self.stored().map_or_else(|| self.len() == 0, |stored| stored.visible().is_empty())
+        match &self.0 {
+            Representation::Draft(draft) => draft.len() == 0,
+            Representation::Materialized(materialized) => materialized.len() == 0,
+            _ => self.stored().map_or_else(|| self.flat_len() == 0, |stored| stored.visible().is_empty()),
+        }
     }
 
     /// How many bytes the text has in UTF-8.

@@ -17,6 +17,7 @@
 //! | `withdrawal.rs` | how initial content gives way to other content |
 //! | `reset.rs` | what resetting a counter writes |
 //! | `revert.rs` | what an undo writes in a container that others may have edited too |
+//! | `unused.rs` | the shortcuts for keys that were never used |
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
 //! | `chain.rs` | the `into_` methods, which consume a handle |
 
@@ -32,6 +33,7 @@ mod reset;
 mod revert;
 mod text;
 mod tree;
+mod unused;
 #[cfg(feature = "serde")]
 mod withdrawal;
 
@@ -105,7 +107,7 @@ impl<'a> Tx<'a> {
         }
         // Directly to the text: every keystroke takes this path.
         let Place { doc, stamp, .. } = &mut self.0.0;
-        TextMut::open_root(doc, *stamp, root)
+        TextMut::open_selected(doc, *stamp)
     }
 
     /// The place of an earlier edit, which follows keys that were deleted and restored since.
@@ -170,7 +172,7 @@ impl<'a> Place<'a> {
 
     /// The child `key` of this place. Panics beyond [`Doc::MAX_DEPTH`].
     pub(crate) fn child(&mut self, key: Key) -> Place<'_> {
-        self.here().into_child(key)
+        self.at(self.path.with_room()).into_child(key)
     }
 
     /// Like [`child`](Self::child), but the result borrows the document for as long as this place did.

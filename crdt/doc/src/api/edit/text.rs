@@ -74,9 +74,9 @@ impl<'a> TextMut<'a> {
     }
 
     #[inline]
-    pub(super) fn open_root(doc: &'a mut Doc, stamp: Hlc, root: &str) -> Self {
+    pub(super) fn open_selected(doc: &'a mut Doc, stamp: Hlc) -> Self {
         let (state, recorder) = doc.editing();
-        Self::new(state.open_root_text(root), stamp, recorder)
+        Self::new(state.open_selected_text(), stamp, recorder)
     }
 
     #[inline]
