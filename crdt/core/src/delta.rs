@@ -73,6 +73,7 @@ impl Delta {
     }
 
     /// Whether `version` already contains every event of this delta.
+    #[inline]
     pub fn is_known_to(&self, version: &VersionVector) -> bool {
         self.spans.iter().all(|s| version.get(s.replica) >= s.to)
     }
@@ -143,7 +144,10 @@ impl Delta {
         let mut r = Reader::new(bytes, &[]);
         let spans = read_spans(&mut r)?;
         let n = r.count(16)?;
-        let others = (0..n).map(|_| read_id(&mut r)).collect::<Result<Vec<_>, _>>()?;
+        let mut others = Vec::with_capacity(n);
+        for _ in 0..n {
+            others.push(read_id(&mut r)?);
+        }
         let body = r.bytes()?.to_vec();
         r.end()?;
         let delta = Delta { spans, others, body };
@@ -174,6 +178,7 @@ impl Delta {
 
 /// Reads the spans at the start of an encoded delta.
 #[doc(hidden)]
+#[inline]
 pub fn read_spans(r: &mut Reader<'_>) -> Result<Vec<Span>, DecodeError> {
     let n = r.count(18)?;
     let mut spans: Vec<Span> = Vec::with_capacity(n);
@@ -187,6 +192,7 @@ pub fn read_spans(r: &mut Reader<'_>) -> Result<Vec<Span>, DecodeError> {
 
 /// Makes a span from its parts, checked against the previous one.
 #[doc(hidden)]
+#[inline]
 pub fn span(
     r: &Reader<'_>,
     last: Option<&Span>,
@@ -204,6 +210,7 @@ pub fn span(
 
 /// Reads a full replica id.
 #[doc(hidden)]
+#[inline]
 pub fn read_id(r: &mut Reader<'_>) -> Result<ReplicaId, DecodeError> {
     let mut id = [0; 16];
     id.copy_from_slice(r.raw(16)?);

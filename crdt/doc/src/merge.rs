@@ -101,7 +101,8 @@ impl<'a> Merge<'a> {
 
         // Decode and validate. The content of the document does not change here.
         validate_spans(self.state, &delta.spans)?;
-        let table: SmallVec<[ReplicaId; 4]> = delta.replicas().collect();
+        let mut table = SmallVec::<[ReplicaId; 4]>::new();
+        delta.replicas().for_each(|replica| table.push(replica));
         let body = decode(delta, &table)?;
         let ordered = self.state.graph().order(&delta.spans, &body.parents).map_err(|error| match error {
             GraphError::Missing => ApplyError::Missing,
@@ -111,7 +112,9 @@ impl<'a> Merge<'a> {
         let seen = self.state.check_horizon(&ordered, &body.parents).map_err(|_| ApplyError::Late)?;
         let marks = if body.is_text_only() { Vec::new() } else { body.state.marks() };
         Validator::new(self.state, delta, &ordered, &body).check(&marks)?;
-        ClockLimit::new(self.state, latest_ms).check(delta, &body.state.fragment)?;
+        if !body.is_text_only() {
+            ClockLimit::new(self.state, latest_ms).check(delta, &body.state.fragment)?;
+        }
         if source == Source::Peer {
             // The ancestry cache must not keep answers about events that are then rejected.
             causality::check(self.state.graph(), self.ancestry, &ordered, &body.parents, &body.texts)

@@ -236,7 +236,7 @@ fn if_each_version_has_withdrawn_the_list_of_the_other_one_returns() {
         let (mut own, mut other) = (doc(n), doc(2 + n));
         own.initialize(&versions[n]).unwrap();
         other.initialize(&versions[1 - n]).unwrap();
-        own.transact(1, |tx| tx.put("name", "Acme"));
+        own.transact(1, |tx| tx.put(&format!("user {n}"), true));
         pull(&mut own, &other);
         own.initialize(&versions[n]).unwrap();
         assert_eq!(json_of(&own)["sizes"], versions[n]["sizes"]);

@@ -290,7 +290,7 @@ impl Body<'_> {
 
     /// Whether the delta is a single text operation, such as a keystroke.
     pub(crate) fn is_one_op(&self) -> bool {
-        self.is_text_only() && self.texts.iter().map(|(_, ops)| ops.len()).sum::<usize>() == 1
+        self.is_text_only() && matches!(self.texts.as_slice(), [(_, ops)] if ops.len() == 1)
     }
 
     fn is_one_text(&self, spans: &[Span]) -> bool {

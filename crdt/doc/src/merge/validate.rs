@@ -16,6 +16,7 @@ pub(super) const UNKNOWN_ANCHOR: ApplyError =
     ApplyError::Refused("a text edit refers to an unknown character");
 
 /// Checks that these events can have come from another replica. Unknown events under the local id cannot.
+#[inline]
 pub(crate) fn validate_spans(state: &State, spans: &[Span]) -> Result<(), ApplyError> {
     validate_authors(spans)?;
     if spans
@@ -30,6 +31,7 @@ pub(crate) fn validate_spans(state: &State, spans: &[Span]) -> Result<(), ApplyE
 }
 
 /// Checks that the spans are not empty, are in range, and have valid authors.
+#[inline]
 pub(crate) fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
     if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
         return Err(ApplyError::Refused("a span of events is empty or exceeds the maximum sequence number"));

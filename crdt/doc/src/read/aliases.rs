@@ -19,20 +19,23 @@ use crate::state::path::{ContainerType, Name, Path};
 use crate::value::{Scalar, Value};
 
 /// Reads the value that was `found` at a JSON pointer. Where an alias counts, `found` gets the field under that alone.
-/// An error starts with `path`.
+/// The result says whether that has happened. An error starts with `path`.
 pub(crate) fn hydrate_found<T: DeserializeOwned>(
     (state, pointer): (&State, &str),
     found: Option<&mut Value>,
     path: &str,
-) -> Result<T, ValueError> {
+) -> Result<(T, bool), ValueError> {
     state.check()?;
-    let result = found.map_or_else(hydrate_nothing, |value| {
-        let (read, passed_over) = value.hydrate_with_aliases()?;
-        if passed_over.is_empty() || !unite(state, &mut pointer.to_owned(), value, &passed_over) {
-            return Ok(read);
-        }
-        value.hydrate()
-    });
+    let result: Result<_, ValueError> = found.map_or_else(
+        || Ok((hydrate_nothing()?, false)),
+        |value| {
+            let (read, passed_over) = value.hydrate_with_aliases()?;
+            if passed_over.is_empty() || !unite(state, &mut pointer.to_owned(), value, &passed_over) {
+                return Ok((read, false));
+            }
+            Ok((value.hydrate()?, true))
+        },
+    );
     result.map_err(|error| error.under_all(&keys_of(path)))
 }
 
@@ -89,7 +92,8 @@ impl<'a> Side<'a> {
     /// The value of the field, unless it is that under its name, which is this side.
     fn united(&self, old: &Side<'_>) -> Option<Value> {
         if let Some((ours, theirs)) = self.stamp().zip(old.stamp()) {
-            return (theirs > ours).then(|| old.value.clone());
+            return ((theirs, !old.edits.is_empty()) > (ours, !self.edits.is_empty()))
+                .then(|| old.value.clone());
         }
         let is_default = self.stamp() == Some(Hlc::ZERO) || self.edits.is_empty() && self.is_initial();
         let is_unaware = || !old.edits.values().any(|(first, _)| self.saw(*first));

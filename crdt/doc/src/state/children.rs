@@ -103,6 +103,7 @@ impl Children {
         self.few().or_else(|| self.large()?.around(key))?.get(key)
     }
 
+    #[inline]
     pub(crate) fn len(&self) -> usize {
         self.large().map_or_else(|| self.few().map_or(0, Entries::len), Large::len)
     }

@@ -176,7 +176,10 @@ impl PartialOrd for Name {
 impl PartialEq for Name {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
+        match (self, other) {
+            (Name::Str(a), Name::Str(b)) => a == b,
+            _ => self.cmp(other).is_eq(),
+        }
     }
 }
 

@@ -155,7 +155,7 @@ impl Doc {
     pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
         let mut pointer = String::new();
         crate::pointer::keys_of(path).iter().for_each(|key| crate::pointer::point(&mut pointer, key));
-        hydrate_found((&self.state, &pointer), self.get(path).as_mut(), path)
+        hydrate_found((&self.state, &pointer), self.get(path).as_mut(), path).map(|(value, _)| value)
     }
 
     /// Copies the value at a JSON pointer that leads through maps and lists. The empty pointer is the whole

@@ -148,14 +148,14 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::doc::ValueError>(())
     /// ```
     pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
-        self.hydrate_found(self.find(path).as_mut(), path)
+        self.hydrate_found(self.find(path).as_mut(), path).map(|(value, _)| value)
     }
 
     pub(super) fn hydrate_found<T: DeserializeOwned>(
         &self,
         found: Option<&mut Value>,
         path: &str,
-    ) -> Result<T, ValueError> {
+    ) -> Result<(T, bool), ValueError> {
         hydrate_found((self.0.state(), &self.pointer_to(path).unwrap_or_default()), found, path)
     }
 

@@ -80,13 +80,18 @@ impl MapMut<'_> {
     ) -> Result<R, ValueError> {
         let mut stored = self.find(path);
         self.0.state().check()?;
-        let mut value: T = self.hydrate_found(stored.as_mut(), path).or_else(|error| {
+        let (mut value, is_united): (T, _) = self.hydrate_found(stored.as_mut(), path).or_else(|error| {
             let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
-            empty.iter().filter(|_| stored.is_none()).find_map(|empty| empty.hydrate().ok()).ok_or(error)
+            empty
+                .iter()
+                .filter(|_| stored.is_none())
+                .find_map(|empty| empty.hydrate().ok())
+                .map(|empty| (empty, false))
+                .ok_or(error)
         })?;
         let before = to_node(&value);
         let result = change(&mut value);
-        let update = Update { path, shape, stored, read: reread::<T> };
+        let update = Update { path, shape, stored, is_united, read: reread::<T> };
         update.write(self, before, to_node(&value)).map(|()| result)
     }
 }
@@ -100,6 +105,8 @@ struct Update<'a> {
     path: &'a str,
     shape: &'a Shape,
     stored: Option<Value>,
+    /// Whether `stored` has a field under one key that the document has under its name and under an alias.
+    is_united: bool,
     /// Reads a value into the user's type, and serializes that again.
     read: fn(&Value) -> Result<Node, ValueError>,
 }
@@ -114,6 +121,10 @@ impl Update<'_> {
         let keys = keys_of(self.path);
         let changed = self.changed(map, &keys, before, after).map_err(|error| error.under_all(&keys))?;
         let Some((node, carried)) = changed else { return Ok(()) };
+        // The changes refer to the elements of `stored`, so the document has to hold those.
+        if let Some(stored) = self.stored.as_ref().filter(|_| self.is_united) {
+            write::reconcile_node(map, &keys, Node::of_value(stored), &Shape::new())?;
+        }
         write::reconcile_node(map, &keys, node, self.shape)?;
         carried.into_iter().try_for_each(|field| field.write(map, self.shape))
     }
