@@ -60,12 +60,12 @@ test('initial content appears once, whether a schema or a shape describes it, an
   assert.deepEqual(bob.conflicts(), [])
 })
 
-test('initial content is withdrawn by itself from a key that was filled without it', () => {
+test('an initial element is withdrawn by itself from a list that had it already', () => {
   const [old, fresh] = [Doc.from({ columns: ['Done', 'Later'] }), new Doc()]
   fresh.initialize({ columns: ['To do', 'Done'] })
   fresh.list('columns').push('Mine')
   fresh.merge(old)
-  assert.deepEqual(sync(old, fresh).columns.toSorted(), ['Done', 'Later', 'Mine'])
+  assert.deepEqual(sync(old, fresh).columns.toSorted(), ['Done', 'Later', 'Mine', 'To do'])
   assert.deepEqual([old.conflicts(), fresh.conflicts()], [[], []])
 })
 

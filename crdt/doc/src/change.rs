@@ -269,7 +269,7 @@ pub enum Rule {
     /// Concurrent [resets](crate::CounterMut::reset) of a counter had seen different additions, and each has
     /// subtracted what it had seen. The winner is the counter's value, and the losers are the subtractions.
     ResetTwice,
-    /// A key has its initial content in addition to content that was written without it. The next call of
+    /// A key holds its initial content in addition to content that was written without it. The next call of
     /// `Doc::initialize` withdraws the initial content, which resolves this. The winner is the present value.
     InitialContent,
 }

@@ -151,24 +151,28 @@ fn initial_content_under_the_new_name_does_not_hide_the_alias() {
     let (mut a, _) = sharing(&json!({"name": "real", "items": [1, 2]}), PLAIN);
     a.initialize(&json!({"x": Renamed { title: "Untitled".into(), list: vec![9] }})).unwrap();
     assert_eq!(a.hydrate("/x"), Ok(Renamed { title: "real".into(), list: vec![1, 2] }));
+    let mut undo = crdt::doc::UndoManager::new(&mut a, Default::default());
     Call::Update.edit(&mut a, 2, PLAIN, |it: &mut Renamed| it.list.push(3));
     assert_eq!(a.hydrate("/x"), Ok(json!({"name": "real", "items": [1, 2, 3]})));
+    undo.undo(&mut a, 3);
+    assert_eq!(a.hydrate("/x"), Ok(json!({"name": "real", "items": [1, 2]})));
 }
 
 #[test]
-fn what_is_written_under_both_names_merges() {
-    for call in CALLS {
-        let (mut old, mut new) = sharing(&Json::Null, PLAIN);
-        old.transact(2, |tx| tx.reconcile("/x", &json!({"name": "later", "items": [1, 2]}))).unwrap();
-        new.transact(1, |tx| tx.reconcile("/x", &Renamed { title: "earlier".into(), list: vec![3] }))
-            .unwrap();
-        sync(&mut old, &mut new);
-        assert_eq!(new.hydrate("/x"), Ok(Renamed { title: "later".into(), list: vec![1, 2, 3] }));
-        call.edit(&mut new, 3, PLAIN, |it: &mut Renamed| _ = it.list.remove(0));
-        old.transact(4, |tx| tx.put_value("/x/items/-", &4)).unwrap();
-        sync(&mut old, &mut new);
-        let mut list = new.hydrate::<Renamed>("/x").unwrap().list;
-        list.sort_unstable();
-        assert_eq!(list, [2, 3, 4], "{call:?}");
-    }
+fn a_list_that_is_edited_under_both_names_is_an_error_until_one_is_deleted() {
+    let (mut old, mut new) = sharing(&json!({"name": "first", "items": [1, 2]}), PLAIN);
+    Call::Reconcile.edit(&mut new, 1, PLAIN, |it: &mut Renamed| it.list.push(3));
+    old.transact(2, |tx| tx.put_value("/x/name", "later")).unwrap();
+    sync(&mut old, &mut new);
+    assert_eq!(new.hydrate("/x"), Ok(Renamed { title: "later".into(), list: vec![1, 2, 3] }));
+
+    old.transact(3, |tx| tx.delete_value("/x/items/0")).unwrap();
+    sync(&mut old, &mut new);
+    let error = new.hydrate::<Renamed>("/x").unwrap_err().to_string();
+    assert!(
+        error.starts_with("at /x: the field `list` has been edited separately under its alias `items`"),
+        "{error}"
+    );
+    new.transact(4, |tx| tx.delete_value("/x/list")).unwrap();
+    assert_eq!(new.hydrate("/x"), Ok(Renamed { title: "later".into(), list: vec![2] }));
 }

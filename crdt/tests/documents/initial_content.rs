@@ -195,6 +195,7 @@ fn it_hides_no_value_of_a_document_that_was_written_without_it() {
         let (mut a, mut b) = (start(0, &content()), doc(1));
         b.transact(1, |tx| tx.reconcile_with("", &real, &shape)).unwrap();
         sync(&mut a, &mut b);
+        initialize(&mut a, &content());
         let merged = json_of(&a);
         assert!(real.as_object().unwrap().iter().all(|(key, value)| merged[key] == *value), "{merged}");
         assert_eq!(a.conflicts(), []);

@@ -60,7 +60,7 @@ fn it_is_a_conflict_on_both_sides_until_any_replica_initializes() {
         let [old, new] = &mut docs;
         sync(old, new);
         for (doc, watcher) in docs.iter().zip(&mut watchers) {
-            assert_eq!(conflicts(doc), ["/columns", "/sizes", "/tags"]);
+            assert_eq!(conflicts(doc), ["/columns", "/intro", "/sizes", "/tags"]);
             assert_eq!(watcher.check(doc), doc.conflicts());
         }
         repairing.into_iter().for_each(|n| assert!(initialize(&mut docs[n])));
@@ -89,12 +89,12 @@ fn edits_from_before_the_first_sync_stay() {
         tx.counter("credits").add(1);
     });
     sync(&mut old, &mut new);
-    assert_eq!(conflicts(&old), ["/columns", "/credits", "/intro", "/sizes", "/tags"]);
+    assert_eq!(conflicts(&old), ["/columns", "/credits", "/sizes"]);
     initialize(&mut new);
     sync(&mut old, &mut new);
     let expected = json!({
         "columns": [{"name": "To do", "cards": ["tea"]}, {"name": "Done", "cards": ["milk"]}],
-        "sizes": ["S", "L", "XL"], "tags": ["mine", "old"], "intro": "Hello!", "credits": 51,
+        "sizes": ["S", "L", "M", "XL"], "tags": ["mine", "new", "old"], "intro": "HelloWelcome!", "credits": 51,
     });
     assert_eq!((json_of(&old), conflicts(&old)), (expected, vec![]));
 }
@@ -107,7 +107,7 @@ fn a_withdrawn_element_returns_with_the_edit_of_a_device_that_was_offline() {
     offline.transact(3, |tx| tx.put_value("/columns/1/cards/-", "milk")).unwrap();
     let mut watcher = Watcher::new(&mut offline);
     sync(&mut old, &mut offline);
-    assert_eq!(conflicts(&old), ["/columns"]);
+    assert_eq!(conflicts(&old), ["/columns", "/sizes"]);
     assert_eq!(watcher.check(&offline), offline.conflicts());
     old.transact(4, |tx| tx.put("name", "Acme"));
     assert!(initialize(&mut old) && initialize(&mut offline));
@@ -230,21 +230,32 @@ fn a_fresh_device_with_another_version_leaves_an_edited_document_as_it_is() {
 }
 
 #[test]
-fn if_each_version_has_withdrawn_the_list_of_the_other_one_returns() {
-    let versions = [json!({"sizes": [1, 2]}), json!({"sizes": [3, 4]})];
-    let mut docs = [0, 1].map(|n| {
-        let (mut own, mut other) = (doc(n), doc(2 + n));
-        own.initialize(&versions[n]).unwrap();
-        other.initialize(&versions[1 - n]).unwrap();
-        own.transact(1, |tx| tx.put(&format!("user {n}"), true));
-        pull(&mut own, &other);
-        own.initialize(&versions[n]).unwrap();
-        assert_eq!(json_of(&own)["sizes"], versions[n]["sizes"]);
-        own
-    });
-    let [a, b] = &mut docs;
-    sync(a, b);
-    assert_eq!(conflicts(a), ["/sizes"]);
-    assert!(a.initialize(&versions[0]).unwrap() && !a.initialize(&versions[0]).unwrap());
-    assert!(versions.iter().any(|version| version["sizes"] == json_of(a)["sizes"]));
+fn a_list_that_fresh_devices_have_withdrawn_returns_if_it_is_in_use() {
+    let column = |id: &str| json!({"id": id, "cards": []});
+    let versions = ["done", "later"].map(|id| json!({"columns": [column("todo"), column(id)]}));
+    let start = |n: usize, version: usize| {
+        let mut doc = doc(n);
+        doc.initialize(&versions[version]).unwrap();
+        doc
+    };
+    for used in [0, 1] {
+        let (mut established, mut new) = (start(0, used), start(1, 0));
+        established.transact(1, |tx| tx.put_value("/columns/0/cards/-", "tea")).unwrap();
+        let expected = json_of(&established);
+        pull(&mut new, &start(2, 1));
+        assert!(new.initialize(&versions[0]).unwrap());
+        sync(&mut established, &mut new);
+        new.initialize(&versions[0]).unwrap();
+        assert_eq!((json_of(&new), conflicts(&new)), (expected, vec![]));
+        assert!(!new.initialize(&versions[0]).unwrap());
+    }
+    // If both versions are in use, each column is there once.
+    let [mut a, mut b] = [0, 1].map(|n| start(n, n));
+    a.transact(1, |tx| tx.put_value("/columns/0/cards/-", "tea")).unwrap();
+    b.transact(1, |tx| tx.put("name", "Acme"));
+    sync(&mut a, &mut b);
+    a.initialize(&versions[0]).unwrap();
+    let mut columns = json_of(&a)["columns"].as_array().unwrap().clone();
+    columns.sort_by_key(|column| column["id"].to_string());
+    assert_eq!(columns, [column("done"), column("later"), json!({"id": "todo", "cards": ["tea"]})]);
 }

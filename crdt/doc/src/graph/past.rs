@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crdt_core::{Dot, Span, VersionVector};
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::EventGraph;
 
@@ -25,6 +25,12 @@ impl EventGraph {
     /// Whether `other` happened before `event`. An event below the horizon counts as seen by all others.
     pub(crate) fn saw(&self, event: Dot, other: Dot) -> bool {
         event != other && (self.forgotten().contains(other) || self.past(event, Some(other)).contains(other))
+    }
+
+    /// The events of other replicas that directly follow one of `replica`. Costs a pass over the graph.
+    pub(crate) fn successors(&self, replica: ReplicaId) -> impl Iterator<Item = Dot> + '_ {
+        let follows = move |parents: &[Dot]| parents.iter().any(|parent| parent.replica == replica);
+        self.all_parents().0.iter().filter(move |(_, parents)| follows(parents)).map(|(event, _)| *event)
     }
 
     /// The events here that the author of an event had not seen; `None` if it is forgotten.

@@ -171,7 +171,7 @@ impl Place<'_> {
     }
 
     /// Replaces the inverses that have been recorded, if any are being recorded.
-    fn swap_inverses(&mut self, new: Inverses) -> Option<Inverses> {
+    pub(crate) fn swap_inverses(&mut self, new: Inverses) -> Option<Inverses> {
         let (recorder, _) = self.doc.recording()?;
         let old = recorder.take_inverses()?;
         recorder.resume_inverses(new);

@@ -6,10 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use crdt_core::util::sort::LeanCollect;
 
 use crate::convert::node::Node;
-use crate::value::{Scalar, Value};
-
-/// The fields that identify an element if no key is named. The first that both lists have is taken.
-pub(super) const ID_FIELDS: [&str; 7] = ["id", "_id", "ID", "Id", "uuid", "guid", "key"];
+use crate::value::{ID_FIELDS, Scalar, Value};
 
 /// Hashes the elements of an old and a new list, so that those which stand for the same value are equal.
 pub(super) struct Identity<'a> {

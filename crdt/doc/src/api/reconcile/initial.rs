@@ -39,7 +39,7 @@ impl Doc {
     ///
     /// A device may initialize a list, set, text or counter that others have filled without this content. After the
     /// sync, the key has both, which is a conflict with [`Rule::InitialContent`](crate::Rule::InitialContent). The next
-    /// call on any replica withdraws the initial content, except for the list elements that someone has edited.
+    /// call on any replica withdraws the initial content that is not in use, and keeps every edit.
     ///
     /// The content is not an edit of this replica. Subscribers see it as a remote change, and it cannot be undone.
     ///

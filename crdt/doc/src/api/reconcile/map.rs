@@ -14,14 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crdt_core::util::sort::LeanCollect;
 
-use super::identity::ID_FIELDS;
 use super::{defaults, empty, initial_type, list, tree};
 use crate::api::edit::{MapMut, SetMut};
 use crate::convert::node::{Absent, ListKind, Node, ScalarKind};
 use crate::state::path::{ContainerType, Key, Name};
 use crate::text::Text;
 use crate::undo::inverse::Existence;
-use crate::value::{Scalar, Value};
+use crate::value::{ID_FIELDS, Scalar, Value};
 
 pub(super) type Entries = BTreeMap<String, Node>;
 

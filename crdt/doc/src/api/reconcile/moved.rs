@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::changes::is_read_from;
-use super::identity::{ID_FIELDS, hash, hash_scalar};
+use super::identity::{hash, hash_scalar};
 use crate::convert::node::Node;
-use crate::value::{Scalar, Value};
+use crate::value::{ID_FIELDS, Scalar, Value};
 
 /// The most records with one value in a field that a new record is compared with.
 const MAX_COMPARED: usize = 16;

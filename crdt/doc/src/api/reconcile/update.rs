@@ -13,6 +13,7 @@ use crate::convert::ValueError;
 use crate::convert::node::Node;
 use crate::convert::serialize::to_node;
 use crate::pointer::keys_of;
+use crate::undo::inverse::Inverses;
 use crate::value::Value;
 
 impl MapMut<'_> {
@@ -80,18 +81,19 @@ impl MapMut<'_> {
     ) -> Result<R, ValueError> {
         let mut stored = self.find(path);
         self.0.state().check()?;
-        let (mut value, is_united): (T, _) = self.hydrate_found(stored.as_mut(), path).or_else(|error| {
-            let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
-            empty
-                .iter()
-                .filter(|_| stored.is_none())
-                .find_map(|empty| empty.hydrate().ok())
-                .map(|empty| (empty, false))
-                .ok_or(error)
-        })?;
+        let (mut value, reads_alias): (T, _) =
+            self.hydrate_found(stored.as_mut(), path).or_else(|error| {
+                let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
+                empty
+                    .iter()
+                    .filter(|_| stored.is_none())
+                    .find_map(|empty| empty.hydrate().ok())
+                    .map(|empty| (empty, false))
+                    .ok_or(error)
+            })?;
         let before = to_node(&value);
         let result = change(&mut value);
-        let update = Update { path, shape, stored, is_united, read: reread::<T> };
+        let update = Update { path, shape, stored, reads_alias, read: reread::<T> };
         update.write(self, before, to_node(&value)).map(|()| result)
     }
 }
@@ -105,8 +107,8 @@ struct Update<'a> {
     path: &'a str,
     shape: &'a Shape,
     stored: Option<Value>,
-    /// Whether `stored` has a field under one key that the document has under its name and under an alias.
-    is_united: bool,
+    /// Whether `stored` lacks the name of a field, because the document has a better value under its alias.
+    reads_alias: bool,
     /// Reads a value into the user's type, and serializes that again.
     read: fn(&Value) -> Result<Node, ValueError>,
 }
@@ -121,9 +123,12 @@ impl Update<'_> {
         let keys = keys_of(self.path);
         let changed = self.changed(map, &keys, before, after).map_err(|error| error.under_all(&keys))?;
         let Some((node, carried)) = changed else { return Ok(()) };
-        // The changes refer to the elements of `stored`, so the document has to hold those.
-        if let Some(stored) = self.stored.as_ref().filter(|_| self.is_united) {
-            write::reconcile_node(map, &keys, Node::of_value(stored), &Shape::new())?;
+        // An undo must not bring such a name back, because it would then count as an edit and hide the alias.
+        if let Some(stored) = self.stored.as_ref().filter(|_| self.reads_alias) {
+            let earlier = map.0.swap_inverses(Inverses::default());
+            let result = write::reconcile_node(map, &keys, Node::of_value(stored), &Shape::new());
+            earlier.into_iter().for_each(|earlier| _ = map.0.swap_inverses(earlier));
+            result?;
         }
         write::reconcile_node(map, &keys, node, self.shape)?;
         carried.into_iter().try_for_each(|field| field.write(map, self.shape))

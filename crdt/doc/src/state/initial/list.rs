@@ -1,0 +1,105 @@
+//! Decides which initial elements a list shows, if it has content from several sources.
+//!
+//! An element that someone has edited or moved always stays. Any other one is hidden if another source has the same
+//! element, or if nobody has used its initial content and there is a better source. The answer depends only on the
+//! events, and a hidden element can return, so replicas that have decided with less knowledge do no harm.
+
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, ReplicaId, Span};
+
+use super::{Edit, InitialContent, Withdrawal};
+use crate::derived::{Family, Purpose};
+use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::value::{ID_FIELDS, Value};
+
+impl InitialContent<'_> {
+    pub(super) fn list_withdrawals(
+        &self,
+        list: &Path,
+        authors: &[ReplicaId],
+        family: Family,
+    ) -> Vec<Withdrawal> {
+        let (edited, hidden): (Vec<Dot>, Vec<Dot>) =
+            self.hidden_elements(list, family).partition(|element| self.is_edited(list, *element));
+        let edit = |edit, event| Withdrawal { path: list.clone(), edit, event };
+        let mut found: Vec<Withdrawal> =
+            edited.iter().map(|element| edit(Edit::ShowElement, *element)).collect();
+        let mut open: Vec<Dot> =
+            authors.iter().flat_map(|author| self.untouched_elements(list, *author)).collect();
+        open.extend(&hidden);
+        // Garbage collection drops the order of events, on which the decision rests.
+        if open.is_empty() || authors.iter().any(|author| self.state.forgotten().get(*author) > 0) {
+            return found;
+        }
+        let apart = self.written_apart(&[list.clone(), list.beside(ContainerType::Set)], authors);
+        if apart.is_empty() && authors.len() == 1 {
+            return found;
+        }
+
+        let mut ranked: Vec<(bool, ReplicaId)> =
+            authors.iter().map(|author| (self.is_used(*author, authors, &apart), *author)).collect();
+        ranked.lean_sort_unstable();
+        let value = |element: Dot| (element.replica, self.state.element_value(list, element));
+        let settled = self.state.elements(list).into_iter().filter(|element| !open.contains(element));
+        let mut staying: Vec<(ReplicaId, Value)> = settled.chain(edited).map(value).collect();
+        for (rank, (is_used, author)) in ranked.into_iter().rev().enumerate() {
+            for element in open.iter().copied().filter(|element| element.replica == author) {
+                let (_, own) = value(element);
+                let is_wanted = (is_used || rank == 0 && apart.is_empty())
+                    && !staying.iter().any(|(other, value)| *other != author && is_same(&own, value));
+                match (is_wanted, hidden.contains(&element)) {
+                    (true, true) => found.push(edit(Edit::ShowElement, element)),
+                    (false, false) => found.push(edit(Edit::HideElement, element)),
+                    _ => {}
+                }
+                staying.extend(is_wanted.then_some((author, own)));
+            }
+        }
+        found
+    }
+
+    /// The elements of an author that are as it has inserted them.
+    pub(super) fn untouched_elements(&self, list: &Path, author: ReplicaId) -> Vec<Dot> {
+        let events = self.events_of(author);
+        // The history of the list is decoded only if the author has inserted anything.
+        let Some(order) = self.state.texts().get(list).filter(|order| order.touches(&[events])) else {
+            return Vec::new();
+        };
+        let inserted = order.ops(events).filter_map(|(at, op)| op.inserted(at)).flat_map(Span::dots);
+        inserted
+            .filter(|element| order.position_of(*element).is_some() && !self.is_edited(list, *element))
+            .collect()
+    }
+
+    /// The elements that withdrawals have hidden, and that nobody has moved or removed since.
+    fn hidden_elements(&self, list: &Path, withdrawals: Family) -> impl Iterator<Item = Dot> {
+        let events: Vec<Span> =
+            self.members(withdrawals, Purpose::Withdrawal).map(|id| self.events_of(id)).collect();
+        let order = self.state.texts().get(list).filter(|_| !events.is_empty());
+        let hidden = order.map_or_else(Vec::new, |order| order.deleted_by(&events));
+        let mut hidden: Vec<Dot> = hidden.into_iter().flat_map(Span::dots).collect();
+        hidden.lean_sort_unstable();
+        hidden.dedup();
+        hidden.into_iter().filter(move |element| {
+            let has = |ty| self.state.container(list.child(Key::item(*element, ty)).keys()).is_some();
+            self.state.list(list).is_some_and(|list| list.moves(*element).is_none())
+                && (has(ContainerType::Present) || has(ContainerType::Register))
+                && !has(ContainerType::Deleted)
+        })
+    }
+
+    fn is_edited(&self, list: &Path, element: Dot) -> bool {
+        self.state.any_event_under(list, &Name::Item(element), &|event| event.replica != element.replica)
+    }
+}
+
+/// Whether two elements are equal, or are records with one id or with the same plain fields.
+fn is_same(a: &Value, b: &Value) -> bool {
+    let (Value::Map(ours), Value::Map(theirs)) = (a, b) else { return a == b };
+    if let Some((ours, theirs)) = ID_FIELDS.iter().find_map(|field| ours.get(*field).zip(theirs.get(*field)))
+    {
+        return ours == theirs;
+    }
+    let mut plain = ours.iter().filter(|(_, value)| value.as_scalar().is_some()).peekable();
+    if plain.peek().is_none() { a == b } else { plain.all(|(key, value)| theirs.get(key) == Some(value)) }
+}
