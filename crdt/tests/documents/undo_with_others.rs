@@ -288,3 +288,27 @@ fn a_reset_that_two_users_undo_and_redo_counts_once() {
         }
     }
 }
+
+#[test]
+fn undoing_a_creation_shows_the_record_that_another_has_created_under_the_key() {
+    let ours: [Edit; 2] = [
+        |tx| tx.put_value("/k", &issue("ours")).unwrap(),
+        |tx| tx.put_value("/k", &json!({"title": "ours"})).unwrap(),
+    ];
+    let theirs: [Edit; 2] = [
+        |tx| tx.put_value("/k", &issue("theirs")).unwrap(),
+        |tx| tx.reconcile("/k", &issue("theirs")).unwrap(),
+    ];
+    for (ours, theirs) in ours.into_iter().flat_map(|ours| theirs.map(|theirs| (ours, theirs))) {
+        let (mut a, mut b) = pair(|_| {});
+        let (mut undo, mut watchers) = (manager(&mut a), [&mut a, &mut b].map(crate::support::Watcher::new));
+        b.transact(1_000, theirs);
+        a.transact(2_000, ours);
+        assert_eq!(merged(&mut a, &mut b)["k"]["title"], "ours");
+        for step in [UndoManager::undo, UndoManager::redo] {
+            step(&mut undo, &mut a, 3_000);
+            assert_eq!(merged(&mut a, &mut b), json!({"k": {"title": "theirs", "comments": []}}));
+            watchers.iter_mut().zip([&a, &b]).for_each(|(watcher, doc)| _ = watcher.check(doc));
+        }
+    }
+}

@@ -1,11 +1,11 @@
-//! The shortcuts for new records and list elements have the effects of ordinary edits, and allocate less.
+//! Deleting many records takes linear work. The shortcuts for new records and list elements have the effects of ordinary edits, and allocate less.
 
 use std::sync::mpsc::channel;
 
 use crdt::doc::{MapMut, UndoManager, UndoOptions};
 use crdt::{Doc, ReplicaId, Replicated};
 
-use crate::cost::cost;
+use crate::cost::{assert_linear, cost};
 
 type Write = fn(&mut MapMut<'_>, &str);
 
@@ -93,4 +93,26 @@ fn elements_appended_to_a_loaded_list_are_sent_and_saved() {
         assert_eq!(reader.value(), writer.value());
     }
     assert_eq!(reader.save(), writer.save());
+}
+
+#[test]
+fn deleting_all_records_of_a_watched_map_and_undoing_that() {
+    let merged: Write = |map, key| map.map(key).put("title", key);
+    for write in [merged, write_ordinarily] {
+        let setup = |n: usize| {
+            let mut doc = new_doc();
+            doc.transact(1, |tx| (0..n).for_each(|key| write(&mut tx.map("all"), &key.to_string())));
+            let mut other = doc.fork(ReplicaId::from_u128(2));
+            let subscriptions = [&mut doc, &mut other].map(|doc| doc.subscribe(|_| {}));
+            (UndoManager::new(&mut doc, UndoOptions::default()), doc, other, subscriptions)
+        };
+        assert_linear("delete", 100, setup, |(undo, doc, other, _), n| {
+            doc.transact(2, |tx| (0..n).for_each(|key| tx.map("all").delete(&key.to_string())));
+            other.merge(doc).unwrap();
+            assert_eq!(other.get("/all/0"), None);
+            undo.undo(doc, 3);
+            other.merge(doc).unwrap();
+            assert_eq!(other.get("/all/0/title"), Some("0".into()));
+        });
+    }
 }

@@ -54,8 +54,12 @@ impl Recorder {
     /// Replaces the patches under each deleted key by one at the end. They describe the new value, and so do not
     /// apply to the old one.
     pub(super) fn report_deleted_keys(&self, state: &State, patches: &mut Vec<Patch>, sets: &mut SetValues) {
-        let mut whole = BTreeMap::new();
-        whole.extend(self.ended_generations(state).filter_map(|(map, name)| new_value(state, map, &name)));
+        let (mut whole, mut visible) = (BTreeMap::new(), BTreeMap::new());
+        // Finding out that a map is empty takes a pass over its deleted keys, so it is done once.
+        let mut is_visible =
+            |map: &Path| *visible.entry(map.clone()).or_insert_with(|| state.is_visible(map));
+        let ended = self.ended_generations(state);
+        whole.extend(ended.filter_map(|(map, name)| shown_place(state, (map, name), &mut is_visible)));
         if whole.is_empty() {
             return;
         }
@@ -64,31 +68,39 @@ impl Recorder {
         let is_below = |path: &str| path.match_indices('/').any(|(end, _)| pointers.contains(&path[..end]));
         patches.retain(|patch| !pointers.contains(patch.path()) && !is_below(patch.path()));
         let outermost = whole.into_iter().filter(|(path, _)| !is_below(path));
-        patches.extend(outermost.map(|(path, value)| Patch::Value { path, value }));
+        patches.extend(
+            outermost.map(|(path, (parent, name))| Patch::Value {
+                path,
+                value: value_under(state, &parent, &name),
+            }),
+        );
     }
 }
 
-/// The JSON pointer and the value of a deleted key, unless it is out of view. If the deletion has left the maps
-/// around the key without content, this reports the outermost of them, because another value may show there now.
-fn new_value(state: &State, mut map: Path, name: &Name) -> Option<(String, Option<Value>)> {
+/// The JSON pointer of a deleted key with its parent and name, unless it is out of view. If the deletion has left the
+/// maps around the key without content, this is the outermost of them, because another value may show there now.
+fn shown_place(
+    state: &State,
+    (mut map, mut name): (Path, Name),
+    is_visible: &mut dyn FnMut(&Path) -> bool,
+) -> Option<(String, (Path, Name))> {
     state.pointer(&map)?;
-    let mut name = name.clone();
-    while !state.is_visible(&map) {
+    while !is_visible(&map) {
         let (above, key) = map.parent().map(|(above, key)| (Path::from(above), key.clone()))?;
-        if let Some(item) = key.item_name() {
-            let value = if above.is_tree() {
-                state.node_data(&above, item)
-            } else {
-                state.element_value(&above, item)
-            };
-            return state
-                .pointer(&map)
-                .filter(|_| state.is_in_view(&map))
-                .map(|pointer| (pointer, Some(value)));
+        if key.item_name().is_some() {
+            return Some((state.pointer(&map).filter(|_| state.is_in_view(&map))?, (above, key.name)));
         }
         (map, name) = (above, key.name);
     }
-    let (mut pointer, key) = (state.pointer(&map).filter(|_| state.is_in_view(&map))?, name.as_str()?);
-    point(&mut pointer, key);
-    Some((pointer, state.entry_value(&map, key)))
+    let mut pointer = state.pointer(&map).filter(|_| state.is_in_view(&map))?;
+    point(&mut pointer, name.as_str()?);
+    Some((pointer, (map, name)))
+}
+
+fn value_under(state: &State, parent: &Path, name: &Name) -> Option<Value> {
+    match name {
+        Name::Item(node) if parent.is_tree() => Some(state.node_data(parent, *node)),
+        Name::Item(element) => Some(state.element_value(parent, *element)),
+        _ => state.entry_value(parent, name.as_str()?),
+    }
 }

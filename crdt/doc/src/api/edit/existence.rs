@@ -7,7 +7,7 @@
 
 use crdt_core::dots::DotStore;
 use crdt_core::register::LwwRegister;
-use crdt_core::{Hlc, ReplicaId};
+use crdt_core::{Dot, Hlc, ReplicaId};
 
 use super::{ListMut, Place, Spot, Tx};
 use crate::api::undo::run;
@@ -37,6 +37,7 @@ impl Existence {
         match (self, key.item_name()) {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
             (Existence::Keep, ..) => place.set_marker(),
+            (Existence::Created | Existence::DeleteKey(_), ..) if place.yield_to_rival() => {}
             (Existence::Created, ..) => {
                 place.undoable(|place| Some(Existence::Uncreated.at(place.path.clone())))
             }
@@ -142,6 +143,32 @@ impl Place<'_> {
             Restored::Own | Restored::Shared => map.renew(&key, map.replacing(&key).restoring(generation)),
         }
         true
+    }
+
+    /// Takes back the generation that this replica has started for a new record, if that hides a value which another
+    /// replica has created concurrently. This place is the generation register. Returns whether it has done so.
+    fn yield_to_rival(&mut self) -> bool {
+        let Some(event) = self.generation_over_rival() else { return false };
+        self.touch_generation();
+        self.retract(event);
+        // A redo has to leave the other's record alone.
+        self.undoable(|place| Some(Existence::Created.at(place.path.clone())));
+        true
+    }
+
+    fn generation_over_rival(&self) -> Option<Dot> {
+        let (state, (map, key)) = (self.state(), self.path.parent()?);
+        let (map, key) = (Path::from(map), key.name.as_str()?);
+        let Container::Generation(register) = self.container()? else { return None };
+        let current = state.current_name(&map, key);
+        let generation = Some(current.generation()).filter(|generation| generation.is_replacement())?;
+        let (event, _) = register
+            .candidates()
+            .find(|(event, held)| **held == generation && event.replica == state.author())?;
+        let others = register.candidates().filter(|(other, _)| *other != event).map(|(_, held)| *held);
+        let rival = others.max().or(Some(Generation::FIRST).filter(|first| generation.continues(*first)))?;
+        let shows = |name: &Name| state.first_visible(&map, name).is_some();
+        (!shows(&current) && shows(&Name::in_generation(key, rival))).then_some(event)
     }
 
     /// Makes an undo delete the struct that is about to be created under a key of this map. If it only removed the
