@@ -18,9 +18,9 @@ use crate::derived::{Family, Purpose};
 
 /// One edit of a withdrawal, in the container at a path.
 #[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "serde"), expect(dead_code, reason = "only `initialize` makes the edits"))]
 pub(crate) struct Withdrawal {
     pub(crate) path: Path,
-    #[cfg_attr(not(feature = "serde"), expect(dead_code, reason = "only `initialize` makes the edits"))]
     pub(crate) edit: Edit,
     /// The value or element.
     pub(crate) event: Dot,
