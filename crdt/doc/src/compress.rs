@@ -199,7 +199,8 @@ fn unpack(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
 fn inflate(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
     // Do not allocate the claimed length up front; let the buffer grow with the real output.
     let first = len.min(bytes.len().saturating_mul(MAX_RATIO_OF_LONG));
-    let options = DeflateOptions::default().set_size_hint(first).set_limit(len);
+    // The decoder wants room for its longest match beyond the end, or it copies everything into a larger buffer.
+    let options = DeflateOptions::default().set_size_hint(first.saturating_add(512)).set_limit(len);
     match DeflateDecoder::new_with_options(bytes, options).decode_deflate() {
         Ok(out) if out.len() == len => Ok(out),
         _ => Err(DecodeError::Invalid { at: 0, what: "compressed data is corrupt" }),

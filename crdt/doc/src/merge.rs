@@ -126,7 +126,9 @@ impl<'a> Merge<'a> {
         if self.is_reported {
             self.observers.begin_merge();
         }
-        self.record_lists(&ordered, &body.texts);
+        if self.observers.recorder().is_some() {
+            self.record_lists(&ordered, &body.texts);
+        }
         let mark_changes = if body.is_text_only() {
             BTreeMap::new()
         } else {
