@@ -40,6 +40,12 @@ pub use crdt_doc::{
     RichTextError, Rule, Scalar, Segment, SetMut, Spans, Subscription, TextMut, TextSpan, TreeMut, TreePatch,
     TreeView, Tx, UndoManager, UndoOptions, Value, diff_text, is_derived_id, patches_to_delta_utf16, schema,
 };
+#[cfg(feature = "json")]
+#[doc(inline)]
+pub use crdt_doc::blocks::BlocksError;
+#[cfg(feature = "json")]
+#[doc(hidden)]
+pub use crdt_doc::blocks::{Outline, Splice};
 #[cfg(feature = "serde")]
 #[doc(inline)]
 pub use crdt_doc::{

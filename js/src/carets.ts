@@ -12,6 +12,9 @@ export interface RemoteSelection {
   head: number
 }
 
+/** A text, or a view of one that counts its positions in another way. */
+type Positions = Pick<TextHandle, 'location' | 'cursor' | 'position'>
+
 const DEFAULT_NAME = 'Anonymous'
 const DEFAULT_COLORS = ['#c2255c', '#9c36b5', '#6741d9', '#1971c2', '#0c8599', '#2b8a3e', '#d9480f', '#e03131']
 /** The first 100 characters. */
@@ -39,7 +42,7 @@ function colorOf(color: unknown, id: string): string {
   return DEFAULT_COLORS[sum % DEFAULT_COLORS.length] ?? 'gray'
 }
 
-function locate(text: TextHandle, selection: Record<string, unknown>): { anchor: number; head: number } | undefined {
+function locate(text: Positions, selection: Record<string, unknown>): { anchor: number; head: number } | undefined {
   if (typeof selection.anchor !== 'string' || typeof selection.head !== 'string') return undefined
   if (selection.text !== undefined && selection.text !== text.location) return undefined
   const [anchor, head] = [text.position(selection.anchor), text.position(selection.head)]
@@ -50,7 +53,7 @@ function locate(text: TextHandle, selection: Record<string, unknown>): { anchor:
  * The selections that the peers have in this text. A selection often arrives before the edits that it refers to. Until they
  * follow, the peer's previous one stands in for it, so that the caret of someone who types does not flicker.
  */
-export function remoteSelections(text: TextHandle, presence: Presence): RemoteSelection[] {
+export function remoteSelections(text: Positions, presence: Presence): RemoteSelection[] {
   const peers = presence.peers()
   const previous = new Map([...(lastLocated.get(presence) ?? [])].filter(([id]) => peers.has(id)))
   lastLocated.set(presence, previous)
@@ -64,7 +67,7 @@ export function remoteSelections(text: TextHandle, presence: Presence): RemoteSe
 }
 
 /** Shows this user's selection to the peers. A range does not grow when others type at its edges. */
-export function publishSelection(text: TextHandle, presence: Presence, anchor: number, head: number): void {
+export function publishSelection(text: Positions, presence: Presence, anchor: number, head: number): void {
   const cursor = (index: number, other: number) => text.cursor(index, index < other ? 'next' : 'previous')
   // The cursor of an unwritten text fits every text, so the selection also names the one that it is in.
   const selection = { text: text.location, anchor: cursor(anchor, head), head: cursor(head, anchor) }
@@ -73,7 +76,7 @@ export function publishSelection(text: TextHandle, presence: Presence, anchor: n
 }
 
 /** Takes this user's selection away from the peers, unless it has moved on to another text. */
-export function withdrawSelection(text: TextHandle, presence: Presence): void {
+export function withdrawSelection(text: Positions, presence: Presence): void {
   if (fieldsOf(presence.get().selection).text === text.location) presence.update({ selection: undefined })
 }
 

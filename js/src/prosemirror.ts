@@ -1,17 +1,43 @@
 // The ProseMirror binding: `@sync-daemon/crdt/prosemirror`.
 
-import { Plugin, type Command, type Transaction } from 'prosemirror-state'
+import { Plugin, type Command, type EditorState, type Transaction } from 'prosemirror-state'
 import { DecorationSet, type EditorView } from 'prosemirror-view'
 
-import { checkOptions, checkPresence, wrongType } from './check.js'
-import { TextHandle } from './handles/text.js'
+import { checkIndex, checkOptions, checkPresence, wrongType } from './check.js'
+import type { Neighbour } from './handles/cursors.js'
+import type { TextHandle } from './handles/text.js'
 import { Binding, pluginKey, type PluginState, type Shown } from './prosemirror/binding.js'
+import { checkText } from './prosemirror/content.js'
 import { EditLog } from './prosemirror/edits.js'
-import type { Presence } from './types.js'
+import type { UniqueIds } from './prosemirror/ids.js'
+import { checkStorable } from './prosemirror/storable.js'
+import type { Cursor, Presence } from './types.js'
+
+export { getContent, initializeContent, setContent, type Content } from './prosemirror/content.js'
+export type { UniqueIds }
 
 export interface CollaborationOptions {
   /** With it, the editor shows the carets of peers, and they see this user's. */
   presence?: Presence | undefined
+  /** The ids that a plugin gives to blocks, which then stay unique after a merge. Those of Tiptap and BlockNote are found without this. */
+  ids?: UniqueIds | undefined
+}
+
+function bindingOf(state: EditorState): Binding | undefined {
+  return [...(pluginKey.getState(state)?.bindings.values() ?? [])].at(-1)
+}
+
+/** A cursor for a position in an editor, such as an end of a comment. It can be stored, and follows its neighbour through all edits and moves. */
+export function cursorAt(state: EditorState, position: number, neighbour: Neighbour = 'next'): Cursor {
+  const binding = bindingOf(state)
+  if (binding === undefined) throw new TypeError('cursorAt needs the state of a mounted editor that has the collaboration plugins')
+  if (!['previous', 'next'].includes(neighbour)) throw wrongType('neighbour', '"previous" or "next"', neighbour)
+  return binding.cursorAt(state.doc, state.doc.resolve(checkIndex(position, 'position')).pos, neighbour)
+}
+
+/** The position of a cursor in an editor; undefined if it belongs to another text or to edits that have not arrived, or if the editor is not mounted. */
+export function positionOf(state: EditorState, cursor: Cursor): number | undefined {
+  return bindingOf(state)?.positionOf(state.doc, cursor)
 }
 
 /** Whether a transaction shows a change of the text or of the peers' carets, and is not an edit in this editor. */
@@ -21,8 +47,7 @@ export function isFromCollaboration(tr: Transaction): boolean {
 
 function historyCommand(command: 'undo' | 'redo'): Command {
   return (state, dispatch, view) => {
-    const bindings = pluginKey.getState(state)?.bindings
-    const binding = view === undefined ? [...(bindings?.values() ?? [])].at(-1) : bindings?.get(view)
+    const binding = view === undefined ? bindingOf(state) : pluginKey.getState(state)?.bindings.get(view)
     if (binding === undefined) return false
     return dispatch === undefined ? binding.can(command) : binding.run(command)
   }
@@ -56,8 +81,9 @@ function runFor(event: Event, command: Command | undefined, view: EditorView): b
  * carets of peers, and handle the keys for undo and redo. Use them instead of `prosemirror-history`.
  */
 export function collaboration(text: TextHandle, options: CollaborationOptions = {}): Plugin[] {
-  if (!(text instanceof TextHandle)) throw wrongType('text', 'a text of a document, such as doc.text("body")', text)
-  const presence = checkPresence(checkOptions(options, ['presence']).presence)
+  checkText(text)
+  const { presence, ids } = checkOptions(options, ['presence', 'ids'])
+  checkPresence(presence)
   const bindings = new Map<EditorView, Binding>()
   const edits = new EditLog()
 
@@ -76,12 +102,14 @@ export function collaboration(text: TextHandle, options: CollaborationOptions = 
     // Other plugins may append edits only to an edit by this user. Otherwise each replica would write the same repair, and merely
     // looking at a document would change it. An appended transaction is one that applies to a state which no view has yet.
     filterTransaction(tr, state) {
-      if (!tr.docChanged || pluginKey.getState(state)?.isPassive !== true) return true
-      return bindings.size === 0 || [...bindings.keys()].some((view) => view.state === state)
+      if (!tr.docChanged || isFromCollaboration(tr) || bindings.size === 0) return true
+      if (pluginKey.getState(state)?.isPassive === true && ![...bindings.keys()].some((view) => view.state === state)) return false
+      checkStorable(tr.doc, tr.before)
+      return true
     },
 
     view(view) {
-      const binding = bindings.get(view) ?? new Binding(view, text, presence, edits)
+      const binding = bindings.get(view) ?? new Binding(view, text, { presence, ids }, edits)
       bindings.set(view, binding)
       binding.attach()
       return {

@@ -1,14 +1,14 @@
 // The Tiptap extension: `@sync-daemon/crdt/tiptap`.
 
-import { Extension, type Command } from '@tiptap/core'
+import { Extension, type Command, type Editor } from '@tiptap/core'
 import type { Command as ProseMirrorCommand } from 'prosemirror-state'
 
 import { checkPresence } from './check.js'
 import type { TextHandle } from './handles/text.js'
-import { collaboration, isFromCollaboration, redo, undo } from './prosemirror.js'
+import { collaboration, redo, undo, type UniqueIds } from './prosemirror.js'
 import type { Presence } from './types.js'
 
-export { isFromCollaboration }
+export { cursorAt, getContent, initializeContent, isFromCollaboration, positionOf, setContent, type Content } from './prosemirror.js'
 
 export interface CollaborationOptions {
   /** The text that holds the editor's content, such as `doc.text('body')`. It is required. */
@@ -38,6 +38,13 @@ function historyCommand(command: ProseMirrorCommand): () => Command {
     }
 }
 
+/** The ids that the extension `UniqueID` gives. */
+function uniqueIds({ extensionManager, schema }: Editor): UniqueIds | undefined {
+  const options = extensionManager.extensions.find(({ name }) => name === 'uniqueID')?.options as { attributeName?: string; types?: string[] | 'all' } | undefined
+  if (options?.types === undefined) return undefined
+  return { attribute: options.attributeName ?? 'id', types: options.types === 'all' ? Object.keys(schema.nodes) : options.types }
+}
+
 /** Binds an editor to a text, with the carets of peers and undo of only this user's edits. It takes the place of `UndoRedo`. */
 export const Collaboration = Extension.create<CollaborationOptions>({
   name: 'collaboration',
@@ -58,10 +65,8 @@ export const Collaboration = Extension.create<CollaborationOptions>({
       Extension.create({
         name: 'collaborationPlugins',
         priority: 1000,
-        addProseMirrorPlugins: () => collaboration(text, { presence }),
-        onTransaction({ transaction }) {
-          // Tiptap knows remote changes by this name, and does not report them as the user's in its `delete` event.
-          if (isFromCollaboration(transaction)) transaction.setMeta('y-sync$', { isChangeOrigin: true })
+        addProseMirrorPlugins() {
+          return collaboration(text, { presence, ids: uniqueIds(this.editor) })
         },
       }),
     ]

@@ -34,11 +34,19 @@ export class UndoManager {
   }
 
   get canUndo(): boolean {
-    return this.#run(UndoCommand.CanUndo)
+    return this.steps > 0
+  }
+
+  /**
+   * How many steps can be undone.
+   * @internal
+   */
+  get steps(): number {
+    return this.#run(UndoCommand.CountUndos)
   }
 
   get canRedo(): boolean {
-    return this.#run(UndoCommand.CanRedo)
+    return this.#run(UndoCommand.CountRedos) > 0
   }
 
   /** Returns whether there was a step to undo. */
@@ -66,12 +74,12 @@ export class UndoManager {
     this.#engine.unloadIfClosed()
   }
 
-  #run(command: UndoCommand): boolean {
+  #run(command: UndoCommand): number {
     return this.#engine.raw.undo(this.#number, command)
   }
 
   #edit(command: UndoCommand): boolean {
-    const hadStep = this.#run(command)
+    const hadStep = this.#run(command) > 0
     this.#engine.updated('local')
     return hadStep
   }

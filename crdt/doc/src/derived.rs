@@ -36,14 +36,18 @@ pub(crate) enum Purpose {
     Default = 0xa6,
     /// The undo of a reset, or of another such undo.
     Reversal = 0xa7,
+    /// The first content of a rich text.
+    InitialBlocks = 0xa8,
 }
 
 impl Purpose {
     /// The purpose of an id, if it is a derived one.
     pub(crate) fn of(id: ReplicaId) -> Option<Purpose> {
         let byte = *id.as_bytes().strip_prefix(&PREFIX)?.first()?;
-        use Purpose::{Conversion, Default, Initial, InitialType, Reset, Reversal, Withdrawal};
-        [Initial, Conversion, Reset, Withdrawal, InitialType, Default, Reversal]
+        use Purpose::{
+            Conversion, Default, Initial, InitialBlocks, InitialType, Reset, Reversal, Withdrawal,
+        };
+        [Initial, Conversion, Reset, Withdrawal, InitialType, Default, Reversal, InitialBlocks]
             .into_iter()
             .find(|known| *known as u8 == byte)
     }

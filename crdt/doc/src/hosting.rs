@@ -5,15 +5,31 @@ mod savepoint;
 
 use crdt_core::Delta;
 
+use crate::api::doc::Doc;
 use crate::compress::MAX_RATIO_OF_LONG;
 use crate::encoding::history::{self, has_history, split};
 use crate::encoding::snapshot::unpacked;
 use crate::encoding::stored::{self, is_stored};
+use crate::value::Value;
 
 pub use crate::encoding::runs::{with_runs, without_runs};
 pub use crate::lineage::Lineage;
 pub use crate::read::rich::Formatter;
 pub use savepoint::Savepoint;
+
+impl Doc {
+    /// Like [`value`](Self::value), but each formatted text is a list of runs. With the feature `json`, one that has
+    /// blocks is the JSON of a ProseMirror document.
+    pub fn rich_value(&self) -> Value {
+        #[cfg(feature = "json")]
+        let blocks = |pointer: &str| crate::blocks::value_of(self, pointer);
+        #[cfg(not(feature = "json"))]
+        let blocks = |_: &str| None;
+        let mut value = self.value();
+        Formatter::default().format(self.state(), &mut value, &mut String::new(), &blocks);
+        value
+    }
+}
 
 /// How many bytes the compressed parts of a delta count for in memory.
 pub fn compressed_weight(delta: &Delta) -> usize {

@@ -16,6 +16,7 @@
 // history, backup, rebase                  past versions, rollbacks, and the edits of a replica that fell behind
 // read                                     typed references, trees, cursors and rich-text spans
 // lineage, api                             `Doc`, and the handles that edit one
+// blocks                                   rich text as a tree of blocks, on top of a text and its marks
 // hosting, plain                           what a sync node and serde need of a document
 
 mod api;
@@ -26,6 +27,8 @@ mod automerge;
 mod backlog;
 mod backup;
 mod block;
+#[cfg(feature = "json")]
+pub mod blocks;
 mod buffer;
 mod change;
 mod compress;

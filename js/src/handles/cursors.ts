@@ -21,7 +21,11 @@ export function cursorAt(handle: Handle<unknown>, length: number, index: number,
 }
 
 /** A cursor usually comes from another user, so one that is not valid has no position and causes no error. */
-export function positionOf(handle: Handle<unknown>, cursor: unknown): number | undefined {
+export function positionOf(
+  handle: Handle<unknown>,
+  cursor: unknown,
+  find = (bytes: Uint8Array) => handle.engine.raw.position(handle.address, bytes),
+): number | undefined {
   if (typeof cursor !== 'string') return undefined
   if (cursor === UNWRITTEN) return 0
   let bytes: Uint8Array
@@ -30,5 +34,5 @@ export function positionOf(handle: Handle<unknown>, cursor: unknown): number | u
   } catch {
     return undefined
   }
-  return handle.engine.raw.position(handle.address, bytes)
+  return find(bytes)
 }

@@ -5,18 +5,21 @@ import { PluginKey, Selection, type EditorState, type Transaction } from 'prosem
 import type { DecorationSet, EditorView } from 'prosemirror-view'
 
 import { publishSelection, remoteSelections, withdrawSelection } from '../carets.js'
+import type { Neighbour } from '../handles/cursors.js'
 import type { TextHandle } from '../handles/text.js'
-import type { Change, Presence, Unsubscribe } from '../types.js'
-import { UndoManager } from '../undo.js'
+import type { Cursor, Presence, Unsubscribe } from '../types.js'
 import { caretDecorations } from './carets.js'
-import { compare } from './cells.js'
 import { Decoder } from './codec.js'
 import type { Edit, EditLog } from './edits.js'
+import { History, type HistoryCommand } from './history.js'
+import { idsOfBlockNote, type UniqueIds } from './ids.js'
+import { changedRange, type Step } from './kept.js'
 import { Mirror } from './mirror.js'
+import { rebase, saveSurroundings, type Surroundings } from './rebase.js'
 import { Rendering } from './rendering.js'
-import { offsetsOf, restoreSelection, saveOffsets, selectOffsets, type SavedSelection } from './selection.js'
-import { transactionTo } from './steps.js'
-import { Writer } from './writer.js'
+import { keepSelection, offsetsOf, restoreSelection, saveSelection, type SavedSelection } from './selection.js'
+import { mappingBetween, transactionTo } from './steps.js'
+import { write } from './writer.js'
 
 export interface PluginState {
   bindings: ReadonlyMap<EditorView, Binding>
@@ -30,10 +33,15 @@ export interface Shown {
   carets: DecorationSet | undefined
 }
 
+export interface BindingOptions {
+  presence: Presence | undefined
+  ids: UniqueIds | undefined
+}
+
 export const pluginKey = new PluginKey<PluginState>('collaboration')
 
-/** An edit can change how its neighbours are repaired, and then their markers are written too. One more pass is the usual most. */
-const MAX_PASSES = 10
+/** An edit can change how concurrent edits around it are shown, and then that difference is written too. */
+const MAX_PASSES = 3
 /** How often waiting work is tried again. ProseMirror has no event for the end of a composition, which on Android is a timer. */
 const POLL_MS = 50
 
@@ -51,42 +59,50 @@ export class Binding {
   readonly #edits: EditLog
   readonly #mirror: Mirror
   readonly #rendering: Rendering
-  readonly #writer: Writer
   readonly #origin = `prosemirror-${String(++editorCount)}`
-  readonly #untrackedOrigin = `${this.#origin}-untracked`
-  readonly #history: UndoManager
-  readonly #subscriptions: Unsubscribe[] = []
+  readonly #history: History
+  readonly #subscriptions: Unsubscribe[]
   /** The editor's document when it last agreed with the text. */
   #agreed: Node | undefined
   #syncedState: EditorState | undefined
+  /** The selection in that document, and the text around it. */
   #selection: SavedSelection | undefined
+  #surroundings: Surroundings | undefined
   /** The peers' selections as they are drawn, in JSON; undefined after an edit has moved them. */
   #drawnCarets: string | undefined = '[]'
+  /** The transaction that is being dispatched. */
+  #shown: Transaction | undefined
+  /** How many changes the document has had. */
+  #changes = 0
   #hasCaretNews = true
   #isAttached = false
   #isSyncing = false
   #needsSync = false
-  #isHearing = false
-  #isUndoing = false
+  /** The selection to restore, while a step is being undone or redone. */
+  #undoing: { selection: SavedSelection | undefined } | undefined
   /** Whether a remote change waits for the end of a composition, which drawing it would break. Local edits wait with it. */
   #isHeld = false
   #poll: ReturnType<typeof setTimeout> | undefined
 
-  constructor(view: EditorView, text: TextHandle, presence: Presence | undefined, edits: EditLog) {
-    const decoder = new Decoder(view.state.schema)
+  constructor(view: EditorView, text: TextHandle, { presence, ids }: BindingOptions, edits: EditLog) {
+    const { schema, doc } = view.state
+    const decoder = new Decoder(schema)
     this.#view = view
     this.#text = text
     this.#presence = presence
     this.#edits = edits
-    this.#mirror = new Mirror(text)
-    this.#rendering = new Rendering(decoder, view.state.doc)
-    this.#writer = new Writer(text, this.#mirror, decoder)
-    this.#history = new UndoManager(text, { origins: [this.#origin] })
-    this.#subscriptions.push(
-      text.engine.onChange((change) => {
-        this.#hear(change)
+    this.#rendering = new Rendering(decoder, doc, ids ?? idsOfBlockNote(schema))
+    this.#mirror = new Mirror(text, decoder.describeSchema())
+    this.#history = new History(text, this.#origin)
+    this.#subscriptions = [
+      text.engine.onCommit(({ changes }) => {
+        this.#changes += changes.length
+        for (const change of changes) this.#mirror.note(change)
       }),
-    )
+      text.engine.onChange(() => {
+        if (this.#mirror.isStale || this.#rendering.doc !== this.#agreed) this.sync()
+      }),
+    ]
     const unsubscribe = presence?.subscribe(() => {
       this.#hasCaretNews = true
       this.sync()
@@ -106,7 +122,7 @@ export class Binding {
   detach(): void {
     this.#isAttached = false
     if (!this.#isHeld) return
-    this.#mirror.catchUp(this.#isTextAhead)
+    this.#render()
     this.#writeEdits()
   }
 
@@ -114,34 +130,53 @@ export class Binding {
     clearTimeout(this.#poll)
     for (const unsubscribe of this.#subscriptions) unsubscribe()
     this.#history.destroy()
+    this.#mirror.destroy()
     if (this.#presence !== undefined) withdrawSelection(this.#text, this.#presence)
   }
 
-  can(command: 'undo' | 'redo'): boolean {
-    return command === 'undo' ? this.#history.canUndo : this.#history.canRedo
+  can(command: HistoryCommand): boolean {
+    return this.#history.can(command)
   }
 
-  run(command: 'undo' | 'redo'): boolean {
-    this.#isUndoing = true
+  run(command: HistoryCommand): boolean {
     try {
+      // A composition ends here, and its edits are written first.
+      this.#undoing = { selection: undefined }
       this.sync()
-      return this.#history[command]()
+      this.#undoing = { selection: this.#history.selectionFor(command) }
+      return this.#history.run(command)
     } finally {
-      this.#isUndoing = false
+      this.#undoing = undefined
     }
+  }
+
+  /** A cursor for a position in a document of this editor, which may have edits that are not written yet. */
+  cursorAt(doc: Node, position: number, neighbour: Neighbour): Cursor {
+    const rendered = this.#render()
+    const mapped = doc === rendered ? position : mappingBetween(doc, rendered).map(position, neighbour === 'next' ? 1 : -1)
+    return this.#mirror.cursor(this.#rendering.offsetAt(mapped), neighbour)
+  }
+
+  positionOf(doc: Node, cursor: Cursor): number | undefined {
+    const [rendered, offset] = [this.#render(), this.#mirror.position(cursor)]
+    const position = offset === undefined ? undefined : this.#rendering.positionAt(offset)
+    return position === undefined || doc === rendered ? position : mappingBetween(rendered, doc).map(position)
   }
 
   /** Writes the editor's edits to the text, and shows those of others. Listeners that this calls may edit either of them. */
   sync(): void {
+    // Tiptap and BlockNote tell remote changes by this name. Their plugins must not see it earlier, or they look for Yjs.
+    this.#shown?.setMeta('y-sync$', { isChangeOrigin: true, isUndoRedoOperation: this.#undoing !== undefined })
     this.#needsSync = true
     if (this.#isSyncing) return
     this.#isSyncing = true
+    const { engine } = this.#text
     try {
       while (this.#needsSync && this.#isAttached) {
         this.#needsSync = false
         // Nothing is urgent, and it is cheaper to wait for the patches than to read the whole text.
-        if (this.#isTextAhead && this.#view.state === this.#syncedState) continue
-        this.#mirror.catchUp(this.#isTextAhead)
+        if (engine.isInTransaction && this.#view.state === this.#syncedState) continue
+        this.#render()
         if (this.#holdsForComposition()) continue
         this.#writeEdits()
         this.#show()
@@ -150,7 +185,7 @@ export class Binding {
     } finally {
       this.#isSyncing = false
     }
-    if (this.#isAttached && (this.#isHeld || this.#hasCaretNews || this.#isTextAhead)) {
+    if (this.#isAttached && (this.#isHeld || this.#hasCaretNews || engine.isInTransaction)) {
       this.#poll ??= setTimeout(() => {
         this.#poll = undefined
         this.sync()
@@ -158,100 +193,84 @@ export class Binding {
     }
   }
 
-  /** Whether the text may have changes that `#hear` has not been given. */
-  get #isTextAhead(): boolean {
-    return this.#isHearing ? this.#text.engine.isAhead : !this.#text.engine.isSettled
-  }
-
-  #hear(change: Change): void {
-    if (change.origin !== this.#origin && change.origin !== this.#untrackedOrigin) this.#mirror.note(change)
-    if (this.#text.engine.isAhead || !this.#mirror.isStale) return
-    this.#isHearing = true
-    try {
-      this.sync()
-    } finally {
-      this.#isHearing = false
-    }
+  /** The document for the text as it is now. */
+  #render(): Node {
+    this.#hasCaretNews ||= this.#mirror.isStale
+    this.#rendering.update(this.#mirror.read())
+    return this.#rendering.doc
   }
 
   #holdsForComposition(): boolean {
-    if (!this.#view.composing || this.#isUndoing) return false
-    if (!this.#isHeld && this.#mirror.isStale) {
+    if (!this.#view.composing || this.#undoing !== undefined || this.#agreed === undefined) return false
+    if (!this.#isHeld && this.#agreed !== this.#rendering.doc) {
       const { $from, $to } = this.#view.state.selection
-      const [from, to] = $from.depth > 0 && $to.depth > 0 ? [$from.before(1), $to.after(1) - 1] : [0, Infinity]
-      this.#isHeld = this.#mirror.isStaleBetween(this.#rendering.offsetAt(from), this.#rendering.offsetAt(to))
+      const [from, to] = $from.depth > 0 && $to.depth > 0 ? [$from.before(1), $to.after(1)] : [0, Infinity]
+      const remote = changedRange(this.#agreed, this.#rendering.doc)
+      this.#isHeld = remote !== undefined && remote.from < to && remote.to > from
     }
     return this.#isHeld
   }
 
   #writeEdits(): void {
-    const { doc, selection } = this.#view.state
-    if (this.#isHeld) this.#selection = undefined
+    const [agreed, { doc, selection }] = [this.#agreed, this.#view.state]
     this.#isHeld = false
-    if (this.#agreed === undefined || doc === this.#agreed || this.#text.path === undefined) return
+    if (agreed === undefined || doc === agreed || this.#text.path === undefined) return
     // A document that no transaction has made, such as that of a new state, is not the user's edit.
-    const edit = this.#edits.take(this.#agreed, doc)
-    if (edit === undefined || !this.#agreed.content.eq(this.#rendering.doc.content)) return
+    const edit = this.#edits.take(agreed, doc)
+    if (edit === undefined) return
+    const isBehind = agreed !== this.#rendering.doc && !agreed.content.eq(this.#rendering.doc.content)
+    const result = isBehind ? rebase(agreed, edit.steps, selection, this.#surroundings, this.#mirror, this.#rendering) : { doc, selection, steps: edit.steps }
     this.#agreed = doc
     this.#drawnCarets = this.#drawnCarets === '[]' ? '[]' : undefined
-    const write = () => {
-      this.#selection = this.#write(doc, edit, selection.anchor, selection.head)
+    const store = () => {
+      const isShown = this.#write(result.doc, result.steps, edit)
+      return (this.#selection = isShown ? saveSelection(result.selection, this.#mirror, this.#rendering) : undefined)
     }
-    this.#text.engine.transact(write, edit.isUndoable ? this.#origin : this.#untrackedOrigin)
+    if (edit.isUndoable) this.#history.record(edit.composition, this.#selection, store)
+    else store()
   }
 
-  /** Returns the selection, if it is in the blocks that have changed. */
-  #write(doc: Node, edit: Edit, anchor: number, head: number): SavedSelection | undefined {
-    const hasRemoteEdits = this.#mirror.isStale
-    const comparison = compare(this.#rendering, doc, edit.maps)
-    if (comparison === undefined) return undefined
-    this.#writer.write(comparison)
-    const { after } = comparison
-    const [anchorOffset, headOffset] = [anchor, head].map((position) => {
-      const cell = after.findLast((other) => other.position < position)
-      return cell !== undefined && position <= cell.position + cell.character.length ? cell.offset + cell.width : undefined
-    })
-    const saved = anchorOffset === undefined || headOffset === undefined ? undefined : saveOffsets(this.#text, anchorOffset, headOffset)
-    if (!hasRemoteEdits) this.#writeUntilEqual(doc)
-    return saved
-  }
-
-  #writeUntilEqual(doc: Node): void {
-    for (let pass = 1; pass < MAX_PASSES && this.#mirror.isStale; pass++) {
-      this.#rendering.update(this.#mirror.read())
-      const comparison = compare(this.#rendering, doc)
-      if (comparison === undefined) this.#rendering.adopt(doc)
-      else this.#writer.write(comparison)
+  /** Returns whether the text now reads as the document. */
+  #write(doc: Node, steps: readonly Step[], { isUndoable }: Edit): boolean {
+    for (let pass = 0; pass < MAX_PASSES; pass++) {
+      const changes = this.#changes
+      const edit = () => {
+        write(this.#mirror, this.#rendering, doc, pass === 0 ? steps : undefined)
+      }
+      this.#text.engine.transact(edit, isUndoable ? this.#origin : `${this.#origin}-untracked`)
+      if (this.#render().content.eq(doc.content)) {
+        this.#rendering.adopt(doc)
+        return true
+      }
+      // A listener has edited too, or there was nothing to write.
+      if (this.#changes !== changes + 1) break
     }
+    return false
   }
 
   #show(): void {
     const view = this.#view
     // A listener has edited in the editor, and that is written first.
     if (this.#needsSync && view.state.doc !== this.#agreed && this.#agreed !== undefined) return
-    const rendering = this.#rendering
-    const undoneAt = this.#isUndoing ? this.#mirror.endOfLastEdit : undefined
-    const hasChanged = this.#mirror.isStale
-    this.#hasCaretNews ||= hasChanged
-    rendering.update(this.#mirror.read())
-
-    const { state } = view
-    const tr = state.doc.content.eq(rendering.doc.content) ? state.tr : transactionTo(state, rendering.doc)
-    if (undoneAt !== undefined) selectOffsets(tr.scrollIntoView(), undoneAt, undoneAt, rendering)
+    const [rendering, doc, { state }] = [this.#rendering, this.#render(), view]
+    const tr = state.doc === doc || state.doc.content.eq(doc.content) ? state.tr : transactionTo(state, doc)
+    const undone = this.#undoing?.selection
+    if (undone !== undefined) restoreSelection(tr.scrollIntoView(), undone, this.#mirror, rendering)
     else if (this.#agreed === undefined) tr.setSelection(Selection.atStart(tr.doc))
-    else if (this.#selection !== undefined && (hasChanged || tr.docChanged)) restoreSelection(tr, state.selection, this.#selection, this.#text, rendering)
-    if (state.storedMarks !== null && undoneAt === undefined) tr.setStoredMarks(state.storedMarks)
+    else if (this.#selection !== undefined && doc !== this.#agreed) keepSelection(tr, state.selection, this.#selection, this.#mirror, rendering)
+    if (state.storedMarks !== null && undone === undefined) tr.setStoredMarks(state.storedMarks)
     const shown: Shown = { carets: this.#caretNews(tr) }
 
     const isMounting = this.#agreed === undefined
     this.#agreed = tr.doc
     rendering.adopt(tr.doc)
     if (!tr.docChanged && shown.carets === undefined && tr.selection.eq(state.selection)) return
-    tr.setMeta(pluginKey, shown).setMeta('addToHistory', false)
+    this.#shown = tr.setMeta(pluginKey, shown).setMeta('addToHistory', false)
     // While a view is being constructed, the app's `dispatchTransaction` cannot refer to it yet.
     if (!isMounting) view.dispatch(tr)
     // An editor that lags behind the text would undo the edits of others with its next one.
     if (view.state === state) view.updateState(applyUnfiltered(state, tr))
+    this.#shown = undefined
   }
 
   /** New decorations for the peers' selections, if they need any. A widget that moved would disturb a composition. */
@@ -259,7 +278,7 @@ export class Binding {
     if (this.#presence === undefined) this.#hasCaretNews = false
     if (this.#presence === undefined || !this.#hasCaretNews || this.#view.composing) return undefined
     this.#hasCaretNews = false
-    const selections = remoteSelections(this.#text, this.#presence)
+    const selections = remoteSelections(this.#mirror, this.#presence)
     const drawn = JSON.stringify(selections)
     if (drawn === this.#drawnCarets && !tr.docChanged) return undefined
     this.#drawnCarets = drawn
@@ -268,10 +287,10 @@ export class Binding {
 
   #shareSelection(): void {
     const { doc, selection } = this.#view.state
-    if (doc !== this.#agreed || this.#mirror.isStale) return
+    if (doc !== this.#agreed || doc !== this.#rendering.doc || this.#mirror.isStale) return
     this.#syncedState = this.#view.state
-    const [anchor, head] = offsetsOf(selection, this.#rendering)
-    this.#selection = saveOffsets(this.#text, anchor, head)
-    if (this.#presence !== undefined && this.#view.hasFocus()) publishSelection(this.#text, this.#presence, anchor, head)
+    this.#selection = saveSelection(selection, this.#mirror, this.#rendering)
+    this.#surroundings = saveSurroundings(selection.$head, this.#view.composing, this.#mirror, this.#rendering)
+    if (this.#presence !== undefined && this.#view.hasFocus()) publishSelection(this.#mirror, this.#presence, ...offsetsOf(selection, this.#rendering))
   }
 }

@@ -24,9 +24,15 @@ export class Builder {
   readonly #top: Frame
   /** The open nodes inside the top one, outermost first. */
   readonly #open: Frame[] = []
+  #isExact = true
 
   constructor(top: Node) {
     this.#top = frameOf(top)
+  }
+
+  /** Whether each block so far has exactly the parents that it was given. */
+  get isExact(): boolean {
+    return this.#isExact
   }
 
   /** Adds a block inside as many of its parents as can hold it. Returns false if it has no place in the document. */
@@ -36,9 +42,12 @@ export class Builder {
       if (fillersBefore((path.at(-1) ?? this.#top).node.type.contentMatch, parent.node) !== null) path.push(parent)
     }
     for (; path.length > 0; path.pop()) {
+      this.#isExact &&= path.length === parents.length
       if (this.#addInside(leaf, path)) return true
     }
+    this.#isExact &&= parents.length === 0
     if (this.#addInside(leaf, [])) return true
+    this.#isExact = false
     const wrappers = this.#top.match.findWrapping(leaf.type)?.map((type) => ({ node: type.create(), isStart: true }))
     return wrappers !== undefined && this.#addInside(leaf, wrappers)
   }
@@ -55,7 +64,10 @@ export class Builder {
     for (let depth = firstNew < 0 ? path.length : firstNew; depth >= 0; depth--) {
       const added = nodes.slice(depth)
       const { match } = this.#open[depth - 1] ?? this.#top
-      if (added.some((node, index) => fillersBefore(added[index - 1]?.type.contentMatch ?? match, node) === null)) continue
+      if (added.some((node, index) => fillersBefore(added[index - 1]?.type.contentMatch ?? match, node) === null)) {
+        this.#isExact = false
+        continue
+      }
       this.#closeTo(depth)
       for (const node of added) {
         const frame = this.#innermost

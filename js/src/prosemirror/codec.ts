@@ -1,9 +1,9 @@
-// Converts single nodes and marks of one schema to their stored form and back.
+// Converts stored nodes and marks to those of one schema.
 
-import { DOMSerializer, Mark, type Attrs, type AttributeSpec, type DOMOutputSpec, type Node, type NodeType, type Schema } from 'prosemirror-model'
+import { DOMSerializer, Mark, type Attrs, type DOMOutputSpec, type Node, type NodeType, type Schema } from 'prosemirror-model'
 
-import type { Attributes, Expand, Scalar } from '../types.js'
-import { isFields, MARKER, OBJECT, parseBlock, parseFields, parseNode, type Fields, type StoredNode } from './format.js'
+import type { Attributes, Scalar } from '../types.js'
+import { isFields, LINE_FEED, OBJECT, parseBlock, parseFields, parseNode, type Fields, type StoredNode } from './format.js'
 
 /** An ancestor of a block. Its node has no content. */
 export interface Parent {
@@ -17,15 +17,9 @@ export interface KnownBlock {
   parents: Parent[]
 }
 
-/** Browsers ignore control characters and spaces before a URL, and tabs and line breaks in it. */
-function runsScript(url: unknown): boolean {
-  return /^(?:javascript|vbscript):/i.test(String(url).replace(/[^!-\uffff]/g, ''))
-}
-
-/** The attributes that are worth storing: all but those that are null, and are so by default. */
-function storedAttrs(attrs: Attrs, specs: Record<string, AttributeSpec> = {}): Fields | undefined {
-  const entries = Object.entries(attrs).filter(([name, value]) => value !== undefined && (value !== null || specs[name]?.default !== null))
-  return entries.length > 0 ? Object.fromEntries(entries) : undefined
+/** Whether attributes have a URL that runs a script. Browsers ignore control characters and spaces before one, and tabs and line breaks in it. */
+export function runsScript({ href, src }: Attrs): boolean {
+  return [href, src].some((url) => /^(?:javascript|vbscript):/i.test(String(url).replace(/[^!-\uffff]/g, '')))
 }
 
 function cached<Result>(cache: Map<string, Result>, key: string, compute: () => Result): Result {
@@ -33,28 +27,9 @@ function cached<Result>(cache: Map<string, Result>, key: string, compute: () => 
   return cache.get(key) as Result
 }
 
-/** The node without its children. */
-export function describeNode(node: Node): StoredNode {
-  const marks = node.isBlock && node.marks.length > 0 ? node.marks.map((mark): unknown => mark.toJSON()) : undefined
-  const content: unknown = node.isInline && node.childCount > 0 ? node.content.toJSON() : undefined
-  return { type: node.type.name, attrs: storedAttrs(node.attrs, node.type.spec.attrs), marks, content }
-}
-
 /** The character that stands for an inline node other than text. */
 export function characterOf(node: Node): string {
-  return node.type.spec.linebreakReplacement === true ? MARKER : OBJECT
-}
-
-export function describeMark(mark: Mark): { key: string; value: Scalar } {
-  const { type } = mark
-  const attrs = storedAttrs(mark.attrs, type.spec.attrs)
-  if (attrs === undefined) return { key: type.name, value: true }
-  // A character has one value for each key, so marks of one type that may overlap need a key each.
-  return type.excludes(type) ? { key: type.name, value: JSON.stringify(attrs) } : { key: `${type.name}:${JSON.stringify(attrs)}`, value: true }
-}
-
-export function expandOf(mark: Mark): Expand {
-  return mark.type.spec.inclusive === false ? 'none' : 'after'
+  return node.type.spec.linebreakReplacement === true ? LINE_FEED : OBJECT
 }
 
 /** Reads stored nodes and marks. Whatever the schema does not know, rejects or cannot draw reads as undefined. */
@@ -80,8 +55,23 @@ export class Decoder {
     this.plainTypes = [first, ...others]
   }
 
-  block(json: Scalar | undefined): KnownBlock {
-    return cached(this.#blocks, typeof json === 'string' ? json : '', () => {
+  /** What the Rust library needs to know of the schema, in JSON. */
+  describeSchema(): string {
+    const { nodes, marks, linebreakReplacement } = this.schema
+    const each = <Item>(items: Readonly<Record<string, Item>>, describe: (item: Item) => unknown) =>
+      Object.fromEntries(Object.entries(items).map(([name, item]) => [name, describe(item)]))
+    // Only a simple default can be left out of what is stored. No value is equal to the marker for the others.
+    const defaultOf = ({ default: value }: { default?: unknown }) => (value === null || ['string', 'number', 'boolean'].includes(typeof value) ? value : { $none: true })
+    return JSON.stringify({
+      nodes: each(nodes, (type) => each(type.spec.attrs ?? {}, defaultOf)),
+      marks: each(marks, (type) => ({ grows: type.spec.inclusive !== false, overlaps: !type.excludes(type) })),
+      plain: this.plainTypes[0].name,
+      lineBreak: linebreakReplacement?.name,
+    })
+  }
+
+  block(json: string | undefined): KnownBlock {
+    return cached(this.#blocks, json ?? '', () => {
       const stored = parseBlock(json)
       const leaf = stored.leaf && this.#node(stored.leaf)
       const parents = stored.parents.flatMap((parent) => {
@@ -103,7 +93,7 @@ export class Decoder {
 
   mark(key: string, value: Scalar): Mark | undefined {
     if (value !== true && typeof value !== 'string') return undefined
-    return cached(this.#marks, JSON.stringify([key, value]), () => {
+    return cached(this.#marks, value === true ? key : `${key}\0${value}`, () => {
       const colon = key.indexOf(':{')
       const [type, json] = colon < 0 ? [key, value] : [key.slice(0, colon), key.slice(colon + 1)]
       const attrs = json === true ? {} : parseFields(json)
@@ -125,26 +115,39 @@ export class Decoder {
   #node({ type, attrs, marks, content }: StoredNode): Node | undefined {
     const known = this.schema.nodes[type]
     if (known === undefined || known.isText || known === this.schema.topNodeType) return undefined
-    const parts = known.isInline ? { content } : { marks }
     const read = (json: Fields) => this.#attempt(() => this.#checkedNode(this.schema.nodeFromJSON({ type, ...json })))
-    return read({ attrs: isFields(attrs) ? attrs : {}, ...parts }) ?? read({ attrs: {} })
+    const stored = read({ attrs: isFields(attrs) ? attrs : {}, ...(known.isInline ? { content } : { marks }) })
+    if (stored !== undefined && this.#canDraw(stored)) return stored
+    const standard = read({ attrs: {} })
+    // If the defaults fail too, the drawing needs content that the node does not have yet, as that of a table does.
+    return standard !== undefined && this.#canDraw(standard) ? standard : known.isLeaf ? undefined : stored
   }
 
   #checkedNode(node: Node): Node {
     if (node.isInline) node.check()
-    this.#checkDrawing(node.attrs, node.type.spec.toDOM?.(node))
+    if (runsScript(node.attrs)) throw new RangeError('the URL runs a script')
     node.forEach((child) => this.#checkedNode(child))
     return node.mark(node.marks.reduce((set, mark) => this.#checkedMark(mark).addToSet(set), Mark.none))
   }
 
   #checkedMark(mark: Mark): Mark {
-    this.#checkDrawing(mark.attrs, mark.type.spec.toDOM?.(mark, true))
+    if (runsScript(mark.attrs)) throw new RangeError('the URL runs a script')
+    if (this.#scratch !== undefined) this.#draw(mark.type.spec.toDOM?.(mark, true))
     return mark
   }
 
   /** Few schemas validate their attributes, and one such as a heading's level can make the view throw. */
-  #checkDrawing(attrs: Attrs, drawing: DOMOutputSpec | undefined): void {
-    if (runsScript(attrs.href) || runsScript(attrs.src)) throw new RangeError('the URL runs a script')
+  #canDraw(node: Node): boolean {
+    const draw = (part: Node): true => {
+      this.#draw(part.type.spec.toDOM?.(part))
+      part.forEach(draw)
+      return true
+    }
+    // Without a DOM there is no view to protect, and `toDOM` may need one.
+    return this.#scratch === undefined || this.#attempt(() => draw(node)) === true
+  }
+
+  #draw(drawing: DOMOutputSpec | undefined): void {
     if (this.#scratch !== undefined && Array.isArray(drawing)) DOMSerializer.renderSpec(this.#scratch, drawing as DOMOutputSpec)
   }
 

@@ -3,20 +3,23 @@
 import type { Node } from 'prosemirror-model'
 import type { Transaction } from 'prosemirror-state'
 
-import type { StepMap } from './cells.js'
+import type { Step } from './kept.js'
 
 /** What one or more transactions have done. */
 export interface Edit {
-  maps: readonly StepMap[]
+  steps: readonly Step[]
   isUndoable: boolean
+  /** The number of the composition that they belong to. */
+  composition: unknown
 }
 
 export class EditLog {
   readonly #byResult = new WeakMap<Node, Edit & { before: Node }>()
 
   record(tr: Transaction): void {
+    if (tr.doc === tr.before) return
     const root = (tr.getMeta('appendedTransaction') as Transaction | undefined) ?? tr
-    if (tr.doc !== tr.before) this.#byResult.set(tr.doc, { before: tr.before, maps: tr.mapping.maps, isUndoable: root.getMeta('addToHistory') !== false })
+    this.#byResult.set(tr.doc, { before: tr.before, steps: [...tr.steps], isUndoable: root.getMeta('addToHistory') !== false, composition: root.getMeta('composition') })
   }
 
   /** Returns and forgets the edit from one document to another; undefined if no transactions connect them. */
@@ -29,6 +32,6 @@ export class EditLog {
       edits.unshift(edit)
       doc = edit.before
     }
-    return { maps: edits.flatMap((edit) => edit.maps), isUndoable: edits.some((edit) => edit.isUndoable) }
+    return { steps: edits.flatMap((edit) => edit.steps), isUndoable: edits.some((edit) => edit.isUndoable), composition: edits[0]?.composition }
   }
 }

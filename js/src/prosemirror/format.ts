@@ -1,22 +1,27 @@
-// The stored form of rich text, apart from any schema. docs/javascript-rich-text.md describes it.
+// The rows that the Rust library makes of a rich text, apart from any schema. docs/rich-text-format.md describes the stored form.
 
 import { checkValue } from '../check.js'
+import type { Span } from '../types.js'
 
-/** The character that starts a block. */
-export const MARKER = '\n'
-/** The character that stands for an inline node. */
+/** The character of a line break. */
+export const LINE_FEED = '\n'
+/** The character of any other inline node. */
 export const OBJECT = '\ufffc'
-/** The attribute of a marker that describes its block. */
-export const BLOCK = '$block'
 /** The attribute of a character that describes its inline node. */
 export const NODE = '$node'
-/** The value of `NODE` on a line feed that is text, as in a code block. */
-export const LITERAL = '{"type":"text"}'
-
 /** ProseMirror walks documents recursively, so a peer must not be able to nest without end. */
-const MAX_PARENTS = 100
+export const MAX_PARENTS = 100
 
 export type Fields = Record<string, unknown>
+
+/** A block without children. It never changes once it is read. */
+export interface Line {
+  /** The JSON of the block and its ancestors. */
+  description: string | undefined
+  spans: Span[]
+  /** The code units of its text, and one more for its start. */
+  length: number
+}
 
 /** A node as it is stored. It may come from another program, so only `type` is known to be valid. */
 export interface StoredNode extends Fields {
@@ -24,7 +29,7 @@ export interface StoredNode extends Fields {
 }
 
 export interface StoredBlock {
-  /** Undefined if the marker has no valid description. */
+  /** Undefined if the block has no valid description. */
   leaf: StoredNode | undefined
   /** The ancestors, outermost first. One with `start: true` does not continue that of the previous block. */
   parents: StoredNode[]
@@ -56,12 +61,5 @@ export function parseNode(json: unknown): StoredNode | undefined {
 
 export function parseBlock(json: unknown): StoredBlock {
   const { parents, ...leaf } = parseFields(json) ?? {}
-  return {
-    leaf: isStoredNode(leaf) ? leaf : undefined,
-    parents: Array.isArray(parents) ? parents.slice(0, MAX_PARENTS).filter(isStoredNode) : [],
-  }
-}
-
-export function formatBlock({ leaf, parents }: StoredBlock): string {
-  return JSON.stringify({ ...leaf, parents: parents.length > 0 ? parents : undefined })
+  return { leaf: isStoredNode(leaf) ? leaf : undefined, parents: Array.isArray(parents) ? parents.filter(isStoredNode) : [] }
 }

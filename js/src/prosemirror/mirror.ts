@@ -1,158 +1,129 @@
-// A copy of a text as lines, which reads again only what has changed.
+// A copy of a rich text as lines, which reads again only what has changed.
+//
+// An offset counts the code units of the lines in the order in which they are shown, with one before each line.
 
+import { RawOutline } from '../generated/bindings.js'
+import { positionOf, type Neighbour } from '../handles/cursors.js'
 import type { TextHandle } from '../handles/text.js'
-import type { Change, Scalar, Span } from '../types.js'
-import { BLOCK, MARKER, NODE } from './format.js'
+import type { Change, Cursor, Span } from '../types.js'
+import type { Line } from './format.js'
 
-/** A marker and the text up to the next one. Only the first line can lack a marker. A line never changes once it is read. */
-export interface Line {
-  hasMarker: boolean
-  description: Scalar | undefined
-  spans: Span[]
-  /** The length with the marker. */
-  length: number
-}
-
-interface Splice {
-  index: number
+interface Refreshed {
+  from: number
   removed: number
-  inserted: number
-}
-
-function linesOf(spans: readonly Span[]): Line[] {
-  const lines: Line[] = []
-  for (const { text, attributes } of spans) {
-    const isLiteral = attributes[NODE] !== undefined && attributes[BLOCK] === undefined
-    for (const [index, part] of (isLiteral ? [text] : text.split(MARKER)).entries()) {
-      if (index > 0) lines.push({ hasMarker: true, description: attributes[BLOCK], spans: [], length: 1 })
-      if (part === '') continue
-      const line = lines.at(-1) ?? (lines[0] = { hasMarker: false, description: undefined, spans: [], length: 0 })
-      line.spans.push({ text: part, attributes })
-      line.length += part.length
-    }
-  }
-  return lines
-}
-
-/** One splice that turns a string into another. */
-function spliceBetween(before: string, after: string): Splice {
-  const shorter = Math.min(before.length, after.length)
-  let [start, end] = [0, 0]
-  while (start < shorter && before[start] === after[start]) start++
-  while (start + end < shorter && before.at(-1 - end) === after.at(-1 - end)) end++
-  return { index: start, removed: before.length - start - end, inserted: after.length - start - end }
+  rows: { description: string; spans: Span[] }[]
 }
 
 export class Mirror {
   readonly #text: TextHandle
+  readonly #outline: RawOutline
   #lines: readonly Line[] = []
   #path: string | undefined
-  /** The length of the lines, and that of the text according to the changes since they were read. */
+  /** The length of the text according to the changes so far. */
   #length = 0
-  #expectedLength = 0
-  /** How many code units at the start and at the end are as in the lines; undefined if nothing has changed. */
-  #unchanged: { start: number; end: number } | undefined
-  /** The edits since the lines were read; undefined if they are not known. */
-  #splices: Splice[] | undefined
-  /** Whether the lines may already have the edits that the next patches report. */
-  #isAheadOfPatches = false
+  /** How many code units at the start and at the end of the text are as they were read; undefined if all are. */
+  #unchanged: { start: number; end: number } | undefined = { start: 0, end: 0 }
+  /** The revision at which the text was read inside a transaction, whose patches come later or never. */
+  #uncommitted: number | undefined
 
-  constructor(text: TextHandle) {
+  /** `schema` is what `Decoder.describeSchema` returns. */
+  constructor(text: TextHandle, schema: string) {
     this.#text = text
-    this.#invalidate()
+    this.#outline = new RawOutline(schema)
   }
 
-  /** Whether the text differs from the lines. */
+  destroy(): void {
+    this.#outline.free()
+  }
+
+  get location(): string {
+    return this.#text.location
+  }
+
+  /** Whether the text may differ from the lines. */
   get isStale(): boolean {
-    // A transaction that is rolled back reports no change.
-    if (this.#text.length !== this.#expectedLength) this.#invalidate()
+    const { isInTransaction, revision } = this.#text.engine
+    if ((isInTransaction || this.#uncommitted !== undefined) && revision !== this.#uncommitted) this.#unchanged = { start: 0, end: 0 }
     return this.#unchanged !== undefined
   }
 
-  /** Where the latest edit that is not in the lines ends. */
-  get endOfLastEdit(): number | undefined {
-    const last = this.#splices?.at(-1)
-    return last && last.index + last.inserted
-  }
-
-  /** Whether a range of the lines, with its edges, may have changed. */
-  isStaleBetween(from: number, to: number): boolean {
-    return this.#unchanged !== undefined && this.#unchanged.start <= to && this.#length - this.#unchanged.end >= from
-  }
-
-  /** Must precede each use of the lines. `isAhead` says that the text may have edits whose patches have yet to come. */
-  catchUp(isAhead: boolean): void {
-    if (isAhead || this.#isAheadOfPatches) this.#invalidate()
-    this.#isAheadOfPatches = isAhead
-  }
-
-  /** Takes note of a change of the document. */
+  /** Must be given each change of the document, before the next use of the lines. */
   note(change: Change): void {
     if (!this.#text.mayBeAffectedBy(change)) return
-    if (this.#isAheadOfPatches) this.#invalidate()
     const own = this.#path
     for (const patch of change.patches) {
       if (patch.type === 'insert' || patch.type === 'delete' || patch.type === 'mark') {
         if (patch.path !== own) continue
-        if (patch.type === 'insert') this.noteSplice(patch.index, 0, patch.text.length)
-        else if (patch.type === 'delete') this.noteSplice(patch.index, patch.length, 0)
-        else this.noteFormat(patch.from, patch.to)
+        if (patch.type === 'insert') this.#noteEdit(patch.index, patch.index, patch.text.length)
+        else if (patch.type === 'delete') this.#noteEdit(patch.index, patch.index + patch.length, -patch.length)
+        else this.#noteEdit(patch.from, patch.to, 0)
       } else if (own === undefined || `${own}/`.startsWith(`${patch.path}/`)) {
         // The text may have been replaced or moved, and then its old path means another one.
-        this.#invalidate()
+        this.#unchanged = { start: 0, end: 0 }
       }
-    }
-  }
-
-  noteSplice(index: number, removed: number, inserted: number): void {
-    this.noteFormat(index, index + removed)
-    this.#expectedLength += inserted - removed
-    this.#splices?.push({ index, removed, inserted })
-  }
-
-  noteFormat(from: number, to: number): void {
-    const { start, end } = this.#unchanged ?? { start: Infinity, end: Infinity }
-    this.#unchanged = { start: Math.min(start, from), end: Math.max(0, Math.min(end, this.#expectedLength - to)) }
-  }
-
-  /** Returns a function that finds a character of the lines in the text as it is now. */
-  locator(): (offset: number) => { offset: number; isDeleted: boolean } {
-    const copy = () => this.#lines.map((line) => (line.hasMarker ? MARKER : '') + line.spans.map((span) => span.text).join('')).join('')
-    const splices = this.isStale ? [...(this.#splices ?? [spliceBetween(copy(), this.#text.toString())])] : []
-    return (offset) => {
-      let isDeleted = false
-      for (const { index, removed, inserted } of splices) {
-        if (offset >= index + removed) offset += inserted - removed
-        else if (offset >= index) [offset, isDeleted] = [index, true]
-      }
-      return { offset, isDeleted }
     }
   }
 
   /** The lines of the text as it is now. Those outside the changed range are the same objects as before. */
   read(): readonly Line[] {
     if (!this.isStale || this.#unchanged === undefined) return this.#lines
-    const { start, end } = this.#unchanged
-    // The range to read starts and ends at markers that have not changed.
-    let [first, from, last, to] = [0, 0, 0, 0]
-    for (const line of this.#lines) {
-      if (to < start) [first, from] = [last, to]
-      else if (to >= this.#length - end && line.hasMarker) break
-      last++
-      to += line.length
-    }
-    const length = this.#text.length
-    const changed = linesOf(this.#text.spans(from, to + length - this.#length))
-    this.#lines = this.#lines.slice(0, first).concat(changed, this.#lines.slice(last))
-    this.#length = this.#expectedLength = length
+    const { engine, address, length } = this.#text
+    const { start, end } = length === this.#length ? this.#unchanged : { start: 0, end: 0 }
+    const { from, removed, rows } = this.#outline.refresh(engine.raw, address, start, end) as Refreshed
+    const lines = rows.map(({ description, spans }) => ({ description, spans, length: spans.reduce((sum, span) => sum + span.text.length, 1) }))
+    if (removed > 0 || lines.length > 0) this.#lines = this.#lines.slice(0, from).concat(lines, this.#lines.slice(from + removed))
+    this.#length = length
     this.#path = this.#text.path
     this.#unchanged = undefined
-    this.#splices = []
+    this.#uncommitted = engine.isInTransaction ? engine.revision : undefined
     return this.#lines
   }
 
-  #invalidate(): void {
-    this.#unchanged = { start: 0, end: 0 }
-    this.#splices = undefined
+  /** Replaces lines, which must be up to date. `write/wanted.rs` in the Rust library describes the edit. */
+  write(edit: object): void {
+    const { engine, address } = this.#text
+    this.#outline.write(engine.raw, address, JSON.stringify(edit))
+    engine.updated('local')
+  }
+
+  /** Replaces content in one line with the JSON of inline nodes. Returns false if that takes `write`. */
+  splice(from: number, to: number, nodes: unknown): boolean {
+    const { engine, address } = this.#text
+    const hasWritten = this.#outline.splice(engine.raw, address, from, to, JSON.stringify(nodes))
+    engine.updated('local')
+    return hasWritten
+  }
+
+  /** Like `write`, for a text that was never written and a mirror that has not read it. Returns whether it has written. */
+  initialize(edit: object): boolean {
+    const { engine, address } = this.#text
+    const hasWritten = this.#outline.initialize(engine.raw, address, JSON.stringify(edit))
+    engine.updated('remote')
+    return hasWritten
+  }
+
+  /** Undefined in a cell that is shown only to complete its table. */
+  exactCursor(offset: number, neighbour: Neighbour): Cursor | undefined {
+    const found = this.#outline.indexAt(offset, neighbour === 'previous')
+    return found === undefined ? undefined : this.#text.cursor(found >> 1, found % 2 === 1 ? 'previous' : 'next')
+  }
+
+  cursor(offset: number, neighbour: Neighbour = 'next'): Cursor {
+    for (let at = offset; at > 0; at--) {
+      const cursor = this.exactCursor(at, neighbour)
+      if (cursor !== undefined) return cursor
+    }
+    return this.#text.cursor(0, 'previous')
+  }
+
+  position(cursor: Cursor): number | undefined {
+    const { engine, address } = this.#text
+    return positionOf(this.#text, cursor, (bytes) => this.#outline.offsetOf(engine.raw, address, bytes))
+  }
+
+  #noteEdit(from: number, to: number, growth: number): void {
+    const { start, end } = this.#unchanged ?? { start: Infinity, end: Infinity }
+    this.#unchanged = { start: Math.min(start, from), end: Math.max(0, Math.min(end, this.#length - to)) }
+    this.#length += growth
   }
 }

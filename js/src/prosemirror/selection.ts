@@ -1,20 +1,17 @@
-// Keeps the user's selection at its characters while others edit.
+// Keeps a selection at its characters while others edit.
 
-import { NodeSelection, TextSelection, type Selection, type Transaction } from 'prosemirror-state'
+import { NodeSelection, Selection, TextSelection, type Transaction } from 'prosemirror-state'
 
-import type { TextHandle } from '../handles/text.js'
 import type { Cursor } from '../types.js'
+import type { Mirror } from './mirror.js'
 import type { Rendering } from './rendering.js'
 
 export interface SavedSelection {
   anchor: Cursor
   head: Cursor
-}
-
-/** A range does not grow when others type at its edges, and a caret stays before what they type at it. */
-export function saveOffsets(text: TextHandle, anchor: number, head: number): SavedSelection {
-  const cursor = (index: number, other: number) => text.cursor(index, index < other ? 'next' : 'previous')
-  return { anchor: cursor(anchor, head), head: cursor(head, anchor) }
+  /** The selection as it was, and its offsets then. */
+  json: unknown
+  offsets: readonly number[]
 }
 
 export function offsetsOf(selection: Selection, rendering: Rendering): [anchor: number, head: number] {
@@ -22,21 +19,44 @@ export function offsetsOf(selection: Selection, rendering: Rendering): [anchor: 
   return [rendering.offsetAt(selection.anchor), rendering.offsetAt(isBlock ? selection.anchor : selection.head)]
 }
 
+/** A range does not grow when others type at its edges, and a caret stays before what they type at it. */
+export function saveSelection(selection: Selection, mirror: Mirror, rendering: Rendering): SavedSelection | undefined {
+  const offsets = offsetsOf(selection, rendering)
+  const cursor = (offset: number, other: number) => mirror.exactCursor(offset, offset < other ? 'next' : 'previous')
+  const [anchor, head] = [cursor(offsets[0], offsets[1]), cursor(offsets[1], offsets[0])]
+  return anchor === undefined || head === undefined ? undefined : { anchor, head, json: selection.toJSON(), offsets }
+}
+
+function selectOffsets(tr: Transaction, anchor: number, head: number, rendering: Rendering): void {
+  tr.setSelection(TextSelection.between(tr.doc.resolve(rendering.positionAt(anchor)), tr.doc.resolve(rendering.positionAt(head))))
+}
+
 /** Corrects the selection of a transaction that leads to the rendered document. Other kinds than text and nodes stay as its steps map them. */
-export function restoreSelection(tr: Transaction, before: Selection, saved: SavedSelection, text: TextHandle, rendering: Rendering): void {
-  const [anchor, head] = [text.position(saved.anchor), text.position(saved.head)]
+export function keepSelection(tr: Transaction, before: Selection, saved: SavedSelection, mirror: Mirror, rendering: Rendering): void {
+  const [anchor, head] = [mirror.position(saved.anchor), mirror.position(saved.head)]
   if (anchor === undefined || head === undefined) return
   if (before instanceof NodeSelection) {
     const position = rendering.positionAt(anchor)
     const isSameNode = tr.doc.nodeAt(position)?.type === before.node.type && (before.node.isBlock || anchor < head)
     if (isSameNode) tr.setSelection(NodeSelection.create(tr.doc, position))
   } else if (before instanceof TextSelection) {
-    // Blocks without a marker share an offset with their neighbour, and the steps know better which of them is meant.
+    // Blocks without a line share an offset with their neighbour, and the steps know better which of them is meant.
     const [mappedAnchor, mappedHead] = offsetsOf(tr.selection, rendering)
     if (mappedAnchor !== anchor || mappedHead !== head || !(tr.selection instanceof TextSelection)) selectOffsets(tr, anchor, head, rendering)
   }
 }
 
-export function selectOffsets(tr: Transaction, anchor: number, head: number, rendering: Rendering): void {
-  tr.setSelection(TextSelection.between(tr.doc.resolve(rendering.positionAt(anchor)), tr.doc.resolve(rendering.positionAt(head))))
+/** Selects again what was selected earlier: in the same way if nothing has shifted, and otherwise as text. */
+export function restoreSelection(tr: Transaction, saved: SavedSelection, mirror: Mirror, rendering: Rendering): void {
+  const [anchor, head] = [mirror.position(saved.anchor), mirror.position(saved.head)]
+  if (anchor === undefined || head === undefined) return
+  selectOffsets(tr, anchor, head, rendering)
+  if (anchor !== saved.offsets[0] || head !== saved.offsets[1]) return
+  try {
+    const selection = Selection.fromJSON(tr.doc, saved.json)
+    const isValid = !(selection instanceof TextSelection) || (selection.$anchor.parent.inlineContent && selection.$head.parent.inlineContent)
+    if (isValid && offsetsOf(selection, rendering).join() === saved.offsets.join()) tr.setSelection(selection)
+  } catch {
+    // The node or the cells are no longer at those positions.
+  }
 }

@@ -1,7 +1,7 @@
 // Changes an editor's document to another with small steps, so that other plugins can map their decorations through them.
 
 import type { Node } from 'prosemirror-model'
-import type { EditorState, Transaction } from 'prosemirror-state'
+import { EditorState, type Transaction } from 'prosemirror-state'
 
 import { edgePairs, refine, uniquePairs, type Pair } from './diff.js'
 
@@ -67,4 +67,9 @@ export function transactionTo(state: EditorState, doc: Node): Transaction {
     // The schema does not allow a document between two of the steps.
   }
   return state.tr.replaceWith(0, state.doc.content.size, doc.content)
+}
+
+/** How the positions of one document correspond to those of another, as far as their content shows. */
+export function mappingBetween(before: Node, after: Node): Transaction['mapping'] {
+  return transactionTo(EditorState.create({ doc: before }), after).mapping
 }

@@ -1,188 +1,117 @@
-// Turns the difference between two documents into edits of the text.
+// Tells the Rust library how a document differs from the rendered one. That decides what to store.
 
-import { Mark, type Schema } from 'prosemirror-model'
+import type { Node } from 'prosemirror-model'
 
-import type { TextHandle } from '../handles/text.js'
-import type { Expand, Scalar } from '../types.js'
-import type { Cell, Comparison } from './cells.js'
-import { describeMark, describeNode, expandOf, type Decoder } from './codec.js'
-import type { Pair } from './diff.js'
-import { BLOCK, formatBlock, isFields, LITERAL, MARKER, NODE, OBJECT, parseBlock, parseNode, type StoredBlock, type StoredNode } from './format.js'
+import { changedRange, keptBy, type Kept, type Step } from './kept.js'
 import type { Mirror } from './mirror.js'
+import { isLeafBlock, lastIndexWhere, lengthOf, type Block, type Rendering } from './rendering.js'
 
-/** Groups cells that follow each other in the text and belong together. */
-function runsOf(cells: readonly Cell[], belongTogether: (a: Cell, b: Cell) => boolean = () => true): { cell: Cell; from: number; to: number }[] {
-  const runs: { cell: Cell; from: number; to: number }[] = []
-  for (const cell of cells) {
-    const run = runs.at(-1)
-    if (run?.to === cell.offset && belongTogether(run.cell, cell)) run.to += cell.width
-    else if (cell.width > 0) runs.push({ cell, from: cell.offset, to: cell.offset + cell.width })
-  }
-  return runs
+/** A block of the new document. `write/wanted.rs` in the Rust library describes the fields of `json`. */
+interface Row {
+  node: Node
+  position: number
+  json: { continues: number; opens: object[]; node: object; content?: unknown; was?: number; kept?: number[][] }
 }
 
-/** Adds the attributes of a stored node that the schema does not know to the node that replaces it. */
-function keepUnknownAttrs(schema: Schema, node: StoredNode, stored: StoredNode | undefined): StoredNode {
-  if (stored?.type !== node.type || !isFields(stored.attrs)) return node
-  const known = schema.nodes[node.type]?.spec.attrs ?? {}
-  const unknown = Object.entries(stored.attrs).filter(([name]) => !Object.hasOwn(known, name))
-  return unknown.length === 0 ? node : { ...node, attrs: { ...Object.fromEntries(unknown), ...(isFields(node.attrs) ? node.attrs : {}) } }
+function markupOf({ type, attrs, marks }: Node): object {
+  const hasAttrs = Object.values(attrs).some((value) => value !== undefined)
+  return { type: type.name, attrs: hasAttrs ? attrs : undefined, marks: marks.length > 0 ? marks : undefined }
 }
 
-/** Adds the stored ancestors and attributes that the schema does not know to the ancestors that replace them. */
-function keepUnknownParents(schema: Schema, parents: readonly StoredNode[], stored: readonly StoredNode[]): StoredNode[] {
-  const isKnown = (parent: StoredNode) => parent.type in schema.nodes
-  const known = stored.filter(isKnown)
-  const merged = parents.map((parent, depth) => keepUnknownAttrs(schema, parent, known[depth]))
-  for (const [depth, parent] of stored.entries()) {
-    if (!isKnown(parent)) merged.splice(depth, 0, parent)
-  }
-  return merged
-}
-
-function hasSameDescription(a: Cell, b: Cell): boolean {
-  return a.description !== undefined && b.description !== undefined && formatBlock(a.description) === formatBlock(b.description)
-}
-
-/** Unpairs the blocks without a stored marker that now need one, so that it is inserted. */
-function withoutMissingMarkers({ before, after, pairs }: Comparison): Pair[] {
-  return pairs.filter(([oldIndex, newIndex], index) => {
-    const [old, cell] = [before[oldIndex] as Cell, after[newIndex] as Cell]
-    if (old.description === undefined || old.line !== undefined) return true
-    const [oldPrevious, newPrevious] = pairs[index - 1] ?? [-1, -1]
-    const followsEdit = oldPrevious !== oldIndex - 1 || newPrevious !== newIndex - 1
-    return !followsEdit && hasSameDescription(old, cell) && (old.node.childCount === 0) === (cell.node.childCount === 0)
-  })
-}
-
-export class Writer {
-  readonly #text: TextHandle
-  readonly #mirror: Mirror
-  readonly #decoder: Decoder
-
-  constructor(text: TextHandle, mirror: Mirror, decoder: Decoder) {
-    this.#text = text
-    this.#mirror = mirror
-    this.#decoder = decoder
-  }
-
-  /** Edits the text, which may have changed since it was rendered. Afterwards the new cells have their places in it. */
-  write(comparison: Comparison): void {
-    const { before, after } = comparison
-    const locate = this.#mirror.locator()
-    for (const cell of before) {
-      const { offset, isDeleted } = locate(cell.offset)
-      cell.offset = offset
-      if (isDeleted) cell.width = 0
-    }
-    const pairs = withoutMissingMarkers(comparison)
-    this.#splice(before, after, pairs)
-
-    const origins = new Map(pairs.map(([oldIndex, newIndex]) => [after[newIndex], before[oldIndex]]))
-    const reformatted: Cell[] = []
-    let previous: Cell | undefined
-    for (const cell of after) {
-      const old = origins.get(cell)
-      if (cell.description === undefined) {
-        if (old === undefined || !Mark.sameSet(old.node.marks, cell.node.marks)) reformatted.push(cell)
-        if (cell.character === MARKER || cell.character === OBJECT) this.#describeInline(cell, old)
-      } else if (old === undefined) {
-        this.#describeNewBlock(cell, cell.description, previous)
-      } else {
-        if (!hasSameDescription(old, cell)) this.#describeBlock(cell, cell.description, old)
-        previous = old
+/** The blocks that start in a range, without their content. */
+function rowsOf(doc: Node, from: number, to: number): Row[] {
+  const rows: Row[] = []
+  const collect = (parent: Node, start: number, depth: number, opens: object[]): void => {
+    parent.nodesBetween(Math.max(0, from - start), Math.min(parent.content.size, to - start), (node, offset, _parent, index) => {
+      const [position, opened] = [start + offset, index === 0 ? opens : []]
+      if (!isLeafBlock(node)) {
+        collect(node, position + 1, depth + 1, [...opened, markupOf(node)])
+      } else if (position >= from) {
+        const markup = { ...markupOf(node), atom: node.isTextblock ? undefined : true }
+        rows.push({ node, position, json: { continues: depth - opened.length, opens: opened, node: markup } })
       }
-    }
-    for (const { cell, from, to } of runsOf(reformatted, (a, b) => Mark.sameSet(a.node.marks, b.node.marks))) this.#format(from, to, cell.node.marks)
+      return false
+    })
   }
+  collect(doc, 0, 0, [])
+  return rows
+}
 
-  #splice(before: readonly Cell[], after: readonly Cell[], pairs: readonly Pair[]): void {
-    let [oldStart, newStart, shift] = [0, 0, 0]
-    let end = before[0]?.offset ?? 0
-    for (const [oldIndex, newIndex] of [...pairs, [before.length, after.length] as const]) {
-      if (newStart < newIndex) {
-        const index = end + shift
-        let inserted = ''
-        for (const cell of after.slice(newStart, newIndex)) {
-          cell.offset = index + inserted.length
-          inserted += cell.character
+/** Notes on the rows which blocks they were and which text they keep. Returns those whose content has stayed as a whole. */
+function addHints(rows: readonly Row[], blocks: readonly Block[], kept: readonly Kept[], isExact: boolean): Set<Row> {
+  const unchanged = new Set<Row>()
+  const rowAt = (position: number) => rows[lastIndexWhere(rows, (row) => row.position <= position)]
+  let first = 0
+  for (const block of blocks) {
+    const [start, end] = [block.position + 1, block.position + 1 + block.node.content.size]
+    while ((kept[first]?.to ?? Infinity) <= block.position) first++
+    for (let index = first, range; (range = kept[index]) !== undefined && range.from < end; index++) {
+      const [from, to] = [Math.max(range.from, start), Math.min(range.to, end)]
+      const successor = range.from <= block.position && block.row !== undefined ? rowAt(block.position + range.shift) : undefined
+      if (successor?.position === block.position + range.shift) {
+        successor.json.was = block.offset
+        if (isExact && to === end && successor.node.content === block.node.content) {
+          unchanged.add(successor)
+          break
         }
-        this.#text.insert(index, inserted)
-        this.#mirror.noteSplice(index, 0, inserted.length)
-        shift += inserted.length
       }
-      for (const { from, to } of oldStart < oldIndex ? runsOf(before.slice(oldStart, oldIndex)) : []) {
-        this.#text.delete(from + shift, to - from)
-        this.#mirror.noteSplice(from + shift, to - from, 0)
-        shift -= to - from
-      }
-      const [old, cell] = [before[oldIndex], after[newIndex]]
-      if (old === undefined || cell === undefined) break
-      cell.offset = old.offset + shift
-      cell.width = old.width
-      end = old.offset + old.width
-      oldStart = oldIndex + 1
-      newStart = newIndex + 1
+      const row = from < to ? rowAt(from + range.shift - 1) : undefined
+      if (row === undefined) continue
+      const before = lengthOf(block, from - start)
+      const hint = [block.offset + before, lengthOf(row, from + range.shift - row.position - 1), lengthOf(block, to - start) - before]
+      ;(row.json.kept ??= []).push(hint)
     }
   }
+  return unchanged
+}
 
-  /** A new block stays inside the unknown ancestors of the block before it. */
-  #describeNewBlock(cell: Cell, { leaf, parents }: StoredBlock, previous: Cell | undefined): void {
-    const { schema } = this.#decoder
-    const around = parseBlock(previous?.line?.description).parents.map((parent) => (parent.type in schema.nodes ? { type: parent.type } : { ...parent, start: undefined }))
-    this.#describe(cell, BLOCK, formatBlock({ leaf, parents: keepUnknownParents(schema, parents, around) }))
-  }
+function rowsToJson(rows: readonly Row[], unchanged: ReadonlySet<Row> = new Set()): object[] {
+  return rows.map((row) => (unchanged.has(row) ? { ...row.json, kept: undefined } : { ...row.json, content: (row.node.content.toJSON() as unknown) ?? [] }))
+}
 
-  /** A block of an unknown type keeps it until the user chooses another. */
-  #describeBlock(cell: Cell, wanted: StoredBlock, old: Cell): void {
-    const { schema } = this.#decoder
-    const stored = parseBlock(old.line?.description)
-    const leaf = (old.node.sameMarkup(cell.node) ? stored.leaf : undefined) ?? (wanted.leaf && keepUnknownAttrs(schema, wanted.leaf, stored.leaf))
-    this.#describe(cell, BLOCK, formatBlock({ leaf, parents: keepUnknownParents(schema, wanted.parents, stored.parents) }))
-  }
+/** The edit that replaces this many lines with a document. */
+export function replacement(doc: Node, lines: number): object {
+  return { from: 0, to: lines, rows: rowsToJson(rowsOf(doc, 0, doc.content.size)) }
+}
 
-  #describeInline(cell: Cell, old: Cell | undefined): void {
-    const { node } = cell
-    if (old !== undefined && (node.isText ? old.node.isText : old.node.mark(node.marks).eq(node))) return
-    const stored = old && parseNode(this.#attribute(cell, NODE))
-    if (!node.isText) this.#describe(cell, NODE, JSON.stringify(keepUnknownAttrs(this.#decoder.schema, describeNode(node), stored)))
-    else this.#describe(cell, NODE, cell.character === MARKER ? LITERAL : undefined)
-    this.#describe(cell, BLOCK, undefined)
-  }
+/** Writes a change inside one block, such as a keystroke. Returns false if it is another, or needs more than a splice. */
+function writeInline(mirror: Mirror, rendering: Rendering, doc: Node, { from, to }: { from: number; to: number }): boolean {
+  const growth = doc.content.size - rendering.doc.content.size
+  const block = rendering.blocks[lastIndexWhere(rendering.blocks, (other) => other.position < from)] as Block
+  const [start, $from] = [block.position + 1, doc.resolve(from)]
+  // A block that only the schema requires has no place in the text yet.
+  const isStored = block.row !== undefined || block.node.childCount > 0
+  const isInside = isStored && block.node.isTextblock && start <= from && to <= start + block.node.content.size
+  if (!isInside || $from.start() !== start || $from.parent.content.size !== block.node.content.size + growth) return false
+  if (rendering.doc.resolve(to).start() !== start) return false
 
-  #attribute({ offset, width }: Cell, key: string): Scalar | undefined {
-    return this.#text.spans(offset, offset + width)[0]?.attributes[key]
-  }
+  const [removed, inserted] = [block.node.content.cut(from - start, to - start), $from.parent.content.cut(from - start, to + growth - start)]
+  // Characters that are replaced with equal ones stay, and that takes a comparison.
+  const [old, text] = [removed, inserted].map((content) => content.textBetween(0, content.size, '', '\n'))
+  if (old !== '' && text !== '' && (old?.at(0) === text?.at(0) || old?.at(-1) === text?.at(-1))) return false
+  return mirror.splice(rendering.offsetAt(from), rendering.offsetAt(to), inserted.toJSON() ?? [])
+}
 
-  #describe(cell: Cell, key: string, value: string | undefined): void {
-    if (cell.width > 0 && this.#attribute(cell, key) !== value) this.#set(cell.offset, cell.offset + cell.width, key, value, 'none')
-  }
+/** Changes the text from the rendered document to another, to which these steps may have led. */
+export function write(mirror: Mirror, rendering: Rendering, doc: Node, steps?: readonly Step[]): void {
+  const { blocks, lines, isExact } = rendering
+  const kept = steps === undefined ? [] : keptBy(steps)
+  const range = changedRange(rendering.doc, doc, kept)
+  if (range === undefined) return
+  const isOneReplacement = kept.length === 2 && kept[0]?.to === range.from && kept[1]?.from === range.to
+  if (isOneReplacement && writeInline(mirror, rendering, doc, range)) return
 
-  /** Gives a range exactly these marks, and leaves the attributes that the schema does not know. */
-  #format(from: number, to: number, marks: readonly Mark[]): void {
-    let start = from
-    for (const { text, attributes } of this.#text.spans(from, to)) {
-      const changes = new Map<string, [Scalar | undefined, Mark]>()
-      const present: Mark[] = []
-      for (const [key, value] of Object.entries(attributes)) {
-        const mark = this.#decoder.mark(key, value)
-        if (mark?.isInSet(marks) === true) present.push(mark)
-        else if (mark !== undefined) changes.set(key, [undefined, mark])
-      }
-      for (const mark of marks.filter((wanted) => !wanted.isInSet(present))) {
-        const { key, value } = describeMark(mark)
-        changes.set(key, [value, mark])
-      }
-      for (const [key, [value, mark]] of changes) {
-        if (attributes[key] !== value) this.#set(start, start + text.length, key, value, expandOf(mark))
-      }
-      start += text.length
-    }
-  }
+  // The block after the change is included, because its ancestors may start with it now.
+  let first = lastIndexWhere(blocks, (block) => block.position < range.from)
+  let end = Math.min(blocks.length, lastIndexWhere(blocks, (block) => block.position <= range.to) + 2)
+  // Where the document differs from the lines, only whole nodes at the top level correspond to whole ones among them.
+  const isEdge = (index: number) => isExact || index === 0 || index === blocks.length || rendering.startsTopLevel(blocks[index] as Block)
+  while (!isEdge(first)) first--
+  while (!isEdge(end)) end++
 
-  #set(from: number, to: number, key: string, value: Scalar | undefined, expand: Expand): void {
-    if (value === undefined) this.#text.unmark(from, to, key, expand)
-    else this.#text.mark(from, to, key, value, expand)
-    this.#mirror.noteFormat(from, to)
-  }
+  const [head, tail] = [blocks[first] as Block, blocks[end - 1] as Block]
+  const growth = doc.content.size - rendering.doc.content.size
+  const rows = rowsOf(doc, first === 0 ? 0 : head.position, end === blocks.length ? doc.content.size : tail.position + tail.node.nodeSize + growth)
+  const unchanged = addHints(rows, blocks.slice(first, end), kept, isExact)
+  mirror.write({ from: first === 0 ? 0 : head.row, to: blocks[end]?.row ?? lines.length, rows: rowsToJson(rows, unchanged) })
 }

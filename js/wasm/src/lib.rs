@@ -4,6 +4,7 @@
 //! them against the document before an edit, and nothing here calls back into the app.
 
 mod address;
+mod blocks;
 mod changes;
 mod collections;
 mod convert;

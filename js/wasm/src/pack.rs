@@ -67,7 +67,7 @@ impl Packer {
         self.entries(fields.iter().copied());
     }
 
-    fn entries(&mut self, entries: impl IntoIterator<Item = (impl AsRef<str>, impl Pack)>) {
+    pub(crate) fn entries(&mut self, entries: impl IntoIterator<Item = (impl AsRef<str>, impl Pack)>) {
         self.counted(tag::OBJECT, entries, |(key, value), out| {
             out.string(key.as_ref());
             value.pack(out);

@@ -45,7 +45,7 @@ fn parse_expand(name: &str) -> Result<Expand> {
 
 impl RawDoc {
     /// Reads a text by its JSON pointer. A plain string in its place is read as the text that an edit would make of it.
-    fn inspect_text<R>(
+    pub(crate) fn inspect_text<R>(
         &self,
         address: &str,
         read: impl FnOnce(&Doc, &str) -> Option<R>,
@@ -66,7 +66,12 @@ impl RawDoc {
     }
 
     /// Edits a text, which must reach at least up to `end`.
-    fn edit_text(&mut self, address: &str, end: usize, edit: &mut dyn FnMut(&mut TextMut<'_>)) -> Result<()> {
+    pub(crate) fn edit_text(
+        &mut self,
+        address: &str,
+        end: usize,
+        edit: &mut dyn FnMut(&mut TextMut<'_>),
+    ) -> Result<()> {
         // Most keystrokes go to a text directly in the document, which needs no look-up.
         if let Some(key) = root_key(address) {
             return self.transact(&mut |tx| {

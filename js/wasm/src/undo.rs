@@ -55,8 +55,8 @@ impl UndoManagers {
 pub enum UndoCommand {
     Undo,
     Redo,
-    CanUndo,
-    CanRedo,
+    CountUndos,
+    CountRedos,
     StopCapturing,
     Clear,
 }
@@ -89,18 +89,19 @@ impl RawDoc {
         })
     }
 
-    pub fn undo(&mut self, number: u32, command: UndoCommand) -> Result<bool> {
+    /// Returns how many steps it has made or counted.
+    pub fn undo(&mut self, number: u32, command: UndoCommand) -> Result<usize> {
         let result = self.with_undo(|managers, doc| {
             let manager = managers.select(Some(number), doc)?;
             match command {
-                UndoCommand::Undo => return Some(manager.undo(doc, now())),
-                UndoCommand::Redo => return Some(manager.redo(doc, now())),
-                UndoCommand::CanUndo => return Some(manager.undo_steps(doc) > 0),
-                UndoCommand::CanRedo => return Some(manager.redo_steps(doc) > 0),
+                UndoCommand::Undo => return Some(manager.undo(doc, now()).into()),
+                UndoCommand::Redo => return Some(manager.redo(doc, now()).into()),
+                UndoCommand::CountUndos => return Some(manager.undo_steps(doc)),
+                UndoCommand::CountRedos => return Some(manager.redo_steps(doc)),
                 UndoCommand::StopCapturing => manager.stop_capturing(doc),
                 UndoCommand::Clear => manager.clear(doc),
             }
-            Some(true)
+            Some(0)
         });
         result?.ok_or_else(|| error("the undo manager has been destroyed"))
     }

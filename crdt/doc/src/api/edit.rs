@@ -11,6 +11,7 @@
 //! | `tree.rs` | `TreeMut` |
 //! | `text.rs` | `TextMut` |
 //! | `marks.rs` | the rich-text methods of `TextMut` |
+//! | `anchored.rs` | the edits at exact places among deleted characters that blocks need |
 //! | `existence.rs` | what `delete`, a replacement and the `create_` methods write |
 //! | `conversion.rs` | how a text, counter, flag or set continues from a plain value |
 //! | `derived.rs` | how events that several replicas share join a transaction |
@@ -21,6 +22,8 @@
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
 //! | `chain.rs` | the `into_` methods, which consume a handle |
 
+#[cfg(feature = "json")]
+mod anchored;
 mod chain;
 mod conversion;
 mod derived;

@@ -67,6 +67,11 @@ impl Cursor {
         self.path.is_list()
     }
 
+    /// On which side of its neighbour the cursor is.
+    pub fn side(&self) -> Side {
+        self.at.side()
+    }
+
     /// The cursor as bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
         to_bytes(self)

@@ -48,12 +48,19 @@ impl Formatter {
         Value::Map([("insert".to_owned(), content), ("attributes".to_owned(), Value::Map(attributes))].into())
     }
 
-    /// Replaces each formatted text in `value`, which is at `pointer`, with its runs.
-    pub(crate) fn format(&mut self, state: &State, value: &mut Value, pointer: &mut String) {
+    /// Replaces each formatted text in `value`, which is at `pointer`, with what `blocks` gives for it, or else
+    /// with its runs.
+    pub(crate) fn format(
+        &mut self,
+        state: &State,
+        value: &mut Value,
+        pointer: &mut String,
+        blocks: &dyn Fn(&str) -> Option<Value>,
+    ) {
         let length = pointer.len();
         let mut visit = |key: &str, child: &mut Value| {
             point(pointer, key);
-            self.format(state, child, pointer);
+            self.format(state, child, pointer, blocks);
             pointer.truncate(length);
         };
         match value {
@@ -63,7 +70,9 @@ impl Formatter {
             }
             Value::Scalar(Scalar::Str(_)) => {
                 let spans = || Spans::at_pointer(state, pointer, 0..usize::MAX).into_iter().flatten();
-                if spans().any(|span| !span.attributes().is_empty()) {
+                if let Some(blocks) = blocks(pointer) {
+                    *value = blocks;
+                } else if spans().any(|span| !span.attributes().is_empty()) {
                     let runs =
                         spans().map(|span| self.run(span.to_string().into(), span.attributes().iter()));
                     *value = Value::List(runs.collect());

@@ -111,11 +111,15 @@ pub struct Spans<'a> {
 impl<'a> Spans<'a> {
     /// The characters in `range` that exist, of the text at a JSON pointer or root key.
     pub(crate) fn at_pointer(state: &'a State, pointer: &str, range: Range<usize>) -> Option<Self> {
-        let (text, index) = state.rich_text(pointer)?;
+        state.rich_text(pointer).map(|(text, index)| Spans::new(text, index, range))
+    }
+
+    /// The characters in `range` that exist, of a text with these marks.
+    pub(crate) fn new(text: &'a Text, index: Option<&'a Index>, range: Range<usize>) -> Self {
         let range = range.start.min(text.len())..range.end.min(text.len());
         let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
         let marks = index.into_iter().flat_map(|index| index.between(from, to, text));
-        Some(Spans { text, sweep: Sweep::new(marks, range) })
+        Spans { text, sweep: Sweep::new(marks, range) }
     }
 
     /// The spans as a Quill delta.

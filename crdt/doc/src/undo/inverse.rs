@@ -26,7 +26,7 @@ pub(crate) enum Inverse {
     /// Inserts deleted text again at its old place; it counts as the same characters from then on. An undo gives
     /// it `style`, which it had when it was deleted.
     Insert { path: Path, first: Dot, left: Option<Dot>, text: String, style: Style },
-    /// Adds marks, for a rebase.
+    /// Adds marks, for a rebase or for a block whose marker is about to be deleted.
     Marks { path: Path, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)> },
     /// Gives an attribute its earlier values.
     Reformat { path: Path, before: Box<Reformat> },

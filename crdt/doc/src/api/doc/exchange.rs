@@ -22,8 +22,6 @@ use crate::merge::contradiction::contradict;
 use crate::merge::diff::Diff;
 use crate::merge::screen::screen;
 use crate::merge::validate::{validate_authors, validate_spans};
-use crate::read::rich::Formatter;
-use crate::value::Value;
 
 impl Replicated for Doc {
     fn version(&self) -> &VersionVector {
@@ -235,13 +233,6 @@ impl Doc {
     /// does not know of.
     pub fn is_watched(&self) -> bool {
         self.has_unannounced_history() || !self.observers.is_empty()
-    }
-
-    /// Like [`value`](Self::value), but each formatted text is a list of runs.
-    pub fn rich_value(&self) -> Value {
-        let mut value = self.value();
-        Formatter::default().format(&self.state, &mut value, &mut String::new());
-        value
     }
 
     /// Like [`delta_between`](Replicated::delta_between), without the history.

@@ -69,8 +69,8 @@ impl TextMut<'_> {
     /// | mark a range | remove the whole text | text that B had not seen stays |
     ///
     /// `O(log m · log n)` for `m` marks on the text, and the marks of the same key that it meets. Source: Litt, Lim,
-    /// Kleppmann, van Hardenberg, "Peritext", 2022. Blocks (paragraphs, headings, list items) are not marks: for
-    /// those, make the document a list of texts.
+    /// Kleppmann, van Hardenberg, "Peritext", 2022. Paragraphs, lists and tables are not marks: for those,
+    /// use `set_blocks`, which the feature `json` adds.
     ///
     /// ```
     /// use crdt::doc::Expand;

@@ -115,7 +115,7 @@ impl<'a> TextMut<'a> {
 
     /// Inserts right behind the visible character before `pos`.
     #[inline]
-    fn insert_plain(&mut self, pos: usize, s: &str) {
+    pub(super) fn insert_plain(&mut self, pos: usize, s: &str) {
         let first = self.insert_unrecorded(pos, s);
         self.note_insertion(pos, first, s);
     }
@@ -139,7 +139,7 @@ impl<'a> TextMut<'a> {
     }
 
     /// Inserts right behind a character, deleted or not; returns the position.
-    fn insert_behind(&mut self, left: Dot, s: &str) -> usize {
+    pub(super) fn insert_behind(&mut self, left: Dot, s: &str) -> usize {
         let first = self.edit.state.append(s.chars().count() as u64);
         let pos = self.text.insert_after(first.replica, first.seq, left, s);
         self.note_insertion(pos, first, s);

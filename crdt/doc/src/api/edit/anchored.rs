@@ -1,0 +1,53 @@
+//! Edits of a text at exact places among its deleted characters, and with control over what an undo reverts.
+
+use crdt_core::Dot;
+
+use super::TextMut;
+use crate::text::Cursor;
+use crate::undo::inverse::Inverse;
+use crate::value::Scalar;
+
+impl TextMut<'_> {
+    /// The id that the next event gets.
+    pub(crate) fn next_event(&self) -> Dot {
+        self.edit.state.next_event()
+    }
+
+    /// Inserts directly behind a character, which may be deleted, or else at the start. The marks that happen to cover
+    /// that place apply. Returns the id of the first new character.
+    pub(crate) fn insert_exactly(&mut self, left: Option<Dot>, s: &str) -> Dot {
+        let first = self.next_event();
+        match left.map(|left| (left, self.position_of(left))) {
+            None => self.insert_plain(0, s),
+            Some((_, Some(pos))) => self.insert_plain(pos + 1, s),
+            Some((deleted, None)) => drop(self.insert_behind(deleted, s)),
+        }
+        first
+    }
+
+    /// Makes edits that an undo leaves alone.
+    pub(crate) fn without_undo<R>(&mut self, edits: impl FnOnce(&mut Self) -> R) -> R {
+        let inverses = self.edit.recorder.as_mut().and_then(|recorder| recorder.take_inverses());
+        let result = edits(self);
+        if let Some((recorder, inverses)) = self.edit.recorder.as_mut().zip(inverses) {
+            recorder.resume_inverses(inverses);
+        }
+        result
+    }
+
+    /// Makes edits that together change nothing visible, and so need no patches.
+    pub(crate) fn unobserved<R>(&mut self, edits: impl FnOnce(&mut Self) -> R) -> R {
+        let recorder = self.edit.recorder.take();
+        let result = edits(self);
+        self.edit.recorder = recorder;
+        result
+    }
+
+    /// Has an undo write a mark before it reverts the edits so far.
+    pub(crate) fn mark_on_undo(&mut self, key: &str, value: Scalar, (start, end): (Cursor, Cursor)) {
+        if let Some(recorder) = &mut self.edit.recorder {
+            let marks = vec![(key.into(), value, start, end)];
+            recorder.inverse(Inverse::Marks { path: self.path.clone(), marks });
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Rich text as a tree of blocks, which is read and written as the JSON of ProseMirror.
+//!
+//! The whole tree is stored in one text and its marks, so splitting, joining, wrapping and moving a block never copy a
+//! character. `docs/rich-text-format.md` describes the stored form and the reasons for it.
+//!
+//! | module | job |
+//! |---|---|
+//! | `format`, `schema` | the stored attributes, and what an editor knows |
+//! | `pieces` | cuts the text at markers, slots and the remains of deleted blocks |
+//! | `lines` | follows moves and joins, which gives the blocks without children in order |
+//! | `tree`, `table` | nests those, and makes each table a rectangle |
+//! | `outline` | keeps that tree up to date for an editor |
+//! | `inline`, `json` | converts the content of a block, and a whole document |
+//! | `write` | edits the text so that it reads as a given tree |
+
+mod error;
+mod format;
+mod inline;
+mod json;
+mod lines;
+mod outline;
+mod pieces;
+mod schema;
+mod table;
+mod tree;
+mod write;
+
+use crdt_core::{Replicated, VersionVector};
+use serde_json::Value as Json;
+
+use crate::api::doc::Doc;
+use crate::api::doc::derived::derive;
+use crate::api::edit::{MapMut, TextMut};
+use crate::derived::{Family, Purpose};
+use crate::pointer::keys_of;
+use crate::read::spans::TextSpan;
+use crate::value::Value;
+use pieces::View;
+use write::Wanted;
+
+pub use error::BlocksError;
+#[doc(hidden)]
+pub use outline::{Outline, Splice};
+
+impl Doc {
+    /// The rich text at a JSON pointer or root key, as the JSON of a ProseMirror document. `None` if nothing was ever
+    /// written there. Each line of a plain text is a paragraph.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let content = serde_json::json!({"type": "doc", "content": [
+    ///     {"type": "heading", "attrs": {"level": 1}, "content": [{"type": "text", "text": "Trip"}]},
+    /// ]});
+    /// doc.transact(0, |tx| tx.text("body").set_blocks(&content))?;
+    /// assert_eq!(doc.blocks("body"), Some(content));
+    /// # Ok::<(), crdt::doc::BlocksError>(())
+    /// ```
+    pub fn blocks(&self, pointer: &str) -> Option<Json> {
+        View::of(self, pointer).map(json::of_text)
+    }
+
+    /// Gives a rich text that was never written its first content, and returns whether it did. Any number of replicas
+    /// can do so without having synced, and equal content appears once. It is not an edit of this replica, and cannot
+    /// be undone.
+    ///
+    /// # Errors
+    /// Those of [`set_blocks`](TextMut::set_blocks), and a text inside a list or tree.
+    pub fn initialize_blocks(&mut self, pointer: &str, content: &Json) -> Result<bool, BlocksError> {
+        self.initialize_text(pointer, &Outline::default(), &json::to_edit(content, &Outline::default())?)
+    }
+
+    fn initialize_text(&mut self, pointer: &str, empty: &Outline, edit: &Json) -> Result<bool, BlocksError> {
+        let keys = keys_of(pointer);
+        let Some((key, maps)) = keys.split_last() else { return Err(BlocksError::NotInMap) };
+        if self.text(pointer).is_some() || self.get(pointer).is_some_and(|value| value != "".into()) {
+            return Ok(false);
+        }
+        let mut above = pointer.match_indices('/').map(|(end, _)| self.get(&pointer[..end])).skip(1);
+        if above.any(|value| value.is_some_and(|value| !matches!(value, Value::Map(_)))) {
+            return Err(BlocksError::NotInMap);
+        }
+        Wanted::parse(edit, empty)?;
+        fn descend(map: &mut MapMut<'_>, keys: &[String], edit: &dyn Fn(&mut MapMut<'_>)) {
+            match keys.split_first() {
+                Some((key, rest)) => descend(&mut map.map(key), rest, edit),
+                None => edit(map),
+            }
+        }
+        let family = Family::new(Purpose::InitialBlocks, keys.join("/").as_bytes());
+        let events = derive(family, &VersionVector::new(), &|tx| {
+            descend(tx, maps, &|map| drop(write::write(&mut map.text(key), empty, edit)));
+        });
+        let is_new = !events.is_known_to(self.version());
+        self.apply(&events).map_err(|_| BlocksError::Stale)?;
+        Ok(is_new)
+    }
+}
+
+impl TextMut<'_> {
+    /// Changes the text to the rich text that this JSON of a ProseMirror document describes. Blocks, rows, columns and
+    /// characters that the two have in common stay, so that cursors and concurrent edits do too.
+    ///
+    /// There is no schema here. A node holds inline content if it has a text, if it is a `paragraph` or `heading`, or if
+    /// another node of its type does so. All marks but `link` grow at their end.
+    ///
+    /// # Errors
+    /// See [`BlocksError`]; the text is then unchanged.
+    pub fn set_blocks(&mut self, content: &Json) -> Result<(), BlocksError> {
+        let outline = Outline::of(View::editing(self));
+        write::write(self, &outline, &json::to_edit(content, &outline)?)
+    }
+}
+
+/// A text that has blocks as JSON, for the rich view of a document.
+pub(crate) fn value_of(doc: &Doc, pointer: &str) -> Option<Value> {
+    let view = View::of(doc, pointer)?;
+    let has_block = |span: TextSpan<'_>| span.attributes().get(format::BLOCK).is_some();
+    view.spans(0..usize::MAX).any(has_block).then(|| Value::from_json(&json::of_text(view)).ok())?
+}

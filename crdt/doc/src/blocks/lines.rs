@@ -1,0 +1,205 @@
+//! [`Lines`]: the blocks without children, in the order that moves give them and with the text that joins add.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use smallvec::{SmallVec, smallvec};
+
+use super::format::{AT, ATOM, BLOCK, ID, JOINS, Node, Parent, SLOT, id_of};
+use super::pieces::{Kind, Piece};
+use crate::text::Text;
+
+/// How far text that has landed behind new blocks is taken back. Beyond this it is a block by itself, so that reading takes linear time.
+const MAX_LINES_BETWEEN: usize = 1_000;
+
+#[derive(Clone, Debug)]
+pub(super) struct Line {
+    /// Its pieces, in the order in which they are shown.
+    pub(super) pieces: SmallVec<[usize; 1]>,
+    /// The block and its ancestors as this line names them. All have ids.
+    pub(super) node: Arc<Node>,
+    pub(super) parents: Vec<Parent>,
+    /// Whether its marker has a description that lacks these ids.
+    pub(super) is_outdated: bool,
+    /// Whether it is an empty copy of another line.
+    pub(super) is_redundant: bool,
+}
+
+impl Line {
+    pub(super) fn is_blank(&self, pieces: &[Piece]) -> bool {
+        !self.node.is(ATOM) && self.pieces.iter().all(|piece| pieces[*piece].content().is_empty())
+    }
+}
+
+#[derive(Clone, Default, Debug)]
+pub(super) struct Lines {
+    pub(super) all: Vec<Line>,
+    /// For each piece, its place after the moves.
+    pub(super) ranks: Vec<usize>,
+    pub(super) has_duplicates: bool,
+}
+
+impl Lines {
+    pub(super) fn new(pieces: &[Piece], text: &Text) -> Lines {
+        let sequence = sequence(pieces);
+        let mut ranks = vec![0; pieces.len()];
+        sequence.iter().enumerate().for_each(|(rank, piece)| ranks[*piece] = rank);
+        let mut lines = Lines { all: join(pieces, &sequence, text), ranks, has_duplicates: false };
+        lines.separate_duplicates(pieces, text);
+        lines.identify_parents(pieces);
+        lines
+    }
+
+    /// Two users who start an empty text, or who restore the same block, make two lines with one id.
+    fn separate_duplicates(&mut self, pieces: &[Piece], text: &Text) {
+        let mut owners: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut duplicates = Vec::new();
+        for (index, line) in self.all.iter().enumerate() {
+            let owner = owners.entry(line.node.id()).or_insert(index);
+            if *owner != index {
+                let takes_over = self.all[*owner].is_blank(pieces) && !line.is_blank(pieces);
+                duplicates.push(if takes_over { std::mem::replace(owner, index) } else { index });
+            }
+        }
+        self.has_duplicates = !duplicates.is_empty();
+        for index in duplicates {
+            let line = &mut self.all[index];
+            let first = &pieces[line.pieces[0]];
+            line.is_redundant = line.is_blank(pieces);
+            line.is_outdated = first.head.kind == Kind::Marked;
+            if !line.is_redundant {
+                line.node = Arc::new(line.node.with(ID, id_at(first, text)));
+            }
+        }
+    }
+
+    /// Gives ids to the ancestors that have none. As in the first stored form, an ancestor continues that of the
+    /// previous line if the two are equal and it is not a start.
+    fn identify_parents(&mut self, pieces: &[Piece]) {
+        let lacks_ids = |line: &Line| line.parents.iter().any(|parent| parent.node.id().is_empty());
+        if !self.all.iter().any(lacks_ids) {
+            return;
+        }
+        // For each container so found: its node, and whether the id in that is a stored one.
+        let mut containers: Vec<(Arc<Node>, bool)> = Vec::new();
+        let (mut open, mut paths): (Vec<usize>, Vec<Vec<usize>>) = Default::default();
+        for line in &self.all {
+            let continues = |(parent, open): &(&Parent, &usize)| {
+                !parent.is_start && parent.node.has_same_markup(&containers[**open].0)
+            };
+            open.truncate(line.parents.iter().zip(&open).take_while(continues).count());
+            for (depth, Parent { node, is_start }) in line.parents.iter().enumerate() {
+                if depth == open.len() {
+                    let mut named = node.with(ID, format!("{}~{depth}", line.node.id()));
+                    named.set(JOINS, (depth == 0 && !is_start).then_some(true.into()));
+                    open.push(containers.len());
+                    containers.push((Arc::new(named), false));
+                }
+                if pieces[line.pieces[0]].head.description.has_ids && !containers[open[depth]].1 {
+                    containers[open[depth]] = (Arc::clone(node), true);
+                }
+            }
+            paths.push(open.clone());
+        }
+        for (line, path) in self.all.iter_mut().zip(paths).filter(|(line, _)| lacks_ids(line)) {
+            for (parent, container) in line.parents.iter_mut().zip(path) {
+                parent.node = Arc::clone(&containers[container].0);
+            }
+        }
+    }
+}
+
+fn id_at(piece: &Piece, text: &Text) -> String {
+    text.dot_at(piece.range.start).map(id_of).unwrap_or_default()
+}
+
+/// The pieces other than slots, each at the slot to which it was moved.
+fn sequence(pieces: &[Piece]) -> Vec<usize> {
+    let mut slots: BTreeMap<&str, usize> = BTreeMap::new();
+    for (index, piece) in pieces.iter().enumerate().filter(|(_, piece)| piece.head.kind == Kind::Slot) {
+        slots.entry(piece.head.get(SLOT).unwrap_or_default()).or_insert(index);
+    }
+    if slots.is_empty() {
+        return (0..pieces.len()).collect();
+    }
+    let slot_of = |piece: &Piece| piece.head.get(AT).and_then(|at| slots.get(at)).copied();
+    let mut places: Vec<Option<usize>> = pieces.iter().map(slot_of).collect();
+    // Concurrent moves can put slots inside each other. One of them is then shown where it was inserted.
+    let mut visitors = vec![None; pieces.len()];
+    for start in slots.values().copied() {
+        let mut slot = start;
+        while visitors[slot].is_none() {
+            visitors[slot] = Some(start);
+            match places[slot] {
+                Some(outer) if visitors[outer] == Some(start) => places[slot] = None,
+                Some(outer) => slot = outer,
+                None => {}
+            }
+        }
+    }
+
+    let mut groups: BTreeMap<Option<usize>, Vec<usize>> = BTreeMap::new();
+    for (index, place) in places.into_iter().enumerate() {
+        let group = groups.entry(place).or_default();
+        // Text that was typed at the end of a block stays in it, on whichever side of a slot it has landed.
+        let is_slot = |other: &&usize| pieces[**other].head.kind == Kind::Slot;
+        let skipped = if pieces[index].head.kind == Kind::Stray {
+            group.iter().rev().take_while(is_slot).count()
+        } else {
+            0
+        };
+        group.insert(group.len() - skipped, index);
+    }
+    let mut pending: Vec<usize> = groups.remove(&None).into_iter().flatten().rev().collect();
+    let mut sequence = Vec::new();
+    while let Some(index) = pending.pop() {
+        match pieces[index].head.kind {
+            Kind::Slot => pending.extend(groups.remove(&Some(index)).into_iter().flatten().rev()),
+            _ => sequence.push(index),
+        }
+    }
+    sequence
+}
+
+/// Makes a line of each marker. The remains of a block continue the line before them only if they were joined to it,
+/// so text never ends up in a block that its writer and the joiner did not see.
+fn join(pieces: &[Piece], sequence: &[usize], text: &Text) -> Vec<Line> {
+    let mut lines: Vec<Line> = Vec::new();
+    // The families of the blocks that were joined to the last line.
+    let mut joined: BTreeSet<&str> = BTreeSet::new();
+    for (index, piece) in sequence.iter().map(|index| (*index, &pieces[*index])) {
+        let (head, leaf) = (&piece.head, &piece.head.description.leaf);
+        // Text that was typed at the end of a block before that had an end names only its family.
+        if head.kind == Kind::Remains && leaf.id().is_empty() {
+            let mut earlier = lines.iter_mut().rev().take(MAX_LINES_BETWEEN);
+            if let Some(line) = earlier.find(|line| line.node.family() == head.into) {
+                line.pieces.push(index);
+                continue;
+            }
+        }
+        let continues = |line: &&mut Line| match head.kind {
+            Kind::Remains if head.into.is_empty() => leaf.id() == line.node.id(),
+            // A writer that knows no ids does not note from which block it has split another.
+            Kind::Remains => {
+                head.into == line.node.family() || joined.contains(&*head.into) || line.is_outdated
+            }
+            kind => kind == Kind::Stray,
+        };
+        if let Some(line) = lines.last_mut().filter(continues) {
+            line.pieces.push(index);
+            joined.insert(leaf.family());
+            continue;
+        }
+        joined.clear();
+        let node = match (leaf.id(), head.kind) {
+            // The first character of a text without a marker may change, and its id must not.
+            (_, Kind::Stray) => Arc::new(leaf.with(ID, "first")),
+            ("", _) => Arc::new(leaf.with(ID, id_at(piece, text))),
+            _ => Arc::clone(leaf),
+        };
+        let is_outdated = head.kind == Kind::Marked && !head.description.has_ids && head.get(BLOCK).is_some();
+        let parents = head.description.parents.clone();
+        lines.push(Line { pieces: smallvec![index], node, parents, is_outdated, is_redundant: false });
+    }
+    lines
+}

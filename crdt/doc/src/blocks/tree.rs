@@ -1,0 +1,257 @@
+//! [`Tree`]: the lines, nested in their containers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Index, IndexMut, Range};
+use std::sync::Arc;
+
+use serde_json::Value as Json;
+
+use super::format::{ID, JOINS, MAX_PARENTS, Node, PARENTS, Parent, parse_parents};
+use super::lines::Lines;
+use super::pieces::Piece;
+use super::schema::Schema;
+
+pub(super) const ROOT: usize = 0;
+
+/// Whether a container is the cell of a table. Its parent is then a row, and the parent of that a table.
+pub(super) fn is_cell(node: &Node) -> bool {
+    matches!(node.kind(), "tableCell" | "tableHeader" | "table_cell" | "table_header")
+        || node.get("attrs.colspan").is_some() && node.get("attrs.rowspan").is_some()
+}
+
+/// A node of a tree. One without children is a block of text, or an atom.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Branch<T> {
+    pub(super) node: Arc<Node>,
+    pub(super) parent: usize,
+    pub(super) children: Vec<usize>,
+    pub(super) data: T,
+}
+
+/// Nodes that refer to each other by their numbers. The first is the root.
+#[derive(Clone, Debug)]
+pub(super) struct Tree<T>(Vec<Branch<T>>);
+
+impl<T: Default> Default for Tree<T> {
+    fn default() -> Self {
+        Tree(vec![Branch::default()])
+    }
+}
+
+impl<T> Index<usize> for Tree<T> {
+    type Output = Branch<T>;
+
+    fn index(&self, index: usize) -> &Branch<T> {
+        &self.0[index]
+    }
+}
+
+impl<T> IndexMut<usize> for Tree<T> {
+    fn index_mut(&mut self, index: usize) -> &mut Branch<T> {
+        &mut self.0[index]
+    }
+}
+
+impl<T> Tree<T> {
+    /// The numbers of the nodes but the root. A parent has a lower one than its children.
+    pub(super) fn numbers(&self) -> Range<usize> {
+        1..self.0.len()
+    }
+
+    pub(super) fn add(&mut self, parent: usize, node: Arc<Node>, data: T) -> usize {
+        let added = self.0.len();
+        self.0[parent].children.push(added);
+        self.0.push(Branch { node, parent, children: Vec::new(), data });
+        added
+    }
+
+    /// The ancestors but the root, innermost first.
+    pub(super) fn ancestors(&self, index: usize) -> impl Iterator<Item = usize> + '_ {
+        std::iter::successors(Some(self.0[index].parent), |above| Some(self.0[*above].parent))
+            .take_while(|above| *above != ROOT)
+    }
+
+    /// The nodes without children in a node, in order.
+    pub(super) fn leaves(&self, index: usize) -> Vec<usize> {
+        let (mut leaves, mut pending) = (Vec::new(), vec![index]);
+        while let Some(next) = pending.pop() {
+            pending.extend(self.0[next].children.iter().rev());
+            if self.0[next].children.is_empty() && next != ROOT {
+                leaves.push(next);
+            }
+        }
+        leaves
+    }
+
+    /// The ancestors of a node that start with it, innermost first.
+    pub(super) fn opened_by(&self, index: usize) -> impl Iterator<Item = usize> + '_ {
+        let mut child = index;
+        self.ancestors(index).take_while(move |above| {
+            self.0[*above].children.first() == Some(&std::mem::replace(&mut child, *above))
+        })
+    }
+
+    /// Whether the children of a node are rows, and all their children are cells.
+    pub(super) fn is_table(&self, index: usize) -> bool {
+        let mut cells = self.0[index].children.iter().flat_map(|row| &self.0[*row].children).peekable();
+        index != ROOT
+            && cells.peek().is_some()
+            && cells.all(|cell| !self.0[*cell].children.is_empty() && is_cell(&self.0[*cell].node))
+    }
+}
+
+/// Where a node that is shown comes from.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Source {
+    /// The node as it is stored; `None` if it only completes a table, or the second half of a divided container.
+    pub(super) stored: Option<Arc<Node>>,
+    /// Its stored parent. That is another than the one shown if two containers are shown as one, or one as two.
+    pub(super) stored_parent: Option<Arc<Node>>,
+    /// The ancestors between it and its parent that the schema does not know.
+    pub(super) unknown: Vec<Arc<Node>>,
+    pub(super) line: Option<usize>,
+}
+
+struct Container {
+    node: Arc<Node>,
+    parent: Option<usize>,
+    /// Whether it is a table, a row or a cell, which is shown once wherever its lines are.
+    is_whole: bool,
+}
+
+/// The containers that the lines name, with their changed fields.
+#[derive(Default)]
+struct Containers {
+    all: Vec<Container>,
+    by_id: BTreeMap<String, usize>,
+}
+
+impl Containers {
+    /// Adds the containers that are new, and returns the innermost. All copies of one agree in its unchanged fields.
+    fn add(&mut self, parents: &[Parent]) -> Option<usize> {
+        parents.iter().fold(None, |parent, Parent { node, .. }| {
+            Some(self.by_id.get(node.id()).copied().unwrap_or_else(|| {
+                self.by_id.insert(node.id().to_owned(), self.all.len());
+                self.all.push(Container { node: Arc::clone(node), parent, is_whole: false });
+                self.all.len() - 1
+            }))
+        })
+    }
+
+    fn change_fields(&mut self, pieces: &[Piece]) {
+        let mut fields: BTreeMap<(&str, &str), &str> = BTreeMap::new();
+        for (id, field, json) in
+            pieces.iter().flat_map(|piece| piece.head.fields()).filter(|(id, ..)| !id.is_empty())
+        {
+            fields.entry((id, field)).or_insert(json);
+        }
+        let parse = |json: &str| serde_json::from_str::<Json>(json).ok();
+        // A new parent may be named only here, and have changed fields itself.
+        let moved = fields.iter().filter(|((_, field), _)| *field == PARENTS);
+        let moved: Vec<_> =
+            moved.map(|((id, _), json)| (*id, self.add(&parse_parents(parse(json))))).collect();
+        for (id, parent) in moved {
+            self.by_id.get(id).into_iter().for_each(|container| self.all[*container].parent = parent);
+        }
+        for ((id, field), json) in fields.into_iter().filter(|((_, field), _)| ![PARENTS, ID].contains(field))
+        {
+            if let Some(container) = self.by_id.get(id) {
+                Arc::make_mut(&mut self.all[*container].node).set(field, parse(json));
+            }
+        }
+        for cell in 0..self.all.len() {
+            let mut next = Some(cell).filter(|_| is_cell(&self.all[cell].node));
+            for _ in ["cell", "row", "table"] {
+                let Some(container) = next.map(|index| &mut self.all[index]) else { break };
+                container.is_whole = true;
+                next = container.parent;
+            }
+        }
+    }
+
+    /// A container with its ancestors, outermost first. Where concurrent edits have made a cycle, it ends there.
+    fn path(&self, innermost: Option<usize>) -> Vec<usize> {
+        let mut path: Vec<usize> = Vec::new();
+        let mut next = innermost;
+        while let Some(container) = next.filter(|next| path.len() < MAX_PARENTS && !path.contains(next)) {
+            path.push(container);
+            next = self.all[container].parent;
+        }
+        path.reverse();
+        path
+    }
+}
+
+/// Nests the lines in order. A container whose lines others interrupt is shown once for each run of them.
+pub(super) fn nest(lines: &Lines, pieces: &[Piece], schema: &Schema) -> Tree<Source> {
+    let mut containers = Containers::default();
+    let shown = lines.all.iter().enumerate().filter(|(_, line)| !line.is_redundant);
+    let parents: Vec<_> = shown.map(|(index, line)| (index, containers.add(&line.parents))).collect();
+    containers.change_fields(pieces);
+    let mut paths: Vec<(usize, Vec<usize>)> =
+        parents.into_iter().map(|(line, parent)| (line, containers.path(parent))).collect();
+    gather_tables(&mut paths, &containers);
+
+    let mut tree = Tree::<Source>::default();
+    // The node that each container was last shown as.
+    let mut nodes: Vec<Option<usize>> = vec![None; containers.all.len()];
+    for (line, path) in paths {
+        let (mut at, mut source) = (ROOT, Source::default());
+        for index in path {
+            let Container { node, is_whole, .. } = &containers.all[index];
+            if !schema.knows_node(node.kind()) {
+                source.unknown.push(Arc::clone(node));
+                source.stored_parent = Some(Arc::clone(node));
+                continue;
+            }
+            let last = tree[at].children.last().copied();
+            let merges = |last: &usize| {
+                let Branch { node: other, children, .. } = &tree[*last];
+                node.is(JOINS) && !is_whole && !children.is_empty() && other.has_same_markup(node)
+            };
+            let open =
+                nodes[index].filter(|shown| tree[*shown].parent == at && (*is_whole || Some(*shown) == last));
+            at = open.or(last.filter(merges)).unwrap_or_else(|| {
+                let (source, id) = (std::mem::take(&mut source), lines.all[line].node.id());
+                match nodes[index] {
+                    None => {
+                        tree.add(at, Arc::clone(node), Source { stored: Some(Arc::clone(node)), ..source })
+                    }
+                    Some(_) => tree.add(at, Arc::new(node.with(ID, format!("{id}~{}", node.id()))), source),
+                }
+            });
+            nodes[index] = Some(at);
+            source = Source { stored_parent: Some(Arc::clone(node)), ..Source::default() };
+        }
+        let node = &lines.all[line].node;
+        tree.add(at, Arc::clone(node), Source { stored: Some(Arc::clone(node)), line: Some(line), ..source });
+    }
+    tree
+}
+
+/// Puts the lines of each table where most of them are, so that a cell which was added meanwhile does not hold back a
+/// table that moves, or pull it before a new paragraph.
+fn gather_tables(paths: &mut Vec<(usize, Vec<usize>)>, containers: &Containers) {
+    let table_of =
+        |(_, path): &(usize, Vec<usize>)| path.iter().copied().find(|index| containers.all[*index].is_whole);
+    let mut longest: BTreeMap<usize, Range<usize>> = BTreeMap::new();
+    let (mut start, mut scattered) = (0, BTreeSet::new());
+    for run in paths.chunk_by(|a, b| table_of(a) == table_of(b)) {
+        if let Some(table) = table_of(&run[0]) {
+            let known = longest.entry(table).or_insert(start..start);
+            scattered.extend((known.start != start).then_some(table));
+            if run.len() > known.len() {
+                *known = start..start + run.len();
+            }
+        }
+        start += run.len();
+    }
+    if !scattered.is_empty() {
+        let mut places: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+        for (index, path) in paths.drain(..).enumerate() {
+            let place = table_of(&path).and_then(|table| longest.get(&table)).map_or(index, |run| run.start);
+            places.entry(place).or_default().push(path);
+        }
+        paths.extend(places.into_values().flatten());
+    }
+}

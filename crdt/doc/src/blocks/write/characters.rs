@@ -1,0 +1,314 @@
+//! [`Matcher`]: finds the stored characters that the wanted leaves keep.
+//!
+//! An editor knows most of them from its steps. But a step may replace much more than it changes, as when a block is
+//! dropped or an app sets the whole content, so the rest is matched by content. Only equal text is matched across cells.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use serde_json::Value as Json;
+
+use super::wanted::{Kept, Plan, Wanted};
+use crate::api::reconcile::diff_text;
+use crate::blocks::format::{ATOM, Node};
+use crate::blocks::outline::Outline;
+use crate::blocks::pieces::View;
+use crate::blocks::tree::{ROOT, Tree, is_cell};
+
+/// How many stored rows a changed leaf is compared with.
+const LOOKAHEAD: usize = 8;
+
+/// A row in the window.
+#[derive(Default)]
+struct Stored {
+    chars: Vec<char>,
+    /// Which of them a leaf keeps.
+    is_taken: Vec<bool>,
+    is_matched: bool,
+}
+
+pub(super) struct Matcher<'a> {
+    outline: &'a Outline,
+    first: usize,
+    rows: Vec<Stored>,
+}
+
+/// The leaves between two matched ones, and the unmatched rows that follow the first of those and precede the second.
+struct Gap {
+    leaves: Vec<usize>,
+    following: Vec<usize>,
+    preceding: Vec<usize>,
+}
+
+fn chars_of(plan: &Plan) -> &[char] {
+    plan.content.as_ref().map_or(&[], |content| &content.chars)
+}
+
+/// What equal blocks have in common. It is empty for a blank one.
+fn key_of(node: &Node, chars: &[char]) -> String {
+    let is_atom = chars.is_empty() && node.is(ATOM);
+    if is_atom { format!("\0{}", Json::Object(node.markup())) } else { chars.iter().collect() }
+}
+
+/// The characters that lie wholly in a range of UTF-16 code units.
+fn chars_in(chars: &[char], range16: Range<usize>) -> Range<usize> {
+    let (mut unit, mut range) = (0, 0..0);
+    for character in chars {
+        range.start += usize::from(unit < range16.start);
+        unit += character.len_utf16();
+        if unit > range16.end {
+            break;
+        }
+        range.end += 1;
+    }
+    range.start.min(range.end)..range.end
+}
+
+/// The innermost cell around a node, or else the root.
+fn cell_of<T>(tree: &Tree<T>, node: usize) -> usize {
+    tree.ancestors(node).find(|above| is_cell(&tree[*above].node)).unwrap_or(ROOT)
+}
+
+impl<'a> Matcher<'a> {
+    /// Matches what the editor has named, and the blocks whose content occurs once on each side.
+    pub(super) fn new(wanted: &mut Wanted, outline: &'a Outline, view: View<'_>) -> Self {
+        let first = wanted.window.start;
+        let mut rows: Vec<Stored> = wanted.window.clone().map(|_| Stored::default()).collect();
+        for plan in
+            wanted.given.iter().map(|leaf| &wanted.tree[*leaf].data).filter(|plan| plan.content.is_none())
+        {
+            plan.row.into_iter().for_each(|row| rows[row - first].is_matched = true);
+        }
+        for (row, stored) in (first..).zip(&mut rows).filter(|(_, stored)| !stored.is_matched) {
+            stored.chars = outline
+                .ranges(row)
+                .flat_map(|range| view.text.chunks_in(range))
+                .flat_map(str::chars)
+                .collect();
+            stored.is_taken = vec![false; stored.chars.len()];
+        }
+        let mut matcher = Matcher { outline, first, rows };
+        for leaf in &wanted.given {
+            matcher.follow_hints(&mut wanted.tree[*leaf].data);
+        }
+        for leaf in &wanted.given {
+            matcher.extend(&mut wanted.tree[*leaf].data);
+        }
+        matcher.match_equal(wanted, true);
+        matcher
+    }
+
+    fn follow_hints(&mut self, plan: &mut Plan) {
+        plan.row.into_iter().for_each(|row| self.rows[row - self.first].is_matched = true);
+        for [offset, at, len] in std::mem::take(&mut plan.hints) {
+            let Some((row, from)) = self.outline.row_at(offset) else { continue };
+            let Some(stored) = row.checked_sub(self.first).and_then(|row| self.rows.get(row)) else {
+                continue;
+            };
+            let (range, new) = (
+                chars_in(&stored.chars, from..from.saturating_add(len)),
+                chars_in(chars_of(plan), at..at.saturating_add(len)),
+            );
+            let is_free = !stored.is_taken[range.clone()].contains(&true)
+                && plan.kept.last().is_none_or(|last| last.at + last.range.len() <= new.start);
+            if is_free && stored.chars[range.clone()] == chars_of(plan)[new.clone()] {
+                self.keep(plan, Kept { row, range, at: new.start });
+                plan.is_certain = true;
+            }
+        }
+    }
+
+    fn keep(&mut self, plan: &mut Plan, kept: Kept) {
+        let stored = &mut self.rows[kept.row - self.first];
+        stored.is_matched = true;
+        stored.is_taken[kept.range.clone()].fill(true);
+        plan.kept.extend(Some(kept).filter(|kept| !kept.range.is_empty()));
+    }
+
+    /// Keeps the characters that a step has replaced with equal ones.
+    fn extend(&mut self, plan: &mut Plan) {
+        let Some(content) = &plan.content else { return };
+        if let Some(row) = plan
+            .row
+            .filter(|row| plan.kept.is_empty() && !self.rows[row - self.first].is_taken.contains(&true))
+        {
+            return self.pair(plan, row);
+        }
+        let mut free_from = 0;
+        for index in 0..plan.kept.len() {
+            let free_to = plan.kept.get(index + 1).map_or(content.chars.len(), |next| next.at);
+            let Kept { row, range, at } = &mut plan.kept[index];
+            let Stored { chars, is_taken, .. } = &mut self.rows[*row - self.first];
+            let mut take = |old: usize, new: usize| {
+                chars.get(old) == content.chars.get(new) && !std::mem::replace(&mut is_taken[old], true)
+            };
+            while *at > free_from && range.start > 0 && take(range.start - 1, *at - 1) {
+                (range.start, *at) = (range.start - 1, *at - 1);
+            }
+            while *at + range.len() < free_to && take(range.end, *at + range.len()) {
+                range.end += 1;
+            }
+            free_from = *at + range.len();
+        }
+    }
+
+    /// Makes a leaf continue a row, with the text that the two have in common.
+    fn pair(&mut self, plan: &mut Plan, row: usize) {
+        plan.row = Some(row);
+        let (old, new) = (&self.rows[row - self.first].chars, chars_of(plan));
+        let (len, edits) = (old.len(), diff_text(&String::from_iter(old), &String::from_iter(new)));
+        let (mut from, mut at) = (0, 0);
+        for (replaced, inserted) in edits {
+            let same = replaced.start - at;
+            self.keep(plan, Kept { row, range: from..from + same, at });
+            (from, at) = (from + same + replaced.len(), replaced.start + inserted.chars().count());
+        }
+        self.keep(plan, Kept { row, range: from..len, at });
+    }
+
+    pub(super) fn stored_key(&self, row: usize) -> String {
+        let stored = row.checked_sub(self.first).and_then(|row| self.rows.get(row));
+        key_of(self.outline.node_of(row), stored.map_or(&[], |stored| &stored.chars))
+    }
+
+    pub(super) fn wanted_key(wanted: &Wanted, leaf: usize) -> String {
+        key_of(&wanted.tree[leaf].node, chars_of(&wanted.tree[leaf].data))
+    }
+
+    pub(super) fn is_unmatched(&self, row: usize) -> bool {
+        row.checked_sub(self.first)
+            .and_then(|row| self.rows.get(row))
+            .is_some_and(|stored| !stored.is_matched)
+    }
+
+    /// Pairs equal blocks wherever they are, in order.
+    fn match_equal(&mut self, wanted: &mut Wanted, only_unique: bool) {
+        let mut equal: BTreeMap<String, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
+        for row in wanted.window.clone().filter(|row| self.is_unmatched(*row)) {
+            equal.entry(self.stored_key(row)).or_default().0.push(row);
+        }
+        equal.remove("");
+        let may_match = !equal.is_empty();
+        for leaf in
+            wanted.given.iter().filter(|leaf| may_match && wanted.tree[**leaf].data.source().is_none())
+        {
+            equal
+                .get_mut(&Self::wanted_key(wanted, *leaf))
+                .into_iter()
+                .for_each(|(_, leaves)| leaves.push(*leaf));
+        }
+        for (rows, leaves) in
+            equal.into_values().filter(|(rows, leaves)| !only_unique || rows.len() == 1 && leaves.len() == 1)
+        {
+            rows.into_iter().zip(leaves).for_each(|(row, leaf)| self.pair(&mut wanted.tree[leaf].data, row));
+        }
+    }
+
+    /// Matches the remaining leaves. The cells must have their origins.
+    pub(super) fn match_the_rest(mut self, wanted: &mut Wanted) {
+        for Gap { leaves, following, preceding } in self.gaps(wanted) {
+            let mut pair_equal = |(leaf, row): &(&usize, &usize)| {
+                let is_free = self.is_unmatched(**row) && wanted.tree[**leaf].data.source().is_none();
+                let is_equal = is_free && self.stored_key(**row) == Self::wanted_key(wanted, **leaf);
+                is_equal.then(|| self.pair(&mut wanted.tree[**leaf].data, **row)).is_some()
+            };
+            leaves.iter().zip(&following).take_while(&mut pair_equal).for_each(drop);
+            leaves.iter().rev().zip(preceding.iter().rev()).take_while(pair_equal).for_each(drop);
+        }
+        self.match_equal(wanted, false);
+        for Gap { leaves, following, preceding } in self.gaps(wanted) {
+            let mut rows = if following.is_empty() { preceding } else { following };
+            rows.retain(|row| self.is_unmatched(*row));
+            if !rows.is_empty() && !self.match_divided(wanted, &leaves, &rows) {
+                self.match_similar(wanted, &leaves, &rows);
+            }
+        }
+    }
+
+    fn gaps(&self, wanted: &Wanted) -> Vec<Gap> {
+        let mut flows: BTreeMap<usize, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
+        for row in wanted.window.clone() {
+            flows.entry(cell_of(self.outline.tree(), self.outline.rows()[row])).or_default().0.push(row);
+        }
+        for leaf in &wanted.given {
+            let cell = cell_of(&wanted.tree, *leaf);
+            let origin = if cell == ROOT { Some(ROOT) } else { wanted.tree[cell].data.origin };
+            origin
+                .and_then(|origin| flows.get_mut(&origin))
+                .into_iter()
+                .for_each(|(_, leaves)| leaves.push(*leaf));
+        }
+        let mut gaps = Vec::new();
+        for (rows, leaves) in flows.into_values() {
+            let plan = |index: usize| leaves.get(index).map(|leaf| &wanted.tree[*leaf].data);
+            let place = |row: Option<usize>| rows.binary_search(&row?).ok();
+            let is_unmatched = |row: &&usize| self.is_unmatched(**row);
+            let mut end = 0;
+            for run in leaves.chunk_by(|a, b| {
+                wanted.tree[*a].data.source().is_some() == wanted.tree[*b].data.source().is_some()
+            }) {
+                let start = std::mem::replace(&mut end, 0);
+                end = start + run.len();
+                if wanted.tree[run[0]].data.source().is_some() {
+                    continue;
+                }
+                let previous = start.checked_sub(1).and_then(plan);
+                let from = previous.map_or(Some(0), |plan| {
+                    place(plan.kept.last().map(|kept| kept.row).or(plan.row)).map(|at| at + 1)
+                });
+                let to = plan(end).map_or(Some(rows.len()), |plan| place(plan.source()));
+                let following =
+                    rows[from.unwrap_or(rows.len())..].iter().take_while(is_unmatched).copied().collect();
+                let before = &rows[..to.unwrap_or(0)];
+                let preceding =
+                    before[before.len() - before.iter().rev().take_while(is_unmatched).count()..].to_vec();
+                gaps.push(Gap { leaves: run.to_vec(), following, preceding });
+            }
+        }
+        gaps
+    }
+
+    /// Keeps all text if the leaves only divide it in another way than the rows.
+    fn match_divided(&mut self, wanted: &mut Wanted, leaves: &[usize], rows: &[usize]) -> bool {
+        let old = || rows.iter().flat_map(|row| &self.rows[row - self.first].chars);
+        if old().next().is_none()
+            || !old().eq(leaves.iter().flat_map(|leaf| chars_of(&wanted.tree[*leaf].data)))
+        {
+            return false;
+        }
+        let (mut index, mut from) = (0, 0);
+        for leaf in leaves {
+            let (plan, mut at) = (&mut wanted.tree[*leaf].data, 0);
+            while at < chars_of(plan).len() {
+                let left = self.rows[rows[index] - self.first].chars.len() - from;
+                let len = left.min(chars_of(plan).len() - at);
+                self.keep(plan, Kept { row: rows[index], range: from..from + len, at });
+                at += len;
+                (index, from) = if len == left { (index + 1, 0) } else { (index, from + len) };
+            }
+        }
+        true
+    }
+
+    /// Pairs leaves with rows that share half of their words. If as many of both are left, an equal type is enough.
+    fn match_similar(&mut self, wanted: &mut Wanted, leaves: &[usize], mut rows: &[usize]) {
+        fn words(chars: &[char]) -> BTreeSet<&[char]> {
+            chars.split(|c| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect()
+        }
+        for (done, leaf) in leaves.iter().enumerate() {
+            let own = words(chars_of(&wanted.tree[*leaf].data));
+            let is_similar = |row: &usize| {
+                let other = words(&self.rows[row - self.first].chars);
+                !own.is_empty() && 2 * own.intersection(&other).count() >= own.len().max(other.len())
+            };
+            let is_counterpart = rows.len() == leaves.len() - done
+                && self.outline.node_of(rows[0]).kind() == wanted.tree[*leaf].node.kind();
+            if let Some(found) =
+                rows.iter().take(LOOKAHEAD).position(is_similar).or(is_counterpart.then_some(0))
+            {
+                self.pair(&mut wanted.tree[*leaf].data, rows[found]);
+                rows = &rows[found + 1..];
+            }
+        }
+    }
+}

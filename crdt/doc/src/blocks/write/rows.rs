@@ -1,0 +1,303 @@
+//! Deletes, joins, moves, splits and inserts the rows of a text, and edits their characters.
+
+use std::ops::Range;
+
+use crdt_core::Dot;
+use crdt_core::util::sort::LeanSort;
+
+use super::anchors::{add_end, before, block_end, blocks, boundary, exactly, put};
+use super::fields::{stored_parents, wanted_parents};
+use super::marks;
+use super::sequence::{Leaf, Part, parts_by_piece};
+use super::wanted::{Plan, Wanted};
+use crate::api::edit::{Priority, TextMut};
+use crate::blocks::format::{AT, ATOM, BLOCK, Description, FAMILY, MARKER, SLOT, SLOT_CHAR, WAS};
+use crate::blocks::outline::Outline;
+use crate::blocks::pieces::{Kind, string_of};
+use crate::blocks::tree::{ROOT, Tree, is_cell};
+use crate::text::{Cursor, Side};
+
+/// `has_changed` tells for each node whether one of its fields has.
+pub(super) fn write(
+    text: &mut TextMut<'_>,
+    outline: &Outline,
+    wanted: &Wanted,
+    leaves: &[Leaf],
+    has_changed: &[bool],
+) {
+    let tree = &wanted.tree;
+    // Marks come first, while all positions are still those of the outline.
+    let deleted = mark_remains(text, outline, wanted, leaves);
+    mark_moves(text, tree, leaves);
+
+    let needs_marker = |index: usize| {
+        let (leaf, plan) = (&leaves[index], &tree[leaves[index].node].data);
+        let first = leaf.parts.first();
+        let is_plain_start = first.is_some_and(|part| outline.pieces()[part.piece].head.kind == Kind::Stray)
+            && plan.row.is_some();
+        !leaf.has_marker()
+            && (has_changed[leaf.node]
+                || first.is_some_and(|part| part.moves)
+                || if is_plain_start { index > 0 } else { plan.is_given })
+    };
+    let is_active = |index: usize| {
+        let is_edited =
+            |leaf: &Leaf| tree[leaf.node].data.content.is_some() || leaf.parts.iter().any(|part| part.moves);
+        leaves.get(index).is_some_and(|leaf| is_edited(leaf) || needs_marker(index))
+    };
+    // From here on, characters are known by their ids. An inserted row also needs those of the row before it.
+    let mut steps = Vec::new();
+    let mut is_next_active = false;
+    for (index, leaf) in leaves.iter().enumerate().rev() {
+        let is_needed = is_active(index) || is_next_active;
+        if is_needed {
+            let ends = |part: &Part| text.dot_at(part.range.start).zip(text.dot_at(part.range.end - 1));
+            steps.push((
+                leaf,
+                needs_marker(index),
+                leaf.parts.iter().filter_map(|part| Some((part, ends(part)?))).collect::<Vec<_>>(),
+            ));
+        }
+        is_next_active = is_active(index) || (is_needed && leaf.parts.is_empty());
+    }
+    deleted.into_iter().rev().for_each(|range| text.delete(range));
+
+    let mut writer = Writer { text, tree, last: None, slot: None, end: None };
+    let placed: Vec<_> = steps
+        .iter()
+        .rev()
+        .map(|(leaf, needs_marker, parts)| (leaf.node, writer.leaf(leaf.node, *needs_marker, parts)))
+        .collect();
+    for (node, stretches) in placed {
+        if let Some(content) = &tree[node].data.content {
+            let range = |(first, len): (Dot, usize)| text.position_of(first).map(|start| start..start + len);
+            let ranges = coalesce(stretches.into_iter().filter_map(range));
+            marks::write(text, outline.schema(), content, &ranges, true);
+        }
+    }
+}
+
+fn coalesce(ranges: impl IntoIterator<Item = Range<usize>>) -> Vec<Range<usize>> {
+    let mut merged: Vec<Range<usize>> = Vec::new();
+    for range in ranges.into_iter().filter(|range| !range.is_empty()) {
+        match merged.last_mut() {
+            Some(last) if last.end == range.start => last.end = range.end,
+            _ => merged.push(range),
+        }
+    }
+    merged
+}
+
+/// Says on the text of each block that loses its marker what it was, and returns the ranges to delete, in order.
+fn mark_remains(
+    text: &mut TextMut<'_>,
+    outline: &Outline,
+    wanted: &Wanted,
+    leaves: &[Leaf],
+) -> Vec<Range<usize>> {
+    let kept = parts_by_piece(leaves, &wanted.tree);
+    let shown =
+        wanted.window.clone().filter_map(|row| Some((outline.line_of(row)?, Some(outline.rows()[row]))));
+    let mut deleted = Vec::new();
+    for (line, node) in shown.chain(outline.hidden_lines().map(|line| (line, None))) {
+        let parts_in = |piece: &usize| kept.get(piece).map_or(&[][..], Vec::as_slice);
+        let keeps_marker = parts_in(&line.pieces[0]).first().is_some_and(|(part, _)| part.at.is_none());
+        let describe = |into: Option<&str>| {
+            Description::format_remains(
+                &line.node,
+                &node.map_or_else(|| line.parents.clone(), |node| stored_parents(outline, node)),
+                into,
+            )
+        };
+        for index in &line.pieces {
+            let (piece, parts) = (&outline.pieces()[*index], parts_in(index));
+            let Description { leaf, parents, .. } = &piece.head.description;
+            let remains = match parts.first().map(|(part, owner)| (part, &wanted.tree[*owner])) {
+                None if keeps_marker || (line.node.is(ATOM) && piece.content().is_empty()) => None,
+                None => Some(describe(None)),
+                Some((part, _)) if part.at.is_none() || (keeps_marker && piece.head.kind == Kind::Stray) => {
+                    None
+                }
+                Some((_, owner))
+                    if *index == line.pieces[0]
+                        && piece.head.kind != Kind::Marked
+                        && owner.node.id() == line.node.id() =>
+                {
+                    // The block gets a marker again, which must be followed by this text.
+                    (piece.head.kind == Kind::Remains
+                        && (leaf.id() != line.node.id() || !piece.head.into.is_empty()))
+                    .then(|| describe(Some(owner.node.family())))
+                }
+                Some((_, owner)) if piece.head.kind == Kind::Remains => (piece.head.into
+                    != owner.node.family())
+                .then(|| Description::format_remains(leaf, parents, Some(owner.node.family()))),
+                Some((_, owner)) => Some(describe(Some(owner.node.family()))),
+            };
+            if let Some(remains) = remains {
+                put(text, WAS, Some(&remains), blocks(text, &piece.range), Priority::Now);
+            }
+            let starts = [piece.range.start].into_iter().chain(parts.iter().map(|(part, _)| part.range.end));
+            deleted.extend(
+                starts
+                    .zip(parts.iter().map(|(part, _)| part.range.start).chain([piece.range.end]))
+                    .map(|(from, to)| from..to),
+            );
+        }
+    }
+    deleted.lean_sort_by_key(|range| range.start);
+    coalesce(deleted)
+}
+
+fn mark_moves(text: &mut TextMut<'_>, tree: &Tree<Plan>, leaves: &[Leaf]) {
+    let moved = leaves
+        .iter()
+        .flat_map(|leaf| leaf.parts.iter().filter(|part| part.moves).map(|part| (part, leaf.node)));
+    let moved: Vec<(&Part, usize)> = moved.collect();
+    let is_one_range = |(a, leaf): &(&Part, usize), (b, other): &(&Part, usize)| {
+        a.slot == b.slot && (a.range.end == b.range.start || (a.piece == b.piece && leaf == other))
+    };
+    for run in moved.chunk_by(is_one_range) {
+        let ((first, _), (last, leaf)) = (run[0], run[run.len() - 1]);
+        // What others add at the end of a container that moves must go with it.
+        let parent = tree[leaf].parent;
+        let has_moved_parent = parent != ROOT
+            && !is_cell(&tree[parent].node)
+            && run.iter().any(|(_, node)| {
+                tree.opened_by(*node).any(|above| above == parent && tree[above].data.origin.is_some())
+            });
+        let end = if has_moved_parent {
+            text.cursor(last.range.end, Side::Before)
+        } else {
+            block_end(text, last.range.end)
+        };
+        put(
+            text,
+            AT,
+            first.slot.as_deref(),
+            (text.cursor(first.range.start, Side::Before), end),
+            Priority::Now,
+        );
+    }
+}
+
+/// Goes through the leaves in the order of their lines, and inserts what they lack.
+struct Writer<'a, 'text> {
+    text: &'a mut TextMut<'text>,
+    tree: &'a Tree<Plan>,
+    /// The last character so far, and the slot at which it is shown.
+    last: Option<Dot>,
+    slot: Option<&'a str>,
+    /// The character behind which the next block goes, if the last one is new.
+    end: Option<Dot>,
+}
+
+impl<'a> Writer<'a, '_> {
+    /// `parts` have the ids of their first and last characters. Returns the content as first characters and lengths.
+    fn leaf(
+        &mut self,
+        node: usize,
+        needs_marker: bool,
+        parts: &[(&'a Part, (Dot, Dot))],
+    ) -> Vec<(Dot, usize)> {
+        let content = self.tree[node].data.content.as_ref();
+        let text_of = |range: Range<usize>| content.map(|content| content.text(range)).unwrap_or_default();
+        let len = content.map_or(0, |content| content.chars.len());
+        if parts.is_empty() {
+            return if needs_marker { self.insert_block(node, &text_of(0..len), len) } else { Vec::new() };
+        }
+        let (mut stretches, mut done) = (Vec::new(), 0);
+        for (index, (part, (first, last))) in parts.iter().enumerate() {
+            if index == 0 && part.opens_slot {
+                self.insert_slot(part);
+            }
+            if index == 0 && needs_marker {
+                self.split(node, part, *first, parts[parts.len() - 1].1.1);
+            }
+            if let Some(at) = part.at {
+                stretches.extend(self.insert_text(&text_of(done..at.min(len)), at - done));
+                stretches.push((*first, part.range.len()));
+                done = at + part.range.len();
+            }
+            if index > 0 && part.opens_slot {
+                self.insert_slot(part);
+            }
+            (self.last, self.slot, self.end) = (Some(*last), part.slot.as_deref(), None);
+        }
+        stretches.extend(self.insert_text(&text_of(done.min(len)..len), len.saturating_sub(done)));
+        stretches
+    }
+
+    fn insert_text(&mut self, s: &str, len: usize) -> Option<(Dot, usize)> {
+        let first = (!s.is_empty()).then(|| self.text.insert_exactly(self.last, s))?;
+        self.last = Some(Dot::new(first.replica, first.seq + len as u64 - 1));
+        Some((first, len))
+    }
+
+    /// The character behind which something goes that is shown after the last one.
+    fn next_place(&mut self) -> Option<Dot> {
+        let pos = self.last.and_then(|last| self.text.position_of(last)).map_or(0, |pos| pos + 1);
+        self.end.or_else(|| boundary(self.text, pos))
+    }
+
+    fn insert_slot(&mut self, part: &Part) {
+        let left = self.next_place();
+        let slot = self.text.insert_exactly(left, &SLOT_CHAR.to_string());
+        self.label(slot, SLOT, part.slot.as_deref().unwrap_or_default(), self.slot, None);
+    }
+
+    fn insert_block(&mut self, node: usize, content: &str, len: usize) -> Vec<(Dot, usize)> {
+        let left = self.next_place();
+        let marker = self.text.insert_exactly(left, &format!("{MARKER}{content}"));
+        let last = Dot::new(marker.replica, marker.seq + len as u64);
+        let (end, behind) = add_end(self.text, last);
+        let end = before(Some(end));
+        if self.text.position_of(marker).is_some_and(|pos| self.text.attributes(pos).get(WAS).is_some()) {
+            self.text
+                .without_undo(|text| put(text, WAS, None, (before(Some(marker)), end), Priority::Lowest));
+        }
+        self.describe(node, marker, self.slot, end, false);
+        (self.last, self.end) = (Some(last), Some(behind));
+        vec![(Dot::new(marker.replica, marker.seq + 1), len)]
+    }
+
+    /// Inserts a marker before the first character that a leaf keeps.
+    fn split(&mut self, node: usize, part: &Part, first: Dot, last: Dot) {
+        let [from, to] = [first, last].map(|dot| self.text.position_of(dot).unwrap_or(0));
+        let left = boundary(self.text, from);
+        let marker = self.text.insert_exactly(left, &MARKER.to_string());
+        // Joined text that is stored elsewhere names its block itself.
+        let is_whole = to >= from
+            && self.tree[node].data.content.as_ref().is_none_or(|content| to - from < content.chars.len());
+        let end = block_end(self.text, if is_whole { to + 2 } else { from + 1 + part.range.len() });
+        self.describe(
+            node,
+            marker,
+            part.slot.as_deref(),
+            end,
+            !self.tree[node].node.text(FAMILY).is_empty() && self.tree[node].data.origin.is_none(),
+        );
+        self.last = Some(marker);
+    }
+
+    fn describe(&mut self, node: usize, marker: Dot, slot: Option<&str>, end: Cursor, is_split: bool) {
+        let (leaf, parents) = (&self.tree[node].node, wanted_parents(self.tree, node));
+        self.label(marker, BLOCK, &Description::format(leaf, &parents), slot, Some(end));
+        // An undo deletes the marker, and what others have typed after it must not fall into any block before it.
+        if !leaf.is(ATOM) {
+            let remains = Description::format_remains(leaf, &parents, is_split.then(|| leaf.family()));
+            self.text.mark_on_undo(WAS, remains.into(), (before(Some(marker)), end));
+        }
+    }
+
+    /// Gives a new character its attribute, and has it shown at a slot, with the text up to `end`.
+    fn label(&mut self, character: Dot, key: &str, value: &str, slot: Option<&str>, end: Option<Cursor>) {
+        let Some(pos) = self.text.position_of(character) else { return };
+        let anchors = exactly(self.text, &(pos..pos + 1));
+        self.text.without_undo(|text| {
+            if string_of(&text.attributes(pos), AT) != slot {
+                put(text, AT, slot, (anchors.0, end.unwrap_or(anchors.1)), Priority::Lowest);
+            }
+            put(text, key, Some(value), anchors, Priority::Lowest);
+        });
+    }
+}

@@ -1,0 +1,72 @@
+// Reads and writes rich text without an editor.
+
+import type { Node, Schema } from 'prosemirror-model'
+
+import { wrongType } from '../check.js'
+import { TextHandle } from '../handles/text.js'
+import { Decoder } from './codec.js'
+import { isFields } from './format.js'
+import { idsOfBlockNote } from './ids.js'
+import { Mirror } from './mirror.js'
+import { Rendering } from './rendering.js'
+import { checkStorable } from './storable.js'
+import { replacement } from './writer.js'
+
+/** The JSON of a ProseMirror node. */
+export interface Content {
+  type: string
+  attrs?: Record<string, unknown>
+  marks?: { type: string; attrs?: Record<string, unknown> }[]
+  content?: Content[]
+  text?: string
+}
+
+export function checkText(text: TextHandle): void {
+  if (!(text instanceof TextHandle)) throw wrongType('text', 'a text of a document, such as doc.text("body")', text)
+}
+
+function withMirror<Result>(text: TextHandle, schema: Schema, work: (mirror: Mirror, decoder: Decoder, empty: Node) => Result): Result {
+  checkText(text)
+  if (!isFields(schema) || !('topNodeType' in schema)) throw wrongType('schema', 'a ProseMirror schema', schema)
+  const decoder = new Decoder(schema)
+  const mirror = new Mirror(text, decoder.describeSchema())
+  try {
+    return work(mirror, decoder, schema.topNodeType.create())
+  } finally {
+    mirror.destroy()
+  }
+}
+
+function parse(content: object, empty: Node): Node {
+  if (!isFields(content)) throw wrongType('content', 'the JSON of a ProseMirror document', content)
+  // A node stands for its JSON.
+  const doc = empty.type.schema.nodeFromJSON(typeof content.toJSON === 'function' ? (content as unknown as Node).toJSON() : content)
+  if (doc.type !== empty.type) throw new TypeError(`content must be a node of the type ${empty.type.name}, not ${doc.type.name}`)
+  doc.check()
+  checkStorable(doc, empty)
+  return doc
+}
+
+/** The JSON of the document that an editor with this schema shows for a text. */
+export function getContent(text: TextHandle, schema: Schema): Content {
+  return withMirror(text, schema, (mirror, decoder, empty) => {
+    const rendering = new Rendering(decoder, empty, idsOfBlockNote(schema))
+    rendering.update(mirror.read())
+    return rendering.doc.toJSON() as Content
+  })
+}
+
+/** Changes a text to the JSON of a document. Blocks, rows, columns and characters that the two have in common stay. */
+export function setContent(text: TextHandle, schema: Schema, content: object): void {
+  withMirror(text, schema, (mirror, _decoder, empty) => {
+    mirror.write(replacement(parse(content, empty), mirror.read().length))
+  })
+}
+
+/**
+ * Gives a text that was never written its first content, and returns whether it did. Call it at every start: equal content
+ * appears once, however many devices do so before they sync.
+ */
+export function initializeContent(text: TextHandle, schema: Schema, content: object): boolean {
+  return withMirror(text, schema, (mirror, _decoder, empty) => mirror.initialize(replacement(parse(content, empty), 0)))
+}

@@ -1,0 +1,86 @@
+//! [`RawOutline`]: the blocks of a rich text, for an editor. [`Outline`] explains rows and offsets.
+
+use crdt::doc::{BlocksError, Cursor, Outline, Splice};
+use crdt::text::Side;
+use wasm_bindgen::prelude::*;
+
+use crate::doc::RawDoc;
+use crate::error::{Result, error, range_error};
+use crate::pack::{Packer, With};
+
+#[wasm_bindgen]
+pub struct RawOutline(Outline);
+
+fn refused(cause: BlocksError) -> JsValue {
+    if cause == BlocksError::TooDeep { range_error(cause) } else { error(cause) }
+}
+
+#[wasm_bindgen]
+impl RawOutline {
+    #[wasm_bindgen(constructor)]
+    pub fn new(schema: &str) -> Result<RawOutline> {
+        Outline::new(schema).map(RawOutline).map_err(refused)
+    }
+
+    /// Reads the text again. Returns the first changed row, how many there were, and the new ones.
+    pub fn refresh(&mut self, doc: &RawDoc, address: &str, head: usize, tail: usize) -> Result<JsValue> {
+        let mut read = |doc: &crdt::Doc, pointer: Option<&str>| {
+            let Splice { from, removed, inserted } = self.0.refresh(doc, pointer, head, tail);
+            let row = |row: usize, out: &mut Packer| {
+                let spans = With(|out| {
+                    let spans = pointer.map(|pointer| self.0.spans(doc, pointer, row)).unwrap_or_default();
+                    out.array_of(spans, |(text, attributes), out| {
+                        out.object(&[
+                            ("text", &text),
+                            ("attributes", &With(|out| out.entries(attributes.iter().copied()))),
+                        ]);
+                    });
+                });
+                out.object(&[("description", &self.0.description(row)), ("spans", &spans)]);
+            };
+            let rows = With(|out| out.array_of(from..from + inserted, row));
+            Packer::build(|out| out.object(&[("from", &from), ("removed", &removed), ("rows", &rows)]))
+        };
+        let found = doc.inspect_text(address, |doc, pointer| Some(read(doc, Some(pointer))))?;
+        Ok(found.unwrap_or_else(|| read(&doc.read(), None)))
+    }
+
+    pub fn write(&self, doc: &mut RawDoc, address: &str, edit: &str) -> Result<()> {
+        let mut result = Ok(());
+        doc.edit_text(address, 0, &mut |text| result = self.0.write(text, edit))?;
+        result.map_err(refused)
+    }
+
+    pub fn splice(
+        &self,
+        doc: &mut RawDoc,
+        address: &str,
+        from: usize,
+        to: usize,
+        nodes: &str,
+    ) -> Result<bool> {
+        let mut result = Ok(false);
+        doc.edit_text(address, 0, &mut |text| result = self.0.splice(text, from, to, nodes))?;
+        result.map_err(refused)
+    }
+
+    pub fn initialize(&self, doc: &RawDoc, address: &str, edit: &str) -> Result<bool> {
+        let pointer = doc.pointer(address)?.ok_or_else(|| refused(BlocksError::NotInMap))?;
+        self.0.initialize(&mut *doc.settled()?, &pointer, edit).map_err(refused)
+    }
+
+    /// The index in the text for a cursor at an offset, doubled, and one more if it must stay with the previous character.
+    #[wasm_bindgen(js_name = indexAt)]
+    pub fn index_at(&self, offset: usize, sticks_to_previous: bool) -> Option<usize> {
+        let (index, side) =
+            self.0.index_at(offset, if sticks_to_previous { Side::After } else { Side::Before })?;
+        Some(2 * index + usize::from(side == Side::After))
+    }
+
+    /// The offset of a cursor, if it is in the text at this address.
+    #[wasm_bindgen(js_name = offsetOf)]
+    pub fn offset_of(&self, doc: &RawDoc, address: &str, cursor: &[u8]) -> Result<Option<usize>> {
+        let side = Cursor::from_bytes(cursor).ok().map(|cursor| cursor.side());
+        Ok(doc.position(address, cursor)?.zip(side).map(|(index, side)| self.0.offset_at(index, side)))
+    }
+}
