@@ -49,6 +49,9 @@ const notes = page => page.getByRole('textbox', { name: 'Notes' })
 const badge = (page, text) => page.locator('.badge', { hasText: text }).waitFor()
 const boardOf = page => page.locator('.column').evaluateAll(all => all.map(one => [...one.querySelectorAll('p')].map(p => p.textContent)))
 
+/** The text of each top-level block of the notes, without the names on carets. */
+const blocksOf = page => notes(page).evaluate(({ editor }) => editor.state.doc.children.map(block => block.textContent))
+
 async function append(page, block, text) {
   const paragraph = notes(page).locator(block).first()
   const { width, height } = await paragraph.boundingBox()
@@ -74,14 +77,30 @@ async function moveRightByKeyboard(page, title, target) {
   await column(page, target).getByText(title).waitFor()
 }
 
-test('two users edit the notes and the board, reload without a server, and converge', async t => {
+/** Drags a block of the notes by its handle, and drops it above another. */
+async function dragBlock(page, block, target) {
+  await block.hover()
+  const handle = page.getByTitle('Drag to move')
+  await until('the handle is beside the block', async () => Math.abs((await handle.boundingBox())?.y - (await block.boundingBox()).y) < 2)
+  await handle.hover()
+  await page.mouse.down()
+  const { x, y } = await target.boundingBox()
+  await page.mouse.move(x + 2, y + 4, { steps: 8 })
+  await page.mouse.up()
+}
+
+async function startWithUsers(t, names) {
   assert.ok(existsSync(join(APP, 'node_modules')), 'run npm ci in examples/web first')
   const dataDir = mkdtempSync(join(tmpdir(), 'crdt-example-'))
   defer(t, () => rmSync(dataDir, { recursive: true, force: true, maxRetries: 5 }))
   const browser = await launch()
   defer(t, () => browser.close())
   const app = await start(t, dataDir, '0')
-  const users = await Promise.all(['Ada', '<b>Bo'].map(name => visit(t, browser, app.url, name)))
+  return { app, dataDir, users: await Promise.all(names.map(name => visit(t, browser, app.url, name))) }
+}
+
+test('two users edit the notes and the board, reload without a server, and converge', async t => {
+  const { app, dataDir, users } = await startWithUsers(t, ['Ada', '<b>Bo'])
   const [ada, bo] = users
 
   await ada.getByRole('img', { name: '<b>Bo' }).waitFor()
@@ -134,4 +153,43 @@ test('two users edit the notes and the board, reload without a server, and conve
   assert.deepEqual((await boardOf(ada)).flat().sort(), [
     'Ask three teams for feedback', 'Choose a name', CARD, 'Test on a long train ride', 'Work offline', 'Write the announcement',
   ])
+})
+
+test('a dragged block takes along what an offline user types in it, and undo reverts only the move', async t => {
+  const { users } = await startWithUsers(t, ['Ada', 'Bo'])
+  const [ada, bo] = users
+  const tasks = page => notes(page).locator('[data-type=taskList]')
+  const button = (page, name) => page.getByRole('button', { name, exact: true })
+  const shows = (page, blocks) => until(`the notes are ${JSON.stringify(blocks)}`, async () => isDeepStrictEqual(await blocksOf(page), blocks))
+  async function bothShow(blocks) {
+    for (const page of users) {
+      await shows(page, blocks)
+      assert.deepEqual(await tasks(page).getByRole('checkbox').evaluateAll(all => all.map(box => box.checked)), [false, true, false])
+    }
+  }
+  await notes(ada).getByRole('cell', { name: 'Tuesday' }).waitFor()
+  const [title, intro, heading, list, ...rest] = await blocksOf(ada)
+  const typed = list.replace('in both.', 'in both. Even offline.')
+  assert.ok(await button(ada, 'Undo').isDisabled())
+
+  // Offline mode alone may leave an open WebSocket working, so Bo also reloads.
+  await bo.context().setOffline(true)
+  await bo.reload()
+  await badge(bo, 'Offline')
+  await dragBlock(ada, tasks(ada), notes(ada).getByText(intro))
+  await shows(ada, [title, list, intro, heading, ...rest])
+  await append(bo, 'li p', ' Even offline.')
+  await tasks(bo).getByRole('checkbox').nth(1).check()
+  await badge(ada, 'Saved')
+  await badge(bo, /Offline · \d+ unsynced/)
+  assert.deepEqual(await blocksOf(ada), [title, list, intro, heading, ...rest])
+  assert.deepEqual(await blocksOf(bo), [title, intro, heading, typed, ...rest])
+
+  await bo.context().setOffline(false)
+  await bothShow([title, typed, intro, heading, ...rest])
+  await button(ada, 'Undo').click()
+  await bothShow([title, intro, heading, typed, ...rest])
+  assert.ok(await button(ada, 'Undo').isDisabled())
+  await button(ada, 'Redo').click()
+  await bothShow([title, typed, intro, heading, ...rest])
 })

@@ -1,0 +1,6 @@
+// The kinds of content that the notes can hold. This file is plain JavaScript because Node also loads it, for the first content.
+import { TaskItem, TaskList } from '@tiptap/extension-list'
+import { TableKit } from '@tiptap/extension-table'
+import StarterKit from '@tiptap/starter-kit'
+
+export const extensions = [StarterKit, TableKit, TaskList, TaskItem.configure({ nested: true })]
