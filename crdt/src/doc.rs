@@ -32,6 +32,12 @@
 //! strand the rights of the previous one. A bounded counter also cannot be removed, as every container can.
 //! Keep it in a typed document, or in a [`Replica`](crate::replica::Replica) with a permanent id.
 
+#[cfg(feature = "json")]
+#[doc(inline)]
+pub use crdt_doc::blocks::BlocksError;
+#[cfg(feature = "json")]
+#[doc(hidden)]
+pub use crdt_doc::blocks::{Outline, Runs, Splice};
 #[doc(inline)]
 pub use crdt_doc::{
     Attributes, BufferError, Candidate, Change, Conflict, CounterMut, Cursor, Delivery, DeltaBuffer, Doc,
@@ -40,12 +46,6 @@ pub use crdt_doc::{
     RichTextError, Rule, Scalar, Segment, SetMut, Spans, Subscription, TextMut, TextSpan, TreeMut, TreePatch,
     TreeView, Tx, UndoManager, UndoOptions, Value, diff_text, is_derived_id, patches_to_delta_utf16, schema,
 };
-#[cfg(feature = "json")]
-#[doc(inline)]
-pub use crdt_doc::blocks::BlocksError;
-#[cfg(feature = "json")]
-#[doc(hidden)]
-pub use crdt_doc::blocks::{Outline, Splice};
 #[cfg(feature = "serde")]
 #[doc(inline)]
 pub use crdt_doc::{

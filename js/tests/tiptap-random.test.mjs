@@ -100,6 +100,8 @@ class Session {
     const isHistory = ['undo', 'redo'].includes(command.name)
     entry.action += isHistory ? ` ${command.name}` : ` ${command.name} at ${position}`
 
+    const inserted = []
+    const stopListening = user.doc.onChange(({ patches }) => inserted.push(...patches.flatMap(patch => patch.text?.match(/[\p{L}\d]/gu) ?? [])))
     const produced = this.#watch(user, () => {
       if (!isHistory) user.run('setTextSelection', position)
       const isPlaced = isHistory || (user.state.selection.empty && user.state.selection.from === position)
@@ -108,8 +110,11 @@ class Session {
       if (details !== undefined) entry.action += ` (${details})`
     })
     await settle()
+    stopListening()
 
     const after = user.state.doc
+    const copied = isHistory ? undefined : inserted.find(character => before.textContent.includes(character))
+    assert.ok(copied === undefined, `"${copied}" was inserted again, and concurrent edits would not follow it.`)
     if (isHistory) this.#intent.reverted(user, before, after)
     else assertShows(after, produced)
     assertValid(after)
@@ -144,7 +149,8 @@ class Session {
 /** Stock commands can leave a ragged table or the same id on two blocks, and the binding may repair that. */
 function assertShows(shown, produced) {
   const message = 'The editor shows another document than its transactions have produced.'
-  if (tableProblems(produced).length > 0) return
+  // An inline node that a code block could not show appears again when the block becomes another.
+  if (tableProblems(produced).length > 0 || produced.textContent.includes('\ufffc')) return
   if (duplicateIds(produced).length === 0) assertSame(shown, produced, message)
   else assert.ok(outline(shown) === outline(produced), `${message}\n  expected: ${outline(produced)}`)
 }

@@ -40,7 +40,7 @@ use write::Wanted;
 
 pub use error::BlocksError;
 #[doc(hidden)]
-pub use outline::{Outline, Splice};
+pub use outline::{Outline, Runs, Splice};
 
 impl Doc {
     /// The rich text at a JSON pointer or root key, as the JSON of a ProseMirror document. `None` if nothing was ever

@@ -10,6 +10,7 @@ import type { TextHandle } from '../handles/text.js'
 import type { Cursor, Presence, Unsubscribe } from '../types.js'
 import { caretDecorations } from './carets.js'
 import { Decoder } from './codec.js'
+import { followDrag } from './drag.js'
 import type { Edit, EditLog } from './edits.js'
 import { History, type HistoryCommand } from './history.js'
 import { idsOfBlockNote, type UniqueIds } from './ids.js'
@@ -258,6 +259,8 @@ export class Binding {
     if (undone !== undefined) restoreSelection(tr.scrollIntoView(), undone, this.#mirror, rendering)
     else if (this.#agreed === undefined) tr.setSelection(Selection.atStart(tr.doc))
     else if (this.#selection !== undefined && doc !== this.#agreed) keepSelection(tr, state.selection, this.#selection, this.#mirror, rendering)
+    // A plugin may move the selection on, and must not be contradicted again and again.
+    if (this.#undoing !== undefined) this.#undoing.selection = undefined
     if (state.storedMarks !== null && undone === undefined) tr.setStoredMarks(state.storedMarks)
     const shown: Shown = { carets: this.#caretNews(tr) }
 
@@ -265,12 +268,14 @@ export class Binding {
     this.#agreed = tr.doc
     rendering.adopt(tr.doc)
     if (!tr.docChanged && shown.carets === undefined && tr.selection.eq(state.selection)) return
+    const updateDrag = tr.docChanged ? followDrag(view, tr) : undefined
     this.#shown = tr.setMeta(pluginKey, shown).setMeta('addToHistory', false)
     // While a view is being constructed, the app's `dispatchTransaction` cannot refer to it yet.
     if (!isMounting) view.dispatch(tr)
     // An editor that lags behind the text would undo the edits of others with its next one.
     if (view.state === state) view.updateState(applyUnfiltered(state, tr))
     this.#shown = undefined
+    updateDrag?.()
   }
 
   /** New decorations for the peers' selections, if they need any. A widget that moved would disturb a composition. */

@@ -137,6 +137,7 @@ export class Rendering {
       const found = lastIndexWhere(this.#blocks, (block) => block.offset <= start + 1)
       const block = this.#blocks[found] as Block
       if (leaf?.isTextblock !== true || block.node !== before) return false
+      if (this.#ids !== undefined && this.#doc.nodeAt(block.position)?.sameMarkup(before) !== true) return false
       this.#doc = this.#doc.replace(block.position, block.position + before.nodeSize, new Slice(Fragment.from(leaf), 0, 0))
       block.node = leaf
       const growth = leaf.nodeSize - before.nodeSize

@@ -41,8 +41,8 @@ function blockKeys(node) {
 }
 
 function charactersOf(node) {
-  // Commands add and remove the line breaks of code blocks, and nobody types one.
-  return nodesOf(node, child => child.isText).flatMap(({ node }) => [...node.text.replace(/\s/g, '')])
+  // Commands add and remove the line breaks of code blocks, and nobody types one. A code block shows an inline node as U+FFFC.
+  return nodesOf(node, child => child.isText).flatMap(({ node }) => [...node.text.replace(/[\s\ufffc]/g, '')])
 }
 
 function counts(doc) {

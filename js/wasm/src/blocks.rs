@@ -1,6 +1,6 @@
 //! [`RawOutline`]: the blocks of a rich text, for an editor. [`Outline`] explains rows and offsets.
 
-use crdt::doc::{BlocksError, Cursor, Outline, Splice};
+use crdt::doc::{BlocksError, Cursor, Outline, Runs, Splice};
 use crdt::text::Side;
 use wasm_bindgen::prelude::*;
 
@@ -26,19 +26,21 @@ impl RawOutline {
     pub fn refresh(&mut self, doc: &RawDoc, address: &str, head: usize, tail: usize) -> Result<JsValue> {
         let mut read = |doc: &crdt::Doc, pointer: Option<&str>| {
             let Splice { from, removed, inserted } = self.0.refresh(doc, pointer, head, tail);
-            let row = |row: usize, out: &mut Packer| {
+            let content = pointer
+                .map(|pointer| self.0.content(doc, pointer, from..from + inserted))
+                .unwrap_or_default();
+            let row = |(row, runs): (usize, &Runs<'_>), out: &mut Packer| {
                 let spans = With(|out| {
-                    let spans = pointer.map(|pointer| self.0.spans(doc, pointer, row)).unwrap_or_default();
-                    out.array_of(spans, |(text, attributes), out| {
+                    out.array_of(runs, |(text, attributes), out| {
                         out.object(&[
-                            ("text", &text),
+                            ("text", text),
                             ("attributes", &With(|out| out.entries(attributes.iter().copied()))),
                         ]);
                     });
                 });
                 out.object(&[("description", &self.0.description(row)), ("spans", &spans)]);
             };
-            let rows = With(|out| out.array_of(from..from + inserted, row));
+            let rows = With(|out| out.array_of((from..).zip(&content), row));
             Packer::build(|out| out.object(&[("from", &from), ("removed", &removed), ("rows", &rows)]))
         };
         let found = doc.inspect_text(address, |doc, pointer| Some(read(doc, Some(pointer))))?;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value as Json, json};
 use super::error::{BlocksError, invalid};
 use super::format::{ATOM, ATTRS, MARKS, MAX_PARENTS, TYPE};
 use super::inline::{list_in, push_json, type_of};
-use super::outline::Outline;
+use super::outline::{Outline, Runs};
 use super::pieces::View;
 use super::tree::ROOT;
 
@@ -15,16 +15,15 @@ const CONTENT: &str = "content";
 const MAX_ATTRIBUTE_DEPTH: usize = 64;
 
 pub(super) fn of_text(view: View<'_>) -> Json {
-    fn convert(outline: &Outline, view: View<'_>, node: usize, row: &mut usize) -> Json {
+    fn convert<'a>(outline: &Outline, node: usize, rows: &mut dyn Iterator<Item = Runs<'a>>) -> Json {
         let branch = &outline.tree()[node];
         let mut content: Vec<Json> =
-            branch.children.iter().map(|child| convert(outline, view, *child, row)).collect();
-        if content.is_empty() && node != ROOT {
-            outline
-                .runs(view, *row)
+            branch.children.iter().map(|child| convert(outline, *child, rows)).collect();
+        if content.is_empty() {
+            rows.next()
                 .iter()
+                .flatten()
                 .for_each(|(text, attributes)| push_json(&mut content, text, attributes));
-            *row += 1;
         }
         let mut json = branch.node.markup();
         if branch.node.kind().is_empty() {
@@ -33,7 +32,8 @@ pub(super) fn of_text(view: View<'_>) -> Json {
         json.extend((!content.is_empty()).then(|| (CONTENT.to_owned(), content.into())));
         Json::Object(json)
     }
-    convert(&Outline::of(view), view, ROOT, &mut 0)
+    let outline = Outline::of(view);
+    convert(&outline, ROOT, &mut outline.runs(view, 0..outline.rows().len()).into_iter())
 }
 
 /// The edit that replaces all rows with a document.

@@ -125,18 +125,7 @@ fn sequence(pieces: &[Piece]) -> Vec<usize> {
     let slot_of = |piece: &Piece| piece.head.get(AT).and_then(|at| slots.get(at)).copied();
     let mut places: Vec<Option<usize>> = pieces.iter().map(slot_of).collect();
     // Concurrent moves can put slots inside each other. One of them is then shown where it was inserted.
-    let mut visitors = vec![None; pieces.len()];
-    for start in slots.values().copied() {
-        let mut slot = start;
-        while visitors[slot].is_none() {
-            visitors[slot] = Some(start);
-            match places[slot] {
-                Some(outer) if visitors[outer] == Some(start) => places[slot] = None,
-                Some(outer) => slot = outer,
-                None => {}
-            }
-        }
-    }
+    break_cycles(&mut places);
 
     let mut groups: BTreeMap<Option<usize>, Vec<usize>> = BTreeMap::new();
     for (index, place) in places.into_iter().enumerate() {
@@ -202,4 +191,20 @@ fn join(pieces: &[Piece], sequence: &[usize], text: &Text) -> Vec<Line> {
         lines.push(Line { pieces: smallvec![index], node, parents, is_outdated, is_redundant: false });
     }
     lines
+}
+
+/// Takes the parent from one item of each cycle.
+pub(super) fn break_cycles(parents: &mut [Option<usize>]) {
+    // For each item, the first one from which it was reached.
+    let mut starts = vec![None; parents.len()];
+    for start in 0..parents.len() {
+        let mut next = Some(start);
+        while let Some(item) = next.filter(|item| starts[*item].is_none()) {
+            starts[item] = Some(start);
+            next = parents[item];
+        }
+        if let Some(item) = next.filter(|item| starts[*item] == Some(start)) {
+            parents[item] = None;
+        }
+    }
 }

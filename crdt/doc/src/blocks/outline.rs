@@ -16,6 +16,9 @@ use crate::api::doc::Doc;
 use crate::text::Side;
 use crate::value::Scalar;
 
+/// The content of a row, as pieces of text with their inline attributes.
+pub type Runs<'a> = Vec<(String, Vec<(&'a str, &'a Scalar)>)>;
+
 /// Rows that replace others.
 #[derive(Clone, Copy, Debug)]
 pub struct Splice {
@@ -58,6 +61,7 @@ impl Layout {
         let mut tree = nest(&lines, pieces, schema);
         let mut columns = BTreeMap::new();
         for node in tree.numbers().rev() {
+            table::remove_if_hollow(&mut tree, node);
             if tree.is_table(node) {
                 columns
                     .insert(node, table::arrange(&mut tree, node, &|line| lines.all[line].is_blank(pieces)));
@@ -179,27 +183,24 @@ impl Outline {
         Json::Object(markup).to_string()
     }
 
-    /// The content of a row, as runs of text with their inline attributes.
-    pub fn spans<'a>(
-        &self,
-        doc: &'a Doc,
-        pointer: &str,
-        row: usize,
-    ) -> Vec<(String, Vec<(&'a str, &'a Scalar)>)> {
-        View::of(doc, pointer).map(|view| self.runs(view, row)).unwrap_or_default()
+    /// The content of each of these rows.
+    pub fn content<'a>(&self, doc: &'a Doc, pointer: &str, rows: Range<usize>) -> Vec<Runs<'a>> {
+        View::of(doc, pointer).map(|view| self.runs(view, rows)).unwrap_or_default()
     }
 
-    pub(super) fn runs<'a>(&self, view: View<'a>, row: usize) -> Vec<(String, Vec<(&'a str, &'a Scalar)>)> {
-        let mut runs: Vec<(String, Vec<_>)> = Vec::new();
-        for span in self.ranges(row).filter(|range| !range.is_empty()).flat_map(|range| view.spans(range)) {
-            let inline = span.attributes().iter().filter(|(key, _)| !key.starts_with('$') || *key == NODE);
-            let attributes: Vec<_> = inline.collect();
-            match runs.last_mut() {
-                Some((text, previous)) if *previous == attributes => text.extend(span.chunks()),
-                _ => runs.push((span.chunks().collect(), attributes)),
+    pub(super) fn runs<'a>(&self, view: View<'a>, rows: Range<usize>) -> Vec<Runs<'a>> {
+        let mut all = vec![Runs::new(); rows.len()];
+        let ranges =
+            rows.enumerate().flat_map(|(index, row)| self.ranges(row).map(move |range| (index, range)));
+        view.visit(&ranges.collect::<Vec<_>>(), |index, range, attributes| {
+            let inline: Vec<_> =
+                attributes.iter().filter(|(key, _)| !key.starts_with('$') || *key == NODE).collect();
+            match all[index].last_mut() {
+                Some((text, previous)) if *previous == inline => text.extend(view.text.chunks_in(range)),
+                _ => all[index].push((view.text.slice(range), inline)),
             }
-        }
-        runs
+        });
+        all
     }
 
     /// The index of an offset, and the side of its neighbour that a cursor can take there: `wanted`, unless that

@@ -34,6 +34,27 @@ impl<'a> View<'a> {
     pub(super) fn spans(self, range: Range<usize>) -> Spans<'a> {
         Spans::new(self.text, self.index, range)
     }
+
+    /// Calls a function for each part of these numbered ranges that has uniform attributes. Ranges with only a marker
+    /// between them share one search for marks.
+    pub(super) fn visit(
+        self,
+        ranges: &[(usize, Range<usize>)],
+        mut visit: impl FnMut(usize, Range<usize>, &Attributes<'a>),
+    ) {
+        for mut run in ranges.chunk_by(|(_, a), (_, b)| (a.end..=a.end + 1).contains(&b.start)) {
+            for span in self.spans(run[0].1.start..run[run.len() - 1].1.end) {
+                let Range { start, end } = span.range();
+                for (number, range) in run.iter().take_while(|(_, range)| range.start < end) {
+                    let part = range.start.max(start)..range.end.min(end);
+                    if !part.is_empty() {
+                        visit(*number, part, span.attributes());
+                    }
+                }
+                run = &run[run.iter().take_while(|(_, range)| range.end <= end).count()..];
+            }
+        }
+    }
 }
 
 pub(super) fn string_of<'a>(attributes: &Attributes<'a>, key: &str) -> Option<&'a str> {

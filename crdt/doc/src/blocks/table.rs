@@ -1,6 +1,6 @@
 //! Makes a rectangle of each table. A cell names its row and its columns by id, and these are sorted by their [`Order`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdt_core::util::sort::LeanSort;
@@ -61,8 +61,13 @@ impl Column {
     }
 }
 
-pub(super) fn cell_id(row: &str, column: &str) -> String {
-    format!("{row}/{column}")
+/// The id of a new cell, which is the same for everyone who adds it. A merged cell may have it already, if its columns have moved.
+pub(super) fn cell_id(row: &str, column: &str, taken: &BTreeSet<String>) -> String {
+    let mut id = format!("{row}/{column}");
+    while taken.contains(&id) {
+        id.push('+');
+    }
+    id
 }
 
 /// How many rows and columns a cell covers.
@@ -165,6 +170,14 @@ fn align_widths(tree: &mut Tree<Source>, table: usize) {
             let own: Json = covered.map(|x| widths.get(&x).cloned().unwrap_or(0.into())).collect();
             tree[cell].node = Arc::new(node.with(COLWIDTH, own));
         }
+    }
+}
+
+/// Removes a table that has lost all its cells, and has only the rows left that those had covered.
+pub(super) fn remove_if_hollow(tree: &mut Tree<Source>, node: usize) {
+    let is_bare_row = |row: &usize| tree[*row].children.is_empty() && tree[*row].node.get(ORDER).is_some();
+    if !tree[node].children.is_empty() && tree[node].children.iter().all(is_bare_row) {
+        remove(tree, node);
     }
 }
 
@@ -313,7 +326,7 @@ impl<'a> Grid<'a> {
 
     /// Gives each row its cells. A merged cell shrinks where it would cover another, and an empty cell fills each gap.
     fn show(mut self, tree: &mut Tree<Source>, table: usize, rows: &[usize]) {
-        let mut text_type = None;
+        let mut filling = None;
         for (y, row) in rows.iter().copied().enumerate() {
             let is_start = |place: &Place| matches!(place, Place::Start(_));
             let model = self.places[y].iter().rfind(|place| is_start(place)).or(self
@@ -338,8 +351,13 @@ impl<'a> Grid<'a> {
                         tree[row].children.push(node);
                     }
                     Place::Vacant => {
-                        let kind = text_type.get_or_insert_with(|| usual_text_type(tree, table, &self.cells));
-                        add_empty_cell(tree, row, &self.columns[x], &model, kind);
+                        let (kind, taken) = filling.get_or_insert_with(|| {
+                            let taken =
+                                self.cells.iter().map(|cell| tree[cell.node].node.id().to_owned()).collect();
+                            (usual_text_type(tree, table, &self.cells), taken)
+                        });
+                        let id = cell_id(tree[row].node.id(), &self.columns[x].id, taken);
+                        add_empty_cell(tree, (row, &self.columns[x]), id, &model, kind);
                     }
                 }
             }
@@ -388,8 +406,13 @@ fn usual_text_type(tree: &Tree<Source>, table: usize, cells: &[Cell]) -> String 
     usual.map_or("paragraph", |(kind, _)| kind).to_owned()
 }
 
-fn add_empty_cell(tree: &mut Tree<Source>, row: usize, column: &Column, model: &Node, text_type: &str) {
-    let id = cell_id(tree[row].node.id(), &column.id);
+fn add_empty_cell(
+    tree: &mut Tree<Source>,
+    (row, column): (usize, &Column),
+    id: String,
+    model: &Node,
+    text_type: &str,
+) {
     let columns = Column::to_json(&[Column { is_kept: false, ..column.clone() }]);
     let mut cell = Node::default().with(TYPE, model.kind()).with(ID, &*id).with(COLUMNS, columns);
     for (field, value) in [(COLSPAN, 1.into()), (ROWSPAN, 1.into()), (COLWIDTH, Json::Null)] {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 use super::format::{ID, JOINS, MAX_PARENTS, Node, PARENTS, Parent, parse_parents};
-use super::lines::Lines;
+use super::lines::{Lines, break_cycles};
 use super::pieces::Piece;
 use super::schema::Schema;
 
@@ -115,6 +115,8 @@ pub(super) struct Source {
 struct Container {
     node: Arc<Node>,
     parent: Option<usize>,
+    /// The parent that it names, if it is shown at the top level instead because the two contain each other.
+    lost_parent: Option<usize>,
     /// Whether it is a table, a row or a cell, which is shown once wherever its lines are.
     is_whole: bool,
 }
@@ -132,7 +134,12 @@ impl Containers {
         parents.iter().fold(None, |parent, Parent { node, .. }| {
             Some(self.by_id.get(node.id()).copied().unwrap_or_else(|| {
                 self.by_id.insert(node.id().to_owned(), self.all.len());
-                self.all.push(Container { node: Arc::clone(node), parent, is_whole: false });
+                self.all.push(Container {
+                    node: Arc::clone(node),
+                    parent,
+                    lost_parent: None,
+                    is_whole: false,
+                });
                 self.all.len() - 1
             }))
         })
@@ -159,6 +166,11 @@ impl Containers {
                 Arc::make_mut(&mut self.all[*container].node).set(field, parse(json));
             }
         }
+        let mut parents: Vec<_> = self.all.iter().map(|container| container.parent).collect();
+        break_cycles(&mut parents);
+        for (container, parent) in self.all.iter_mut().zip(parents).filter(|(_, parent)| parent.is_none()) {
+            container.lost_parent = std::mem::replace(&mut container.parent, parent);
+        }
         for cell in 0..self.all.len() {
             let mut next = Some(cell).filter(|_| is_cell(&self.all[cell].node));
             for _ in ["cell", "row", "table"] {
@@ -169,14 +181,10 @@ impl Containers {
         }
     }
 
-    /// A container with its ancestors, outermost first. Where concurrent edits have made a cycle, it ends there.
+    /// A container with its ancestors, outermost first.
     fn path(&self, innermost: Option<usize>) -> Vec<usize> {
-        let mut path: Vec<usize> = Vec::new();
-        let mut next = innermost;
-        while let Some(container) = next.filter(|next| path.len() < MAX_PARENTS && !path.contains(next)) {
-            path.push(container);
-            next = self.all[container].parent;
-        }
+        let mut path: Vec<usize> =
+            std::iter::successors(innermost, |inner| self.all[*inner].parent).take(MAX_PARENTS).collect();
         path.reverse();
         path
     }
@@ -196,7 +204,9 @@ pub(super) fn nest(lines: &Lines, pieces: &[Piece], schema: &Schema) -> Tree<Sou
     // The node that each container was last shown as.
     let mut nodes: Vec<Option<usize>> = vec![None; containers.all.len()];
     for (line, path) in paths {
-        let (mut at, mut source) = (ROOT, Source::default());
+        let lost_parent = path.first().and_then(|outermost| containers.all[*outermost].lost_parent);
+        let stored_parent = lost_parent.map(|parent| Arc::clone(&containers.all[parent].node));
+        let (mut at, mut source) = (ROOT, Source { stored_parent, ..Source::default() });
         for index in path {
             let Container { node, is_whole, .. } = &containers.all[index];
             if !schema.knows_node(node.kind()) {

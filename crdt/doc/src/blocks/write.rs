@@ -119,7 +119,12 @@ impl Outline {
             text.insert_exactly(left, &content.text(0..content.chars.len()));
         }
         text.delete(inserted.end..inserted.end + range.len());
-        marks::write(text, self.schema(), &content, &[inserted], is_last && range16.end == own.end);
+        let is_whole = is_last && range16.end == own.end;
+        marks::write(
+            text,
+            self.schema(),
+            &[marks::Row { content: &content, ranges: vec![inserted], is_whole, is_new: false }],
+        );
         Ok(true)
     }
 }

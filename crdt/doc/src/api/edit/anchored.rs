@@ -1,8 +1,10 @@
 //! Edits of a text at exact places among its deleted characters, and with control over what an undo reverts.
 
-use crdt_core::Dot;
+use crdt_core::{Dot, Hlc};
+use smol_str::SmolStr;
 
 use super::TextMut;
+use crate::state::marks::{Index, Mark};
 use crate::text::Cursor;
 use crate::undo::inverse::Inverse;
 use crate::value::Scalar;
@@ -25,6 +27,14 @@ impl TextMut<'_> {
         first
     }
 
+    /// Marks characters that this transaction has inserted, without a search for the marks around them. An undo deletes
+    /// the characters, and leaves the mark.
+    pub(crate) fn mark_new(&mut self, key: &str, value: Scalar, (start, end): (Cursor, Cursor)) {
+        let last = self.marks().map_or(Hlc::ZERO, Index::last);
+        let stamp = self.edit.stamp.with_room().following(last);
+        self.add_mark(Mark { key: key.into(), value, start, end, stamp }, Vec::new());
+    }
+
     /// Makes edits that an undo leaves alone.
     pub(crate) fn without_undo<R>(&mut self, edits: impl FnOnce(&mut Self) -> R) -> R {
         let inverses = self.edit.recorder.as_mut().and_then(|recorder| recorder.take_inverses());
@@ -43,10 +53,9 @@ impl TextMut<'_> {
         result
     }
 
-    /// Has an undo write a mark before it reverts the edits so far.
-    pub(crate) fn mark_on_undo(&mut self, key: &str, value: Scalar, (start, end): (Cursor, Cursor)) {
-        if let Some(recorder) = &mut self.edit.recorder {
-            let marks = vec![(key.into(), value, start, end)];
+    /// Has an undo write marks before it reverts the edits so far.
+    pub(crate) fn mark_on_undo(&mut self, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)>) {
+        if let Some(recorder) = self.edit.recorder.as_mut().filter(|_| !marks.is_empty()) {
             recorder.inverse(Inverse::Marks { path: self.path.clone(), marks });
         }
     }

@@ -192,7 +192,15 @@ impl TextMut<'_> {
             Priority::Now => now.after(seen).max(now.following(index.last())),
             Priority::Lowest => seen.tick(0),
         };
-        let mark = Arc::new(Mark { key, value, start, end, stamp });
+        self.add_mark(Mark { key, value, start, end, stamp }, ended);
+    }
+
+    /// Adds a mark, and ends others. It records no inverse.
+    pub(super) fn add_mark(&mut self, mark: Mark, ended: Vec<MarkEntry>) {
+        let index = self.marks.entry(self.path.clone()).or_default();
+        index.get_or_init(|| Index::new(self.edit.state.root().marks_at(self.path), self.text));
+        let Some(index) = index.get_mut() else { return };
+        let mark = Arc::new(mark);
         let mut made = None;
         self.edit.mutate(&self.path.beside(ContainerType::Marks), |container, cx| {
             if let Container::Marks(marks) = container {

@@ -3,7 +3,6 @@
 //! Each block ends with two deleted characters, its *end*. Typed text goes before them and a new block behind them, so
 //! the two never compete for one place. A mark between the two keeps them from being garbage-collected.
 
-use std::cmp::Ordering;
 use std::ops::Range;
 
 use crdt_core::Dot;
@@ -20,7 +19,7 @@ pub(super) fn before(character: Option<Dot>) -> Cursor {
     Cursor::new(character, Side::Before)
 }
 
-/// The first and last character of each end between two visible characters.
+/// The first and last character of each end between two visible characters, in order.
 fn ends_at(text: &TextMut<'_>, pos: usize) -> Vec<(Dot, Dot)> {
     let marks =
         text.marks().into_iter().flat_map(|index| index.touching(Rank::behind(pos), Rank::before(pos), text));
@@ -36,7 +35,7 @@ pub(super) fn add_end(text: &mut TextMut<'_>, left: Dot) -> (Dot, Dot) {
         let first = text.insert_exactly(Some(left), END_CHARS);
         let last = Dot::new(first.replica, first.seq + 1);
         text.position_of(first).into_iter().for_each(|pos| text.delete(pos..pos + END_CHARS.len()));
-        text.put_mark(END.into(), true.into(), (before(Some(first)), before(Some(last))), Priority::Lowest);
+        text.mark_new(END, true.into(), (before(Some(first)), before(Some(last))));
         (first, last)
     })
 }
@@ -57,17 +56,15 @@ pub(super) fn add_late_end(text: &mut TextMut<'_>, pos: usize, family: &str) {
 /// The character behind which a block goes that starts at a position. The block before it gets an end if it has none.
 pub(super) fn boundary(text: &mut TextMut<'_>, pos: usize) -> Option<Dot> {
     let left = text.dot_at(pos.checked_sub(1)?)?;
-    let last = ends_at(text, pos)
-        .into_iter()
-        .map(|(_, last)| last)
-        .max_by(|a, b| text.order(*a, *b).unwrap_or(Ordering::Equal));
-    Some(last.unwrap_or_else(|| add_end(text, left).1))
+    Some(ends_at(text, pos).pop().unwrap_or_else(|| add_end(text, left)).1)
 }
 
 /// The anchor at the end of a block, which has the text that is typed there before it, and new blocks behind it.
 pub(super) fn block_end(text: &TextMut<'_>, pos: usize) -> Cursor {
-    let last = ends_at(text, pos).pop();
-    last.map_or_else(|| text.cursor(pos, Side::Before), |(first, _)| before(Some(first)))
+    // Any later ends here are those of deleted blocks.
+    ends_at(text, pos)
+        .first()
+        .map_or_else(|| text.cursor(pos, Side::Before), |(first, _)| before(Some(*first)))
 }
 
 /// The anchors of a mark on whole blocks.

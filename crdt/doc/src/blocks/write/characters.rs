@@ -95,6 +95,7 @@ impl<'a> Matcher<'a> {
             matcher.extend(&mut wanted.tree[*leaf].data);
         }
         matcher.match_equal(wanted, true);
+        matcher.match_joined(wanted);
         matcher
     }
 
@@ -201,6 +202,32 @@ impl<'a> Matcher<'a> {
             equal.into_values().filter(|(rows, leaves)| !only_unique || rows.len() == 1 && leaves.len() == 1)
         {
             rows.into_iter().zip(leaves).for_each(|(row, leaf)| self.pair(&mut wanted.tree[leaf].data, row));
+        }
+    }
+
+    /// Finds the rows that were joined to another by deleting them and inserting their text.
+    fn match_joined(&mut self, wanted: &mut Wanted) {
+        let unmatched = wanted.window.clone().filter(|row| self.is_unmatched(*row));
+        let mut rows: BTreeMap<String, usize> = unmatched.map(|row| (self.stored_key(row), row)).collect();
+        for leaf in &wanted.given {
+            let plan = &mut wanted.tree[*leaf].data;
+            if rows.is_empty() || plan.source().is_none() {
+                continue;
+            }
+            let mut at = 0;
+            for kept in std::mem::take(&mut plan.kept).into_iter().map(Some).chain([None]) {
+                let inserted =
+                    &chars_of(plan)[at..kept.as_ref().map_or(chars_of(plan).len(), |kept| kept.at)];
+                let range = 0..inserted.len();
+                if let Some(row) = rows
+                    .remove(&String::from_iter(inserted))
+                    .filter(|row| !range.is_empty() && self.rows[row - self.first].chars == inserted)
+                {
+                    self.keep(plan, Kept { row, range, at });
+                }
+                at = kept.as_ref().map_or(at, |kept| kept.at + kept.range.len());
+                plan.kept.extend(kept);
+            }
         }
     }
 

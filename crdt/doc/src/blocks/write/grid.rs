@@ -222,6 +222,8 @@ fn place_columns(
 }
 
 fn place_cells(wanted: &mut Wanted, outline: &Outline, cells: &Cells, columns: &[Column]) {
+    let origins = cells.all.iter().filter_map(|(cell, ..)| wanted.tree[*cell].data.origin);
+    let taken = origins.map(|origin| outline.tree()[origin].node.id().to_owned()).collect();
     let mut placed: Vec<(Vec<Column>, bool)> = Vec::new();
     let (mut kept_rows, mut kept_columns) = (vec![false; cells.height], vec![false; cells.width]);
     for (cell, y, x) in &cells.all {
@@ -234,7 +236,7 @@ fn place_cells(wanted: &mut Wanted, outline: &Outline, cells: &Cells, columns: &
         let keeps_row = stored.map_or(row.origin.is_none(), |stored| stored.is(KEEPS_ROW));
         kept_rows[*y] |= keeps_row;
         own.iter().zip(&mut kept_columns[*x..]).for_each(|(column, is_kept)| *is_kept |= column.is_kept);
-        let id = cell_id(&row.id, &own[0].id);
+        let id = cell_id(&row.id, &own[0].id, &taken);
         wanted.tree[*cell].data.id = id;
         placed.push((own, keeps_row));
     }

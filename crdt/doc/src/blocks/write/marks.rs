@@ -14,50 +14,64 @@ use crate::state::marks::Expand;
 use crate::text::Side;
 use crate::value::Scalar;
 
-/// `ranges` are where the content is in the text. `ends_row` says that the row has nothing after them.
-pub(super) fn write(
-    text: &mut TextMut<'_>,
-    schema: &Schema,
-    content: &Content,
-    ranges: &[Range<usize>],
-    ends_row: bool,
-) {
-    let mut writes: BTreeMap<String, Vec<(Range<usize>, Scalar)>> = BTreeMap::new();
-    let (mut runs, mut at) = (content.runs.iter().peekable(), 0);
-    for span in ranges
+/// Content whose characters are in the text.
+pub(super) struct Row<'a> {
+    pub(super) content: &'a Content,
+    /// Where they are.
+    pub(super) ranges: Vec<Range<usize>>,
+    /// Whether they reach the end of their block.
+    pub(super) is_whole: bool,
+    /// Whether this edit has inserted that block.
+    pub(super) is_new: bool,
+}
+
+pub(super) fn write(text: &mut TextMut<'_>, schema: &Schema, rows: &[Row<'_>]) {
+    // For each row and key, the ranges that get a value.
+    let mut writes: BTreeMap<(usize, String), Vec<(Range<usize>, Scalar)>> = BTreeMap::new();
+    let ranges = rows
         .iter()
-        .filter(|range| !range.is_empty())
-        .flat_map(|range| View::editing(text).spans(range.clone()))
-    {
-        let mut rest = span.range();
-        while let Some(run) = runs.peek().filter(|_| !rest.is_empty()) {
-            let len = rest.len().min(run.range.end - at);
+        .enumerate()
+        .flat_map(|(index, row)| row.ranges.iter().map(move |range| (index, range.clone())));
+    // The current row and run, and the place in the content.
+    let (mut current, mut run, mut at) = (0, 0, 0);
+    View::editing(text).visit(&ranges.collect::<Vec<_>>(), |index, mut rest, attributes| {
+        if index != current {
+            (current, run, at) = (index, 0, 0);
+        }
+        let content = rows[index].content;
+        while let Some(own) = content.runs.get(run).filter(|_| !rest.is_empty()) {
+            let len = rest.len().min(own.range.end - at);
             let range = rest.start..rest.start + len;
-            for (key, value) in differences(span.attributes(), run, &content.chars[at..at + len], schema) {
-                let writes = writes.entry(key).or_default();
+            for (key, value) in differences(attributes, own, &content.chars[at..at + len], schema) {
+                let writes = writes.entry((index, key)).or_default();
                 match writes.last_mut() {
                     Some((last, same)) if last.end == range.start && *same == value => last.end = range.end,
                     _ => writes.push((range.clone(), value)),
                 }
             }
             (rest.start, at) = (range.end, at + len);
-            runs.next_if(|run| run.range.end == at);
+            run += usize::from(at == own.range.end);
         }
-    }
-    for (key, writes) in writes {
+    });
+    for ((index, key), writes) in writes {
+        let row = &rows[index];
         for (range, value) in writes {
             let expand = if key == NODE { Expand::None } else { schema.expand(split_key(&key).0) };
             let expand = if value == Scalar::Null { expand.of_removal() } else { expand };
             let start = text.cursor(range.start, if expand.at_start() { Side::After } else { Side::Before });
             // A mark that grows stays in its block.
             let end = match expand.at_end() {
-                true if ends_row && ranges.iter().any(|own| own.end == range.end) => {
+                true if row.is_whole && row.ranges.iter().any(|own| own.end == range.end) => {
                     block_end(text, range.end)
                 }
                 true => text.cursor(range.end, Side::Before),
                 false => text.cursor(range.end, Side::After),
             };
-            text.put_mark(key.as_str().into(), value, (start, end), Priority::Now);
+            if row.is_new {
+                text.mark_new(&key, value, (start, end));
+            } else {
+                text.put_mark(key.as_str().into(), value, (start, end), Priority::Now);
+            }
         }
     }
 }

@@ -4,18 +4,20 @@ use std::ops::Range;
 
 use crdt_core::Dot;
 use crdt_core::util::sort::LeanSort;
+use smol_str::SmolStr;
 
-use super::anchors::{add_end, before, block_end, blocks, boundary, exactly, put};
+use super::anchors::{add_end, before, block_end, blocks, boundary, put};
 use super::fields::{stored_parents, wanted_parents};
 use super::marks;
 use super::sequence::{Leaf, Part, parts_by_piece};
 use super::wanted::{Plan, Wanted};
 use crate::api::edit::{Priority, TextMut};
-use crate::blocks::format::{AT, ATOM, BLOCK, Description, FAMILY, MARKER, SLOT, SLOT_CHAR, WAS};
+use crate::blocks::format::{AT, ATOM, BLOCK, Description, MARKER, SLOT, SLOT_CHAR, WAS};
 use crate::blocks::outline::Outline;
 use crate::blocks::pieces::{Kind, string_of};
 use crate::blocks::tree::{ROOT, Tree, is_cell};
 use crate::text::{Cursor, Side};
+use crate::value::Scalar;
 
 /// `has_changed` tells for each node whether one of its fields has.
 pub(super) fn write(
@@ -62,19 +64,29 @@ pub(super) fn write(
     }
     deleted.into_iter().rev().for_each(|range| text.delete(range));
 
-    let mut writer = Writer { text, tree, last: None, slot: None, end: None };
+    let mut writer =
+        Writer { text, tree, last: None, slot: None, end: None, is_covered: false, on_undo: Vec::new() };
     let placed: Vec<_> = steps
         .iter()
         .rev()
         .map(|(leaf, needs_marker, parts)| (leaf.node, writer.leaf(leaf.node, *needs_marker, parts)))
         .collect();
-    for (node, stretches) in placed {
-        if let Some(content) = &tree[node].data.content {
-            let range = |(first, len): (Dot, usize)| text.position_of(first).map(|start| start..start + len);
-            let ranges = coalesce(stretches.into_iter().filter_map(range));
-            marks::write(text, outline.schema(), content, &ranges, true);
-        }
-    }
+    let on_undo = writer.on_undo;
+    let rows = placed.into_iter().filter_map(|(node, stretches)| {
+        let (plan, range) = (&tree[node].data, |(first, len): (Dot, usize)| {
+            text.position_of(first).map(|start| start..start + len)
+        });
+        let ranges = coalesce(stretches.into_iter().filter_map(range));
+        Some(marks::Row {
+            content: plan.content.as_ref()?,
+            ranges,
+            is_whole: true,
+            is_new: plan.source().is_none(),
+        })
+    });
+    let rows: Vec<_> = rows.collect();
+    marks::write(text, outline.schema(), &rows);
+    text.mark_on_undo(on_undo);
 }
 
 fn coalesce(ranges: impl IntoIterator<Item = Range<usize>>) -> Vec<Range<usize>> {
@@ -189,6 +201,10 @@ struct Writer<'a, 'text> {
     slot: Option<&'a str>,
     /// The character behind which the next block goes, if the last one is new.
     end: Option<Dot>,
+    /// Whether marks around that block gave it the wrong structure.
+    is_covered: bool,
+    /// An undo deletes the new markers, and what others have typed after one must not fall into the block before it.
+    on_undo: Vec<(SmolStr, Scalar, Cursor, Cursor)>,
 }
 
 impl<'a> Writer<'a, '_> {
@@ -242,7 +258,8 @@ impl<'a> Writer<'a, '_> {
     fn insert_slot(&mut self, part: &Part) {
         let left = self.next_place();
         let slot = self.text.insert_exactly(left, &SLOT_CHAR.to_string());
-        self.label(slot, SLOT, part.slot.as_deref().unwrap_or_default(), self.slot, None);
+        self.text.mark_new(SLOT, part.slot.as_deref().unwrap_or_default().into(), around(slot));
+        self.set(AT, self.slot, around(slot));
     }
 
     fn insert_block(&mut self, node: usize, content: &str, len: usize) -> Vec<(Dot, usize)> {
@@ -250,12 +267,12 @@ impl<'a> Writer<'a, '_> {
         let marker = self.text.insert_exactly(left, &format!("{MARKER}{content}"));
         let last = Dot::new(marker.replica, marker.seq + len as u64);
         let (end, behind) = add_end(self.text, last);
-        let end = before(Some(end));
-        if self.text.position_of(marker).is_some_and(|pos| self.text.attributes(pos).get(WAS).is_some()) {
-            self.text
-                .without_undo(|text| put(text, WAS, None, (before(Some(marker)), end), Priority::Lowest));
+        let anchors = (before(Some(marker)), before(Some(end)));
+        // A block behind another new one is covered by the same marks.
+        if self.end.is_none() || self.is_covered {
+            self.is_covered = self.set(AT, self.slot, anchors) | self.set(WAS, None, anchors);
         }
-        self.describe(node, marker, self.slot, end, false);
+        self.describe(node, marker, anchors.1, false);
         (self.last, self.end) = (Some(last), Some(behind));
         vec![(Dot::new(marker.replica, marker.seq + 1), len)]
     }
@@ -266,38 +283,36 @@ impl<'a> Writer<'a, '_> {
         let left = boundary(self.text, from);
         let marker = self.text.insert_exactly(left, &MARKER.to_string());
         // Joined text that is stored elsewhere names its block itself.
-        let is_whole = to >= from
-            && self.tree[node].data.content.as_ref().is_none_or(|content| to - from < content.chars.len());
+        let plan = &self.tree[node].data;
+        let is_whole =
+            to >= from && plan.content.as_ref().is_none_or(|content| to - from < content.chars.len());
         let end = block_end(self.text, if is_whole { to + 2 } else { from + 1 + part.range.len() });
-        self.describe(
-            node,
-            marker,
-            part.slot.as_deref(),
-            end,
-            !self.tree[node].node.text(FAMILY).is_empty() && self.tree[node].data.origin.is_none(),
-        );
+        self.set(AT, part.slot.as_deref(), (before(Some(marker)), end));
+        self.describe(node, marker, end, plan.origin.is_none());
         self.last = Some(marker);
     }
 
-    fn describe(&mut self, node: usize, marker: Dot, slot: Option<&str>, end: Cursor, is_split: bool) {
+    fn describe(&mut self, node: usize, marker: Dot, end: Cursor, is_split: bool) {
         let (leaf, parents) = (&self.tree[node].node, wanted_parents(self.tree, node));
-        self.label(marker, BLOCK, &Description::format(leaf, &parents), slot, Some(end));
-        // An undo deletes the marker, and what others have typed after it must not fall into any block before it.
+        self.text.mark_new(BLOCK, Description::format(leaf, &parents).into(), around(marker));
         if !leaf.is(ATOM) {
             let remains = Description::format_remains(leaf, &parents, is_split.then(|| leaf.family()));
-            self.text.mark_on_undo(WAS, remains.into(), (before(Some(marker)), end));
+            self.on_undo.push((WAS.into(), remains.into(), before(Some(marker)), end));
         }
     }
 
-    /// Gives a new character its attribute, and has it shown at a slot, with the text up to `end`.
-    fn label(&mut self, character: Dot, key: &str, value: &str, slot: Option<&str>, end: Option<Cursor>) {
-        let Some(pos) = self.text.position_of(character) else { return };
-        let anchors = exactly(self.text, &(pos..pos + 1));
-        self.text.without_undo(|text| {
-            if string_of(&text.attributes(pos), AT) != slot {
-                put(text, AT, slot, (anchors.0, end.unwrap_or(anchors.1)), Priority::Lowest);
-            }
-            put(text, key, Some(value), anchors, Priority::Lowest);
-        });
+    /// Gives a range that starts with a new character an attribute, and returns whether it had another.
+    fn set(&mut self, key: &str, value: Option<&str>, anchors: (Cursor, Cursor)) -> bool {
+        let pos = anchors.0.anchor().and_then(|first| self.text.position_of(first));
+        let differs = pos.is_some_and(|pos| string_of(&self.text.attributes(pos), key) != value);
+        if differs {
+            self.text.without_undo(|text| put(text, key, value, anchors, Priority::Lowest));
+        }
+        differs
     }
+}
+
+/// The anchors of a mark on one character.
+fn around(character: Dot) -> (Cursor, Cursor) {
+    (before(Some(character)), Cursor::new(Some(character), Side::After))
 }
