@@ -16,7 +16,6 @@ export class Engine {
   /** The calls of listeners that are due, in order. */
   readonly #due: (() => void)[] = []
   #afterTransaction: (() => void)[] = []
-  #unreported = 0
   #revision = 0
   #isClosed = false
   /** The saved document, while WebAssembly does not hold it. */
@@ -54,11 +53,6 @@ export class Engine {
   /** Whether no transaction is open, and every change has reached all listeners. */
   get isSettled(): boolean {
     return !this.#isInTransaction && !this.#isNotifying
-  }
-
-  /** Whether the document has changes that listeners have yet to hear of, apart from the one that they are hearing now. */
-  get isAhead(): boolean {
-    return this.#isInTransaction || this.#unreported > 0
   }
 
   /** Runs the edits in a transaction. One that begins inside another is a part of it. */
@@ -103,9 +97,7 @@ export class Engine {
     const batch = new Batch(changes)
     for (const update of this.#commits) update(batch)
     for (const change of changes) {
-      this.#unreported++
       this.#due.push(() => {
-        this.#unreported--
         this.#changes.emit(change)
       })
     }

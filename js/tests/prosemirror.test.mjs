@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Doc } from '@sync-daemon/crdt'
-import { collaboration, redo, undo } from '@sync-daemon/crdt/prosemirror'
+import { collaboration, cursorAt, getContent, initializeContent, positionOf, redo, setContent, undo } from '@sync-daemon/crdt/prosemirror'
 import { joinBackward, setBlockType, splitBlock, toggleMark, wrapIn } from 'prosemirror-commands'
 import { Schema } from 'prosemirror-model'
 import { wrapInList } from 'prosemirror-schema-list'
@@ -80,6 +80,23 @@ function patchesOf(editor, edit) {
 }
 
 const paragraph = { type: 'paragraph' }
+const block = text => nodes.paragraph.create(null, text === '' ? null : schema.text(text))
+const documentOf = (...blocks) => nodes.doc.create(null, blocks.map(content => (typeof content === 'string' ? block(content) : content)))
+
+/** A document with these blocks in the current stored form; `stored` writes the first one. */
+function written(...blocks) {
+  const doc = new Doc()
+  setContent(doc.text('body'), schema, documentOf(...blocks))
+  return doc
+}
+
+/** The spans with their JSON parsed, and with the ids replaced by letters. */
+function spansOf(spans) {
+  const ids = []
+  const letter = id => 'abcdefgh'[ids.includes(id) ? ids.indexOf(id) : ids.push(id) - 1]
+  const parse = value => (/^[[{\d]/.test(value) ? JSON.parse(value, function (key, field) { return key === 'id' && 'type' in this ? letter(field) : field }) : value)
+  return spans.map(({ text, attributes }) => [text, Object.fromEntries(Object.entries(attributes).map(([key, value]) => [key, parse(value)]))])
+}
 
 test('the stored form is the documented one', () => {
   const editor = new Editor()
@@ -89,27 +106,26 @@ test('the stored form is the documented one', () => {
     nodes.bullet_list.create(null, [item(schema.text('map', [marks.link.create({ href: '/map' })])), item(nodes.image.create({ src: 'tent.png' }))]),
     nodes.code_block.create(null, schema.text('a\nb')),
   ]))
-  assert.deepEqual(editor.text.spans().map(({ text, attributes }) => [text, { ...attributes }]), [
-    ['\n', { $block: '{"type":"heading","attrs":{"level":2}}' }],
+  const list = { id: 'c', joins: true, type: 'bullet_list' }
+  assert.deepEqual(spansOf(editor.text.spans()), [
+    ['\n', { $block: { id: 'a', type: 'heading', attrs: { level: 2 } } }],
     ['Trip', {}],
-    ['\n', { $block: '{"type":"paragraph","parents":[{"type":"bullet_list"},{"type":"list_item","start":true}]}' }],
-    ['map', { link: '{"href":"/map"}' }],
-    ['\n', { $block: '{"type":"paragraph","parents":[{"type":"bullet_list"},{"type":"list_item","start":true}]}' }],
-    ['\ufffc', { $node: '{"type":"image","attrs":{"src":"tent.png"}}' }],
-    ['\n', { $block: '{"type":"code_block"}' }],
-    ['a', {}],
-    ['\n', { $node: '{"type":"text"}' }],
-    ['b', {}],
+    ['\n', { $block: { id: 'b', type: 'paragraph', depth: 2, parents: [list, { id: 'd', type: 'list_item', start: true }] } }],
+    ['map', { link: { href: '/map', title: null } }],
+    ['\n', { $block: { id: 'e', type: 'paragraph', depth: 2, parents: [list, { id: 'f', type: 'list_item', start: true }] } }],
+    ['\ufffc', { $node: { type: 'image', attrs: { src: 'tent.png', alt: null, title: null } } }],
+    ['\n', { $block: { id: 'g', type: 'code_block' } }],
+    ['a\nb', { $node: { type: 'text' } }],
   ])
 })
 
 test('an edit changes only what it must, at the place where it happened', () => {
-  const editor = new Editor(stored([paragraph, 'aaaa'], [paragraph, 'one two three 😀']))
+  const editor = new Editor(written('aaaa', 'one two three 😀'))
   assert.deepEqual(patchesOf(editor, () => editor.select(2).type('a')), ['insert 2 a'])
   assert.deepEqual(patchesOf(editor, () => editor.dispatch(editor.state.tr.delete(2, 3))), ['delete 2 1'])
   assert.deepEqual(patchesOf(editor, () => editor.select(3).run(splitBlock)), ['insert 3 \n', 'mark 3-4 $block'])
-  assert.deepEqual(patchesOf(editor, () => editor.run(joinBackward)), ['delete 3 1'])
-  assert.deepEqual(patchesOf(editor, () => editor.run(wrapInList(nodes.bullet_list))), ['mark 0-1 $block'])
+  assert.deepEqual(patchesOf(editor, () => editor.run(joinBackward)), ['delete 3 1', 'mark 3-5 $was'])
+  assert.deepEqual(patchesOf(editor, () => editor.run(wrapInList(nodes.bullet_list))), ['mark 0-1 $:parents', 'mark 0-1 $block'])
   assert.deepEqual(patchesOf(editor, () => editor.select(3, 5).run(toggleMark(marks.em))), ['mark 1-3 em'])
   const replaceAll = () => editor.dispatch(editor.state.tr.replaceWith(10, editor.state.doc.content.size, nodes.paragraph.create(null, schema.text('once two three 😁'))))
   assert.deepEqual(patchesOf(editor, replaceAll), ['insert 8 c', 'insert 21 😁', 'delete 23 2'])
@@ -185,11 +201,12 @@ test('edits keep what the schema does not know, and links that run scripts are n
   const editor = new Editor(doc)
   assert.equal(editor.shown, 'paragraph("ab\ufffccd"), heading("ef")')
   editor.select(2).type('x').select(1, 5).run(toggleMark(marks.em)).select(9).run(setBlockType(nodes.heading, { level: 2 })).select(2).run(wrapIn(nodes.blockquote))
-  assert.deepEqual(text.spans(0, 5).concat(text.spans(7, 8)).map(span => [span.text, { ...span.attributes }]), [
-    ['\n', { $block: '{"type":"poem","attrs":{"metre":5},"parents":[{"type":"callout"},{"type":"blockquote"}]}' }],
+  const parents = [{ id: 'a', joins: true, type: 'callout' }, { id: 'b', joins: true, type: 'blockquote' }]
+  assert.deepEqual(spansOf(text.spans(0, 5).concat(text.spans(7, 8))), [
+    ['\n', { '$:parents': parents, $block: { id: 'c', type: 'poem', attrs: { metre: 5 }, depth: 2, parents } }],
     ['axb', { em: true, highlight: 'yellow' }],
-    ['\ufffc', { $node: '{"type":"mention"}', em: true }],
-    ['\n', { $block: '{"type":"heading","attrs":{"id":"top","level":2}}' }],
+    ['\ufffc', { $node: { type: 'mention' }, em: true }],
+    ['\n', { '$:attrs.level': 2, $block: { id: 'd', type: 'heading', attrs: { id: 'top', level: 2 } } }],
   ])
 })
 
@@ -255,6 +272,78 @@ test('a remote change keeps the selection and the stored marks, and waits for a 
   assert.match(a.state.doc.lastChild.textContent, /^\[\]t(\(かな!|かな!\()ree\)$/)
 })
 
+test('a composition that waits follows its block through a move, and never lands in another block', () => {
+  const compose = restructure => {
+    const [a, b] = pair(written('one', 'two', 'three'))
+    b.composing = true
+    b.select(9).type('k')
+    exchange(a, b)
+    a.dispatch(restructure(a.state.tr))
+    b.doc.merge(a.doc)
+    b.select(9, 10).type('か')
+    b.composing = false
+    b.select(10)
+    exchange(a, b)
+    return a.shown
+  }
+  assert.equal(compose(tr => tr.insert(18, tr.doc.child(1)).delete(5, 11)), 'paragraph("one"), paragraph("three"), paragraph("twoか")')
+  assert.equal(compose(tr => tr.delete(5, 11)), 'paragraph("one"), paragraph("three")')
+})
+
+test('typing at the end of a block in the first stored form stays there when a block is inserted below', () => {
+  for (const ids of [[1, 2], [2, 1]]) {
+    const doc = stored([paragraph, 'one'], [paragraph, 'two'])
+    const [a, b] = ids.map(id => new Editor(doc.fork({ id: `00000000-0000-4000-8000-00000000000${id}` })))
+    a.dispatch(a.state.tr.insert(5, nodes.code_block.create(null, schema.text('make'))))
+    b.select(4).type('!')
+    exchange(a, b)
+    assert.equal(a.shown, 'paragraph("one!"), code_block("make"), paragraph("two")')
+  }
+})
+
+test('content is read, written and initialized with only a schema', () => {
+  const first = documentOf(nodes.heading.create({ level: 2 }, schema.text('Trip', [marks.em.create()])), 'Bring a tent.').toJSON()
+  const [one, other] = [new Doc(), new Doc()]
+  assert.deepEqual([one, other, one].map(doc => initializeContent(doc.map('page').text('body'), schema, first)), [true, true, false])
+  one.merge(other)
+  assert.deepEqual(getContent(one.map('page').text('body'), schema), first)
+
+  const server = written('Bring a tent.', 'Leave early.')
+  const editor = new Editor(server.fork())
+  editor.select(9).type('large ')
+  setContent(server.text('body'), schema, documentOf('Leave early.', 'Please bring a tent.').toJSON())
+  editor.doc.merge(server)
+  assert.equal(editor.shown, 'paragraph("Leave early."), paragraph("Please bring a large tent.")')
+
+  assert.throws(() => setContent(server.text('body'), schema, { type: 'doc', content: [{ type: 'poem' }] }), /Unknown node type: poem/)
+  assert.throws(() => setContent(server.text('body'), schema, '<p>html</p>'), /content must be the JSON of a ProseMirror document/)
+  assert.throws(() => initializeContent(server.list('notes').insertText(), schema, first), /only a text in the document or in its maps/)
+})
+
+test('the cursors of a comment follow their text through moves and splits, on every replica', () => {
+  const [a, b] = pair(written('one', 'a red tent', 'three'))
+  const cursors = [cursorAt(a.state, 8), cursorAt(a.state, 11, 'previous')]
+  const commented = ({ state }) => state.doc.textBetween(...cursors.map(cursor => positionOf(state, cursor)))
+  b.dispatch(b.state.tr.insert(24, b.state.doc.child(1)).delete(5, 17))
+  a.select(8).type('big ').select(7).run(splitBlock)
+  exchange(a, b)
+  assert.deepEqual([a, b].map(commented), ['red', 'red'])
+  assert.equal(positionOf(a.state, 'no cursor'), undefined)
+  assert.throws(() => cursorAt(a.state, 99), RangeError)
+})
+
+test('a drop inserts what others have typed during the drag', () => {
+  for (const isSelected of [true, false]) {
+    const [a, b] = pair(written('one', 'two'))
+    const node = NodeSelection.create(a.state.doc, 5)
+    if (isSelected) a.dispatch(a.state.tr.setSelection(node))
+    a.dragging = { slice: node.content(), move: true, node }
+    b.select(9).type('!').select(1).type('?')
+    exchange(a, b)
+    assert.deepEqual([a.dragging.slice.content.toString(), a.dragging.node.from], ['<paragraph("two!")>', 6])
+  }
+})
+
 test('deltas that arrive in reverse order show at once, even if their lengths cancel out', () => {
   const [a, b] = pair(stored([paragraph, '😀😀'], [paragraph, 'two'], [paragraph, 'three']))
   const deltas = [() => a.select(8).type('x'), () => a.select(1).type('abc'), () => a.select(17, 20).type('')].map(edit => {
@@ -304,7 +393,7 @@ for (const mayDelete of [false, true]) {
       const assertRendered = (editor, context) => {
         editor.state.doc.check()
         assert.deepEqual(editor.state.doc.toJSON(), new Editor(editor.doc.fork()).state.doc.toJSON(), context)
-        assert.deepEqual(typedIn(editor.state.doc), editor.text.toString().match(/\p{Script=Han}/gu) ?? [], context)
+        assert.deepEqual(typedIn(editor.state.doc).sort(), (editor.text.toString().match(/\p{Script=Han}/gu) ?? []).sort(), context)
       }
       const deliver = ([editor, delta]) => {
         const written = editor.doc.version[editor.doc.id]

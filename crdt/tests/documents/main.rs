@@ -6,6 +6,7 @@ mod buffer;
 mod conflicts;
 mod containers;
 mod convergence;
+mod blocks;
 mod conversion;
 mod cursors;
 mod damaged_files;

@@ -145,8 +145,8 @@ pub enum View {
     /// As `GET /v1/doc/NAME` shows it. A text is a string without its formatting, and Yjs XML is one string.
     #[default]
     Plain,
-    /// With formatting. A formatted text is a list of runs, each a string or `{"insert", "attributes"}`, and a
-    /// Yjs XML fragment is a list with one string for each block.
+    /// With formatting. A formatted text is a list of runs, each a string or `{"insert", "attributes"}`. One with
+    /// blocks is the JSON of a ProseMirror document, and a Yjs XML fragment is a list with one string for each block.
     Rich,
 }
 

@@ -15,6 +15,7 @@ use sync_daemon_engine::status::describe;
 use sync_daemon_services::builtin;
 use sync_daemon_services::content::native;
 use sync_daemon_services::decision::linearizable::read_stored;
+use sync_daemon_services::versions::View;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::version_token::Token;
 use tokio::sync::oneshot;
@@ -42,6 +43,7 @@ pub(super) async fn get(request: Request) -> Handled {
     let (doc, documents) = (readable_doc(&request, request.tail())?, request.documents());
     let read = Read {
         is_native: wants_native(&request)?,
+        view: view(&request)?,
         keep_deleted: request.services().keep_deleted.applies_to(&doc),
         preconditions: Preconditions::parse(request.headers()),
         doc: doc.clone(),
@@ -85,6 +87,7 @@ fn is_linearizable(request: &Request) -> Result<bool, Problem> {
 struct Read {
     doc: DocId,
     is_native: bool,
+    view: View,
     /// Whether the native form of a Yjs document includes deleted content.
     keep_deleted: bool,
     preconditions: Preconditions,
@@ -170,7 +173,7 @@ impl Read {
             let bytes = native::encode(doc, self.keep_deleted).map_err(Problem::from)?;
             response::charged(response::BINARY, bytes, &BUDGET)
         } else {
-            response::json(to_json(doc)?, &BUDGET)
+            response::json(to_json(doc, self.view)?, &BUDGET)
         };
         if response.status().is_success() {
             etag.add_to(response.headers_mut());
@@ -179,13 +182,13 @@ impl Read {
     }
 }
 
-fn to_json(doc: &mut AnyDoc) -> Result<String, Box<Response>> {
+fn to_json(doc: &mut AnyDoc, view: View) -> Result<String, Box<Response>> {
     match doc {
         AnyDoc::Typed(doc) => match builtin::to_json(doc) {
             Ok(json) => json.ok_or_else(|| Box::new(not_found())),
             Err(error) => Err(Box::new(problem(StatusCode::NOT_ACCEPTABLE, "no_json_form", error))),
         },
-        doc => Ok(doc.value().to_string()),
+        doc => Ok(view.value(doc).to_string()),
     }
 }
 
@@ -201,6 +204,15 @@ fn not_modified(etag: &ETag) -> Response {
     *response.status_mut() = StatusCode::NOT_MODIFIED;
     etag.add_to(response.headers_mut());
     response
+}
+
+/// The view that `?view=` asks for.
+pub(super) fn view(request: &Request) -> Result<View, Problem> {
+    match request.query("view").map(|view| view.trim().to_ascii_lowercase()).as_deref() {
+        None | Some("plain" | "") => Ok(View::Plain),
+        Some("rich") => Ok(View::Rich),
+        Some(_) => Err(Problem::parameter("view", "plain or rich")),
+    }
 }
 
 /// Whether the client asks for the native form, with `?format=` or with `Accept`.

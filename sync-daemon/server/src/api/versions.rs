@@ -10,14 +10,14 @@ use sync_daemon_engine::net::budget::Budget;
 use sync_daemon_engine::quota::Reservation;
 use sync_daemon_services::auth::Denied;
 use sync_daemon_services::content::native;
-use sync_daemon_services::versions::{self, VersionError, VersionQuery, View};
+use sync_daemon_services::versions::{self, VersionError, VersionQuery};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform;
 
 use super::Auth::Token;
 use super::Method::{Delete, Get, Post};
 use super::Path::Prefix;
-use super::docs::{readable_doc, wants_native};
+use super::docs::{readable_doc, view, wants_native};
 use super::etag::Preconditions;
 use super::problem::Problem;
 use super::response::{self, Response};
@@ -166,14 +166,6 @@ fn parameter(request: &Request, name: &str) -> Option<String> {
 
 fn required(request: &Request, name: &str) -> Result<String, Problem> {
     parameter(request, name).ok_or_else(|| Problem::parameter(name, "the id or the name of a version"))
-}
-
-fn view(request: &Request) -> Result<View, Problem> {
-    match parameter(request, "view").map(|view| view.to_ascii_lowercase()).as_deref() {
-        None | Some("plain") => Ok(View::Plain),
-        Some("rich") => Ok(View::Rich),
-        Some(_) => Err(Problem::parameter("view", "plain or rich")),
-    }
 }
 
 fn json(value: &impl Serialize) -> Response {

@@ -130,7 +130,11 @@ pub(super) fn write(text: &mut TextMut<'_>, outline: &Outline, wanted: &mut Want
             let Piece { range, head, .. } = &outline.pieces()[first];
             // A line of a plain text stays one until it needs a description.
             let is_described = head.get(BLOCK).is_some();
-            if has_changed[node] || is_described && (is_touched[node] || branch.data.is_given) {
+            let has_other_starts = || {
+                let starts = |parents: &[Parent]| parents.iter().map(|parent| parent.is_start).collect::<Vec<_>>();
+                branch.data.is_given && starts(&head.description.parents) != starts(&wanted_parents(tree, node))
+            };
+            if has_changed[node] || is_described && (is_touched[node] || has_other_starts()) {
                 let description = Description::format(&branch.node, &wanted_parents(tree, node));
                 if head.get(BLOCK) != Some(&description) {
                     put(

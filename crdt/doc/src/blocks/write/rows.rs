@@ -65,7 +65,7 @@ pub(super) fn write(
     deleted.into_iter().rev().for_each(|range| text.delete(range));
 
     let mut writer =
-        Writer { text, tree, last: None, slot: None, end: None, is_covered: false, on_undo: Vec::new() };
+        Writer { text, outline, tree, last: None, slot: None, end: None, is_covered: false, on_undo: Vec::new() };
     let placed: Vec<_> = steps
         .iter()
         .rev()
@@ -195,6 +195,7 @@ fn mark_moves(text: &mut TextMut<'_>, tree: &Tree<Plan>, leaves: &[Leaf]) {
 /// Goes through the leaves in the order of their lines, and inserts what they lack.
 struct Writer<'a, 'text> {
     text: &'a mut TextMut<'text>,
+    outline: &'a Outline,
     tree: &'a Tree<Plan>,
     /// The last character so far, and the slot at which it is shown.
     last: Option<Dot>,
@@ -288,7 +289,7 @@ impl<'a> Writer<'a, '_> {
             to >= from && plan.content.as_ref().is_none_or(|content| to - from < content.chars.len());
         let end = block_end(self.text, if is_whole { to + 2 } else { from + 1 + part.range.len() });
         self.set(AT, part.slot.as_deref(), (before(Some(marker)), end));
-        self.describe(node, marker, end, plan.origin.is_none());
+        self.describe(node, marker, end, true);
         self.last = Some(marker);
     }
 
@@ -296,7 +297,11 @@ impl<'a> Writer<'a, '_> {
         let (leaf, parents) = (&self.tree[node].node, wanted_parents(self.tree, node));
         self.text.mark_new(BLOCK, Description::format(leaf, &parents).into(), around(marker));
         if !leaf.is(ATOM) {
-            let remains = Description::format_remains(leaf, &parents, is_split.then(|| leaf.family()));
+            let remains = match self.tree[node].data.origin {
+ // The remains of a block become what they were.
+ Some(origin) => Description::format_remains(&self.outline.tree()[origin].node, &stored_parents(self.outline, origin), None),
+ None => Description::format_remains(leaf, &parents, is_split.then(|| leaf.family())),
+};
             self.on_undo.push((WAS.into(), remains.into(), before(Some(marker)), end));
         }
     }

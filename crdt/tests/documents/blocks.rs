@@ -1,0 +1,276 @@
+//! Rich text with blocks, through the JSON of ProseMirror. The tests of the npm package drive it with real editors.
+
+use crdt::doc::{BlocksError, Expand, UndoManager, UndoOptions};
+use crdt::{Delta, Doc, ReplicaId, Replicated};
+use proptest::prelude::*;
+use serde_json::{Value as Json, json};
+
+fn node(kind: &str, content: impl IntoIterator<Item = Json>) -> Json {
+    let content: Vec<Json> = content.into_iter().collect();
+    if content.is_empty() { json!({"type": kind}) } else { json!({"type": kind, "content": content}) }
+}
+
+fn p(text: &str) -> Json {
+    node("paragraph", (!text.is_empty()).then(|| json!({"type": "text", "text": text})))
+}
+
+fn list(items: &[&str]) -> Json {
+    node("list", items.iter().map(|text| node("item", [p(text)])))
+}
+
+/// Rows such as `"a b"`, in which `_` is an empty cell.
+fn table(rows: &[&str]) -> Json {
+    let cell = |text: &str| node("tableCell", [p(text.trim_matches('_'))]);
+    node("table", rows.iter().map(|row| node("tableRow", row.split(' ').map(cell))))
+}
+
+fn with_attrs(mut node: Json, attrs: Json) -> Json {
+    node["attrs"] = attrs;
+    node
+}
+
+/// A short form of a node, for messages.
+fn outline(node: &Json) -> String {
+    let fields = ["attrs", "marks", "text"].map(|field| node.get(field).map(Json::to_string).unwrap_or_default());
+    let content: Vec<String> = node["content"].as_array().into_iter().flatten().map(outline).collect();
+    format!("{}{}({})", node["type"].as_str().unwrap(), fields.concat(), content.join(" "))
+}
+
+fn set(doc: &mut Doc, content: &Json) {
+    doc.transact(1_000, |tx| tx.text("body").set_blocks(content)).unwrap();
+    assert_eq!(outline(&doc.blocks("body").unwrap()), outline(content));
+}
+
+fn replica(id: u128) -> Doc {
+    Doc::new(ReplicaId::from_u128(id))
+}
+
+fn exchange(a: &mut Doc, b: &mut Doc) -> Json {
+    a.merge(b).unwrap();
+    b.merge(a).unwrap();
+    assert_eq!(a.blocks("body"), b.blocks("body"));
+    a.blocks("body").unwrap()
+}
+
+/// Checks two concurrent changes, with both orders of their authors.
+#[track_caller]
+fn assert_merges(start: &[Json], first: &[Json], second: &[Json], expected: &[Json]) {
+    for ids in [[2, 3], [3, 2]] {
+        let mut base = replica(1);
+        set(&mut base, &node("doc", start.to_vec()));
+        let [mut a, mut b] = ids.map(|id| base.fork(ReplicaId::from_u128(id)));
+        set(&mut a, &node("doc", first.to_vec()));
+        set(&mut b, &node("doc", second.to_vec()));
+        assert_eq!(outline(&exchange(&mut a, &mut b)), outline(&node("doc", expected.to_vec())));
+    }
+}
+
+#[test]
+fn typing_stays_in_its_block() {
+    let (start, typed) = ([p("one"), p("two"), p("three")], [p("one"), p("two too"), p("three")]);
+    assert_merges(&start, &[p("one"), p("two"), p("new"), p("three")], &typed, &[p("one"), p("two too"), p("new"), p("three")]);
+    assert_merges(&start, &[p("one"), p("three")], &typed, &[p("one"), p(" too"), p("three")]);
+    assert_merges(&start, &[p("onetwo"), p("three")], &typed, &[p("onetwo too"), p("three")]);
+    assert_merges(&start, &[p("three"), list(&["two", "one"])], &typed, &[p("three"), list(&["two too", "one"])]);
+}
+
+#[test]
+fn the_fields_of_a_container_merge_one_by_one() {
+    let task = |attrs: Json, lines: &[&str]| with_attrs(node("task", lines.iter().map(|text| p(text))), attrs);
+    assert_merges(
+        &[task(json!({"done": false, "due": 1}), &["a", "b"])],
+        &[task(json!({"done": true, "due": 1}), &["a", "b"])],
+        &[node("quote", [task(json!({"done": false, "due": 2}), &["b", "c"])])],
+        &[node("quote", [task(json!({"done": true, "due": 2}), &["b", "c"])])],
+    );
+}
+
+#[test]
+fn an_attribute_of_a_large_container_is_stored_once() {
+    let content = |done: bool| node("doc", [with_attrs(node("task", (0..500).map(|n| p(&n.to_string()))), json!({"done": done}))]);
+    let mut doc = replica(1);
+    set(&mut doc, &content(false));
+    let version = doc.version().clone();
+    set(&mut doc, &content(true));
+    assert!(doc.delta_since(&version).to_bytes().len() < 300);
+}
+
+#[test]
+fn tables_stay_rectangles_with_each_text_in_its_cell() {
+    let merges = |first: &[&str], second: &[&str], expected: &[&str]| {
+        assert_merges(&[table(&["a b", "c d"])], &[table(first)], &[table(second)], &[table(expected)]);
+    };
+    merges(&["a b", "e f", "c d"], &["a x b", "c y d"], &["a x b", "e _ f", "c y d"]);
+    merges(&["c d", "a b"], &["b a", "d c"], &["d c", "b a"]);
+    merges(&["a b"], &["a b _", "c d _"], &["a b _"]);
+    merges(&["a", "c"], &["a b", "c d", "_ _"], &["a", "c", "_"]);
+    merges(&["a b"], &["a b", "c d!"], &["a b", "_ !"]);
+}
+
+#[test]
+fn undoing_a_new_row_leaves_what_others_have_typed_in_it() {
+    let mut ada = replica(1);
+    set(&mut ada, &node("doc", [table(&["a b"])]));
+    let mut undo = UndoManager::new(&mut ada, UndoOptions::default());
+    set(&mut ada, &node("doc", [table(&["a b", "_ _"])]));
+    let mut bob = ada.fork(ReplicaId::from_u128(2));
+    set(&mut bob, &node("doc", [table(&["a b", "_ x"])]));
+    undo.undo(&mut ada, 5_000);
+    assert_eq!(ada.blocks("body").unwrap(), node("doc", [table(&["a b"])]));
+    assert_eq!(exchange(&mut ada, &mut bob), node("doc", [table(&["a b", "_ x"])]));
+}
+
+#[test]
+fn initial_content_appears_once() {
+    let content = node("doc", [p("Untitled"), table(&["a b"])]);
+    let [mut a, mut b] = [1, 2].map(replica);
+    assert!(a.initialize_blocks("body", &content).unwrap());
+    set(&mut a, &node("doc", [p("Untitled note"), table(&["a b"])]));
+    assert!(b.initialize_blocks("body", &content).unwrap());
+    assert!(!a.initialize_blocks("body", &content).unwrap());
+    assert_eq!(exchange(&mut a, &mut b), node("doc", [p("Untitled note"), table(&["a b"])]));
+    a.transact(0, |tx| tx.list("notes").push(1));
+    assert_eq!(a.initialize_blocks("/notes/0/body", &content), Err(BlocksError::NotInMap));
+}
+
+#[test]
+fn content_that_cannot_be_stored_is_refused_without_an_edit() {
+    let deep = (0..101).fold(p("x"), |inner, _| node("quote", [inner]));
+    let reserved = node("paragraph", [json!({"type": "text", "text": "x", "marks": [{"type": "$block"}]})]);
+    let mut doc = replica(1);
+    for content in [json!([]), json!({"type": "doc", "content": 1}), node("doc", [p("a"), json!({})]), node("doc", [deep]), node("doc", [p("a"), reserved])] {
+        assert!(doc.transact(0, |tx| tx.text("body").set_blocks(&content)).is_err(), "{content}");
+    }
+    assert!(doc.version().is_empty());
+}
+
+#[test]
+fn the_rich_view_has_the_same_json() {
+    let (mut doc, content) = (replica(1), node("doc", [list(&["a"]), table(&["b c"])]));
+    set(&mut doc, &content);
+    assert_eq!(doc.rich_value().to_json().unwrap(), json!({"body": content}));
+}
+
+fn without_nulls(json: &Json) -> Json {
+    match json {
+        Json::Array(items) => items.iter().map(without_nulls).collect(),
+        Json::Object(fields) => {
+            let fields = fields.iter().map(|(key, value)| (key.clone(), without_nulls(value)));
+            Json::Object(fields.filter(|(_, value)| !value.is_null() && *value != json!({})).collect())
+        }
+        other => other.clone(),
+    }
+}
+
+/// Tiptap wrote the sample with the first stored form, and the delta has the later edits of a second such editor.
+#[test]
+fn the_first_stored_form_opens_whole_and_keeps_merging() {
+    let shown = without_nulls(&serde_json::from_str(include_str!("samples/rich-text-1.json")).unwrap());
+    let load = |id| Doc::load(include_bytes!("samples/rich-text-1.doc"), ReplicaId::from_u128(id)).unwrap();
+    assert_eq!(load(1).blocks("body").unwrap(), shown);
+
+    // Each edit has its place in the expected document, whichever author wins a tie.
+    for ids in [[1, 2], [u128::MAX - 1, u128::MAX - 2]] {
+        let [mut a, mut b] = ids.map(load);
+        let (mut inserted, mut ticked) = (shown.clone(), shown.clone());
+        inserted["content"].as_array_mut().unwrap().insert(1, p("new"));
+        ticked["content"][2]["content"][0]["attrs"]["checked"] = true.into();
+        ticked["content"][5]["content"].as_array_mut().unwrap().reverse();
+        set(&mut a, &inserted);
+        set(&mut b, &ticked);
+        a.apply(&Delta::from_bytes(include_bytes!("samples/rich-text-1.delta")).unwrap()).unwrap();
+
+        let mut expected = ticked;
+        expected["content"][0]["content"][0]["text"] = "Trip north".into();
+        expected["content"][2]["content"].as_array_mut().unwrap().push(with_attrs(node("taskItem", [p("fuel")]), json!({"checked": false})));
+        expected["content"][5]["content"][0]["content"][1]["content"][0] = p("400");
+        expected["content"][8] = with_attrs(node("heading", [json!({"type": "text", "text": "end"})]), json!({"level": 3}));
+        expected["content"].as_array_mut().unwrap().insert(1, p("new"));
+        assert_eq!(outline(&exchange(&mut a, &mut b)), outline(&expected));
+    }
+}
+
+fn letters_in(json: &Json) -> Vec<char> {
+    let own = json["text"].as_str().unwrap_or_default().chars().filter(char::is_ascii_alphabetic);
+    let mut letters: Vec<char> = own.chain(json["content"].as_array().into_iter().flatten().flat_map(letters_in)).collect();
+    letters.sort_unstable();
+    letters
+}
+
+/// Each text and each empty block, with the types and attributes of its ancestors.
+fn leaves(node: &Json) -> Vec<String> {
+    let Some(content) = node["content"].as_array() else { return vec![outline(node)] };
+    content.iter().flat_map(leaves).map(|leaf| format!("{}{} {leaf}", node["type"], node["attrs"])).collect()
+}
+
+fn any_document() -> impl Strategy<Value = Json> {
+    let text = prop::sample::select(&["", "", "a", "b", "c", "a b", "ab", "b c 😀", "x\ny"][..]);
+    let bold = text.clone().prop_map(|text| node("paragraph", [json!({"type": "text", "text": format!("{text}."), "marks": [{"type": "bold"}]})]));
+    let leaf = prop_oneof![4 => text.prop_map(p), 1 => bold, 1 => Just(json!({"type": "rule"}))];
+    let block = leaf.prop_recursive(3, 16, 3, |block| {
+        let blocks = || prop::collection::vec(block.clone(), 1..3);
+        let rows = |width| prop::collection::vec(prop::collection::vec(blocks().prop_map(|blocks| node("tableCell", blocks)), width), 1..3);
+        let tables = prop_oneof![rows(1), rows(2)].prop_map(|rows| node("table", rows.into_iter().map(|cells| node("tableRow", cells))));
+        let quote = (blocks(), 0..2).prop_map(|(blocks, level)| with_attrs(node("quote", blocks), json!({"level": level})));
+        prop_oneof![quote, blocks().prop_map(|blocks| node("list", blocks.into_iter().map(|block| node("item", [block])))), tables]
+    });
+    prop::collection::vec(block, 1..5).prop_map(|blocks| node("doc", blocks))
+}
+
+/// Attributes of the structure that name each other in any way, as a faulty program might write them.
+fn any_attribute() -> impl Strategy<Value = (&'static str, String)> {
+    let keys = ["$block", "$block", "$block", "$was", "$at", "$slot", "$:parents", "$a:parents", "$b:type", "$a:order.b", "$c:columns", "$:id", "$end"];
+    let id = || prop::sample::select(&["a", "b", "c", ""][..]);
+    let container = (id(), prop::sample::select(&["tableCell", "quote"][..]), id(), 0..4_u64).prop_map(|(id, kind, column, span)| {
+        json!({"id": id, "type": kind, "attrs": {"rowspan": span, "colwidth": [span]}, "columns": [[column, [span], span > 1], ["b", [], false]], "joins": span == 0})
+    });
+    (prop::sample::select(keys.to_vec()), id(), prop::collection::vec(container, 0..5)).prop_map(|(key, id, parents)| {
+        let value = match key {
+            "$at" | "$slot" => id.to_owned(),
+            "$block" | "$was" => json!({"type": "paragraph", "id": id, "into": id, "depth": parents.len(), "parents": parents}).to_string(),
+            _ => json!(parents).to_string(),
+        };
+        (key, value)
+    })
+}
+
+proptest! {
+    #[test]
+    fn any_document_can_be_written_over_any_merge_and_undone(documents in prop::collection::vec(any_document(), 5)) {
+        eprintln!("@@\n{}", documents.iter().map(outline).collect::<Vec<_>>().join("\n"));
+        let mut a = replica(1);
+        set(&mut a, &documents[0]);
+        let mut b = a.fork(ReplicaId::from_u128(2));
+        set(&mut a, &documents[1]);
+        set(&mut b, &documents[2]);
+        set(&mut b, &documents[3]);
+        let merged = exchange(&mut a, &mut b);
+        prop_assert_eq!(letters_in(&merged), letters_in(&json!({"text": a.text("body").unwrap().to_string()})));
+
+        let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+        set(&mut a, &documents[4]);
+        undo.undo(&mut a, 5_000);
+        // Lists that the merge had joined or divided may come back as they were written.
+        prop_assert_eq!(leaves(&a.blocks("body").unwrap()), leaves(&merged));
+        undo.redo(&mut a, 5_000);
+        prop_assert_eq!(outline(&a.blocks("body").unwrap()), outline(&documents[4]));
+    }
+
+    #[test]
+    fn any_attributes_show_all_text_and_can_be_written_over(
+        text in "[\n\n\na-c\u{2060}]{0,24}",
+        marks in prop::collection::vec((0..24_usize, 1..4_usize, any_attribute()), 0..24),
+        document in any_document(),
+    ) {
+        let mut doc = replica(1);
+        doc.transact(0, |tx| {
+            tx.text("body").insert(0, &format!("\n{text}"));
+            for (from, len, (key, value)) in marks {
+                tx.text("body").mark(from..from + len, key, value, Expand::None);
+            }
+        });
+        prop_assert_eq!(letters_in(&doc.blocks("body").unwrap()), letters_in(&json!({"text": text})));
+        doc.transact(0, |tx| tx.text("body").set_blocks(&document)).unwrap();
+        prop_assert_eq!(letters_in(&doc.blocks("body").unwrap()), letters_in(&document));
+    }
+}
