@@ -128,7 +128,7 @@ test('an edit changes only what it must, at the place where it happened', () => 
   assert.deepEqual(patchesOf(editor, () => editor.run(wrapInList(nodes.bullet_list))), ['mark 0-1 $:parents', 'mark 0-1 $block'])
   assert.deepEqual(patchesOf(editor, () => editor.select(3, 5).run(toggleMark(marks.em))), ['mark 1-3 em'])
   const replaceAll = () => editor.dispatch(editor.state.tr.replaceWith(10, editor.state.doc.content.size, nodes.paragraph.create(null, schema.text('once two three 😁'))))
-  assert.deepEqual(patchesOf(editor, replaceAll), ['insert 8 c', 'insert 21 😁', 'delete 23 2'])
+  assert.deepEqual(patchesOf(editor, replaceAll), ['delete 20 2', 'insert 8 c', 'insert 21 😁'])
 })
 
 test('concurrent typing survives splitting, joining, wrapping and a new block type', () => {
@@ -287,7 +287,32 @@ test('a composition that waits follows its block through a move, and never lands
     return a.shown
   }
   assert.equal(compose(tr => tr.insert(18, tr.doc.child(1)).delete(5, 11)), 'paragraph("one"), paragraph("three"), paragraph("twoか")')
-  assert.equal(compose(tr => tr.delete(5, 11)), 'paragraph("one"), paragraph("three")')
+  assert.equal(compose(tr => tr.delete(5, 11)), 'paragraph("one"), paragraph("か"), paragraph("three")')
+})
+
+test('a selection collapses when a move takes one of its ends away', () => {
+  const [a, b] = pair(written('one', 'two', 'three', 'four'))
+  a.select(1, 9)
+  b.dispatch(b.state.tr.insert(23, b.state.doc.child(1)).delete(5, 10))
+  exchange(a, b)
+  assert.equal(a.type('!').shown, 'paragraph("one"), paragraph("three"), paragraph("four"), paragraph("two!")')
+})
+
+test('the structural edits of the first release count after those of this one', () => {
+  const [a, b] = pair(written('one', 'two', 'three'))
+  a.select(11).run(joinBackward)
+  exchange(a, b)
+  // That release joins by deleting the marker, and describes a block again without the ids of its ancestors.
+  b.text.delete(4, 1)
+  assert.equal(b.shown, 'paragraph("onetwothree")')
+
+  const list = order => JSON.stringify({ type: 'paragraph', parents: [{ type: 'ordered_list', attrs: { order } }, { type: 'list_item', start: true }] })
+  const editor = new Editor(stored([list(1), 'item']))
+  for (const order of [2, 3]) {
+    editor.dispatch(editor.state.tr.setNodeAttribute(0, 'order', order))
+    editor.text.mark(0, 1, '$block', list(1), 'none')
+    assert.equal(editor.select(3, 4).run(toggleMark(marks.em)).state.doc.firstChild.attrs.order, 1)
+  }
 })
 
 test('typing at the end of a block in the first stored form stays there when a block is inserted below', () => {

@@ -345,3 +345,23 @@ describe('content that cannot be stored', () => {
     assert.equal(nodesOf(ada.state.doc, 'blockquote').length, 99)
   })
 })
+
+describe('a caret whose row another user deletes', () => {
+  const html = `${table('rent|900', 'food|40')}${p('end')}`
+  const deleteRow = async (ada, bob) => {
+    ada.after('40')
+    bob.after('food').run('deleteRow')
+    await sync(ada, bob)
+  }
+
+  scenario('brings the row back with the keystrokes that follow at once', html, async (ada, bob) => {
+    await deleteRow(ada, bob)
+    assert.equal(ada.type('00').shown, 'table(rent|900 / _|00) p(end)')
+  })
+
+  scenario('leaves the table, so that later typing changes no cell', html, async (ada, bob) => {
+    await deleteRow(ada, bob)
+    pause(5000)
+    assert.equal(ada.type('00').shown, 'table(rent|900) p(00end)')
+  })
+})

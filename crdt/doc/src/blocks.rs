@@ -10,9 +10,11 @@
 //! | `lines` | follows moves and joins, which gives the blocks without children in order |
 //! | `tree`, `table` | nests those, and makes each table a rectangle |
 //! | `outline` | keeps that tree up to date for an editor |
+//! | `deleted` | finds the blocks that deleted characters were in |
 //! | `inline`, `json` | converts the content of a block, and a whole document |
 //! | `write` | edits the text so that it reads as a given tree |
 
+mod deleted;
 mod error;
 mod format;
 mod inline;

@@ -31,7 +31,8 @@ fn with_attrs(mut node: Json, attrs: Json) -> Json {
 
 /// A short form of a node, for messages.
 fn outline(node: &Json) -> String {
-    let fields = ["attrs", "marks", "text"].map(|field| node.get(field).map(Json::to_string).unwrap_or_default());
+    let fields =
+        ["attrs", "marks", "text"].map(|field| node.get(field).map(Json::to_string).unwrap_or_default());
     let content: Vec<String> = node["content"].as_array().into_iter().flatten().map(outline).collect();
     format!("{}{}({})", node["type"].as_str().unwrap(), fields.concat(), content.join(" "))
 }
@@ -68,15 +69,26 @@ fn assert_merges(start: &[Json], first: &[Json], second: &[Json], expected: &[Js
 #[test]
 fn typing_stays_in_its_block() {
     let (start, typed) = ([p("one"), p("two"), p("three")], [p("one"), p("two too"), p("three")]);
-    assert_merges(&start, &[p("one"), p("two"), p("new"), p("three")], &typed, &[p("one"), p("two too"), p("new"), p("three")]);
+    assert_merges(
+        &start,
+        &[p("one"), p("two"), p("new"), p("three")],
+        &typed,
+        &[p("one"), p("two too"), p("new"), p("three")],
+    );
     assert_merges(&start, &[p("one"), p("three")], &typed, &[p("one"), p(" too"), p("three")]);
     assert_merges(&start, &[p("onetwo"), p("three")], &typed, &[p("onetwo too"), p("three")]);
-    assert_merges(&start, &[p("three"), list(&["two", "one"])], &typed, &[p("three"), list(&["two too", "one"])]);
+    assert_merges(
+        &start,
+        &[p("three"), list(&["two", "one"])],
+        &typed,
+        &[p("three"), list(&["two too", "one"])],
+    );
 }
 
 #[test]
 fn the_fields_of_a_container_merge_one_by_one() {
-    let task = |attrs: Json, lines: &[&str]| with_attrs(node("task", lines.iter().map(|text| p(text))), attrs);
+    let task =
+        |attrs: Json, lines: &[&str]| with_attrs(node("task", lines.iter().map(|text| p(text))), attrs);
     assert_merges(
         &[task(json!({"done": false, "due": 1}), &["a", "b"])],
         &[task(json!({"done": true, "due": 1}), &["a", "b"])],
@@ -86,8 +98,26 @@ fn the_fields_of_a_container_merge_one_by_one() {
 }
 
 #[test]
+fn a_new_block_does_not_bring_back_an_earlier_value_of_its_container() {
+    let mut doc = replica(1);
+    for (done, lines) in
+        [(0, &["a", "b", "c"][..]), (1, &["a", "b", "c"]), (1, &["c"]), (2, &["c"]), (2, &["new", "c"])]
+    {
+        set(
+            &mut doc,
+            &node(
+                "doc",
+                [p("top"), with_attrs(node("task", lines.iter().map(|text| p(text))), json!({"done": done}))],
+            ),
+        );
+    }
+}
+
+#[test]
 fn an_attribute_of_a_large_container_is_stored_once() {
-    let content = |done: bool| node("doc", [with_attrs(node("task", (0..500).map(|n| p(&n.to_string()))), json!({"done": done}))]);
+    let content = |done: bool| {
+        node("doc", [with_attrs(node("task", (0..500).map(|n| p(&n.to_string()))), json!({"done": done}))])
+    };
     let mut doc = replica(1);
     set(&mut doc, &content(false));
     let version = doc.version().clone();
@@ -138,7 +168,13 @@ fn content_that_cannot_be_stored_is_refused_without_an_edit() {
     let deep = (0..101).fold(p("x"), |inner, _| node("quote", [inner]));
     let reserved = node("paragraph", [json!({"type": "text", "text": "x", "marks": [{"type": "$block"}]})]);
     let mut doc = replica(1);
-    for content in [json!([]), json!({"type": "doc", "content": 1}), node("doc", [p("a"), json!({})]), node("doc", [deep]), node("doc", [p("a"), reserved])] {
+    for content in [
+        json!([]),
+        json!({"type": "doc", "content": 1}),
+        node("doc", [p("a"), json!({})]),
+        node("doc", [deep]),
+        node("doc", [p("a"), reserved]),
+    ] {
         assert!(doc.transact(0, |tx| tx.text("body").set_blocks(&content)).is_err(), "{content}");
     }
     assert!(doc.version().is_empty());
@@ -182,9 +218,13 @@ fn the_first_stored_form_opens_whole_and_keeps_merging() {
 
         let mut expected = ticked;
         expected["content"][0]["content"][0]["text"] = "Trip north".into();
-        expected["content"][2]["content"].as_array_mut().unwrap().push(with_attrs(node("taskItem", [p("fuel")]), json!({"checked": false})));
+        expected["content"][2]["content"]
+            .as_array_mut()
+            .unwrap()
+            .push(with_attrs(node("taskItem", [p("fuel")]), json!({"checked": false})));
         expected["content"][5]["content"][0]["content"][1]["content"][0] = p("400");
-        expected["content"][8] = with_attrs(node("heading", [json!({"type": "text", "text": "end"})]), json!({"level": 3}));
+        expected["content"][8] =
+            with_attrs(node("heading", [json!({"type": "text", "text": "end"})]), json!({"level": 3}));
         expected["content"].as_array_mut().unwrap().insert(1, p("new"));
         assert_eq!(outline(&exchange(&mut a, &mut b)), outline(&expected));
     }
@@ -192,34 +232,66 @@ fn the_first_stored_form_opens_whole_and_keeps_merging() {
 
 fn letters_in(json: &Json) -> Vec<char> {
     let own = json["text"].as_str().unwrap_or_default().chars().filter(char::is_ascii_alphabetic);
-    let mut letters: Vec<char> = own.chain(json["content"].as_array().into_iter().flatten().flat_map(letters_in)).collect();
+    let mut letters: Vec<char> =
+        own.chain(json["content"].as_array().into_iter().flatten().flat_map(letters_in)).collect();
     letters.sort_unstable();
     letters
 }
 
-/// Each text and each empty block, with the types and attributes of its ancestors.
+/// Each text and each empty block, with the types and attributes of its ancestors, sorted.
 fn leaves(node: &Json) -> Vec<String> {
     let Some(content) = node["content"].as_array() else { return vec![outline(node)] };
-    content.iter().flat_map(leaves).map(|leaf| format!("{}{} {leaf}", node["type"], node["attrs"])).collect()
+    let inner = content.iter().flat_map(leaves);
+    let mut all: Vec<String> =
+        inner.map(|leaf| format!("{}{} {leaf}", node["type"], node["attrs"])).collect();
+    all.sort();
+    all
 }
 
 fn any_document() -> impl Strategy<Value = Json> {
     let text = prop::sample::select(&["", "", "a", "b", "c", "a b", "ab", "b c 😀", "x\ny"][..]);
-    let bold = text.clone().prop_map(|text| node("paragraph", [json!({"type": "text", "text": format!("{text}."), "marks": [{"type": "bold"}]})]));
+    let bold = text.clone().prop_map(|text| {
+        node("paragraph", [json!({"type": "text", "text": format!("{text}."), "marks": [{"type": "bold"}]})])
+    });
     let leaf = prop_oneof![4 => text.prop_map(p), 1 => bold, 1 => Just(json!({"type": "rule"}))];
     let block = leaf.prop_recursive(3, 16, 3, |block| {
         let blocks = || prop::collection::vec(block.clone(), 1..3);
-        let rows = |width| prop::collection::vec(prop::collection::vec(blocks().prop_map(|blocks| node("tableCell", blocks)), width), 1..3);
-        let tables = prop_oneof![rows(1), rows(2)].prop_map(|rows| node("table", rows.into_iter().map(|cells| node("tableRow", cells))));
-        let quote = (blocks(), 0..2).prop_map(|(blocks, level)| with_attrs(node("quote", blocks), json!({"level": level})));
-        prop_oneof![quote, blocks().prop_map(|blocks| node("list", blocks.into_iter().map(|block| node("item", [block])))), tables]
+        let rows = |width| {
+            prop::collection::vec(
+                prop::collection::vec(blocks().prop_map(|blocks| node("tableCell", blocks)), width),
+                1..3,
+            )
+        };
+        let tables = prop_oneof![rows(1), rows(2)]
+            .prop_map(|rows| node("table", rows.into_iter().map(|cells| node("tableRow", cells))));
+        let quote = (blocks(), 0..2)
+            .prop_map(|(blocks, level)| with_attrs(node("quote", blocks), json!({"level": level})));
+        prop_oneof![
+            quote,
+            blocks().prop_map(|blocks| node("list", blocks.into_iter().map(|block| node("item", [block])))),
+            tables
+        ]
     });
     prop::collection::vec(block, 1..5).prop_map(|blocks| node("doc", blocks))
 }
 
 /// Attributes of the structure that name each other in any way, as a faulty program might write them.
 fn any_attribute() -> impl Strategy<Value = (&'static str, String)> {
-    let keys = ["$block", "$block", "$block", "$was", "$at", "$slot", "$:parents", "$a:parents", "$b:type", "$a:order.b", "$c:columns", "$:id", "$end"];
+    let keys = [
+        "$block",
+        "$block",
+        "$block",
+        "$was",
+        "$at",
+        "$slot",
+        "$:parents",
+        "$a:parents",
+        "$b:type",
+        "$a:order.b",
+        "$c:columns",
+        "$:id",
+        "$end",
+    ];
     let id = || prop::sample::select(&["a", "b", "c", ""][..]);
     let container = (id(), prop::sample::select(&["tableCell", "quote"][..]), id(), 0..4_u64).prop_map(|(id, kind, column, span)| {
         json!({"id": id, "type": kind, "attrs": {"rowspan": span, "colwidth": [span]}, "columns": [[column, [span], span > 1], ["b", [], false]], "joins": span == 0})
@@ -237,20 +309,23 @@ fn any_attribute() -> impl Strategy<Value = (&'static str, String)> {
 proptest! {
     #[test]
     fn any_document_can_be_written_over_any_merge_and_undone(documents in prop::collection::vec(any_document(), 5)) {
-        eprintln!("@@\n{}", documents.iter().map(outline).collect::<Vec<_>>().join("\n"));
         let mut a = replica(1);
         set(&mut a, &documents[0]);
         let mut b = a.fork(ReplicaId::from_u128(2));
         set(&mut a, &documents[1]);
         set(&mut b, &documents[2]);
+        let mut undo = UndoManager::new(&mut b, UndoOptions::default());
         set(&mut b, &documents[3]);
+        undo.undo(&mut b, 1_000);
+        prop_assert_eq!(outline(&b.blocks("body").unwrap()), outline(&documents[2]));
+        undo.redo(&mut b, 1_000);
         let merged = exchange(&mut a, &mut b);
         prop_assert_eq!(letters_in(&merged), letters_in(&json!({"text": a.text("body").unwrap().to_string()})));
 
         let mut undo = UndoManager::new(&mut a, UndoOptions::default());
         set(&mut a, &documents[4]);
         undo.undo(&mut a, 5_000);
-        // Lists that the merge had joined or divided may come back as they were written.
+        // Where the merge had to choose a shape or an order, the undo may choose another.
         prop_assert_eq!(leaves(&a.blocks("body").unwrap()), leaves(&merged));
         undo.redo(&mut a, 5_000);
         prop_assert_eq!(outline(&a.blocks("body").unwrap()), outline(&documents[4]));

@@ -2,11 +2,11 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 mod aliases;
+mod blocks;
 mod buffer;
 mod conflicts;
 mod containers;
 mod convergence;
-mod blocks;
 mod conversion;
 mod cursors;
 mod damaged_files;

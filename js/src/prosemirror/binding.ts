@@ -10,8 +10,9 @@ import type { TextHandle } from '../handles/text.js'
 import type { Cursor, Presence, Unsubscribe } from '../types.js'
 import { caretDecorations } from './carets.js'
 import { Decoder } from './codec.js'
+import { DisplacedCaret, typedText } from './displaced.js'
 import { followDrag } from './drag.js'
-import type { Edit, EditLog } from './edits.js'
+import type { EditLog } from './edits.js'
 import { History, type HistoryCommand } from './history.js'
 import { idsOfBlockNote, type UniqueIds } from './ids.js'
 import { changedRange, type Step } from './kept.js'
@@ -62,6 +63,7 @@ export class Binding {
   readonly #rendering: Rendering
   readonly #origin = `prosemirror-${String(++editorCount)}`
   readonly #history: History
+  readonly #displaced = new DisplacedCaret()
   readonly #subscriptions: Unsubscribe[]
   /** The editor's document when it last agreed with the text. */
   #agreed: Node | undefined
@@ -220,11 +222,17 @@ export class Binding {
     const edit = this.#edits.take(agreed, doc)
     if (edit === undefined) return
     const isBehind = agreed !== this.#rendering.doc && !agreed.content.eq(this.#rendering.doc.content)
-    const result = isBehind ? rebase(agreed, edit.steps, selection, this.#surroundings, this.#mirror, this.#rendering) : { doc, selection, steps: edit.steps }
+    // A composition that has waited may be in a block that is gone, too.
+    const former = this.#displaced.take(this.#syncedState?.selection) ?? (isBehind ? this.#selection?.head : undefined)
+    const typed = former !== undefined && this.#mirror.isInDeletedBlock(former) ? typedText(agreed, doc) : undefined
+    const origin = edit.isUndoable ? this.#origin : `${this.#origin}-untracked`
     this.#agreed = doc
     this.#drawnCarets = this.#drawnCarets === '[]' ? '[]' : undefined
-    const store = () => {
-      const isShown = this.#write(result.doc, result.steps, edit)
+    const store = (): SavedSelection | undefined => {
+      const end = former === undefined || typed === undefined ? undefined : this.#text.engine.transact(() => this.#mirror.typeInDeletedBlock(former, typed), origin)
+      if (end !== undefined) return (this.#selection = { anchor: end, head: end, outside: [], json: undefined, offsets: [] })
+      const result = isBehind ? rebase(agreed, edit.steps, selection, this.#surroundings, this.#mirror, this.#rendering) : { doc, selection, steps: edit.steps }
+      const isShown = this.#write(result.doc, result.steps, origin)
       return (this.#selection = isShown ? saveSelection(result.selection, this.#mirror, this.#rendering) : undefined)
     }
     if (edit.isUndoable) this.#history.record(edit.composition, this.#selection, store)
@@ -232,13 +240,13 @@ export class Binding {
   }
 
   /** Returns whether the text now reads as the document. */
-  #write(doc: Node, steps: readonly Step[], { isUndoable }: Edit): boolean {
+  #write(doc: Node, steps: readonly Step[], origin: string): boolean {
     for (let pass = 0; pass < MAX_PASSES; pass++) {
       const changes = this.#changes
       const edit = () => {
         write(this.#mirror, this.#rendering, doc, pass === 0 ? steps : undefined)
       }
-      this.#text.engine.transact(edit, isUndoable ? this.#origin : `${this.#origin}-untracked`)
+      this.#text.engine.transact(edit, origin)
       if (this.#render().content.eq(doc.content)) {
         this.#rendering.adopt(doc)
         return true
@@ -258,7 +266,7 @@ export class Binding {
     const undone = this.#undoing?.selection
     if (undone !== undefined) restoreSelection(tr.scrollIntoView(), undone, this.#mirror, rendering)
     else if (this.#agreed === undefined) tr.setSelection(Selection.atStart(tr.doc))
-    else if (this.#selection !== undefined && doc !== this.#agreed) keepSelection(tr, state.selection, this.#selection, this.#mirror, rendering)
+    else if (this.#selection !== undefined && doc !== this.#agreed) this.#keepSelection(tr, this.#selection)
     // A plugin may move the selection on, and must not be contradicted again and again.
     if (this.#undoing !== undefined) this.#undoing.selection = undefined
     if (state.storedMarks !== null && undone === undefined) tr.setStoredMarks(state.storedMarks)
@@ -275,7 +283,18 @@ export class Binding {
     // An editor that lags behind the text would undo the edits of others with its next one.
     if (view.state === state) view.updateState(applyUnfiltered(state, tr))
     this.#shown = undefined
+    this.#displaced.follow(state.selection, view.state.selection)
     updateDrag?.()
+  }
+
+  #keepSelection(tr: Transaction, saved: SavedSelection): void {
+    const { selection } = this.#view.state
+    keepSelection(tr, selection, saved, this.#mirror, this.#rendering)
+    if (!selection.empty || this.#undoing !== undefined || !this.#mirror.isInDeletedBlock(saved.head)) return
+    // If others have typed in the block, the caret is before their text.
+    const { parent, parentOffset } = tr.selection.$head
+    if (parentOffset === 0 && parent.content.size > 0) return
+    this.#displaced.displace(tr, saved.head)
   }
 
   /** New decorations for the peers' selections, if they need any. A widget that moved would disturb a composition. */

@@ -2,6 +2,7 @@
 //
 // An offset counts the code units of the lines in the order in which they are shown, with one before each line.
 
+import { fromBase64 } from '../base64.js'
 import { RawOutline } from '../generated/bindings.js'
 import { positionOf, type Neighbour } from '../handles/cursors.js'
 import type { TextHandle } from '../handles/text.js'
@@ -119,6 +120,20 @@ export class Mirror {
   position(cursor: Cursor): number | undefined {
     const { engine, address } = this.#text
     return positionOf(this.#text, cursor, (bytes) => this.#outline.offsetOf(engine.raw, address, bytes))
+  }
+
+  /** For a cursor of this text. */
+  isInDeletedBlock(cursor: Cursor): boolean {
+    const { engine, address } = this.#text
+    return engine.raw.isInDeletedBlock(address, fromBase64(cursor))
+  }
+
+  /** Types at such a cursor, which brings its block back. Returns a cursor after the new text. */
+  typeInDeletedBlock(cursor: Cursor, typed: string): Cursor | undefined {
+    const { engine, address } = this.#text
+    const end = engine.raw.typeInDeletedBlock(address, fromBase64(cursor), typed)
+    engine.updated('local')
+    return end === undefined ? undefined : this.#text.cursor(end, 'previous')
   }
 
   #noteEdit(from: number, to: number, growth: number): void {

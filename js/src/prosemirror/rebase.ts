@@ -10,36 +10,29 @@ import type { Rendering } from './rendering.js'
 import { mappingBetween } from './steps.js'
 
 type Mappable = Parameters<Step['map']>[0]
-/** Undefined for a position in a block that is gone. */
+/** Undefined for a position in what a step has failed to insert. */
 type Locate = (position: number) => number | undefined
 
 /** How many characters on each side of the caret an input method may replace. */
 const REACH = 32
 
-/** Cursors for the positions around a caret, and for the ends of its block. */
-export interface Surroundings {
-  cursors: ReadonlyMap<number, Cursor | undefined>
-  start: number
-  end: number
-}
+/** Cursors for the positions around a caret. */
+export type Surroundings = ReadonlyMap<number, Cursor | undefined>
 
-export function saveSurroundings($head: ResolvedPos, isComposing: boolean, mirror: Mirror, rendering: Rendering): Surroundings | undefined {
-  if (!$head.parent.isTextblock) return undefined
-  const [start, end, reach] = [$head.start(), $head.end(), isComposing ? REACH : 0]
-  const near = Array.from({ length: 2 * reach + 1 }, (_, index) => $head.pos - reach + index).filter((position) => start < position && position < end)
-  return { cursors: new Map([start, ...near, end].map((position) => [position, mirror.exactCursor(rendering.offsetAt(position), 'previous')])), start, end }
+export function saveSurroundings($head: ResolvedPos, isComposing: boolean, mirror: Mirror, rendering: Rendering): Surroundings {
+  const reach = isComposing ? REACH : 0
+  const near = Array.from({ length: 2 * reach + 1 }, (_, index) => $head.pos - reach + index)
+  const inBlock = near.filter((position) => $head.parent.isTextblock && $head.start() <= position && position <= $head.end())
+  return new Map(inBlock.map((position) => [position, mirror.exactCursor(rendering.offsetAt(position), 'previous')]))
 }
 
 function locator(base: Node, around: Surroundings | undefined, mirror: Mirror, rendering: Rendering): Locate {
   const mapping = mappingBetween(base, rendering.doc)
-  const exact = (position: number) => {
-    const cursor = around?.cursors.get(position)
+  return (position) => {
+    const cursor = around?.get(position)
     const offset = cursor === undefined ? undefined : mirror.position(cursor)
-    return offset === undefined ? undefined : rendering.positionAt(offset)
+    return offset === undefined ? mapping.map(position, -1) : rendering.positionAt(offset)
   }
-  const start = around && exact(around.start)
-  const isGone = around !== undefined && start !== undefined && start === exact(around.end) && rendering.doc.resolve(start).parentOffset > 0
-  return (position) => (isGone && around.cursors.has(position) ? undefined : (exact(position) ?? mapping.map(position, -1)))
 }
 
 function rangesOf(step: Step): { start: number; end: number }[] {

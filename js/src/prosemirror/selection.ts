@@ -9,6 +9,8 @@ import type { Rendering } from './rendering.js'
 export interface SavedSelection {
   anchor: Cursor
   head: Cursor
+  /** For a range over several blocks: places in the blocks on both sides of it. */
+  outside: readonly Cursor[]
   /** The selection as it was, and its offsets then. */
   json: unknown
   offsets: readonly number[]
@@ -24,7 +26,11 @@ export function saveSelection(selection: Selection, mirror: Mirror, rendering: R
   const offsets = offsetsOf(selection, rendering)
   const cursor = (offset: number, other: number) => mirror.exactCursor(offset, offset < other ? 'next' : 'previous')
   const [anchor, head] = [cursor(offsets[0], offsets[1]), cursor(offsets[1], offsets[0])]
-  return anchor === undefined || head === undefined ? undefined : { anchor, head, json: selection.toJSON(), offsets }
+  const { $from, $to } = selection
+  const spansBlocks = $from.parent.isTextblock && $to.parent.isTextblock && !$from.sameParent($to)
+  const around = spansBlocks ? [rendering.offsetAt($from.start()) - 1, rendering.offsetAt($to.end()) + 1].filter((offset) => offset > 0) : []
+  const outside = around.flatMap((offset) => mirror.exactCursor(offset, 'previous') ?? [])
+  return anchor === undefined || head === undefined ? undefined : { anchor, head, outside, json: selection.toJSON(), offsets }
 }
 
 function selectOffsets(tr: Transaction, anchor: number, head: number, rendering: Rendering): void {
@@ -35,7 +41,13 @@ function selectOffsets(tr: Transaction, anchor: number, head: number, rendering:
 export function keepSelection(tr: Transaction, before: Selection, saved: SavedSelection, mirror: Mirror, rendering: Rendering): void {
   const [anchor, head] = [mirror.position(saved.anchor), mirror.position(saved.head)]
   if (anchor === undefined || head === undefined) return
-  if (before instanceof NodeSelection) {
+  const isInside = (offset = -1) => Math.min(anchor, head) < offset && offset < Math.max(anchor, head)
+  const [oldAnchor = 0, oldHead = 0] = saved.offsets
+  const isReversed = (head - anchor) * (oldHead - oldAnchor) < 0
+  if (saved.outside.length > 0 && (isReversed || saved.outside.some((cursor) => isInside(mirror.position(cursor))))) {
+    // A move has taken one end away, and the range would cover text that the user has not selected.
+    selectOffsets(tr, head, head, rendering)
+  } else if (before instanceof NodeSelection) {
     const position = rendering.positionAt(anchor)
     const isSameNode = tr.doc.nodeAt(position)?.type === before.node.type && (before.node.isBlock || anchor < head)
     if (isSameNode) tr.setSelection(NodeSelection.create(tr.doc, position))

@@ -5,6 +5,9 @@ import { EditorState, type Transaction } from 'prosemirror-state'
 
 import { edgePairs, refine, uniquePairs, type Pair } from './diff.js'
 
+/** Each step takes time for all children of its node, so beyond this many changed ones a single step replaces them. */
+const MAX_CHANGED_CHILDREN = 200
+
 function childrenOf(node: Node): Node[] {
   const children: Node[] = []
   node.forEach((child) => children.push(child))
@@ -36,8 +39,13 @@ function changeContent(tr: Transaction, start: number, before: Node, after: Node
     return
   }
   const [oldChildren, newChildren] = [childrenOf(before), childrenOf(after)]
+  const pairs = pairChildren(oldChildren, newChildren)
+  if (pairs.filter(([oldIndex, newIndex]) => !before.child(oldIndex).eq(after.child(newIndex))).length > MAX_CHANGED_CHILDREN) {
+    replaceDifference(tr, start, before, after)
+    return
+  }
   let [oldEnd, newEnd, position] = [oldChildren.length, newChildren.length, start + before.content.size]
-  for (const [oldIndex, newIndex] of [[-1, -1] as const, ...pairChildren(oldChildren, newChildren)].reverse()) {
+  for (const [oldIndex, newIndex] of [[-1, -1] as const, ...pairs].reverse()) {
     if (oldIndex + 1 < oldEnd || newIndex + 1 < newEnd) {
       const removed = before.type.create(before.attrs, oldChildren.slice(oldIndex + 1, oldEnd))
       position -= removed.content.size

@@ -82,7 +82,32 @@ impl RawOutline {
     /// The offset of a cursor, if it is in the text at this address.
     #[wasm_bindgen(js_name = offsetOf)]
     pub fn offset_of(&self, doc: &RawDoc, address: &str, cursor: &[u8]) -> Result<Option<usize>> {
-        let side = Cursor::from_bytes(cursor).ok().map(|cursor| cursor.side());
-        Ok(doc.position(address, cursor)?.zip(side).map(|(index, side)| self.0.offset_at(index, side)))
+        let Ok(parsed) = Cursor::from_bytes(cursor) else { return Ok(None) };
+        // If others have typed in a deleted block, the cursor stays with their text.
+        let side = if doc.is_in_deleted_block(address, cursor)? { Side::Before } else { parsed.side() };
+        Ok(doc.position(address, cursor)?.map(|index| self.0.offset_at(index, side)))
+    }
+}
+
+#[wasm_bindgen]
+impl RawDoc {
+    /// The cursor must be one of the text at this address.
+    #[wasm_bindgen(js_name = isInDeletedBlock)]
+    pub fn is_in_deleted_block(&self, address: &str, cursor: &[u8]) -> Result<bool> {
+        let Ok(cursor) = Cursor::from_bytes(cursor) else { return Ok(false) };
+        Ok(self.inspect(address, |doc, pointer| Some(Outline::is_in_deleted_block(doc, pointer, &cursor)))?
+            == Some(true))
+    }
+
+    #[wasm_bindgen(js_name = typeInDeletedBlock)]
+    pub fn type_in_deleted_block(
+        &mut self,
+        address: &str,
+        cursor: &[u8],
+        typed: &str,
+    ) -> Result<Option<usize>> {
+        let (cursor, mut end) = (Cursor::from_bytes(cursor).map_err(error)?, None);
+        self.edit_text(address, 0, &mut |text| end = Outline::type_in_deleted_block(text, &cursor, typed))?;
+        Ok(end)
     }
 }

@@ -113,6 +113,7 @@ const ROUTES: &[Route] = &[
         "consistency",
         "durable",
         "format",
+        "view",
         "wait",
     ]),
     route(Post, Prefix(sync_daemon_services::command::ROUTE), Token, |r| command::post(r).boxed())

@@ -59,6 +59,12 @@ pub(super) fn split_field_key(key: &str) -> Option<(&str, &str)> {
     key.strip_prefix('$')?.split_once(':')
 }
 
+/// The time and the JSON in the value of a container's changed field. The marks for one field need not cover the same
+/// markers, so the time decides between them.
+pub(super) fn split_time(value: &str) -> (u64, &str) {
+    value.split_once(' ').and_then(|(time, json)| Some((time.parse().ok()?, json))).unwrap_or((0, value))
+}
+
 /// A short id that no other event gives.
 pub(super) fn id_of(event: Dot) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";

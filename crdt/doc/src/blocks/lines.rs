@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use smallvec::{SmallVec, smallvec};
 
+use super::deleted::was_joined_silently;
 use super::format::{AT, ATOM, BLOCK, ID, JOINS, Node, Parent, SLOT, id_of};
-use super::pieces::{Kind, Piece};
+use super::pieces::{Kind, Piece, View};
+use crate::derived::hash;
 use crate::text::Text;
 
 /// How far text that has landed behind new blocks is taken back. Beyond this it is a block by itself, so that reading takes linear time.
@@ -26,8 +28,12 @@ pub(super) struct Line {
 }
 
 impl Line {
+    pub(super) fn has_text(&self, pieces: &[Piece]) -> bool {
+        self.pieces.iter().any(|piece| !pieces[*piece].content().is_empty())
+    }
+
     pub(super) fn is_blank(&self, pieces: &[Piece]) -> bool {
-        !self.node.is(ATOM) && self.pieces.iter().all(|piece| pieces[*piece].content().is_empty())
+        !self.node.is(ATOM) && !self.has_text(pieces)
     }
 }
 
@@ -40,12 +46,12 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    pub(super) fn new(pieces: &[Piece], text: &Text) -> Lines {
+    pub(super) fn new(pieces: &[Piece], view: View<'_>) -> Lines {
         let sequence = sequence(pieces);
         let mut ranks = vec![0; pieces.len()];
         sequence.iter().enumerate().for_each(|(rank, piece)| ranks[*piece] = rank);
-        let mut lines = Lines { all: join(pieces, &sequence, text), ranks, has_duplicates: false };
-        lines.separate_duplicates(pieces, text);
+        let mut lines = Lines { all: join(pieces, &sequence, view), ranks, has_duplicates: false };
+        lines.separate_duplicates(pieces, view.text);
         lines.identify_parents(pieces);
         lines
     }
@@ -90,7 +96,8 @@ impl Lines {
             open.truncate(line.parents.iter().zip(&open).take_while(continues).count());
             for (depth, Parent { node, is_start }) in line.parents.iter().enumerate() {
                 if depth == open.len() {
-                    let mut named = node.with(ID, format!("{}~{depth}", line.node.id()));
+                    let mut named =
+                        node.with(ID, format!("{}~{depth}{}", line.node.id(), salt(&pieces[line.pieces[0]])));
                     named.set(JOINS, (depth == 0 && !is_start).then_some(true.into()));
                     open.push(containers.len());
                     containers.push((Arc::new(named), false));
@@ -107,6 +114,12 @@ impl Lines {
             }
         }
     }
+}
+
+/// A container that was described again without its id must get another one, or its former changed fields would override that.
+fn salt(piece: &Piece) -> String {
+    let changed: String = piece.head.fields().map(|(id, ..)| id).collect();
+    if changed.is_empty() { changed } else { format!("~{:x}", hash(changed.as_bytes()) >> 40) }
 }
 
 fn id_at(piece: &Piece, text: &Text) -> String {
@@ -152,7 +165,7 @@ fn sequence(pieces: &[Piece]) -> Vec<usize> {
 
 /// Makes a line of each marker. The remains of a block continue the line before them only if they were joined to it,
 /// so text never ends up in a block that its writer and the joiner did not see.
-fn join(pieces: &[Piece], sequence: &[usize], text: &Text) -> Vec<Line> {
+fn join(pieces: &[Piece], sequence: &[usize], view: View<'_>) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     // The families of the blocks that were joined to the last line.
     let mut joined: BTreeSet<&str> = BTreeSet::new();
@@ -170,7 +183,12 @@ fn join(pieces: &[Piece], sequence: &[usize], text: &Text) -> Vec<Line> {
             Kind::Remains if head.into.is_empty() => leaf.id() == line.node.id(),
             // A writer that knows no ids does not note from which block it has split another.
             Kind::Remains => {
-                head.into == line.node.family() || joined.contains(&*head.into) || line.is_outdated
+                head.into == line.node.family()
+                    || joined.contains(&*head.into)
+                    || line.is_outdated
+                    || line.pieces.last().is_some_and(|last| {
+                        was_joined_silently(view, pieces[*last].range.clone(), &head.into)
+                    })
             }
             kind => kind == Kind::Stray,
         };
@@ -183,7 +201,7 @@ fn join(pieces: &[Piece], sequence: &[usize], text: &Text) -> Vec<Line> {
         let node = match (leaf.id(), head.kind) {
             // The first character of a text without a marker may change, and its id must not.
             (_, Kind::Stray) => Arc::new(leaf.with(ID, "first")),
-            ("", _) => Arc::new(leaf.with(ID, id_at(piece, text))),
+            ("", _) => Arc::new(leaf.with(ID, id_at(piece, view.text))),
             _ => Arc::clone(leaf),
         };
         let is_outdated = head.kind == Kind::Marked && !head.description.has_ids && head.get(BLOCK).is_some();

@@ -57,10 +57,16 @@ struct Layout {
 
 impl Layout {
     fn new(pieces: &[Piece], view: View<'_>, schema: &Schema) -> Layout {
-        let lines = Lines::new(pieces, view.text);
+        let lines = Lines::new(pieces, view);
         let mut tree = nest(&lines, pieces, schema);
         let mut columns = BTreeMap::new();
         for node in tree.numbers().rev() {
+            // Only a faulty program puts text directly in a table, and that is then shown as it is stored.
+            let has_text =
+                |child: &usize| tree[*child].data.line.is_some_and(|line| lines.all[line].has_text(pieces));
+            if tree[node].children.iter().any(has_text) {
+                continue;
+            }
             table::remove_if_hollow(&mut tree, node);
             if tree.is_table(node) {
                 columns

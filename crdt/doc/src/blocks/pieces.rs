@@ -11,7 +11,7 @@ use super::format::{
 use crate::api::doc::Doc;
 use crate::api::edit::TextMut;
 use crate::read::spans::{Attributes, Spans};
-use crate::state::marks::Index;
+use crate::state::marks::{Index, Placed, Rank};
 use crate::text::Text;
 use crate::value::Scalar;
 
@@ -33,6 +33,11 @@ impl<'a> View<'a> {
 
     pub(super) fn spans(self, range: Range<usize>) -> Spans<'a> {
         Spans::new(self.text, self.index, range)
+    }
+
+    /// The marks that touch a range, also those on deleted characters alone.
+    pub(super) fn marks(self, from: Rank, to: Rank) -> impl Iterator<Item = Placed<'a>> {
+        self.index.into_iter().flat_map(move |index| index.touching(from, to, self.text))
     }
 
     /// Calls a function for each part of these numbered ranges that has uniform attributes. Ranges with only a marker

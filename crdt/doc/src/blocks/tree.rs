@@ -1,12 +1,11 @@
 //! [`Tree`]: the lines, nested in their containers.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut, Range};
 use std::sync::Arc;
 
-use serde_json::Value as Json;
-
-use super::format::{ID, JOINS, MAX_PARENTS, Node, PARENTS, Parent, parse_parents};
+use super::format::{ID, JOINS, MAX_PARENTS, Node, PARENTS, Parent, parse_parents, split_time};
 use super::lines::{Lines, break_cycles};
 use super::pieces::Piece;
 use super::schema::Schema;
@@ -122,50 +121,60 @@ struct Container {
 }
 
 /// The containers that the lines name, with their changed fields.
-#[derive(Default)]
-struct Containers {
+struct Containers<'a> {
     all: Vec<Container>,
     by_id: BTreeMap<String, usize>,
+    /// The time and JSON of each changed field, by the id of its container and its name.
+    fields: BTreeMap<(&'a str, &'a str), (u64, &'a str)>,
 }
 
-impl Containers {
-    /// Adds the containers that are new, and returns the innermost. All copies of one agree in its unchanged fields.
-    fn add(&mut self, parents: &[Parent]) -> Option<usize> {
-        parents.iter().fold(None, |parent, Parent { node, .. }| {
-            Some(self.by_id.get(node.id()).copied().unwrap_or_else(|| {
-                self.by_id.insert(node.id().to_owned(), self.all.len());
-                self.all.push(Container {
-                    node: Arc::clone(node),
-                    parent,
-                    lost_parent: None,
-                    is_whole: false,
-                });
-                self.all.len() - 1
-            }))
-        })
-    }
-
-    fn change_fields(&mut self, pieces: &[Piece]) {
-        let mut fields: BTreeMap<(&str, &str), &str> = BTreeMap::new();
+impl<'a> Containers<'a> {
+    fn new(pieces: &'a [Piece]) -> Self {
+        let mut fields = BTreeMap::new();
         for (id, field, json) in
             pieces.iter().flat_map(|piece| piece.head.fields()).filter(|(id, ..)| !id.is_empty())
         {
-            fields.entry((id, field)).or_insert(json);
-        }
-        let parse = |json: &str| serde_json::from_str::<Json>(json).ok();
-        // A new parent may be named only here, and have changed fields itself.
-        let moved = fields.iter().filter(|((_, field), _)| *field == PARENTS);
-        let moved: Vec<_> =
-            moved.map(|((id, _), json)| (*id, self.add(&parse_parents(parse(json))))).collect();
-        for (id, parent) in moved {
-            self.by_id.get(id).into_iter().for_each(|container| self.all[*container].parent = parent);
-        }
-        for ((id, field), json) in fields.into_iter().filter(|((_, field), _)| ![PARENTS, ID].contains(field))
-        {
-            if let Some(container) = self.by_id.get(id) {
-                Arc::make_mut(&mut self.all[*container].node).set(field, parse(json));
+            let (own, latest) = (split_time(json), fields.entry((id, field)).or_insert(split_time(json)));
+            if own.0 > latest.0 {
+                *latest = own;
             }
         }
+        Containers { all: Vec::new(), by_id: BTreeMap::new(), fields }
+    }
+
+    /// Adds the containers that are new, and returns the innermost. All copies of one agree in its unchanged fields.
+    fn add(&mut self, parents: &[Parent]) -> Option<usize> {
+        let (mut parents, mut innermost, mut child) = (Cow::Borrowed(parents), None, None::<usize>);
+        let mut depth = parents.len();
+        while let Some(Parent { node, .. }) = depth.checked_sub(1).map(|last| parents[last].clone()) {
+            let known = self.by_id.get(node.id()).copied();
+            let index = known.unwrap_or(self.all.len());
+            *child.map_or(&mut innermost, |child| &mut self.all[child].parent) = Some(index);
+            if known.is_some() {
+                break;
+            }
+            let (id, mut changed) = (node.id(), Arc::clone(&node));
+            (depth, child) = (depth - 1, Some(index));
+            for ((_, field), (_, json)) in
+                self.fields.range((id, "")..).take_while(|((other, _), _)| *other == id)
+            {
+                match (*field, serde_json::from_str(json).ok()) {
+                    (PARENTS, json) => {
+                        parents = parse_parents(json).into();
+                        depth = parents.len();
+                    }
+                    (ID, _) => {}
+                    (field, json) => Arc::make_mut(&mut changed).set(field, json),
+                }
+            }
+            self.by_id.insert(id.to_owned(), index);
+            self.all.push(Container { node: changed, parent: None, lost_parent: None, is_whole: false });
+        }
+        innermost
+    }
+
+    /// Breaks the cycles, and finds the tables.
+    fn finish(&mut self) {
         let mut parents: Vec<_> = self.all.iter().map(|container| container.parent).collect();
         break_cycles(&mut parents);
         for (container, parent) in self.all.iter_mut().zip(parents).filter(|(_, parent)| parent.is_none()) {
@@ -192,10 +201,10 @@ impl Containers {
 
 /// Nests the lines in order. A container whose lines others interrupt is shown once for each run of them.
 pub(super) fn nest(lines: &Lines, pieces: &[Piece], schema: &Schema) -> Tree<Source> {
-    let mut containers = Containers::default();
+    let mut containers = Containers::new(pieces);
     let shown = lines.all.iter().enumerate().filter(|(_, line)| !line.is_redundant);
     let parents: Vec<_> = shown.map(|(index, line)| (index, containers.add(&line.parents))).collect();
-    containers.change_fields(pieces);
+    containers.finish();
     let mut paths: Vec<(usize, Vec<usize>)> =
         parents.into_iter().map(|(line, parent)| (line, containers.path(parent))).collect();
     gather_tables(&mut paths, &containers);
@@ -241,7 +250,7 @@ pub(super) fn nest(lines: &Lines, pieces: &[Piece], schema: &Schema) -> Tree<Sou
 
 /// Puts the lines of each table where most of them are, so that a cell which was added meanwhile does not hold back a
 /// table that moves, or pull it before a new paragraph.
-fn gather_tables(paths: &mut Vec<(usize, Vec<usize>)>, containers: &Containers) {
+fn gather_tables(paths: &mut Vec<(usize, Vec<usize>)>, containers: &Containers<'_>) {
     let table_of =
         |(_, path): &(usize, Vec<usize>)| path.iter().copied().find(|index| containers.all[*index].is_whole);
     let mut longest: BTreeMap<usize, Range<usize>> = BTreeMap::new();

@@ -72,6 +72,12 @@ impl Cursor {
         self.at.side()
     }
 
+    /// The place in its text or list.
+    #[cfg(feature = "json")]
+    pub(crate) fn at(&self) -> text::Cursor {
+        self.at
+    }
+
     /// The cursor as bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
         to_bytes(self)

@@ -31,7 +31,12 @@ async fn whole_numbers_read_as_integers() {
 
     // `serde_json` tells 1 from 1.0.
     let expected = json!({"n": [1, 1_i64 << 31, 1_766_000_000_000_i64, 1_i64 << 53, -(1_i64 << 53), 0, 2_147_483_648.5, 1e300]});
-    for path in ["yjs/a", "/v1/version/yjs/a?id=after", "/v1/version/yjs/a?id=after&view=rich"] {
+    for path in [
+        "yjs/a",
+        "/v1/doc/yjs/a?view=rich",
+        "/v1/version/yjs/a?id=after",
+        "/v1/version/yjs/a?id=after&view=rich",
+    ] {
         assert_eq!(server.get(path).await.json(), expected, "{path}");
     }
     let patch = server.get("/v1/diff/yjs/a?from=before").await.json();

@@ -15,6 +15,11 @@ impl TextMut<'_> {
         self.edit.state.next_event()
     }
 
+    /// The time of the transaction, in milliseconds.
+    pub(crate) fn time(&self) -> u64 {
+        self.edit.stamp.millis()
+    }
+
     /// Inserts directly behind a character, which may be deleted, or else at the start. The marks that happen to cover
     /// that place apply. Returns the id of the first new character.
     pub(crate) fn insert_exactly(&mut self, left: Option<Dot>, s: &str) -> Dot {

@@ -86,3 +86,15 @@ pub(super) fn put(
 ) {
     text.put_mark(key.into(), value.map_or(Scalar::Null, Scalar::from), anchors, priority);
 }
+
+/// The ranges that are not empty, with adjoining ones merged.
+pub(super) fn coalesce(ranges: impl IntoIterator<Item = Range<usize>>) -> Vec<Range<usize>> {
+    let mut merged: Vec<Range<usize>> = Vec::new();
+    for range in ranges.into_iter().filter(|range| !range.is_empty()) {
+        match merged.last_mut() {
+            Some(last) if last.end == range.start => last.end = range.end,
+            _ => merged.push(range),
+        }
+    }
+    merged
+}

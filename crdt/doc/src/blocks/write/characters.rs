@@ -17,6 +17,8 @@ use crate::blocks::tree::{ROOT, Tree, is_cell};
 
 /// How many stored rows a changed leaf is compared with.
 const LOOKAHEAD: usize = 8;
+/// How many comparisons a search for rows that have also moved may take.
+const MAX_COMPARISONS: usize = 10_000;
 
 /// A row in the window.
 #[derive(Default)]
@@ -250,9 +252,20 @@ impl<'a> Matcher<'a> {
                 self.match_similar(wanted, &leaves, &rows);
             }
         }
+        for (mut rows, mut leaves) in self.flows(wanted) {
+            rows.retain(|row| self.is_unmatched(*row));
+            leaves.retain(|leaf| wanted.tree[*leaf].data.source().is_none());
+            // What is left may have been both moved and changed.
+            for leaf in leaves.iter().take(MAX_COMPARISONS / rows.len().max(1)) {
+                if let Some(found) = self.find_similar(&wanted.tree[*leaf].data, &rows) {
+                    self.pair(&mut wanted.tree[*leaf].data, rows.remove(found));
+                }
+            }
+        }
     }
 
-    fn gaps(&self, wanted: &Wanted) -> Vec<Gap> {
+    /// The rows and the leaves of each cell, and those outside cells.
+    fn flows(&self, wanted: &Wanted) -> Vec<(Vec<usize>, Vec<usize>)> {
         let mut flows: BTreeMap<usize, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
         for row in wanted.window.clone() {
             flows.entry(cell_of(self.outline.tree(), self.outline.rows()[row])).or_default().0.push(row);
@@ -265,8 +278,12 @@ impl<'a> Matcher<'a> {
                 .into_iter()
                 .for_each(|(_, leaves)| leaves.push(*leaf));
         }
+        flows.into_values().collect()
+    }
+
+    fn gaps(&self, wanted: &Wanted) -> Vec<Gap> {
         let mut gaps = Vec::new();
-        for (rows, leaves) in flows.into_values() {
+        for (rows, leaves) in self.flows(wanted) {
             let plan = |index: usize| leaves.get(index).map(|leaf| &wanted.tree[*leaf].data);
             let place = |row: Option<usize>| rows.binary_search(&row?).ok();
             let is_unmatched = |row: &&usize| self.is_unmatched(**row);
@@ -274,8 +291,8 @@ impl<'a> Matcher<'a> {
             for run in leaves.chunk_by(|a, b| {
                 wanted.tree[*a].data.source().is_some() == wanted.tree[*b].data.source().is_some()
             }) {
-                let start = std::mem::replace(&mut end, 0);
-                end = start + run.len();
+                let start = end;
+                end += run.len();
                 if wanted.tree[run[0]].data.source().is_some() {
                     continue;
                 }
@@ -317,25 +334,28 @@ impl<'a> Matcher<'a> {
         true
     }
 
-    /// Pairs leaves with rows that share half of their words. If as many of both are left, an equal type is enough.
+    /// Pairs leaves with similar rows, in order. If as many of both are left, an equal type is enough.
     fn match_similar(&mut self, wanted: &mut Wanted, leaves: &[usize], mut rows: &[usize]) {
-        fn words(chars: &[char]) -> BTreeSet<&[char]> {
-            chars.split(|c| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect()
-        }
         for (done, leaf) in leaves.iter().enumerate() {
-            let own = words(chars_of(&wanted.tree[*leaf].data));
-            let is_similar = |row: &usize| {
-                let other = words(&self.rows[row - self.first].chars);
-                !own.is_empty() && 2 * own.intersection(&other).count() >= own.len().max(other.len())
-            };
             let is_counterpart = rows.len() == leaves.len() - done
                 && self.outline.node_of(rows[0]).kind() == wanted.tree[*leaf].node.kind();
-            if let Some(found) =
-                rows.iter().take(LOOKAHEAD).position(is_similar).or(is_counterpart.then_some(0))
-            {
+            let similar = self.find_similar(&wanted.tree[*leaf].data, &rows[..rows.len().min(LOOKAHEAD)]);
+            if let Some(found) = similar.or(is_counterpart.then_some(0)) {
                 self.pair(&mut wanted.tree[*leaf].data, rows[found]);
                 rows = &rows[found + 1..];
             }
         }
+    }
+
+    /// The first of these rows that shares half of its words with a leaf.
+    fn find_similar(&self, plan: &Plan, rows: &[usize]) -> Option<usize> {
+        fn words(chars: &[char]) -> BTreeSet<&[char]> {
+            chars.split(|c| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect()
+        }
+        let own = rows.first().map(|_| words(chars_of(plan))).filter(|own| !own.is_empty())?;
+        rows.iter().position(|row| {
+            let other = words(&self.rows[row - self.first].chars);
+            2 * own.intersection(&other).count() >= own.len().max(other.len())
+        })
     }
 }

@@ -13,7 +13,7 @@ use super::anchors::{add_late_end, exactly, put};
 use super::wanted::{Plan, Wanted};
 use crate::api::edit::{Priority, TextMut};
 use crate::blocks::format::{
-    BLOCK, Description, ID, JOINS, Node, PARENTS, Parent, field_key, parents_to_json,
+    BLOCK, Description, ID, JOINS, Node, PARENTS, Parent, field_key, parents_to_json, split_time,
 };
 use crate::blocks::outline::Outline;
 use crate::blocks::pieces::{Kind, Piece};
@@ -131,8 +131,10 @@ pub(super) fn write(text: &mut TextMut<'_>, outline: &Outline, wanted: &mut Want
             // A line of a plain text stays one until it needs a description.
             let is_described = head.get(BLOCK).is_some();
             let has_other_starts = || {
-                let starts = |parents: &[Parent]| parents.iter().map(|parent| parent.is_start).collect::<Vec<_>>();
-                branch.data.is_given && starts(&head.description.parents) != starts(&wanted_parents(tree, node))
+                let starts =
+                    |parents: &[Parent]| parents.iter().map(|parent| parent.is_start).collect::<Vec<_>>();
+                branch.data.is_given
+                    && starts(&head.description.parents) != starts(&wanted_parents(tree, node))
             };
             if has_changed[node] || is_described && (is_touched[node] || has_other_starts()) {
                 let description = Description::format(&branch.node, &wanted_parents(tree, node));
@@ -268,21 +270,26 @@ fn changes(tree: &Tree<Plan>, node: usize, outline: &Outline) -> Vec<Change> {
 fn write_change(text: &mut TextMut<'_>, outline: &Outline, id: &str, change: &Change, mut hosts: Vec<usize>) {
     let (key, pieces) = (field_key(id, &change.field), outline.pieces());
     hosts.lean_sort_unstable();
+    let (old, new) = if id.is_empty() {
+        (change.old.clone(), change.new.clone())
+    } else {
+        let last = hosts
+            .iter()
+            .filter_map(|piece| pieces[*piece].head.get(&key))
+            .map(|value| split_time(value).0)
+            .max()
+            .unwrap_or(0);
+        let time = last.saturating_add(1).max(if change.is_repair { 0 } else { text.time() });
+        (format!("{last} {}", change.old), format!("{time} {}", change.new))
+    };
     for run in hosts.chunk_by(|a, b| b - a <= 1) {
         let last = &pieces[run[run.len() - 1]];
         let end = if last.head.kind == Kind::Marked { last.range.start + 1 } else { last.range.end };
         let anchors = exactly(text, &(pieces[run[0]].range.start..end));
         // An undo must leave the old value here, because a description may have copied the new one by then.
-        if outline.is_outdated() || run.iter().any(|piece| pieces[*piece].head.get(&key) != Some(&change.old))
-        {
-            text.without_undo(|text| put(text, &key, Some(&change.old), anchors, Priority::Lowest));
+        if outline.is_outdated() || run.iter().any(|piece| pieces[*piece].head.get(&key) != Some(&old)) {
+            text.without_undo(|text| put(text, &key, Some(&old), anchors, Priority::Lowest));
         }
-        put(
-            text,
-            &key,
-            Some(&change.new),
-            anchors,
-            if change.is_repair { Priority::Lowest } else { Priority::Now },
-        );
+        put(text, &key, Some(&new), anchors, if change.is_repair { Priority::Lowest } else { Priority::Now });
     }
 }

@@ -14,6 +14,9 @@ use crate::state::marks::Expand;
 use crate::text::Side;
 use crate::value::Scalar;
 
+/// A range and the value that it gets.
+type Write = (Range<usize>, Scalar);
+
 /// Content whose characters are in the text.
 pub(super) struct Row<'a> {
     pub(super) content: &'a Content,
@@ -26,8 +29,8 @@ pub(super) struct Row<'a> {
 }
 
 pub(super) fn write(text: &mut TextMut<'_>, schema: &Schema, rows: &[Row<'_>]) {
-    // For each row and key, the ranges that get a value.
-    let mut writes: BTreeMap<(usize, String), Vec<(Range<usize>, Scalar)>> = BTreeMap::new();
+    // By row and key.
+    let mut writes: BTreeMap<(usize, String), Vec<Write>> = BTreeMap::new();
     let ranges = rows
         .iter()
         .enumerate()

@@ -3,14 +3,13 @@
 use std::ops::Range;
 
 use crdt_core::Dot;
-use crdt_core::util::sort::LeanSort;
 use smol_str::SmolStr;
 
-use super::anchors::{add_end, before, block_end, blocks, boundary, put};
+use super::anchors::{add_end, before, block_end, boundary, coalesce, put};
 use super::fields::{stored_parents, wanted_parents};
-use super::marks;
-use super::sequence::{Leaf, Part, parts_by_piece};
+use super::sequence::{Leaf, Part};
 use super::wanted::{Plan, Wanted};
+use super::{marks, remains};
 use crate::api::edit::{Priority, TextMut};
 use crate::blocks::format::{AT, ATOM, BLOCK, Description, MARKER, SLOT, SLOT_CHAR, WAS};
 use crate::blocks::outline::Outline;
@@ -29,7 +28,7 @@ pub(super) fn write(
 ) {
     let tree = &wanted.tree;
     // Marks come first, while all positions are still those of the outline.
-    let deleted = mark_remains(text, outline, wanted, leaves);
+    let deleted = remains::mark(text, outline, wanted, leaves);
     mark_moves(text, tree, leaves);
 
     let needs_marker = |index: usize| {
@@ -64,8 +63,16 @@ pub(super) fn write(
     }
     deleted.into_iter().rev().for_each(|range| text.delete(range));
 
-    let mut writer =
-        Writer { text, outline, tree, last: None, slot: None, end: None, is_covered: false, on_undo: Vec::new() };
+    let mut writer = Writer {
+        text,
+        outline,
+        tree,
+        last: None,
+        slot: None,
+        end: None,
+        is_covered: false,
+        on_undo: Vec::new(),
+    };
     let placed: Vec<_> = steps
         .iter()
         .rev()
@@ -87,77 +94,6 @@ pub(super) fn write(
     let rows: Vec<_> = rows.collect();
     marks::write(text, outline.schema(), &rows);
     text.mark_on_undo(on_undo);
-}
-
-fn coalesce(ranges: impl IntoIterator<Item = Range<usize>>) -> Vec<Range<usize>> {
-    let mut merged: Vec<Range<usize>> = Vec::new();
-    for range in ranges.into_iter().filter(|range| !range.is_empty()) {
-        match merged.last_mut() {
-            Some(last) if last.end == range.start => last.end = range.end,
-            _ => merged.push(range),
-        }
-    }
-    merged
-}
-
-/// Says on the text of each block that loses its marker what it was, and returns the ranges to delete, in order.
-fn mark_remains(
-    text: &mut TextMut<'_>,
-    outline: &Outline,
-    wanted: &Wanted,
-    leaves: &[Leaf],
-) -> Vec<Range<usize>> {
-    let kept = parts_by_piece(leaves, &wanted.tree);
-    let shown =
-        wanted.window.clone().filter_map(|row| Some((outline.line_of(row)?, Some(outline.rows()[row]))));
-    let mut deleted = Vec::new();
-    for (line, node) in shown.chain(outline.hidden_lines().map(|line| (line, None))) {
-        let parts_in = |piece: &usize| kept.get(piece).map_or(&[][..], Vec::as_slice);
-        let keeps_marker = parts_in(&line.pieces[0]).first().is_some_and(|(part, _)| part.at.is_none());
-        let describe = |into: Option<&str>| {
-            Description::format_remains(
-                &line.node,
-                &node.map_or_else(|| line.parents.clone(), |node| stored_parents(outline, node)),
-                into,
-            )
-        };
-        for index in &line.pieces {
-            let (piece, parts) = (&outline.pieces()[*index], parts_in(index));
-            let Description { leaf, parents, .. } = &piece.head.description;
-            let remains = match parts.first().map(|(part, owner)| (part, &wanted.tree[*owner])) {
-                None if keeps_marker || (line.node.is(ATOM) && piece.content().is_empty()) => None,
-                None => Some(describe(None)),
-                Some((part, _)) if part.at.is_none() || (keeps_marker && piece.head.kind == Kind::Stray) => {
-                    None
-                }
-                Some((_, owner))
-                    if *index == line.pieces[0]
-                        && piece.head.kind != Kind::Marked
-                        && owner.node.id() == line.node.id() =>
-                {
-                    // The block gets a marker again, which must be followed by this text.
-                    (piece.head.kind == Kind::Remains
-                        && (leaf.id() != line.node.id() || !piece.head.into.is_empty()))
-                    .then(|| describe(Some(owner.node.family())))
-                }
-                Some((_, owner)) if piece.head.kind == Kind::Remains => (piece.head.into
-                    != owner.node.family())
-                .then(|| Description::format_remains(leaf, parents, Some(owner.node.family()))),
-                Some((_, owner)) => Some(describe(Some(owner.node.family()))),
-            };
-            if let Some(remains) = remains {
-                put(text, WAS, Some(&remains), blocks(text, &piece.range), Priority::Now);
-            }
-            let starts = [piece.range.start].into_iter().chain(parts.iter().map(|(part, _)| part.range.end));
-            deleted.extend(
-                starts
-                    .zip(parts.iter().map(|(part, _)| part.range.start).chain([piece.range.end]))
-                    .map(|(from, to)| from..to),
-            );
-        }
-    }
-    deleted.lean_sort_by_key(|range| range.start);
-    coalesce(deleted)
 }
 
 fn mark_moves(text: &mut TextMut<'_>, tree: &Tree<Plan>, leaves: &[Leaf]) {
@@ -288,7 +224,7 @@ impl<'a> Writer<'a, '_> {
         let is_whole =
             to >= from && plan.content.as_ref().is_none_or(|content| to - from < content.chars.len());
         let end = block_end(self.text, if is_whole { to + 2 } else { from + 1 + part.range.len() });
-        self.set(AT, part.slot.as_deref(), (before(Some(marker)), end));
+        self.set(AT, part.slot.as_deref(), (before(Some(marker)), before(Some(first))));
         self.describe(node, marker, end, true);
         self.last = Some(marker);
     }
@@ -298,10 +234,14 @@ impl<'a> Writer<'a, '_> {
         self.text.mark_new(BLOCK, Description::format(leaf, &parents).into(), around(marker));
         if !leaf.is(ATOM) {
             let remains = match self.tree[node].data.origin {
- // The remains of a block become what they were.
- Some(origin) => Description::format_remains(&self.outline.tree()[origin].node, &stored_parents(self.outline, origin), None),
- None => Description::format_remains(leaf, &parents, is_split.then(|| leaf.family())),
-};
+                // The remains of a block become what they were.
+                Some(origin) => Description::format_remains(
+                    &self.outline.tree()[origin].node,
+                    &stored_parents(self.outline, origin),
+                    None,
+                ),
+                None => Description::format_remains(leaf, &parents, is_split.then(|| leaf.family())),
+            };
             self.on_undo.push((WAS.into(), remains.into(), before(Some(marker)), end));
         }
     }

@@ -1,6 +1,5 @@
 //! Puts the wanted leaves in the order that their lines must have, and finds the text that has to move for that.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crdt_core::util::sort::LeanSort;
@@ -141,17 +140,4 @@ fn parts_of(plan: &Plan, outline: &Outline) -> SmallVec<[Part; 2]> {
         add(outline.line_of(kept.row).map_or(&[], |line| &line.pieces), kept.range.clone(), kept.at);
     }
     parts
-}
-
-/// The parts that stay of each piece in the given rows, with the nodes of their leaves.
-pub(super) fn parts_by_piece<'a>(
-    leaves: &'a [Leaf],
-    tree: &Tree<Plan>,
-) -> BTreeMap<usize, Vec<(&'a Part, usize)>> {
-    let mut found: BTreeMap<usize, Vec<_>> = BTreeMap::new();
-    for leaf in leaves.iter().filter(|leaf| tree[leaf.node].data.is_given) {
-        leaf.parts.iter().for_each(|part| found.entry(part.piece).or_default().push((part, leaf.node)));
-    }
-    found.values_mut().for_each(|parts| parts.lean_sort_by_key(|(part, _)| part.range.start));
-    found
 }
