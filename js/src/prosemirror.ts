@@ -129,7 +129,10 @@ export function collaboration(text: TextHandle, options: CollaborationOptions = 
     props: {
       decorations: (state) => pluginKey.getState(state)?.carets,
       editable: () => text.path !== undefined,
-      handleKeyDown: (view, event) => runFor(event, commandForKey(event), view),
+      handleKeyDown(view, event) {
+        const isMisdirected = ['Backspace', 'Delete', 'Enter'].includes(event.key) && bindings.get(view)?.isDisplaced === true
+        return isMisdirected || runFor(event, commandForKey(event), view)
+      },
       handleDOMEvents: {
         beforeinput: (view, event) => runFor(event, { historyUndo: undo, historyRedo: redo }[event.inputType], view),
         focus(view) {

@@ -290,6 +290,18 @@ test('a composition that waits follows its block through a move, and never lands
   assert.equal(compose(tr => tr.delete(5, 11)), 'paragraph("one"), paragraph("か"), paragraph("three")')
 })
 
+test('a composition that starts just after its block was deleted stores only its result', () => {
+  const [a, b] = pair(written('one', 'two', 'three'))
+  b.select(9)
+  a.dispatch(a.state.tr.delete(5, 10))
+  exchange(a, b)
+  b.composing = true
+  const { head } = b.state.selection
+  b.type('n').dispatch(b.state.tr.insertText('你', head, head + 1))
+  b.composing = false
+  assert.equal(b.select(head + 1).shown, 'paragraph("one"), paragraph("你"), paragraph("three")')
+})
+
 test('a selection collapses when a move takes one of its ends away', () => {
   const [a, b] = pair(written('one', 'two', 'three', 'four'))
   a.select(1, 9)
@@ -305,6 +317,11 @@ test('the structural edits of the first release count after those of this one', 
   // That release joins by deleting the marker, and describes a block again without the ids of its ancestors.
   b.text.delete(4, 1)
   assert.equal(b.shown, 'paragraph("onetwothree")')
+
+  const item = (...content) => nodes.list_item.create(null, content.map(block))
+  const split = new Editor(written(nodes.bullet_list.create(null, item('a', 'b'))))
+  split.text.insert(1, '\n', { $block: '{"type":"paragraph","parents":[{"type":"bullet_list"},{"type":"list_item","start":true}]}' }, { $block: 'none' })
+  assert.equal(split.shown, 'bullet_list(list_item(paragraph), list_item(paragraph("a"), paragraph("b")))')
 
   const list = order => JSON.stringify({ type: 'paragraph', parents: [{ type: 'ordered_list', attrs: { order } }, { type: 'list_item', start: true }] })
   const editor = new Editor(stored([list(1), 'item']))

@@ -359,6 +359,18 @@ describe('a caret whose row another user deletes', () => {
     assert.equal(ada.type('00').shown, 'table(rent|900 / _|00) p(end)')
   })
 
+  scenario('ignores the keys that would delete or split elsewhere', html, async (ada, bob) => {
+    await deleteRow(ada, bob)
+    assert.equal(ada.press('Backspace').press('Backspace').press('Enter').type('0').shown, 'table(rent|900 / _|0) p(end)')
+  })
+
+  scenario('does the same if it had selected text there', html, async (ada, bob) => {
+    ada.select('40')
+    bob.after('food').run('deleteRow')
+    await sync(ada, bob)
+    assert.equal(ada.type('00').shown, 'table(rent|900 / _|00) p(end)')
+  })
+
   scenario('leaves the table, so that later typing changes no cell', html, async (ada, bob) => {
     await deleteRow(ada, bob)
     pause(5000)

@@ -52,6 +52,7 @@ pages! {
     operations: "docs/operations.md",
     quotas: "docs/quotas.md",
     retention: "docs/retention.md",
+    rich_text_format: "docs/rich-text-format.md",
     scaling: "docs/scaling.md",
     security: "docs/security.md",
     store: "docs/store.md",

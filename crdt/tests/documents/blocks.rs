@@ -59,6 +59,10 @@ fn assert_merges(start: &[Json], first: &[Json], second: &[Json], expected: &[Js
     for ids in [[2, 3], [3, 2]] {
         let mut base = replica(1);
         set(&mut base, &node("doc", start.to_vec()));
+        // The deleted characters that end each block must outlast garbage collection.
+        base.forget(&base.version().clone());
+        base.expire();
+        base.forget(&base.version().clone());
         let [mut a, mut b] = ids.map(|id| base.fork(ReplicaId::from_u128(id)));
         set(&mut a, &node("doc", first.to_vec()));
         set(&mut b, &node("doc", second.to_vec()));

@@ -1,7 +1,7 @@
 // Keeps one editor view and one text equal.
 
 import type { Node } from 'prosemirror-model'
-import { PluginKey, Selection, type EditorState, type Transaction } from 'prosemirror-state'
+import { PluginKey, Selection, TextSelection, type EditorState, type Transaction } from 'prosemirror-state'
 import type { DecorationSet, EditorView } from 'prosemirror-view'
 
 import { publishSelection, remoteSelections, withdrawSelection } from '../carets.js'
@@ -117,6 +117,11 @@ export class Binding {
     return this.#isAttached
   }
 
+  /** Whether the caret's block has just been deleted, so that the user's next key was not meant for where it is now. */
+  get isDisplaced(): boolean {
+    return this.#displaced.isAt(this.#view.state.selection)
+  }
+
   attach(): void {
     this.#isAttached = true
     this.sync()
@@ -205,6 +210,11 @@ export class Binding {
 
   #holdsForComposition(): boolean {
     if (!this.#view.composing || this.#undoing !== undefined || this.#agreed === undefined) return false
+    if (this.#view.state.doc !== this.#agreed && this.#displaced.isAt(this.#syncedState?.selection)) {
+      // Its text goes to the deleted block, and only the final one is wanted there.
+      this.#displaced.extend()
+      this.#isHeld = true
+    }
     if (!this.#isHeld && this.#agreed !== this.#rendering.doc) {
       const { $from, $to } = this.#view.state.selection
       const [from, to] = $from.depth > 0 && $to.depth > 0 ? [$from.before(1), $to.after(1)] : [0, Infinity]
@@ -290,7 +300,8 @@ export class Binding {
   #keepSelection(tr: Transaction, saved: SavedSelection): void {
     const { selection } = this.#view.state
     keepSelection(tr, selection, saved, this.#mirror, this.#rendering)
-    if (!selection.empty || this.#undoing !== undefined || !this.#mirror.isInDeletedBlock(saved.head)) return
+    const isDeleted = [saved.anchor, saved.head].every((cursor) => this.#mirror.isInDeletedBlock(cursor))
+    if (!isDeleted || !(selection instanceof TextSelection) || this.#undoing !== undefined) return
     // If others have typed in the block, the caret is before their text.
     const { parent, parentOffset } = tr.selection.$head
     if (parentOffset === 0 && parent.content.size > 0) return

@@ -18,7 +18,7 @@ export class DisplacedCaret {
     const depths = Array.from({ length: $head.depth }, (_, index) => index + 1)
     const table = depths.find((depth) => $head.node(depth).type.spec.tableRole === 'table')
     const outside = table === undefined ? null : (Selection.findFrom(tr.doc.resolve($head.after(table)), 1, true) ?? Selection.findFrom(tr.doc.resolve($head.before(table)), -1, true))
-    if (outside !== null) tr.setSelection(outside)
+    tr.setSelection(outside ?? Selection.near($head))
     this.#last = { cursor, time: Date.now(), selection: tr.selection }
   }
 
@@ -27,11 +27,21 @@ export class DisplacedCaret {
     if (this.#last?.selection === before) this.#last.selection = after
   }
 
-  /** Where the caret was, if it was displaced just now and has not been moved from this selection. */
+  /** Whether the caret was displaced just now, and has not been moved from this selection. */
+  isAt(selection: Selection | undefined): boolean {
+    return this.#last !== undefined && this.#last.selection === selection && Date.now() - this.#last.time <= REACTION_MS
+  }
+
+  /** Gives a composition that has started there all the time that it takes. */
+  extend(): void {
+    if (this.#last !== undefined) this.#last.time = Infinity
+  }
+
+  /** Where the caret was, if it is still displaced at this selection. */
   take(selection: Selection | undefined): Cursor | undefined {
-    const last = this.#last
+    const cursor = this.isAt(selection) ? this.#last?.cursor : undefined
     this.#last = undefined
-    return last !== undefined && last.selection === selection && Date.now() - last.time <= REACTION_MS ? last.cursor : undefined
+    return cursor
   }
 }
 

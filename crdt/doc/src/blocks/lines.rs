@@ -86,34 +86,50 @@ impl Lines {
         if !self.all.iter().any(lacks_ids) {
             return;
         }
-        // For each container so found: its node, and whether the id in that is a stored one.
-        let mut containers: Vec<(Arc<Node>, bool)> = Vec::new();
+        let mut containers: Vec<Found> = Vec::new();
         let (mut open, mut paths): (Vec<usize>, Vec<Vec<usize>>) = Default::default();
+        let mut used: BTreeSet<&str> = BTreeSet::new();
         for line in &self.all {
+            let first = &pieces[line.pieces[0]];
             let continues = |(parent, open): &(&Parent, &usize)| {
-                !parent.is_start && parent.node.has_same_markup(&containers[**open].0)
+                !parent.is_start && parent.node.has_same_markup(&containers[**open].node)
             };
             open.truncate(line.parents.iter().zip(&open).take_while(continues).count());
             for (depth, Parent { node, is_start }) in line.parents.iter().enumerate() {
-                if depth == open.len() {
-                    let mut named =
-                        node.with(ID, format!("{}~{depth}{}", line.node.id(), salt(&pieces[line.pieces[0]])));
+                let is_new = depth == open.len();
+                if is_new {
+                    let mut named = node.with(ID, format!("{}~{depth}{}", line.node.id(), salt(first)));
                     named.set(JOINS, (depth == 0 && !is_start).then_some(true.into()));
                     open.push(containers.len());
-                    containers.push((Arc::new(named), false));
+                    containers.push(Found { node: Arc::new(named), has_stored_id: false, splits: false });
                 }
-                if pieces[line.pieces[0]].head.description.has_ids && !containers[open[depth]].1 {
-                    containers[open[depth]] = (Arc::clone(node), true);
+                let found = &mut containers[open[depth]];
+                if first.head.description.has_ids && !found.has_stored_id && !found.splits {
+                    found.splits = !used.insert(node.id()) && !is_new;
+                    if !found.splits {
+                        (found.node, found.has_stored_id) = (Arc::clone(node), true);
+                    }
                 }
             }
             paths.push(open.clone());
         }
-        for (line, path) in self.all.iter_mut().zip(paths).filter(|(line, _)| lacks_ids(line)) {
-            for (parent, container) in line.parents.iter_mut().zip(path) {
-                parent.node = Arc::clone(&containers[container].0);
+        for (line, path) in self.all.iter_mut().zip(paths) {
+            if lacks_ids(line) || path.iter().any(|container| containers[*container].splits) {
+                line.is_outdated = pieces[line.pieces[0]].head.kind == Kind::Marked;
+                for (parent, container) in line.parents.iter_mut().zip(path) {
+                    parent.node = Arc::clone(&containers[container].node);
+                }
             }
         }
     }
+}
+
+/// A container according to the rule of the first stored form.
+struct Found {
+    node: Arc<Node>,
+    has_stored_id: bool,
+    /// Whether a line without ids has started it in the middle of one that has an id.
+    splits: bool,
 }
 
 /// A container that was described again without its id must get another one, or its former changed fields would override that.
@@ -194,7 +210,7 @@ fn join(pieces: &[Piece], sequence: &[usize], view: View<'_>) -> Vec<Line> {
         };
         if let Some(line) = lines.last_mut().filter(continues) {
             line.pieces.push(index);
-            joined.insert(leaf.family());
+            joined.extend([leaf.family(), &head.into]);
             continue;
         }
         joined.clear();
