@@ -14,13 +14,10 @@ import { checkStorable } from './prosemirror/storable.js'
 import type { Cursor, Presence } from './types.js'
 
 export { getContent, initializeContent, setContent, type Content } from './prosemirror/content.js'
-export type { UniqueIds }
 
 export interface CollaborationOptions {
   /** With it, the editor shows the carets of peers, and they see this user's. */
   presence?: Presence | undefined
-  /** The ids that a plugin gives to blocks, which then stay unique after a merge. Those of Tiptap and BlockNote are found without this. */
-  ids?: UniqueIds | undefined
 }
 
 function bindingOf(state: EditorState): Binding | undefined {
@@ -80,10 +77,13 @@ function runFor(event: Event, command: Command | undefined, view: EditorView): b
  * The plugins that bind an editor to a text: they show it in place of the editor's own document, write each edit to it, draw the
  * carets of peers, and handle the keys for undo and redo. Use them instead of `prosemirror-history`.
  */
-export function collaboration(text: TextHandle, options: CollaborationOptions = {}): Plugin[] {
+export function collaboration(text: TextHandle, options?: CollaborationOptions): Plugin[]
+/** @internal */
+// eslint-disable-next-line @typescript-eslint/unified-signatures -- the declarations leave this signature out
+export function collaboration(text: TextHandle, options: CollaborationOptions, ids: UniqueIds | undefined): Plugin[]
+export function collaboration(text: TextHandle, options: CollaborationOptions = {}, ids?: UniqueIds): Plugin[] {
   checkText(text)
-  const { presence, ids } = checkOptions(options, ['presence', 'ids'])
-  checkPresence(presence)
+  const presence = checkPresence(checkOptions(options, ['presence']).presence)
   const bindings = new Map<EditorView, Binding>()
   const edits = new EditLog()
 

@@ -5,7 +5,8 @@ import type { Command as ProseMirrorCommand } from 'prosemirror-state'
 
 import { checkPresence } from './check.js'
 import type { TextHandle } from './handles/text.js'
-import { collaboration, redo, undo, type UniqueIds } from './prosemirror.js'
+import { collaboration, redo, undo } from './prosemirror.js'
+import type { UniqueIds } from './prosemirror/ids.js'
 import type { Presence } from './types.js'
 
 export { cursorAt, getContent, initializeContent, isFromCollaboration, positionOf, setContent, type Content } from './prosemirror.js'
@@ -66,7 +67,7 @@ export const Collaboration = Extension.create<CollaborationOptions>({
         name: 'collaborationPlugins',
         priority: 1000,
         addProseMirrorPlugins() {
-          return collaboration(text, { presence, ids: uniqueIds(this.editor) })
+          return collaboration(text, { presence }, uniqueIds(this.editor))
         },
       }),
     ]
