@@ -82,6 +82,7 @@ impl Doc {
         if above.any(|value| value.is_some_and(|value| !matches!(value, Value::Map(_)))) {
             return Err(BlocksError::NotInMap);
         }
+        // Only an invalid edit can make the write fail, and the closure below cannot return an error.
         Wanted::parse(edit, empty)?;
         fn descend(map: &mut MapMut<'_>, keys: &[String], edit: &dyn Fn(&mut MapMut<'_>)) {
             match keys.split_first() {
@@ -96,6 +97,16 @@ impl Doc {
         let is_new = !events.is_known_to(self.version());
         self.apply(&events).map_err(|_| BlocksError::Stale)?;
         Ok(is_new)
+    }
+}
+
+impl Outline {
+    /// Like [`Doc::initialize_blocks`], with an edit of an outline that has no rows.
+    ///
+    /// # Errors
+    /// Those of `initialize_blocks`.
+    pub fn initialize(&self, doc: &mut Doc, pointer: &str, edit: &str) -> Result<bool, BlocksError> {
+        doc.initialize_text(pointer, self, &outline::parse(edit)?)
     }
 }
 
@@ -114,7 +125,7 @@ impl TextMut<'_> {
     }
 }
 
-/// A text that has blocks as JSON, for the rich view of a document.
+/// The JSON of a text for the rich view of a document; `None` if the text has no blocks.
 pub(crate) fn value_of(doc: &Doc, pointer: &str) -> Option<Value> {
     let view = View::of(doc, pointer)?;
     let has_block = |span: TextSpan<'_>| span.attributes().get(format::BLOCK).is_some();

@@ -19,14 +19,6 @@ impl Outline {
         write(text, self, &parse(edit)?)
     }
 
-    /// Like [`Doc::initialize_blocks`], with an edit of an outline that has no rows.
-    ///
-    /// # Errors
-    /// Those of `initialize_blocks`.
-    pub fn initialize(&self, doc: &mut Doc, pointer: &str, edit: &str) -> Result<bool, BlocksError> {
-        doc.initialize_text(pointer, self, &parse(edit)?)
-    }
-
     /// Whether a cursor is in a deleted block, and so has no place that is shown. It must belong to this text.
     pub fn is_in_deleted_block(doc: &Doc, pointer: &str, cursor: &Cursor) -> bool {
         View::of(doc, pointer).and_then(|view| deleted_neighbour(view, cursor)).is_some()
