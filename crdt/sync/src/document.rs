@@ -67,7 +67,7 @@ impl Kind {
 /// assert!(Note::create(Kind::AUTOMERGE, ReplicaId::from_u128(1)).is_none());
 /// ```
 pub trait Document: Replicated + Sized {
-    /// Whether only clients hold this type, and these talk only to daemons, keep all documents in memory, and use no
+    /// Whether only clients hold this type, and these talk only to daemons, evict documents by themselves, and use no
     /// broadcasts or queries of their own. The compiler then leaves out the rest, which keeps the npm package small.
     #[doc(hidden)]
     const IS_CLIENT_ONLY: bool = false;

@@ -276,10 +276,10 @@ impl Index {
         self.total(Prefix::ROOT).fingerprint()
     }
 
-    /// The fingerprint that it would have without these documents, which it must contain.
-    pub(crate) fn fingerprint_without(&self, items: &[Item]) -> u64 {
-        let mut total = self.total(Prefix::ROOT);
-        items.iter().for_each(|item| total.take(item));
+    /// The fingerprint that it would have with the `added` items, and without the `removed` ones, which it must contain.
+    pub(crate) fn fingerprint_with(&self, added: &[Item], removed: &[Item]) -> u64 {
+        let mut total = self.total(Prefix::ROOT).with(Total::of(added));
+        removed.iter().for_each(|item| total.take(item));
         total.fingerprint()
     }
 

@@ -39,6 +39,7 @@ use crate::link::anti_entropy::differences::Differences;
 use crate::link::anti_entropy::digest::DigestExchange;
 use crate::link::anti_entropy::range_exchange::RangeExchange;
 use crate::link::anti_entropy::sketch_exchange::SketchExchange;
+use crate::link::anti_entropy::survey::Survey;
 use crate::link::authors::LinkAuthors;
 use crate::link::broadcasts::{Broadcast, LinkBroadcasts};
 use crate::link::gossip::announce::Announcements;
@@ -93,6 +94,7 @@ pub(crate) struct Link {
     sketch: SketchExchange,
     ranges: RangeExchange,
     pub(crate) differences: Differences,
+    pub(crate) survey: Survey,
 
     // Acknowledgements.
     pub(crate) acks: LinkAcks,

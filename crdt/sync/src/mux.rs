@@ -76,6 +76,16 @@ impl<D: Document> Mux<D> {
         &mut self.nodes[usize::from(Lane::of(doc, Lane::COUNT))]
     }
 
+    /// The nodes of all lanes, in the order of their numbers.
+    pub fn nodes(&self) -> &[Node<D>] {
+        &self.nodes
+    }
+
+    /// Like [`nodes`](Self::nodes), for what concerns every lane, such as a subscription to a prefix.
+    pub fn nodes_mut(&mut self) -> &mut [Node<D>] {
+        &mut self.nodes
+    }
+
     /// Like [`Node::handle`]. A message without a valid lane number closes its link.
     ///
     /// ```

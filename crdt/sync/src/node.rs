@@ -3,6 +3,7 @@
 //! The node holds one part per protocol feature. Each part owns its state and its handlers, and is given the
 //! other parts that it needs. The node dispatches to them, and orders the steps that involve several.
 
+mod browser;
 mod changes;
 mod clients;
 mod documents;
@@ -14,7 +15,7 @@ mod receive;
 mod tests;
 mod transmit;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use crdt_core::VersionVector;
 
@@ -81,6 +82,8 @@ pub struct Node<D> {
     offload: Offload<D>,
     deleted: RecentlyDeleted<D>,
     clock_skew: ClockSkew,
+    /// The documents within the interest that are [not to be received](Self::ignore).
+    ignored: BTreeSet<DocId>,
 
     // Links, and the protocol state that outlives or spans them.
     links: Links,
@@ -117,6 +120,7 @@ impl<D: Document> Node<D> {
             offload: Offload::default(),
             deleted: RecentlyDeleted::default(),
             clock_skew: ClockSkew::default(),
+            ignored: BTreeSet::new(),
             links: Links::default(),
             plumtree: Plumtree::new(&config),
             cursors: Cursors::default(),
@@ -139,7 +143,7 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// The settings; the interest grows with [`subscribe`](Self::subscribe).
+    /// The settings; the interest changes with [`subscribe`](Self::subscribe) and [`unsubscribe`](Self::unsubscribe).
     pub fn config(&self) -> &Config {
         &self.config
     }
@@ -149,15 +153,44 @@ impl<D: Document> Node<D> {
     pub fn subscribe(&mut self, interest: Interest) -> bool {
         let before = self.config.interest.clone();
         let all = self.config.interest.extend(interest);
+        self.handle_interest_change(&before);
+        all
+    }
+
+    /// Stops receiving exactly these prefixes and names; a name within a remaining prefix is still received. The
+    /// documents stay here, and a client still sends its edits of them. A daemon's interest cannot shrink, so the call
+    /// has no effect there.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, Interest, Node, Role};
+    /// let config = Config::new(crdt::ReplicaId::from_u128(1), "app", Role::Client);
+    /// let mut node: Node<AnyDoc> = Node::new(Config { interest: Interest::default(), ..config }, 1);
+    /// let note = Interest::one("notes/a".parse()?);
+    /// node.subscribe(note.clone());
+    /// node.unsubscribe(&note);
+    /// assert_eq!(node.config().interest, Interest::default());
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn unsubscribe(&mut self, interest: &Interest) {
+        if self.config.role == Role::Client {
+            let before = self.config.interest.clone();
+            self.config.interest.prefixes.retain(|prefix| !interest.prefixes.contains(prefix));
+            self.config.interest.names.retain(|name| !interest.names.contains(name));
+            self.handle_interest_change(&before);
+        }
+    }
+
+    /// Tells the links that this node's interest has changed, and announces the documents that it did not want `before`.
+    fn handle_interest_change(&mut self, before: &Interest) {
         self.docs.handle_interest_change();
         self.cursors.handle_interest_change();
         let ours = &self.config.interest;
-        let docs = self.docs.within(ours);
+        let docs = self.docs.within(&ours.beyond(before));
         for link in self.links.values_mut() {
-            link.handle_our_interest(&before, ours, docs.keys().copied());
+            link.handle_our_interest(before, ours, docs.keys().copied());
         }
         self.mark_links_dirty();
-        all
     }
 
     /// Handles what happened at `now`. Drain [`poll_output`](Self::poll_output) afterwards.

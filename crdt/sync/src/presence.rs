@@ -75,6 +75,8 @@ pub(crate) struct Presences {
     displaced: Vec<Key>,
     /// This node's id, once it has set a presence. Its own presences are never evicted.
     own: Option<ReplicaId>,
+    /// Where the clock of a new presence of our own starts.
+    first_clock: u64,
     /// Nothing expires before this.
     expire_at: Option<Millis>,
     renew_at: BTreeMap<DocId, Millis>,
@@ -191,9 +193,14 @@ impl Presences {
             Some(_) => self.renew_at.insert(key.0.clone(), now.saturating_add(ttl / 3)),
             None => self.renew_at.remove(&key.0),
         };
-        let clock = self.states.get(&key).map_or(1, |old| old.clock.saturating_add(2));
+        let clock = self.states.get(&key).map_or(self.first_clock + 1, |old| old.clock.saturating_add(2));
         self.own = Some(key.1);
         self.apply(key, PresenceState::new(now, clock, value, ttl))
+    }
+
+    /// Makes the clocks of our own new presences start above this one.
+    pub(crate) fn start_clocks_at(&mut self, clock: u64) {
+        self.first_clock = clock;
     }
 
     /// Whether it has not been sent on all links for this long; it then counts as sent now.

@@ -156,6 +156,16 @@ impl<D: Document> Docs<D> {
         }
     }
 
+    /// Evicts a document if it is idle, and returns whether it is evicted.
+    pub(crate) fn evict(&mut self, id: &DocId) -> bool {
+        let Some(slot) = self.here.get_mut(id) else { return true };
+        if slot.is_idle() {
+            self.cache.resize(slot.memory(), 0);
+            *slot = DocSlot::evicted(slot.kind(), slot.version().clone());
+        }
+        slot.is_evicted()
+    }
+
     /// Moves a document to the short queue, if it is the latest in the cache.
     pub(crate) fn evict_early(&mut self, id: &DocId) {
         if self.cache.eviction_queue.back() == Some(id) {

@@ -42,7 +42,7 @@ impl<D: Document> Docs<D> {
         let old = self.insert_slot(id.clone(), slot);
         self.cache.resize(old.as_ref().map_or(0, DocSlot::memory), memory);
         self.reindex(&id);
-        if is_resident && old.as_ref().is_none_or(|old| old.doc().is_none()) {
+        if !D::IS_CLIENT_ONLY && is_resident && old.as_ref().is_none_or(|old| old.doc().is_none()) {
             self.cache.push(id);
         }
         old

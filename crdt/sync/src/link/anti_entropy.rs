@@ -13,6 +13,7 @@ pub(super) mod differences;
 pub(crate) mod digest;
 pub(super) mod range_exchange;
 pub(super) mod sketch_exchange;
+pub(super) mod survey;
 
 use crate::docs::Docs;
 use crate::frame::{Digest, Frame};
@@ -53,7 +54,11 @@ impl Link {
         config: &Config,
         outputs: &mut Outputs,
     ) -> bool {
-        let is_equal = self.digest(docs, config) == digest.hash;
+        let ours = self.digest(docs, config);
+        let is_equal = ours == digest.hash;
+        if D::IS_CLIENT_ONLY && !is_equal {
+            self.explain_digest(ours, digest.hash, docs, config);
+        }
         let is_indexed = docs.index_for(self.scope.compared(config)).is_some();
         self.digests.record_received(is_equal);
         let between_daemons = config.role == Role::Daemon && !self.handshake.is_client();

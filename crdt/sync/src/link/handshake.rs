@@ -201,7 +201,7 @@ impl Link {
         }
     }
 
-    /// Tells the peer that our interest has grown from `before` to `ours`, and announces the `wanted` documents.
+    /// Tells the peer that our interest has changed from `before` to `ours`, and announces the `wanted` documents.
     pub(crate) fn handle_our_interest<'a>(
         &mut self,
         before: &Interest,
@@ -209,6 +209,7 @@ impl Link {
         wanted: impl Iterator<Item = &'a DocId>,
     ) {
         self.scope.queue_interest();
+        self.survey.handle_interest_change();
         let theirs = self.scope.interest();
         self.docs.handle_interest_change(&before.meet(theirs), &ours.meet(theirs));
         for doc in wanted {

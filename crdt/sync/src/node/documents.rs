@@ -398,7 +398,7 @@ impl<D: Document> Node<D> {
     /// wanted. If the peer has deleted it, it is deleted here too. If it was deleted here, the peer is told.
     pub(super) fn admit_doc(&mut self, id: LinkId, doc: &DocId, kind: Kind) -> bool {
         let here = match self.docs.get(doc) {
-            None => return self.config.interest.includes(doc),
+            None => return self.wants_new(doc, kind),
             Some(slot) if slot.kind() == kind => return true,
             Some(slot) => slot.kind(),
         };

@@ -236,6 +236,11 @@ impl<D: Document> Node<D> {
         let (doc, kind) = link.wire.doc_at(index)?;
         let theirs = link.wire.decode_version(entries)?;
         if !self.admit_have(id, &doc, kind, !theirs.is_empty()) {
+            if D::IS_CLIENT_ONLY
+                && let Some(link) = self.links.get_mut(&id)
+            {
+                link.survey.record_declined(doc, kind, &theirs);
+            }
             return Ok(());
         }
         self.record_have(now, id, Reported::listed(&doc, &theirs), kind)?;

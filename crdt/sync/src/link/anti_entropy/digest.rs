@@ -147,7 +147,7 @@ pub(crate) fn digest<D: Document>(
     let hidden = scope.hidden().filter(|doc| ours.includes(doc));
     let hidden: Vec<Item> = hidden.filter_map(|doc| docs.item(doc)).collect();
     let [first, second] = match docs.index_for(scope.compared(config)) {
-        Some(index) => [index.fingerprint_without(&hidden), covered],
+        Some(index) => [index.fingerprint_with(&[], &hidden), covered],
         None => hash_each(
             &scope.shared_docs(docs, ours),
             docs,
