@@ -33,6 +33,8 @@
 //! | edit and read a document | [`Peer::transact`], [`Peer::edit`], [`Peer::read`] |
 //! | edit and read a counter, a set, or a struct of CRDTs | [`Peer::update`], [`Peer::update_ops`], [`Peer::view`] |
 //! | list documents | [`Peer::list_docs`], [`Peer::doc_info`] |
+//! | attach files | [`Peer::attachments`] |
+//! | drop a local copy | [`Peer::unsubscribe`], [`Peer::forget`] |
 //! | save and restore [versions] | [`Peer::create_version`], [`Peer::restore_version`] |
 //! | take a lock or elect a leader | [`Peer::hold_lease`], [`Peer::acquire_lease`] |
 //! | be notified of changes | [`Peer::events`], [`Peer::patches`], [`Peer::observe`] |
@@ -77,6 +79,7 @@ pub use config::PeerConfig;
 pub use options::PeerOptions;
 pub use peer::Peer;
 pub use sync_daemon_engine::access::AccessToken;
+pub use sync_daemon_engine::attachments::{Attachment, AttachmentError, Attachments, FileHash};
 pub use sync_daemon_engine::authors::{Author, AuthorList, AuthorRole};
 pub use sync_daemon_engine::dial::Credentials;
 pub use sync_daemon_engine::documents::Written;

@@ -52,6 +52,8 @@ pub(crate) struct Docs<D> {
     names: PrefixIndex,
     /// The id under which local edits are made.
     author: ReplicaId,
+    /// The ids that take its place in documents whose earlier local edits were forgotten.
+    renewed_authors: BTreeMap<DocId, ReplicaId>,
     cache: DocCache,
 
     /// All documents that have any content.
@@ -76,6 +78,7 @@ impl<D: Document> Docs<D> {
             here: BTreeMap::new(),
             names: PrefixIndex::default(),
             author: config.id,
+            renewed_authors: BTreeMap::new(),
             cache: DocCache::default(),
             index: Index::default(),
             scoped: ScopedIndexes::default(),
@@ -94,6 +97,14 @@ impl<D: Document> Docs<D> {
 
     pub(crate) fn set_author(&mut self, author: ReplicaId) {
         self.author = author;
+    }
+
+    pub(crate) fn renewed_author(&self, id: &DocId) -> Option<ReplicaId> {
+        self.renewed_authors.get(id).copied()
+    }
+
+    pub(crate) fn set_author_of(&mut self, id: &DocId, author: ReplicaId) {
+        self.renewed_authors.insert(id.clone(), author);
     }
 
     /// From now on, documents on disk are looked up there.

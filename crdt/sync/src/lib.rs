@@ -128,9 +128,9 @@ pub use io::{Input, LinkId, Output, PeerInfo};
 pub use link::broadcasts::Broadcast;
 pub use link::withholding::Withholding;
 pub use mux::Mux;
-pub use node::Node;
 #[cfg(feature = "testkit")]
 pub use node::model_check::InjectedBug;
+pub use node::{ForgetError, Node};
 pub use outbox::Outbox;
 pub use presence::RelayedPresence;
 pub use sketch::Fleet;

@@ -7,6 +7,7 @@ mod browser;
 mod changes;
 mod clients;
 mod documents;
+mod forget;
 #[cfg(feature = "testkit")]
 pub(crate) mod model_check;
 mod peers;
@@ -14,6 +15,8 @@ mod receive;
 #[cfg(test)]
 mod tests;
 mod transmit;
+
+pub use forget::ForgetError;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -186,9 +189,11 @@ impl<D: Document> Node<D> {
         self.docs.handle_interest_change();
         self.cursors.handle_interest_change();
         let ours = &self.config.interest;
-        let docs = self.docs.within(&ours.beyond(before));
+        let added = ours.beyond(before);
+        let docs = self.docs.within(&added);
         for link in self.links.values_mut() {
             link.handle_our_interest(before, ours, docs.keys().copied());
+            link.request_known(&added, &self.docs);
         }
         self.mark_links_dirty();
     }

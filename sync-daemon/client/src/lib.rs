@@ -33,6 +33,7 @@ use std::time::Duration;
 use crdt::sync::{DocId, Interest, Role};
 use crdt::typed::DocType;
 pub use sync_daemon_engine::access::AccessToken;
+pub use sync_daemon_engine::attachments::{Attachment, AttachmentError, Attachments, FileHash};
 pub use sync_daemon_engine::authors::{Author, AuthorRole};
 pub use sync_daemon_engine::dial::Credentials;
 pub use sync_daemon_engine::documents::listing::{DocInfo, DocPage, DocQuery};

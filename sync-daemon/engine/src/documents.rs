@@ -3,6 +3,7 @@
 //! Most methods send a closure to the driver of the document's lane, and wait for its result.
 
 mod edit;
+mod forget;
 mod lanes;
 pub mod listing;
 pub mod loading;
@@ -20,6 +21,7 @@ use sync_daemon_store::platform;
 use sync_daemon_store::version_token::Token;
 use tokio::sync::broadcast;
 
+use crate::attachments::upload::Turns;
 use crate::authors::{self, Author};
 use crate::event::Event;
 use crate::lane::driver::Driver;
@@ -50,6 +52,7 @@ pub(crate) struct Parts {
     pub(crate) metrics: Metrics,
     pub(crate) events: broadcast::Sender<Event>,
     pub(crate) tasks: Tasks,
+    pub(crate) upload_turns: Turns,
 }
 
 /// The result of an edit.

@@ -136,7 +136,9 @@ impl Engine {
     /// An app that is stopping cannot rescue its edits from a document that turns out to be deleted.
     async fn note_deleted_edits(&self, doc: &DocId) {
         let last_state = self.documents.take_deleted(doc).await.ok().flatten();
-        if last_state.is_some_and(|state| state.version().get(self.documents.id()) > 0) {
+        let id = doc.clone();
+        let author = self.documents.with(doc, move |driver, _| driver.node.author_of(&id)).await;
+        if last_state.zip(author.ok()).is_some_and(|(state, author)| state.version().get(author) > 0) {
             _ = self.dropped_edits.set(format!("of {doc}, which someone else has deleted"));
         }
     }

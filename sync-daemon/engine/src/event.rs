@@ -62,7 +62,8 @@ pub enum Event {
     /// its edits. Reported once for each link and document.
     ///
     /// It is also reported when a daemon does not accept this peer's edits, because of a quota, their authors or
-    /// their timestamps. The edits stay here, and are sent again when the daemon can take them.
+    /// their timestamps. The edits stay here, and are sent again when the daemon can take them. The refusal of an
+    /// attachment names its document.
     Refused {
         /// The link.
         link: LinkId,
@@ -119,4 +120,22 @@ pub enum Event {
         /// How many deleted characters and Yjs items were erased.
         erased: u64,
     },
+}
+
+impl Event {
+    /// The document that the event is about.
+    pub(crate) fn doc(&self) -> Option<&DocId> {
+        match self {
+            Event::Changed { doc, .. }
+            | Event::Deleted { doc }
+            | Event::Synced { doc, .. }
+            | Event::Refused { doc, .. }
+            | Event::Early { doc, .. }
+            | Event::Acked { doc, .. }
+            | Event::Durable { doc, .. }
+            | Event::Presence { doc, .. }
+            | Event::Trimmed { doc, .. } => Some(doc),
+            Event::Connected { .. } | Event::Disconnected { .. } | Event::TurnedAway { .. } => None,
+        }
+    }
 }

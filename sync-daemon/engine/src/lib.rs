@@ -7,6 +7,7 @@
 #![allow(rustdoc::private_intra_doc_links)] // these pages are for contributors
 
 pub mod access;
+pub mod attachments;
 pub mod authors;
 pub mod backend;
 pub mod conn;

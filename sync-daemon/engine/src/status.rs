@@ -11,6 +11,7 @@ use crdt::{Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::embedded::Compaction;
 use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::reserved::{self, is_reserved};
 use sync_daemon_store::storage::kind_name;
 
 use crate::metrics::backlog::Lag;
@@ -322,6 +323,7 @@ fn all() -> Vec<String> {
 
 /// Describes an interest in words, for messages.
 pub fn describe(interest: &Interest) -> String {
+    let interest = reserved::strip(interest);
     let prefixes = interest.prefixes.iter().map(|prefix| format!("documents starting with {prefix:?}"));
     let all: Vec<String> = prefixes.chain(interest.names.iter().map(|name| format!("{name:?}"))).collect();
     if all.is_empty() { "nothing".to_owned() } else { all.join(", ") }
@@ -343,7 +345,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
     };
     // Their versions may have to be read from disk, and many documents are spread evenly over lanes.
     let share = (2 * list).div_ceil(LANES).max(list.min(EVEN));
-    let docs = all.filter(|(_, _, version)| !version.is_empty()).take(share);
+    let docs =
+        all.filter(|(name, _, version)| !version.is_empty() && !is_reserved(name.as_str())).take(share);
     let docs = docs.map(|(name, kind, version)| DocStatus {
         name: name.to_string(),
         kind: kind_name(kind).to_owned(),
@@ -383,7 +386,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         withheld: Vec::new(),
         early: Vec::new(),
         cluster_size: None,
-        prefixes: config.interest.prefixes.clone(),
+        prefixes: reserved::strip(&config.interest).prefixes,
         names: config.interest.names.iter().map(ToString::to_string).collect(),
         documents,
         in_memory,

@@ -13,6 +13,7 @@
 //! A client sends its access token as `Authorization: Bearer TOKEN` or, if it cannot set that header, as
 //! `?access_token=TOKEN`. A daemon without authentication allows every client every document.
 
+mod attachments;
 mod authors;
 mod backup;
 mod body;
@@ -82,6 +83,7 @@ fn routes() -> impl Iterator<Item = &'static Route> {
         changes::ROUTES,
         versions::ROUTES,
         write::ROUTES,
+        attachments::ROUTES,
         lease::ROUTES,
         openapi::ROUTES,
         ROUTES,

@@ -30,10 +30,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::sync::Access;
 use sync_daemon_engine::access::{Granted, Withdrawable};
 use sync_daemon_engine::wire::{Code, Refusal};
 use sync_daemon_store::error::StartError;
-use sync_daemon_store::platform;
+use sync_daemon_store::{platform, reserved};
 use thiserror::Error;
 
 pub use authenticator::Authenticator;
@@ -123,6 +124,8 @@ fn permissions(
     signer: Option<Signer>,
 ) -> Result<Granted, Denied> {
     let access = grant.access().map_err(|_| Denied::Grant)?;
+    let access =
+        Access { read: reserved::extend(&access.read), write: reserved::extend(&access.write), ..access };
     let ms = |seconds: u64| seconds.saturating_mul(1_000);
     let leeway = leeway.as_millis() as u64;
     if grant.nbf.is_some_and(|from| ms(from).saturating_sub(leeway) > platform::wall_clock_ms()) {

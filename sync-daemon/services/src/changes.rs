@@ -1,10 +1,12 @@
 //! [`Feed`]: reads the change feed of a running peer.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crdt::sync::Interest;
 use sync_daemon_engine::store_handle::StoreHandle;
 use sync_daemon_store::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
+use sync_daemon_store::reserved;
 use sync_daemon_store::storage::Storage;
 
 /// The most changes that a shared store counts for a backlog.
@@ -15,11 +17,18 @@ pub struct Feed {
     store: StoreHandle,
     /// The documents that the peer serves.
     scope: Arc<Interest>,
+    /// Whether pages include the parts of attachments.
+    has_parts: bool,
 }
 
 impl Feed {
     pub fn new(store: StoreHandle, scope: Interest) -> Self {
-        Feed { store, scope: Arc::new(scope) }
+        Feed { store, scope: Arc::new(scope), has_parts: false }
+    }
+
+    /// The same feed with the parts of attachments, which other readers never see.
+    pub(crate) fn with_attachments(&self) -> Self {
+        Feed { scope: Arc::new(reserved::extend(&self.scope)), has_parts: true, ..self.clone() }
     }
 
     /// Reads one page of the change feed. It has only changes that are on this peer's disk.
@@ -37,8 +46,29 @@ impl Feed {
             .meet(&Interest { prefixes: vec![query.prefix.clone()], names: vec![] })
             .meet(&self.scope);
         let store = self.store_with_feed()?;
-        let cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
-        store.changes(cursor, scope, query.limit.clamp(1, ChangeQuery::MAX_LIMIT)).await
+        let scope = if self.has_parts { scope } else { reserved::strip(&scope) };
+        let mut cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
+        loop {
+            let mut page =
+                store.changes(cursor, scope.clone(), query.limit.clamp(1, ChangeQuery::MAX_LIMIT)).await?;
+            let had_changes = !page.changes.is_empty();
+            page.changes.retain(|change| self.has_parts || !reserved::is_reserved(change.doc.as_str()));
+            if !(had_changes && page.changes.is_empty() && page.more) {
+                return Ok(page);
+            }
+            cursor = page.cursor;
+        }
+    }
+
+    /// Returns when the feed no longer ends here, or the peer has stopped. It may take a second longer than that.
+    pub(crate) async fn wait_in_background(&self, end: &Cursor) {
+        // A waiting reader would make a shared store poll the database more often.
+        if self.store.shared().is_none() {
+            let _ = self.wait_for_changes(end).await;
+        }
+        while self.feed_end().as_ref() == Ok(end) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
     }
 
     /// Waits until the feed has grown past `cursor`. The new changes may be to any document, so a filtered read

@@ -8,6 +8,7 @@
 #![cfg_attr(not(all(feature = "gateways", feature = "tools")), allow(dead_code))]
 
 pub mod accounting;
+pub mod attachments;
 pub mod auth;
 pub mod backup;
 pub mod builtin;

@@ -12,7 +12,7 @@
 // | `archive` | versions on their way into and out of a backup |
 
 pub(crate) mod archive;
-mod bookmark;
+pub(crate) mod bookmark;
 mod cleanup;
 pub mod diff;
 mod history;

@@ -11,7 +11,10 @@ use crdt::typed::{DocType, Ops, Skipped};
 use crdt::{Applied, Delta, Doc, ReplicaId, VersionVector};
 
 use super::Peer;
-use crate::{Author, DocInfo, DocPage, DocQuery, Observer, Outcome, PeerError, Token, WriteConcern, Written};
+use crate::{
+    Attachments, Author, DocInfo, DocPage, DocQuery, Observer, Outcome, PeerError, Token, WriteConcern,
+    Written,
+};
 
 impl Peer {
     /// Edits a document in one transaction, and creates the document if this peer does not have it.
@@ -377,6 +380,32 @@ impl Peer {
     /// case only some were added.
     pub async fn subscribe(&self, interest: Interest) -> Result<(), PeerError> {
         self.documents().subscribe(interest).await
+    }
+
+    /// Stops receiving exactly these prefixes and names; a name within a remaining prefix is still received. The documents
+    /// stay here, and edits to them are still sent. A daemon's interest is fixed, so the call has no effect there.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn unsubscribe(&self, interest: Interest) -> Result<(), PeerError> {
+        self.documents().unsubscribe(interest).await
+    }
+
+    /// Drops an app's copy of a document and of its attachments, from memory and from the data directory. Other peers keep
+    /// theirs, and subscribing brings it back. The tombstone of a deleted document stays.
+    ///
+    /// If this run has edited the document, later edits to it have another author than [`id`](Self::id).
+    ///
+    /// # Errors
+    /// [`PeerError::Forget`] on a daemon, while the document is subscribed or one of its attachments is being downloaded,
+    /// and while no daemon has confirmed all local edits and attachments.
+    pub async fn forget(&self, doc: &DocId) -> Result<(), PeerError> {
+        self.documents().forget(doc).await
+    }
+
+    /// The files that are attached to a document, which need not exist yet.
+    pub fn attachments(&self, doc: &DocId) -> Attachments {
+        self.documents().attachments(doc)
     }
 
     /// The version of a document. It is empty if this peer does not have the document.

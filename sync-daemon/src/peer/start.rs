@@ -8,6 +8,7 @@ use sync_daemon_engine::engine::{Launch, Settings};
 use sync_daemon_engine::metrics::Metrics;
 use sync_daemon_server::{KeepDeleted, Listener, Services};
 use sync_daemon_services::accounting::Accountant;
+use sync_daemon_services::attachments;
 use sync_daemon_services::auth::Authenticator;
 use sync_daemon_services::changes::Feed;
 use sync_daemon_services::jobs::Jobs;
@@ -76,6 +77,7 @@ impl Peer {
                 .await;
         webhooks.start(documents, &feed, &jobs, &instruments).await;
         versions.start(&jobs, tasks);
+        attachments::spawn(documents, &feed, &jobs);
         retention::spawn(documents, &jobs, tasks);
         topology::exchange::spawn(&topology, documents.config(), peers, tasks);
         authenticator.start(tasks, peers, config.role);

@@ -114,7 +114,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 /// The kind of a record that updates a document's [`OutboxState`].
 const OUTBOX: Kind = Kind(u8::MAX);
 /// The kind of records that quarantine a document: what is stored of it no longer counts. The spans are the version that it had,
-/// and the body is the reason.
+/// and the body is the reason. Without either, an app has forgotten the document, and nothing is quarantined.
 const RESET: Kind = Kind(u8::MAX - 1);
 /// The kind of a record that holds a batch of [`side`] writes.
 const SIDE: Kind = Kind(u8::MAX - 2);
@@ -128,6 +128,11 @@ impl Record {
     /// Whether it is part of the document, or quarantines it.
     fn is_for_document(&self) -> bool {
         self.kind != OUTBOX && self.kind != SIDE
+    }
+
+    /// Whether it removes a document that an app has forgotten.
+    fn is_forgetting(&self) -> bool {
+        self.kind == RESET && self.delta.spans.is_empty() && self.delta.body.is_empty()
     }
 
     /// Whether it gets a number in the [`feed`].
@@ -365,6 +370,11 @@ impl Store {
     /// none itself.
     pub async fn append_outbox(&self, doc: DocId, outbox: &OutboxState) {
         self.append(Record { doc, kind: OUTBOX, delta: Arc::new(outbox.to_delta()) }).await;
+    }
+
+    /// Queues the removal of a document, which leaves no tombstone.
+    pub async fn forget(&self, doc: DocId) {
+        self.append(Record { doc, kind: RESET, delta: Arc::default() }).await;
     }
 
     /// Quarantines a document whose stored content is unreadable, and stores it again from `whole`, its copy in memory. The

@@ -182,4 +182,7 @@ pub enum PeerError {
          of a single daemon, or of the decider of a mesh"
     )]
     NotDecider,
+    /// The local copy of a document or an attachment cannot be dropped.
+    #[error(transparent)]
+    Forget(#[from] crdt::sync::ForgetError),
 }

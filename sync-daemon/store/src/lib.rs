@@ -13,6 +13,7 @@ pub mod feed;
 pub mod lanes;
 pub mod lease;
 pub mod platform;
+pub mod reserved;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod storage;

@@ -23,7 +23,11 @@ impl<D: Document> Docs<D> {
                 return Err(OpenError::TooMany);
             }
             // The nil id never writes.
-            let author = if self.is_lost(id) { ReplicaId::MIN } else { self.author };
+            let author = if self.is_lost(id) {
+                ReplicaId::MIN
+            } else {
+                self.renewed_author(id).unwrap_or(self.author)
+            };
             let doc = D::create(kind, author).ok_or(OpenError::UnknownKind(kind))?;
             self.insert(id.clone(), DocSlot::new(doc, 0));
         }

@@ -131,6 +131,23 @@ impl Link {
         self.announcements.push(doc);
     }
 
+    /// Starts afresh with a document that is forgotten here, of which we `had` this version.
+    pub(crate) fn forget(&mut self, doc: &DocId, kind: Kind, had: &VersionVector) {
+        self.requests.cancel(doc);
+        self.docs.forget(doc, had);
+        self.docs.entry(doc).assume_kind(kind);
+    }
+
+    /// Requests what the peer is known to have of documents that are now `wanted`. It does not offer what it has sent before.
+    pub(crate) fn request_known<D: Document>(&mut self, wanted: &Interest, docs: &Docs<D>) {
+        for (doc, state) in self.docs.iter().filter(|(doc, _)| wanted.includes(doc)) {
+            let version = docs.version(doc);
+            if !version.covers(state.reported()) && !state.is_refused() && self.scope.may_write(doc) {
+                self.requests.schedule(doc, 0, 0, state.reported(), version);
+            }
+        }
+    }
+
     /// Requests a document that is lost here, of which we `had` this version. The peer assumes that it is here,
     /// and would otherwise send it only after the next periodic comparison.
     pub(crate) fn request_lost(&mut self, now: Millis, doc: &DocId, had: &VersionVector, ours: &Interest) {

@@ -225,6 +225,14 @@ impl PeerDocState {
         (self.have_sent, self.announced, self.too_large, self.refused) = (false, None, false, false);
     }
 
+    /// Starts afresh with a document that was forgotten here at a version that is safe elsewhere. The peer does not know of
+    /// that, and may never announce those events again, so the document is synced only once they are back.
+    pub(super) fn forget(&mut self, had: &VersionVector) {
+        self.reported.merge(had);
+        (self.has_version, self.synced, self.caught_up_at) = (true, false, 0);
+        self.acked = VersionVector::new();
+    }
+
     /// Records a Have from the peer. Returns whether it needs a Have in reply.
     pub(crate) fn record_have(&mut self, kind: Kind, version: &VersionVector) -> bool {
         self.kind = Some(kind);

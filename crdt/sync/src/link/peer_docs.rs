@@ -146,6 +146,13 @@ impl PeerDocs {
         }
     }
 
+    /// See [`PeerDocState::forget`].
+    pub(crate) fn forget(&mut self, doc: &DocId, had: &VersionVector) {
+        self.restart(doc);
+        self.compacted.remove(&doc.key);
+        self.entry(doc).forget(had);
+    }
+
     /// Records that the digests are equal. Returns whether that is new.
     pub(crate) fn mark_in_sync(&mut self) -> bool {
         self.in_sync_within = None;

@@ -34,7 +34,7 @@ impl<D: Document> Node<D> {
         if self.docs.is_lost(id) {
             return Err(OpenError::Lost);
         }
-        let author = self.docs.author();
+        let author = self.author_of(id);
         let resident = self.open_slot(id, kind)?.touch().ok_or(OpenError::Parked)?;
         if resident.doc.version().get(author) == 0 && resident.doc.version().len() >= MAX_LOCAL_WRITERS {
             return Err(OpenError::TooManyWriters);

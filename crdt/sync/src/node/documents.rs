@@ -333,7 +333,8 @@ impl<D: Document> Node<D> {
         };
         // If a peer has forged events of this node up to the last number, there is none left for the
         // deletion, which is sent all the same.
-        let (replica, after) = (self.config.id, slot.version().get(self.config.id).min(Dot::MAX_SEQ - 1));
+        let replica = self.docs.renewed_author(id).unwrap_or(self.config.id);
+        let after = slot.version().get(replica).min(Dot::MAX_SEQ - 1);
         if !self.replace_with_tombstone(id) {
             return false;
         }

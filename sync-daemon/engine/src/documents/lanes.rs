@@ -8,6 +8,7 @@ use sync_daemon_store::lanes::lane;
 use tokio::sync::oneshot;
 
 use super::Documents;
+use crate::attachments::upload::Turns;
 use crate::lane::driver::{Command, Driver};
 use crate::lane::{Lanes, answered};
 use crate::metrics::Metrics;
@@ -46,6 +47,10 @@ impl Documents {
 
     pub fn metrics(&self) -> &Metrics {
         &self.0.metrics
+    }
+
+    pub(crate) fn upload_turns(&self) -> &Turns {
+        &self.0.upload_turns
     }
 
     pub fn is_stopped(&self) -> bool {

@@ -8,6 +8,7 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Interest, Kind, Node, Role};
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved::{self, is_reserved};
 use sync_daemon_store::storage::{Selection, Stored, kind_name};
 
 use crate::documents::Documents;
@@ -110,10 +111,18 @@ impl Documents {
         if self.config().role == Role::Daemon {
             scope = scope.meet(&self.config().interest);
         }
-        let selection = Arc::new(Selection::new(scope, &query.after, &query.contains));
+        let selection = Arc::new(Selection::new(reserved::strip(&scope), &query.after, &query.contains));
         let limit = query.limit.clamp(1, DocQuery::MAX_LIMIT);
         // One more document than fits shows whether there is another page.
-        let (mut docs, last) = self.select_stored(Arc::clone(&selection), limit + 1).await?;
+        let (mut docs, mut last) = self.select_stored(Arc::clone(&selection), limit + 1).await?;
+        if docs.keys().chain(&last).any(|name| is_reserved(name)) {
+            // The reserved names sort together, so the page continues after all of them.
+            let later = Selection::clone(&selection).continuing_after(reserved::end());
+            let rest;
+            (rest, last) = self.select_stored(Arc::new(later), limit + 1).await?;
+            docs.split_off(&reserved::MARK.to_string());
+            docs.extend(rest);
+        }
 
         let has_store = self.store().exists();
         if !has_store || self.store().failure().await?.is_some() {
@@ -183,7 +192,9 @@ fn select_in_memory(
     } else {
         Box::new(node.versions().map(|(name, _, version)| (name, version)))
     };
-    let selected = all.filter(|(doc, version)| !version.is_empty() && selection.includes(doc));
+    let selected = all.filter(|(doc, version)| {
+        !version.is_empty() && selection.includes(doc) && !is_reserved(doc.as_str())
+    });
     let mut names: Vec<&DocId> = selected.map(|(doc, _)| doc).collect();
     if names.len() > count {
         names.select_nth_unstable_by(count, |a, b| a.as_str().cmp(b.as_str()));

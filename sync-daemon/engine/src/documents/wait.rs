@@ -81,7 +81,7 @@ impl Documents {
 
     /// Waits for a condition that depends on another peer. Fails once none of an app's daemons carries the
     /// document or, if the app has `written` to it, accepts its edits.
-    async fn when_carried(
+    pub(crate) async fn when_carried(
         &self,
         doc: &DocId,
         written: bool,

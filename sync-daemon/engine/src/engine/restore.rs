@@ -1,11 +1,14 @@
 //! At startup, tells the node of each lane which documents the store has. No content is loaded.
 
+use std::collections::BTreeMap;
+
 use crdt::doc::AnyDoc;
-use crdt::sync::reconcile::Total;
+use crdt::sync::reconcile::{Item, Total, VersionHash};
 use crdt::sync::{Catalogue, Config, Interest, Node, Role};
 use sync_daemon_store::embedded::{Listed, Store};
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::lanes::{LANES, lane};
+use sync_daemon_store::reserved::is_reserved;
 
 use crate::lane::driver::Outbox;
 use crate::status;
@@ -68,9 +71,33 @@ fn register_fingerprints(
 
 /// The totals of the documents within an interest; `None` unless it consists of large folders.
 fn totals(catalogue: &dyn Catalogue, of: &Interest) -> std::io::Result<Option<Vec<(u64, Total)>>> {
-    let each = of.outermost().into_iter().map(|prefix| catalogue.totals(prefix, &[]));
-    let each = each.collect::<Result<Option<Vec<_>>, _>>()?;
-    Ok(each.filter(|_| of.names.is_empty()).map(|each| each.concat()))
+    if !of.names.is_empty() {
+        return Ok(None);
+    }
+    let mut all = Vec::new();
+    // The reserved prefixes come after the folders that they extend.
+    let (parts, folders): (Vec<_>, Vec<_>) = of.outermost().into_iter().partition(|it| is_reserved(it));
+    for prefix in folders.into_iter().chain(parts) {
+        match catalogue.totals(prefix, &[])? {
+            Some(totals) => all.extend(totals),
+            None if is_reserved(prefix) => all.extend(add_up(catalogue, prefix)?),
+            None => return Ok(None),
+        }
+    }
+    Ok(Some(all))
+}
+
+/// The totals of a folder that is too small for the store to keep them.
+fn add_up(catalogue: &dyn Catalogue, prefix: &str) -> std::io::Result<BTreeMap<u64, Total>> {
+    let (mut totals, mut after) = (BTreeMap::<u64, Total>::new(), Some(String::new()));
+    while let Some(start) = after {
+        let rows;
+        (rows, after) = catalogue.beginning(prefix, &start)?;
+        for (doc, kind, version) in rows.iter().filter(|(.., version)| !version.is_empty()) {
+            totals.entry(doc.part()).or_default().add(&Item::new(doc, *kind, VersionHash::of(version)));
+        }
+    }
+    Ok(totals)
 }
 
 fn count(totals: &[(u64, Total)]) -> usize {

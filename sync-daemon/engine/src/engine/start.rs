@@ -12,12 +12,14 @@ use sync_daemon_store::embedded::Store;
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::lanes::LANES;
 use sync_daemon_store::platform;
+use sync_daemon_store::reserved;
 use sync_daemon_store::storage::policy::Policy;
 use sync_daemon_store::supervisor::Supervisor;
 use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
 
 use super::{Engine, copies, restore};
+use crate::attachments::sweep::Suspects;
 use crate::backend::Backend;
 use crate::dial::{Credentials, Dialer};
 use crate::documents::{Documents, Parts};
@@ -94,11 +96,22 @@ pub struct Launch {
 }
 
 impl Launch {
-    pub fn new(settings: Settings) -> Result<Self, StartError> {
+    pub fn new(mut settings: Settings) -> Result<Self, StartError> {
         let peers = Initial::load(&settings.peers, &settings.credentials, settings.data_dir.as_deref())?;
-        let parts = (0..LANES).map(|number| lane::part(&settings.interest, number));
-        if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
+        let fits = |interest: &Interest| {
+            let parts = (0..LANES).map(|number| lane::part(interest, number));
+            parts.map(|part| part.prefixes.len() + part.names.len()).all(|wanted| wanted <= MAX_INTERESTS)
+        };
+        if !fits(&settings.interest) {
             return Err(StartError::TooManyInterests);
+        }
+        if settings.role == Role::Daemon {
+            match reserved::extend(&settings.interest) {
+                extended if fits(&extended) => settings.interest = extended,
+                _ => tracing::warn!(
+                    "this daemon carries no attachments: its interest has too many names and prefixes"
+                ),
+            }
         }
         Ok(Launch { settings, peers })
     }
@@ -138,6 +151,7 @@ impl Launch {
             let quotas = quotas.clone();
             store.observe_compactions(move |doc| quotas.record_compacted(doc));
         }
+        let suspects = (settings.role == Role::Client || storage.is_none()).then(Suspects::default);
         let new_driver = |number, node: Node<AnyDoc>, commands, outbox| {
             Driver::new(Setup {
                 lane: number,
@@ -154,6 +168,7 @@ impl Launch {
                 is_read_only: settings.read_only,
                 retention: settings.retention.clone(),
                 quotas: quotas.clone(),
+                suspects: suspects.clone(),
                 metrics: metrics.clone(),
             })
         };
@@ -182,11 +197,15 @@ impl Launch {
             metrics,
             events,
             tasks: tasks.clone(),
+            upload_turns: Default::default(),
         });
         let engine = Engine { documents, peers, sockets, tasks, dropped_edits };
         engine.set_author_rules(&settings).await;
         if let Some(state) = store.embedded().filter(|_| settings.role == Role::Daemon) {
             engine.tasks.spawn(copies::check(engine.documents.clone(), Arc::clone(state)).map(drop));
+        }
+        if let Some(suspects) = suspects {
+            engine.tasks.spawn(suspects.keep_sweeping(engine.documents.clone()));
         }
         engine.spawn_standby_watch();
         engine.tasks.spawn(store.keep_uptime_saved());

@@ -16,6 +16,7 @@
 //! | [`work`] | closures and edits, and the documents that they wait for |
 //! | [`outputs`] | the node's outputs, and broadcasts |
 //! | [`commits`] | deltas on their way to the store, and its answers |
+//! | [`local_copies`] | an app's downloads, and the documents that it forgets |
 //! | [`shared`] | a store that other daemons write to as well |
 //! | [`replication_status`] | queries about who has what |
 
@@ -37,6 +38,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::waiters::{Condition, Waiters};
+use crate::attachments::sweep::Suspects;
 use crate::event::Event;
 use crate::metrics::Metrics;
 use crate::quota::Quotas;
@@ -46,6 +48,7 @@ use departures::Departures;
 use gathering::Gathering;
 use id_users::IdTracker;
 use lag::Lag;
+use local_copies::LocalCopies;
 use membership::Membership;
 use offload::{Finished, Offloader};
 use repair::Repair;
@@ -58,6 +61,7 @@ use write_batch::WriteBatch;
 // The driver's steps.
 mod commits;
 mod links;
+mod local_copies;
 mod outputs;
 mod replication_status;
 mod shared;
@@ -179,6 +183,8 @@ pub(crate) struct Setup {
     pub(crate) is_read_only: bool,
     pub(crate) retention: Policy,
     pub(crate) quotas: Quotas,
+    /// Where to note deletions, unless the change feed is followed for them.
+    pub(crate) suspects: Option<Suspects>,
     pub(crate) metrics: Metrics,
 }
 
@@ -210,6 +216,10 @@ pub struct Driver {
     write_ahead: WriteAhead,
     repair: Repair,
     trimmer: Trimmer,
+    local: LocalCopies,
+    suspects: Option<Suspects>,
+    /// The last refusal of an attachment that was reported. Its other parts are refused for the same reason.
+    refused_attachment: Option<(LinkId, DocId)>,
     dropped_edits: Arc<OnceLock<String>>,
     clock: Clock,
     quotas: Quotas,
@@ -249,6 +259,9 @@ impl Driver {
             write_ahead: WriteAhead::default(),
             repair: Repair::new(lane, store.clone()),
             trimmer: Trimmer::new(setup.retention, store.clone(), shared, quotas.clone(), events.clone()),
+            local: LocalCopies::default(),
+            suspects: setup.suspects,
+            refused_attachment: None,
             on_broadcast: None,
             lane,
             node,
@@ -371,6 +384,7 @@ impl Driver {
         self.handle_outputs();
         self.lag.send_probes(&self.node);
         self.end_due_gatherings(self.now());
+        self.append_forgotten().await;
         self.append_batch().await;
         self.append_guarded().await;
         self.flush_follower();

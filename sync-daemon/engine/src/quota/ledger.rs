@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::DocId;
+use sync_daemon_store::reserved;
 use sync_daemon_store::storage::accounts::{Account, Amount};
 use thiserror::Error;
 use tokio::time::Instant;
@@ -148,14 +149,16 @@ impl Ledger {
         doc: &DocId,
         bytes: u64,
     ) -> Result<(), Exceeded> {
-        let (known, subject) = (self.documents.get(doc), self.as_owner(subject));
+        let (known, subject) = (self.documents.get(doc), self.as_owner(subject, doc));
         let owner = known.and_then(|document| document.owner.as_ref()).or(subject.as_ref());
         for account in self.rules.accounts(Some(doc.as_str()), owner) {
             let (limits, usage) = (self.rules.limits(&account), self.usage.get(&account));
             let own = usage.map(|usage| Amount { documents: usage.documents, bytes: usage.bytes });
             let stored = self.fleet.as_ref().map(|fleet| fleet.totals.get(&account));
             let Amount { documents, bytes: used } = own.unwrap_or_default().plus(stored.unwrap_or_default());
-            if let Some(most) = limits.documents.filter(|most| known.is_none() && documents >= *most) {
+            if let Some(most) =
+                limits.documents.filter(|most| known.is_none() && is_document(doc) && documents >= *most)
+            {
                 return Err(Exceeded { limit: Limit::Documents, most, account });
             }
             if let Some(most) = limits.bytes.filter(|most| used.saturating_add(bytes) > *most) {
@@ -165,8 +168,10 @@ impl Ledger {
         Ok(())
     }
 
-    fn as_owner(&self, subject: Option<&Arc<str>>) -> Option<Arc<str>> {
-        subject.map(if self.fleet.is_some() { owner_name } else { Arc::clone })
+    /// Who gets a document that has no owner when a subject writes to it. An attachment goes to the owner of its document.
+    fn as_owner(&self, subject: Option<&Arc<str>>, doc: &DocId) -> Option<Arc<str>> {
+        let inherited = reserved::owner(doc).and_then(|doc| self.documents.get(&doc)?.owner.clone());
+        inherited.or_else(|| subject.map(if self.fleet.is_some() { owner_name } else { Arc::clone }))
     }
 
     /// Reserves room for a write, so that concurrent writes cannot exceed a quota together. Returns `None` if no
@@ -183,7 +188,7 @@ impl Ledger {
         }
         self.check_room(subject, doc, bytes)
             .inspect_err(|exceeded| self.doubt_refusal(doc, &exceeded.account))?;
-        let subject = self.as_owner(subject);
+        let subject = self.as_owner(subject, doc);
         let new_owner = subject.as_ref().filter(|_| self.rules.has_owners());
         let new_owner = new_owner.filter(|_| self.documents.get(doc).is_none_or(|it| it.owner.is_none()));
         if self.fleet.is_none() {
@@ -240,7 +245,7 @@ impl Ledger {
     pub(super) fn record_stored(&mut self, doc: &DocId, bytes: u64) {
         if self.rules.counts(doc.as_str()) {
             let is_new = self.documents.get(doc).is_none_or(|document| document.stored.is_none());
-            self.add_to_totals(doc, Amount { documents: is_new.into(), bytes });
+            self.add_to_totals(doc, Amount { documents: (is_new && is_document(doc)).into(), bytes });
             let bytes = if self.fleet.is_some() { 0 } else { bytes };
             self.update(doc, |document| {
                 document.stored = Some(document.stored.unwrap_or(0).saturating_add(bytes));
@@ -421,13 +426,18 @@ impl Ledger {
             .unwrap_or(0)
             .saturating_add(document.reserved.bytes)
             .saturating_add(document.versions);
-        let count = u64::from(self.fleet.is_none() || document.stored.is_none());
+        let count = u64::from(is_document(doc) && (self.fleet.is_none() || document.stored.is_none()));
         for account in self.rules.accounts(Some(doc.as_str()), document.owner.as_ref()) {
             let usage = self.usage.entry(account).or_default();
             (usage.documents, usage.bytes) =
                 (operation(usage.documents, count), operation(usage.bytes, bytes));
         }
     }
+}
+
+/// Whether a name counts as a document, which the parts of attachments do not.
+fn is_document(name: &DocId) -> bool {
+    !reserved::is_reserved(name.as_str())
 }
 
 #[cfg(test)]

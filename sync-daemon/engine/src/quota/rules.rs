@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdt::sync::Interest;
+use sync_daemon_store::reserved;
 use sync_daemon_store::storage::accounts::Account;
 
 use super::{Quota, QuotaScope};
@@ -72,7 +73,7 @@ impl Rules {
                 counted.prefixes.push(prefix.unwrap_or_default());
             }
         }
-        rules.counted = counted.outermost().into_iter().map(ToString::to_string).collect();
+        rules.counted = reserved::extend(&counted).outermost().into_iter().map(ToString::to_string).collect();
         rules
     }
 
@@ -107,9 +108,9 @@ impl Rules {
         self.has_owners
     }
 
-    /// The accounts of a document's name, or those that include a whole prefix.
+    /// The accounts of a document's name, or those that include a whole prefix. Attachments have those of their document.
     pub(super) fn of_name(&self, name: &str) -> Vec<Account> {
-        let mut accounts = Vec::new();
+        let (name, mut accounts) = (reserved::owner_name(name), Vec::new());
         for (start, rest) in self.lengths.iter().filter_map(|length| name.split_at_checked(*length)) {
             if self.prefixes.contains_key(start) {
                 accounts.push(Account::Prefix(start.into()));

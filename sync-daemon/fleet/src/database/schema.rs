@@ -9,7 +9,7 @@ use super::pool::{Pool, QueryError};
 /// The script at index N leads from format N to format N + 1. A released script never changes.
 const MIGRATIONS: [&str; 2] = [
     concat!(include_str!("schema.sql"), include_str!("restore.sql"), include_str!("services.sql")),
-    concat!(include_str!("epochs.sql"), include_str!("commits.sql")),
+    concat!(include_str!("epochs.sql"), include_str!("commits.sql"), include_str!("attachments.sql")),
 ];
 /// PostgreSQL 13 has the 64-bit transaction ids on which the change feed rests.
 const OLDEST_SERVER: i32 = 130_000;

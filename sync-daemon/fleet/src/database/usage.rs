@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdt::sync::DocId;
+use sync_daemon_store::reserved;
 use sync_daemon_store::storage::accounts::{Account, Amount};
 use sync_daemon_store::storage::services::Owned;
 use tokio_postgres::Row;
@@ -14,11 +15,16 @@ use super::{Database, QueryError};
 /// [`Services`](sync_daemon_store::storage::services::Services) describes these methods.
 impl Database {
     pub(crate) async fn claim(&self, owners: Vec<(DocId, Arc<str>)>) -> Result<(), QueryError> {
-        let statement =
-            "INSERT INTO sync_owners SELECT * FROM unnest($1, $2) ORDER BY 1 ON CONFLICT DO NOTHING";
+        // The parts of an attachment go to the owner of their document.
+        let statement = "
+            INSERT INTO sync_owners
+            SELECT c.name, coalesce((SELECT owner FROM sync_owners o WHERE o.name = c.doc), c.owner)
+            FROM unnest($1, $2, $3) c (name, owner, doc) ORDER BY 1 ON CONFLICT DO NOTHING";
         let (names, owners): (Vec<_>, Vec<_>) =
             owners.iter().map(|(doc, owner)| (doc.as_str(), &**owner)).unzip();
-        self.pool.query(statement, &[(&names, Type::TEXT_ARRAY), (&owners, Type::TEXT_ARRAY)]).await.map(drop)
+        let docs = Vec::from_iter(names.iter().map(|name| reserved::owner_name(name)));
+        let parameters = [&names, &owners, &docs].map(|texts| (texts as _, Type::TEXT_ARRAY));
+        self.pool.query(statement, &parameters).await.map(drop)
     }
 
     pub(crate) async fn owners(&self, docs: Vec<DocId>) -> Result<Vec<Owned>, QueryError> {

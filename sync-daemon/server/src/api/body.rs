@@ -4,6 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::body::Body;
+use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use hyper::{HeaderMap, StatusCode, header};
@@ -14,7 +15,7 @@ use tokio::time::timeout;
 use super::problem::Problem;
 use super::response::{self, Response};
 
-/// How long a client may take to send the body of a request.
+/// How long a client may take to send the body of a request, or a part of a streamed one.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the rest of a refused body is discarded, and after how long a silence that ends.
 const DISCARD_TIME: Duration = Duration::from_secs(10);
@@ -28,12 +29,14 @@ pub(super) struct RequestBody {
     body: Mutex<Body>,
     /// Whether the client is sending the body. With `Expect: 100-continue`, it waits until the body is read.
     is_arriving: bool,
+    /// What has arrived beyond the last part that was read.
+    ahead: Bytes,
 }
 
 impl RequestBody {
     pub(super) fn new(body: Body, headers: &HeaderMap) -> Self {
         let is_arriving = !body.is_end_stream() && !headers.contains_key(header::EXPECT);
-        RequestBody { body: Mutex::new(body), is_arriving }
+        RequestBody { body: Mutex::new(body), is_arriving, ahead: Bytes::new() }
     }
 
     fn body(&mut self) -> &mut Body {
@@ -50,12 +53,53 @@ impl RequestBody {
         if self.body().size_hint().lower() > limit as u64 {
             return Err(too_large(limit, metrics).into());
         }
+        let bytes = self.read_part(limit.saturating_add(1), permit, metrics).await?;
+        if bytes.len() > limit { Err(too_large(limit, metrics).into()) } else { Ok(bytes) }
+    }
+
+    pub(super) fn length(&mut self) -> Option<u64> {
+        self.body().size_hint().exact()
+    }
+
+    /// Reads the next `length` bytes, or fewer at the end. They are charged to `permit`.
+    pub(super) async fn read_part(
+        &mut self,
+        length: usize,
+        permit: &mut Permit,
+        metrics: &Metrics,
+    ) -> Result<Vec<u8>, Box<Response>> {
         self.is_arriving = true;
-        let bytes =
-            timeout(BODY_TIMEOUT, collect(self.body(), limit, permit, metrics)).await.map_err(|_| {
-                Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body did not arrive in time")
-            })??;
-        self.is_arriving = false;
+        timeout(BODY_TIMEOUT, self.collect(length, permit, metrics)).await.map_err(|_| {
+            Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body did not arrive in time")
+        })?
+    }
+
+    async fn collect(
+        &mut self,
+        length: usize,
+        permit: &mut Permit,
+        metrics: &Metrics,
+    ) -> Result<Vec<u8>, Box<Response>> {
+        let mut bytes = Vec::new();
+        while bytes.len() < length {
+            if self.ahead.is_empty() {
+                let Some(frame) = self.body().frame().await else {
+                    self.is_arriving = false;
+                    break;
+                };
+                let frame =
+                    frame.map_err(|_| Problem::general(StatusCode::BAD_REQUEST, "the body is incomplete"))?;
+                self.ahead = frame.into_data().unwrap_or_default();
+            }
+            let data = self.ahead.split_to(self.ahead.len().min(length - bytes.len()));
+            if !permit.resize(bytes.len() + data.len()) {
+                metrics.limit_hit("request_memory");
+                let detail = "too many large requests are in progress";
+                let refusal = response::problem(StatusCode::TOO_MANY_REQUESTS, "busy", detail);
+                return Err(Box::new(response::with_retry_after(1, refusal)));
+            }
+            bytes.extend_from_slice(&data);
+        }
         Ok(bytes)
     }
 }
@@ -73,30 +117,6 @@ impl Drop for RequestBody {
             runtime.spawn(timeout(DISCARD_TIME, discard));
         }
     }
-}
-
-async fn collect(
-    body: &mut Body,
-    limit: usize,
-    permit: &mut Permit,
-    metrics: &Metrics,
-) -> Result<Vec<u8>, Box<Response>> {
-    let mut bytes = Vec::new();
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| Problem::general(StatusCode::BAD_REQUEST, "the body is incomplete"))?;
-        let Some(data) = frame.data_ref() else { continue };
-        if bytes.len() + data.len() > limit {
-            return Err(too_large(limit, metrics).into());
-        }
-        if !permit.resize(bytes.len() + data.len()) {
-            metrics.limit_hit("request_memory");
-            let detail = "too many large requests are in progress";
-            let refusal = response::problem(StatusCode::TOO_MANY_REQUESTS, "busy", detail);
-            return Err(Box::new(response::with_retry_after(1, refusal)));
-        }
-        bytes.extend_from_slice(data);
-    }
-    Ok(bytes)
 }
 
 fn too_large(limit: usize, metrics: &Metrics) -> Problem {

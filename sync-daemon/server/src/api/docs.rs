@@ -17,6 +17,7 @@ use sync_daemon_services::content::native;
 use sync_daemon_services::decision::linearizable::read_stored;
 use sync_daemon_services::versions::View;
 use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved::is_reserved;
 use sync_daemon_store::version_token::Token;
 use tokio::sync::oneshot;
 
@@ -253,6 +254,10 @@ pub(super) fn permitted_name(request: &Request, name: &str) -> Result<DocId, Box
     let Ok(id) = name.parse::<DocId>() else {
         return Err(Box::new(problem(StatusCode::BAD_REQUEST, "invalid_name", "not a document name")));
     };
+    if is_reserved(name) {
+        let detail = "names that start with U+FDD0 are reserved for attachments";
+        return Err(Box::new(problem(StatusCode::BAD_REQUEST, "invalid_name", detail)));
+    }
     let access = request.access();
     if !access.reads(&id) {
         let allowed = describe(&access.readable());

@@ -15,7 +15,7 @@ use super::docs::{readable_doc, wait_time};
 use super::problem::Problem;
 use super::response::{self, Response};
 use super::write::{Handled, either, writable_doc};
-use super::{Path, Request, Route, body, lease};
+use super::{Path, Request, Route, attachments, body, lease};
 
 /// Marks a request that has been forwarded. It is not forwarded again, which rules out loops.
 const FORWARDED: &str = "sync-forwarded";
@@ -55,6 +55,7 @@ pub(super) async fn handle(route: &Route, request: Request) -> Response {
 fn is_strong(route: &Route, request: &Request) -> bool {
     match route.path {
         Path::Prefix(LEASE_ROUTE) => true,
+        Path::Prefix(attachments::ALL | attachments::ONE) => false,
         Path::Prefix(prefix) if prefix.starts_with("/v1/") && request.method().is_safe() => request
             .query("consistency")
             .is_some_and(|level| level.trim().eq_ignore_ascii_case("linearizable")),

@@ -113,6 +113,26 @@ impl Request {
 
     /// Reads a body of at most `limit` bytes, which are charged to `permit`. Every error has a 4xx status.
     pub(super) async fn body(&mut self, limit: usize, permit: &mut Permit) -> Result<Vec<u8>, Box<Response>> {
+        self.check_encoding()?;
+        self.http.body_mut().read(limit, permit, self.api.services.documents.metrics()).await
+    }
+
+    /// Reads the next `length` bytes of a body, or fewer at its end. They are charged to `permit`.
+    pub(super) async fn body_part(
+        &mut self,
+        length: usize,
+        permit: &mut Permit,
+    ) -> Result<Vec<u8>, Box<Response>> {
+        self.check_encoding()?;
+        self.http.body_mut().read_part(length, permit, self.api.services.documents.metrics()).await
+    }
+
+    /// The length of a body that has not been read, if the client has stated it.
+    pub(super) fn body_length(&mut self) -> Option<u64> {
+        self.http.body_mut().length()
+    }
+
+    fn check_encoding(&self) -> Result<(), Box<Response>> {
         let encoding = self.headers().get(header::CONTENT_ENCODING);
         if encoding.is_some_and(|name| !name.is_empty() && !name.as_bytes().eq_ignore_ascii_case(b"identity"))
         {
@@ -124,7 +144,7 @@ impl Request {
                 .insert(header::ACCEPT_ENCODING, header::HeaderValue::from_static("identity"));
             return Err(Box::new(response));
         }
-        self.http.body_mut().read(limit, permit, self.api.services.documents.metrics()).await
+        Ok(())
     }
 
     /// Reads and parses a JSON [`body`](Self::body).

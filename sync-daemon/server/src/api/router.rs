@@ -32,8 +32,17 @@ use crate::upgrade;
 /// How long a browser may cache the answer to a preflight request.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(600);
 /// The response headers that the scripts of allowed origins may read, besides those that CORS always exposes.
-const EXPOSED_HEADERS: [&str; 7] =
-    ["retry-after", "www-authenticate", "etag", "location", "allow", "accept-patch", "idempotent-replayed"];
+const EXPOSED_HEADERS: [&str; 9] = [
+    "retry-after",
+    "www-authenticate",
+    "etag",
+    "location",
+    "allow",
+    "accept-patch",
+    "idempotent-replayed",
+    "content-range",
+    "accept-ranges",
+];
 /// The paths that a daemon serves even when it has no room for more clients.
 const MONITORING: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 /// When the other requests are told to come back.

@@ -12,26 +12,26 @@ use crate::changes::Feed;
 /// The default is the beginning of the feed. Starting there again is always safe, because the tasks skip work
 /// that has been done.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Bookmark {
-    pub(super) cursor: Option<Cursor>,
+pub(crate) struct Bookmark {
+    pub(crate) cursor: Option<Cursor>,
     /// When the task began its last complete pass, in milliseconds since 1970.
-    pub(super) passed_ms: u64,
+    pub(crate) passed_ms: u64,
 }
 
 impl Bookmark {
-    pub(super) async fn load(store: &StoreHandle, key: &str) -> Bookmark {
+    pub(crate) async fn load(store: &StoreHandle, key: &str) -> Bookmark {
         let stored = store.side_get(Space::Cursors, key.as_bytes()).await.ok().flatten();
         stored.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
     }
 
-    pub(super) async fn save(&self, store: &StoreHandle, key: &str) -> Result<(), VersionError> {
+    pub(crate) async fn save(&self, store: &StoreHandle, key: &str) -> Result<(), VersionError> {
         let json = serde_json::to_vec(self).unwrap_or_default();
         Ok(store.side_write(vec![SideWrite::Put(Space::Cursors, key.into(), json)]).await?)
     }
 }
 
 /// The changes after a cursor. If the store no longer knows the cursor, they start at the beginning.
-pub(super) async fn changes_after(
+pub(crate) async fn changes_after(
     feed: &Feed,
     cursor: Option<&Cursor>,
     prefix: &str,

@@ -9,7 +9,7 @@ use crdt::sync::Interest;
 use futures_util::FutureExt;
 use sync_daemon_engine::tasks::Tasks;
 use sync_daemon_store::error::PeerError;
-use sync_daemon_store::feed::{ChangeKind, Cursor};
+use sync_daemon_store::feed::ChangeKind;
 use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::{Instant, sleep};
 
@@ -67,19 +67,8 @@ async fn follow_deletions(versions: Versions) {
         if has_stopped(result) {
             return;
         } else if is_done {
-            wait_for_change(&versions, &end).await;
+            versions.feed().wait_in_background(&end).await;
         }
-        sleep(MIN_PAUSE).await;
-    }
-}
-
-/// Returns when the feed no longer ends here, or the peer has stopped.
-async fn wait_for_change(versions: &Versions, end: &Cursor) {
-    // A waiting reader would make a shared store poll the database more often.
-    if versions.store().shared().is_none() {
-        let _ = versions.feed().wait_for_changes(end).await;
-    }
-    while versions.feed().feed_end().as_ref() == Ok(end) {
         sleep(MIN_PAUSE).await;
     }
 }

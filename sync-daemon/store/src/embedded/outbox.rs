@@ -43,6 +43,12 @@ impl<'tx> Tables<'tx> {
         }
         Ok(())
     }
+
+    pub(super) fn remove(&mut self, name: &str) -> Result<(), Error> {
+        self.remote_version.remove(name)?;
+        self.edits.remove_range((name, [0; 16], 0)..=(name, [u8::MAX; 16], u64::MAX))?;
+        Ok(())
+    }
 }
 
 /// The outbox state of all documents, by name.

@@ -394,6 +394,16 @@ pub(super) fn checkpoint<'a>(
             if row.as_ref().is_some_and(|row| row.kind == Kind::DELETED && record.kind != Kind::DELETED) {
                 continue; // a deletion is final
             }
+            if record.is_forgetting() {
+                entry.reset();
+                outbox.remove(doc);
+                outbox_tables.remove(name)?;
+                if let Some(old) = row.take() {
+                    whole.insert(old.number, DELETED)?;
+                    moved.deleted.push(old.number);
+                }
+                continue;
+            }
             if record.kind == RESET {
                 let report = Report::of_record(record);
                 reports.add(name, &report)?;

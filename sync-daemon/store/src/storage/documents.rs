@@ -43,6 +43,11 @@ impl Selection {
         doc.as_str() > self.after.as_str() && self.scope.includes(doc) && self.has_text(doc.as_str())
     }
 
+    /// The same names, but those after this one instead.
+    pub fn continuing_after(self, after: String) -> Self {
+        Selection { after, ..self }
+    }
+
     pub fn after(&self) -> &str {
         &self.after
     }

@@ -7,6 +7,8 @@ use crdt::Replicated;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 
+use crate::reserved;
+
 /// A period is divided into this many intervals, and a document has at most one mark for each.
 pub(crate) const INTERVALS: u64 = 16;
 
@@ -43,6 +45,10 @@ impl Policy {
     }
 
     fn rule(&self, name: &str) -> Option<u64> {
+        // The parts of attachments have no history.
+        if reserved::is_reserved(name) {
+            return None;
+        }
         // Of two prefixes of one name, the longer one sorts last.
         self.periods.iter().rfind(|(prefix, _)| name.starts_with(*prefix)).map(|(_, period)| *period)
     }

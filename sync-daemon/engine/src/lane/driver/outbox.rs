@@ -107,9 +107,21 @@ impl Outbox {
         }
     }
 
+    /// The events of a document that came from others, or are on the disk of a daemon.
+    pub(super) fn replicated(&self, node: &Node, doc: &DocId) -> VersionVector {
+        let theirs = node.links().filter_map(|(link, ..)| node.peer_durable(link, doc));
+        joined(theirs.chain(self.remote_version(doc)))
+    }
+
+    /// Drops the state of a forgotten document. The store does so by itself.
+    pub(super) fn forget(&mut self, doc: &DocId) {
+        self.state.remove(doc);
+        self.unsaved.remove(doc);
+    }
+
     /// For a client: whether these events are on the disk of a daemon. One that has confirmed its own edits may be gone since.
     pub(super) fn is_confirmed(&self, node: &Node, doc: &DocId, version: &VersionVector) -> bool {
-        let own = node.config().id;
+        let own = node.author_of(doc);
         let confirmed = self.remote_version(doc).map_or(0, |version| version.get(own));
         let mut left = version.clone();
         if version.get(own) <= confirmed {
@@ -147,7 +159,7 @@ impl Outbox {
             stranded += if waits > 0 && membership.is_stranded(node, name, true) { waits } else { 0 };
             let own = node.durable(name).filter(|_| has_store);
             undurable += lacking(&joined(own.into_iter().chain([&theirs])));
-            all &= links.iter().any(|link| node.is_synced(*link, name));
+            all &= !wanted.includes(name) || links.iter().any(|link| node.is_synced(*link, name));
         }
         LaneProgress { connected, linked: !links.is_empty(), synced: all, unsynced, stranded, undurable }
     }

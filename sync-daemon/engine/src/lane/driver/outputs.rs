@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crdt::ReplicaId;
 use crdt::sync::{Broadcast, DocId, LinkId, Millis, Output, PeerInfo, Role};
+use sync_daemon_store::reserved;
 use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -58,8 +59,17 @@ impl Driver {
     }
 
     fn report_refusal(&mut self, link: LinkId, doc: DocId, reason: String) {
-        warn_throttled!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
         self.waiters.mark_changed(doc.clone());
+        let (doc, reason) = match reserved::owner(&doc) {
+            None => (doc, reason),
+            Some(owner)
+                if self.refused_attachment.replace((link, owner.clone())) == Some((link, owner.clone())) =>
+            {
+                return;
+            }
+            Some(owner) => (owner, format!("an attachment was refused: {reason}")),
+        };
+        warn_throttled!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
         self.emit(Event::Refused { link, doc, reason });
     }
 
@@ -85,6 +95,10 @@ impl Driver {
             Output::Changed { doc, novel, from } => {
                 self.ids.prolong(&self.node, &doc, &novel);
                 self.trimmer.mark_changed(&self.node, &doc);
+                if reserved::is_reserved(doc.as_str()) {
+                    self.mark_unneeded(&doc);
+                    self.suspects.iter().for_each(|suspects| suspects.add(&doc));
+                }
                 if from.is_some() {
                     // The sender has everything that these authors wrote before.
                     let theirs = novel.iter().map(|span| (span.replica, span.to));
@@ -94,7 +108,13 @@ impl Driver {
                 }
                 Event::Changed { doc, novel, from }
             }
-            Output::Deleted { doc } => Event::Deleted { doc },
+            Output::Deleted { doc } => {
+                self.suspects.iter().for_each(|suspects| suspects.add(&doc));
+                if reserved::is_reserved(doc.as_str()) {
+                    self.node.take_deleted(&doc); // no app would take it
+                }
+                Event::Deleted { doc }
+            }
             Output::Hello { link, peer } => return self.handle_hello(link, peer),
             Output::Synced { link, doc } => Event::Synced { link, doc },
             Output::Acked { link, doc, version } => {
@@ -127,8 +147,17 @@ impl Driver {
     }
 
     pub(super) fn emit(&self, event: Event) {
-        // An error only means that there is no subscriber.
-        let _ = self.events.send(event);
+        if !event.doc().is_some_and(|doc| reserved::is_reserved(doc.as_str())) {
+            // An error only means that there is no subscriber.
+            let _ = self.events.send(event);
+        }
+    }
+
+    /// Keeps a part of an attachment that has just come into memory from displacing documents.
+    pub(super) fn mark_unneeded(&mut self, part: &DocId) {
+        if self.has_store() {
+            self.node.evict_early(part);
+        }
     }
 
     /// Sends a broadcast to the linked daemons and to those that share the store.

@@ -57,7 +57,7 @@ impl Repair {
     /// Ends the quarantine of a document once everything that it lost is durable again, and allows edits to it as soon as that
     /// is safe.
     pub(super) fn check_restored(&mut self, node: &mut Node, doc: &DocId) {
-        let author = node.author();
+        let author = node.author_of(doc);
         if self.own_events.get(doc).is_some_and(|had| own_events(node, doc) >= *had) && node.allow_edits(doc)
         {
             self.own_events.remove(doc);
@@ -95,7 +95,7 @@ impl Repair {
 }
 
 fn own_events(node: &Node, doc: &DocId) -> u64 {
-    node.version(doc).map_or(0, |version| version.get(node.author()))
+    node.version(doc).map_or(0, |version| version.get(node.author_of(doc)))
 }
 
 /// Whether the lane has been in step with a daemon that carries all its documents, or wants none.

@@ -5,6 +5,7 @@ use crdt::doc::{AnyDoc, Rollback};
 use crdt::sync::{DocId, Kind, Lent, Millis, OpenError};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform::Queue;
+use sync_daemon_store::reserved::is_reserved;
 use sync_daemon_store::storage::Read;
 use tokio::sync::oneshot;
 
@@ -52,7 +53,7 @@ impl Driver {
     }
 
     pub(super) fn finish_load(&mut self, now: Millis, doc: DocId, read: Read) {
-        let author = self.node.author();
+        let author = self.node.author_of(&doc);
         let read = read.map(|(mut read, bytes)| {
             read.set_author(author);
             (*read, bytes)
@@ -61,6 +62,9 @@ impl Driver {
             self.repair.mark_unreadable(&self.node, &doc);
         }
         self.node.loaded(now, &doc, read);
+        if is_reserved(doc.as_str()) {
+            self.mark_unneeded(&doc);
+        }
         self.resume_waiting(now, doc);
     }
 

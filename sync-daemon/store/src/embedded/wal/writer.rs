@@ -303,7 +303,7 @@ impl Writer {
 }
 
 fn has_deletion(records: &[Record]) -> bool {
-    records.iter().any(|record| record.kind == Kind::DELETED)
+    records.iter().any(|record| record.kind == Kind::DELETED || record.is_forgetting())
 }
 
 /// The first task and those that wait behind it, as many as fit into one commit.

@@ -1,0 +1,88 @@
+//! The driver's steps for what an app has only for a while: its subscriptions to the parts of attachments, and the
+//! documents that it forgets.
+
+use std::collections::BTreeMap;
+
+use crdt::sync::{DocId, ForgetError, Interest, Kind};
+use sync_daemon_store::platform;
+use tokio::sync::oneshot;
+
+use super::Driver;
+
+#[derive(Default)]
+pub(super) struct LocalCopies {
+    /// How many calls need each reserved prefix.
+    held: BTreeMap<String, usize>,
+    /// The forgotten documents that the store has not been told about, and who waits for that.
+    forgotten: Vec<DocId>,
+    waiting: Vec<oneshot::Sender<()>>,
+}
+
+fn only(prefix: &str) -> Interest {
+    Interest { prefixes: vec![prefix.to_owned()], names: Vec::new() }
+}
+
+impl Driver {
+    /// Subscribes to a prefix until it is released as often. Returns `false` if the interest is full.
+    pub(crate) fn hold_prefix(&mut self, prefix: &str) -> bool {
+        *self.local.held.entry(prefix.to_owned()).or_default() += 1;
+        self.node.config().interest.includes_all(&only(prefix)) || self.node.subscribe(only(prefix))
+    }
+
+    pub(crate) fn release_prefix(&mut self, prefix: &str) {
+        let Some(count) = self.local.held.get_mut(prefix) else { return };
+        *count -= 1;
+        if *count == 0 {
+            self.local.held.remove(prefix);
+            self.node.unsubscribe(&only(prefix));
+        }
+    }
+
+    /// For an app: whether it has a document, and all of that came from others or is on the disk of a daemon.
+    pub(crate) fn is_replicated(&self, doc: &DocId) -> bool {
+        let version = self.node.version(doc).filter(|version| !version.is_empty());
+        version.is_some_and(|version| self.outbox.replicated(&self.node, doc).covers(version))
+    }
+
+    pub(crate) fn check_forgettable(&mut self, doc: &DocId) -> Result<(), ForgetError> {
+        self.handle_outputs(); // the outbox learns from these
+        if self.node.kind(doc) == Some(Kind::DELETED) {
+            return Ok(());
+        }
+        self.node.check_forgettable(doc, &self.outbox.replicated(&self.node, doc))
+    }
+
+    /// Drops a document, except for a tombstone. If `is_forced`, edits that no daemon has are dropped too.
+    pub(crate) fn forget(&mut self, doc: &DocId, is_forced: bool) -> Result<(), ForgetError> {
+        self.handle_outputs();
+        let version = self.node.version(doc).filter(|_| self.node.kind(doc) != Some(Kind::DELETED));
+        let Some(version) = version.cloned() else { return Ok(()) };
+        // The store would report the old version as durable after the document has been created again.
+        if !self.is_saved(doc, &version) {
+            return Err(ForgetError::Busy);
+        }
+        let safe = if is_forced { version } else { self.outbox.replicated(&self.node, doc) };
+        self.node.forget(doc, &safe, platform::new_identity())?;
+        self.outbox.forget(doc);
+        self.waiters.mark_changed(doc.clone());
+        self.local.forgotten.push(doc.clone());
+        Ok(())
+    }
+
+    /// Answers when the store has been told about all documents that were forgotten so far.
+    pub(crate) fn when_forgotten(&mut self) -> oneshot::Receiver<()> {
+        let (reply, passed) = oneshot::channel();
+        self.local.waiting.push(reply);
+        passed
+    }
+
+    /// Tells the store about the forgotten documents. This must precede their new deltas.
+    pub(super) async fn append_forgotten(&mut self) {
+        for doc in std::mem::take(&mut self.local.forgotten) {
+            if let Some(store) = &self.store {
+                store.forget(doc).await;
+            }
+        }
+        self.local.waiting.drain(..).for_each(|reply| _ = reply.send(()));
+    }
+}

@@ -1,0 +1,89 @@
+//! The routes for attachments: `/v1/attachments/NAME` for all of a document, and `/v1/attachment/HASH/NAME` for one.
+
+mod download;
+mod range;
+mod upload;
+
+use crdt::sync::{DocId, Role};
+use futures_util::FutureExt;
+use hyper::StatusCode;
+use serde_json::json;
+use sync_daemon_engine::attachments::{AttachmentError, Attachments, FileHash};
+use sync_daemon_engine::net::budget::Budget;
+
+use super::Auth::Token;
+use super::Method::{Delete, Get, Post, Put};
+use super::Path::Prefix;
+use super::docs::readable_doc;
+use super::problem::Problem;
+use super::response::{self, Response};
+use super::write::{Handled, either};
+use super::{Request, Route, route};
+
+pub(super) const ALL: &str = "/v1/attachments/";
+pub(super) const ONE: &str = "/v1/attachment/";
+
+pub(super) const ROUTES: &[Route] = &[
+    route(Get, Prefix(ALL), Token, |r| list(r).map(either).boxed()),
+    route(Post, Prefix(ALL), Token, |r| upload::post(r).map(either).boxed()),
+    route(Get, Prefix(ONE), Token, |r| download::get(r).map(either).boxed()),
+    route(Put, Prefix(ONE), Token, |r| upload::put(r).map(either).boxed()),
+    route(Delete, Prefix(ONE), Token, |r| delete(r).map(either).boxed()),
+];
+
+static BUDGET: Budget = response::json_budget();
+
+async fn list(request: Request) -> Handled {
+    let doc = permitted_doc(&request, request.tail())?;
+    let attachments = request.documents().attachments(&doc).list().await.map_err(Problem::from)?;
+    Ok(response::json(json!({ "attachments": attachments }).to_string(), &BUDGET))
+}
+
+async fn delete(request: Request) -> Handled {
+    let (hash, doc) = target(&request)?;
+    attachments(&request, &doc).delete(&hash).await.map_err(Problem::from)?;
+    Ok(response::ok(response::JSON, json!({ "hash": hash, "deleted": true }).to_string()))
+}
+
+fn attachments(request: &Request, doc: &DocId) -> Attachments {
+    request.documents().attachments(doc)
+}
+
+/// The hash and the document in the path of a request.
+fn target(request: &Request) -> Result<(FileHash, DocId), Box<Response>> {
+    let (hash, name) = request.tail().split_once('/').unwrap_or((request.tail(), ""));
+    let hash = hash.parse().map_err(Problem::from)?;
+    Ok((hash, permitted_doc(request, name)?))
+}
+
+/// Parses the name of a document, and checks that the client has the right that its method needs.
+fn permitted_doc(request: &Request, name: &str) -> Result<DocId, Box<Response>> {
+    let (access, is_write) = (request.access(), !request.method().is_safe());
+    let refusal = match name.parse() {
+        Ok(doc) if !access.reads(&doc) => "the access token does not allow this document",
+        Ok(doc) if is_write && !access.writes(&doc) => "you may read it but not change its attachments",
+        _ if is_write && request.documents().config().role != Role::Daemon => {
+            "only daemons change attachments over HTTP, and this peer is an app"
+        }
+        _ => return readable_doc(request, name),
+    };
+    Err(Box::new(request.forbid(StatusCode::FORBIDDEN, refusal)))
+}
+
+impl From<AttachmentError> for Problem {
+    fn from(error: AttachmentError) -> Self {
+        let (status, code) = match error {
+            AttachmentError::Peer(error) => return error.into(),
+            AttachmentError::Name => (StatusCode::BAD_REQUEST, "invalid_name"),
+            AttachmentError::Hash => (StatusCode::BAD_REQUEST, "invalid_hash"),
+            AttachmentError::MediaType => (StatusCode::BAD_REQUEST, "invalid_media_type"),
+            AttachmentError::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
+            AttachmentError::HashMismatch => (StatusCode::UNPROCESSABLE_ENTITY, "hash_mismatch"),
+            AttachmentError::NotFound => (StatusCode::NOT_FOUND, "not_found"),
+            AttachmentError::Incomplete { .. } => (StatusCode::NOT_FOUND, "incomplete"),
+            AttachmentError::Deleted | AttachmentError::DocumentDeleted => (StatusCode::GONE, "deleted"),
+            _ => (StatusCode::INTERNAL_SERVER_ERROR, "internal_error"),
+        };
+        Problem::new(status, code, error)
+    }
+}
