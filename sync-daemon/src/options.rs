@@ -59,6 +59,9 @@ pub struct PeerOptions {
     /// Makes a daemon a follower, which replicates with other daemons and refuses the writes of clients in every
     /// protocol. The methods of its own [`Peer`](crate::Peer) can still write.
     pub read_only: bool,
+    /// Keeps a link to only one of the [`peers`](crate::PeerConfig::peers), and moves to the next when that fails or does not answer. The first is tried
+    /// first. They should carry the same documents, since what one does not carry counts as not carried.
+    pub failover: bool,
     /// Receives the requests of `POST /v1/reload`.
     #[doc(hidden)] // for the program
     pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,

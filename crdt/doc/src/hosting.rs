@@ -1,6 +1,7 @@
 //! What `AnyDoc` needs from a [`Doc`](crate::Doc) in order to host it in a sync node. The `crdt` crate does not
 //! re-export this.
 
+mod bulk;
 mod savepoint;
 
 use crdt_core::Delta;
@@ -15,6 +16,7 @@ use crate::value::Value;
 pub use crate::encoding::runs::{with_runs, without_runs};
 pub use crate::lineage::Lineage;
 pub use crate::read::rich::Formatter;
+pub use bulk::{freed_bytes, live_bytes};
 pub use savepoint::Savepoint;
 
 impl Doc {

@@ -200,6 +200,12 @@ impl AnyDoc {
         Some(section::attach(doc.stored_delta(), doc.attributions()))
     }
 
+    /// Roughly how many bytes a [`Doc`] takes without its history; `None` if it has more than `most` values.
+    #[doc(hidden)]
+    pub fn live_bytes(&self, most: usize) -> Option<usize> {
+        hosting::live_bytes(self.as_doc()?, most)
+    }
+
     /// Whether a delta of a [`Doc`] is what [`in_blocks`](Self::in_blocks) returns.
     #[doc(hidden)]
     pub fn is_in_blocks(delta: &Delta) -> bool {
@@ -339,6 +345,10 @@ impl Document for AnyDoc {
     fn weight(&self, delta: &Delta) -> usize {
         let compressed = self.as_doc().map_or(0, |_| hosting::compressed_weight(&section::strip(delta)));
         delta.body.len().max(compressed)
+    }
+
+    fn freed_bytes(&self, delta: &Delta) -> usize {
+        self.as_doc().map_or(0, |doc| hosting::freed_bytes(doc, &section::strip(delta)))
     }
 
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {

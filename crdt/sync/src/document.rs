@@ -97,6 +97,13 @@ pub trait Document: Replicated + Sized {
         delta.body.len()
     }
 
+    /// Roughly how many bytes of values a delta would remove. A [`Gate`](crate::Gate) without room does not stop a small
+    /// delta that frees much. A type that wraps an `AnyDoc` should forward this.
+    fn freed_bytes(&self, delta: &Delta) -> usize {
+        let _ = delta;
+        0
+    }
+
     /// Roughly how many bytes of memory a small document of this kind takes. The node adds the size of the events.
     fn base_memory(kind: Kind) -> usize {
         let _ = kind;

@@ -121,7 +121,7 @@ pub use document::{Document, Kind, OpenError};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]
 pub use fuzzing::round_trip_frames;
-pub use gate::Gate;
+pub use gate::{Gate, LARGE_VALUE, MAX_FREEING_DELTA};
 pub use index::catalogue::{Catalogue, Entry, Page};
 pub use interest::Interest;
 pub use io::{Input, LinkId, Output, PeerInfo};

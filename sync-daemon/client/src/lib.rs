@@ -58,6 +58,9 @@ pub struct ClientConfig {
     pub name: String,
     /// The addresses of the daemons to sync with, such as `wss://sync.example`.
     pub daemons: Vec<String>,
+    /// Keeps a link to only one of the [`daemons`](Self::daemons), and moves to the next when that fails or does not answer. The first is tried
+    /// first. They should carry the same documents, since what one does not carry counts as not carried.
+    pub failover: bool,
     /// The documents to sync. [`Documents::subscribe`] adds more.
     pub interest: Interest,
     /// The access token, and further certificates to trust.
@@ -78,6 +81,7 @@ impl ClientConfig {
         ClientConfig {
             name: name.to_owned(),
             daemons: vec![daemon.to_owned()],
+            failover: false,
             interest,
             credentials: Credentials::default(),
             data_dir: None,
@@ -101,6 +105,7 @@ impl Client {
     pub async fn start(config: ClientConfig) -> Result<Client, StartError> {
         let settings = Settings {
             peers: config.daemons,
+            failover: config.failover,
             credentials: config.credentials,
             data_dir: config.data_dir,
             cache_bytes: config.cache_bytes,

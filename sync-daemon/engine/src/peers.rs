@@ -2,6 +2,7 @@
 
 mod connection;
 mod dialed;
+mod rotation;
 mod saved;
 
 use std::path::Path;
@@ -22,6 +23,7 @@ use crate::net::tls;
 use crate::status::PeerStatus;
 pub(crate) use connection::Connector;
 use dialed::Dialed;
+pub(crate) use rotation::Rotation;
 use saved::SavedPeers;
 
 /// How many peers a peer may dial before it refuses to add more.

@@ -109,6 +109,7 @@ fn engine_settings(config: &PeerConfig, options: &PeerOptions, metrics: Metrics)
         role: config.role,
         interest: config.interest.clone(),
         peers: config.peers.clone(),
+        failover: options.failover,
         credentials: config.credentials.clone(),
         dial_backoff_max: config.dial_backoff_max,
         data_dir: config.data_dir.clone(),

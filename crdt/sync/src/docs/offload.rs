@@ -189,6 +189,17 @@ impl<D: Document> Offloaded<D> {
         result
     }
 
+    /// How many bytes the document took when it was loaded or this was last set, plus its large deltas since.
+    #[doc(hidden)]
+    pub fn bulk(&self) -> usize {
+        self.resident.bulk
+    }
+
+    #[doc(hidden)]
+    pub fn set_bulk(&mut self, bytes: usize) {
+        self.resident.bulk = bytes;
+    }
+
     /// Whether the document has grown so much that the node encodes all of it when it gets it back.
     #[doc(hidden)]
     pub fn needs_snapshot(&self) -> bool {

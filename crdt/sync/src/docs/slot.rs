@@ -17,6 +17,8 @@ use crate::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_VERSION_ENTRI
 
 /// Roughly how many bytes of memory a byte of encoded events takes.
 const PER_BYTE: usize = 8;
+/// Smaller deltas do not add to the bulk of a document. Their number has it compacted.
+const BULKY_DELTA: usize = 4 << 10;
 /// A document is measured again after growing by this many bytes, and by its own size.
 const MEASURE_AFTER: usize = 64 << 10;
 
@@ -60,6 +62,8 @@ pub(crate) struct Resident<D> {
     /// The encoded size of its events, and of those added since.
     encoded: usize,
     added: usize,
+    /// See [`Offloaded::bulk`](crate::Offloaded::bulk).
+    pub(crate) bulk: usize,
     /// A snapshot of the present state that was encoded while the document was offloaded.
     pub(crate) prepared: Option<Arc<Delta>>,
     /// Whether it was used since it was last considered for eviction.
@@ -127,6 +131,7 @@ impl<D: Document> DocSlot<D> {
             refused_snapshot: None,
             encoded,
             added: 0,
+            bulk: encoded,
             prepared: None,
             used: true,
             opened: false,
@@ -434,6 +439,14 @@ impl<D: Document> DocSlot<D> {
         }
     }
 
+    /// Whether it is large enough to have a large value, or to have had one. An evicted one does not count.
+    pub(crate) fn is_bulky(&self) -> bool {
+        match &self.state {
+            State::Resident(resident) => resident.bulk >= crate::LARGE_VALUE,
+            _ => self.memory() >= crate::LARGE_VALUE,
+        }
+    }
+
     /// Whether it is empty, nothing waits for it, and the app has not opened it.
     pub(crate) fn is_unused(&self) -> bool {
         let State::Resident(resident) = &self.state else { return false };
@@ -492,6 +505,9 @@ impl<D: Document> Resident<D> {
         self.recent.push_back(Recent { before: self.total, at, from, novel: novel.to_vec() });
         self.total += events(novel);
         self.journal.push(delta.clone(), &self.doc);
+        if delta.body.len() >= BULKY_DELTA {
+            self.bulk = self.bulk.saturating_add(delta.body.len());
+        }
         self.grow(self.doc.weight(delta));
     }
 

@@ -220,6 +220,11 @@ impl PeerDocState {
         !std::mem::replace(&mut self.refused, true)
     }
 
+    /// Returns whether the document was refused.
+    pub(super) fn accept_again(&mut self) -> bool {
+        std::mem::take(&mut self.refused)
+    }
+
     /// Forgets what was announced and refused, because it concerned a document that has been replaced.
     pub(super) fn restart(&mut self) {
         (self.have_sent, self.announced, self.too_large, self.refused) = (false, None, false, false);

@@ -129,6 +129,13 @@ impl PeerDocs {
         is_new
     }
 
+    /// Ends the refusal of a document.
+    pub(crate) fn accept_again(&mut self, doc: &DocId) {
+        if self.states.get_mut(doc).is_some_and(|state| state.accept_again()) {
+            self.refused -= 1;
+        }
+    }
+
     /// How many documents are refused.
     pub(crate) fn refused(&self) -> usize {
         self.refused

@@ -5,7 +5,7 @@
 //! The message is a Refused frame whose reason has one of two prefixes, so that older peers report it too.
 //! Nothing takes it back. It holds until the daemon has everything that the peer had when it was told.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::docs::Docs;
 use crate::frame::{Frame, MAX_LABEL};
 use crate::io::Outputs;
 use crate::link::{Link, Wire};
-use crate::{DocId, Document, Gate, Kind, LinkId, Millis, Output, Role};
+use crate::{DocId, Document, Gate, Kind, LARGE_VALUE, LinkId, MAX_FREEING_DELTA, Millis, Output, Role};
 
 /// This many refusals are staged at once on one link. Later ones wait in a bounded table, because the client may
 /// never read the frames.
@@ -59,12 +59,22 @@ fn refused_frame(name: DocId, mut reason: String) -> Frame {
     Frame::Refused { name, reason }
 }
 
+/// What to do with a delta that a gate has been asked about.
+pub(crate) enum Verdict {
+    Pass,
+    Drop,
+    /// Load the document, and request the delta again. Only the document can tell whether it frees room.
+    Load,
+}
+
 /// What is withheld on one link, in either direction.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkWithholding {
     to_send: BTreeMap<DocId, Withholding>,
     /// What the peer has said, with our version at that time.
     received: BTreeMap<DocId, (Withholding, VersionVector)>,
+    /// The documents whose last delta has got [`Verdict::Load`].
+    postponed: BTreeSet<DocId>,
 }
 
 impl LinkWithholding {
@@ -129,7 +139,7 @@ impl Link {
     }
 
     /// Asks the link's gate about a delta, and refuses the document if the gate does.
-    pub(crate) fn passes_gate<D: Document>(
+    pub(crate) fn ask_gate<D: Document>(
         &mut self,
         doc: &DocId,
         kind: Kind,
@@ -137,16 +147,39 @@ impl Link {
         docs: &Docs<D>,
         our_role: Role,
         outputs: &mut Outputs,
-    ) -> bool {
-        let Some(gate) = self.gate.as_ref().filter(|_| !self.handshake.is_daemon()) else { return true };
-        if kind == Kind::DELETED || docs.get(doc).is_some_and(|slot| delta.is_known_to(slot.version())) {
-            return true;
+    ) -> Verdict {
+        let Some(gate) = self.gate.clone().filter(|_| !self.handshake.is_daemon()) else {
+            return Verdict::Pass;
+        };
+        let (slot, bytes) = (docs.get(doc), delta.body.len());
+        if kind == Kind::DELETED || slot.is_some_and(|slot| delta.is_known_to(slot.version())) {
+            return Verdict::Pass;
+        }
+        // A delta is postponed only once, in case the document is gone again when it comes back.
+        let was_postponed = self.withholding.postponed.remove(doc);
+        if let Some(slot) = slot.filter(|_| kind == Kind::DOC && bytes <= MAX_FREEING_DELTA)
+            && !gate.has_room(doc, bytes)
+        {
+            let may_postpone = !was_postponed && self.withholding.postponed.len() < MAX_WAITING;
+            let verdict = match slot.doc() {
+                Some(here) => (here.freed_bytes(delta) >= LARGE_VALUE).then_some(Verdict::Pass),
+                None => {
+                    (may_postpone && self.withholding.postponed.insert(doc.clone())).then_some(Verdict::Load)
+                }
+            };
+            if let Some(verdict) = verdict {
+                // It may depend on edits that were refused, which the peer then sends again together with it.
+                self.docs.accept_again(doc);
+                return verdict;
+            }
         }
         if self.docs.is_refused(doc) {
-            return false;
+            return Verdict::Drop;
         }
-        let admitted = gate.admit(doc, delta.body.len());
-        admitted.inspect_err(|reason| self.refuse_and_tell(doc, reason, our_role, outputs)).is_ok()
+        let admitted = gate.admit(doc, bytes);
+        admitted
+            .inspect_err(|reason| self.refuse_and_tell(doc, reason, our_role, outputs))
+            .map_or(Verdict::Drop, |()| Verdict::Pass)
     }
 
     /// Accepts no more deltas for a document. The link stays up for the other documents.

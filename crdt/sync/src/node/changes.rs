@@ -14,6 +14,7 @@ use crate::docs::DocSlot;
 use crate::docs::offload::{Offloaded, Returned, SlowDelta};
 use crate::docs::pending::Buffered;
 use crate::docs::slot::ApplyResult;
+use crate::link::withholding::Verdict;
 use crate::link::{Capabilities, Fault};
 use crate::node::Node;
 use crate::{DocId, Document, Kind, LinkId, MAX_LOCAL_WRITERS, Millis, OpenError, Output, Role};
@@ -189,10 +190,17 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         D::without_runs(kind, &mut delta)
             .map_err(|error| format!("a delta with runs is malformed: {error}"))?;
-        if !D::IS_CLIENT_ONLY
-            && !link.passes_gate(doc, kind, &delta, &self.docs, self.config.role, &mut self.outputs)
-        {
-            return Ok(());
+        if !D::IS_CLIENT_ONLY {
+            match link.ask_gate(doc, kind, &delta, &self.docs, self.config.role, &mut self.outputs) {
+                Verdict::Pass => {}
+                Verdict::Drop => return Ok(()),
+                Verdict::Load => {
+                    self.progress.record_delta(now, link, doc, self.docs.version(doc), &delta, &self.config);
+                    self.ensure(doc);
+                    self.request_and_ack(now, id, doc);
+                    return Ok(());
+                }
+            }
         }
         let version = match self.docs.get_or_create(doc, kind, &self.config) {
             Ok(slot) => slot.version(),

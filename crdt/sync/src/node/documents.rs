@@ -113,6 +113,12 @@ impl<D: Document> Node<D> {
         self.docs.get(id).map_or(0, DocSlot::memory)
     }
 
+    /// Whether a document in memory is large enough to have a large value, or to have had one.
+    #[doc(hidden)]
+    pub fn is_bulky(&self, id: &DocId) -> bool {
+        self.docs.get(id).is_some_and(DocSlot::is_bulky)
+    }
+
     /// A peer's snapshot that was [refused](crate::Output::Refused): the peer has
     /// garbage-collected events that this replica lacks, and this replica has edits
     /// that the peer lacks. Rebase those edits on the snapshot, then

@@ -27,7 +27,7 @@ use crate::event::EVENT_BUFFER;
 use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
-use crate::peers::{Connector, Initial, Peers};
+use crate::peers::{Connector, Initial, Peers, Rotation};
 use crate::quota::{Quota, Quotas};
 use crate::store_handle::StoreHandle;
 use crate::tasks::Tasks;
@@ -43,6 +43,7 @@ pub struct Settings {
     pub role: Role,
     pub interest: Interest,
     pub peers: Vec<String>,
+    pub failover: bool,
     pub credentials: Credentials,
     pub dial_backoff_max: Duration,
     pub data_dir: Option<PathBuf>,
@@ -71,6 +72,7 @@ impl Settings {
             role,
             interest,
             peers: Vec::new(),
+            failover: false,
             credentials: Credentials::default(),
             dial_backoff_max: Self::DIAL_BACKOFF_MAX,
             data_dir: None,
@@ -163,6 +165,7 @@ impl Launch {
                 store: backend.embedded().cloned(),
                 shared: shared.clone(),
                 configured_peers: peers.members.len(),
+                fails_over: settings.failover,
                 has_met_daemon: Arc::clone(&has_met_daemon),
                 dropped_edits: Arc::clone(&dropped_edits),
                 is_read_only: settings.read_only,
@@ -184,6 +187,7 @@ impl Launch {
             events: events.clone(),
             sockets: sockets.clone(),
             standby: shared.as_ref().map(|store| store.standby()),
+            rotation: settings.failover.then(Rotation::default),
         };
         let peers = Peers::start(peers, connector, supervisor, lanes.clone(), has_met_daemon);
         let documents = Documents::new(Parts {

@@ -48,6 +48,7 @@ use departures::Departures;
 use gathering::Gathering;
 use id_users::IdTracker;
 use lag::Lag;
+use large_values::LargeValues;
 use local_copies::LocalCopies;
 use membership::Membership;
 use offload::{Finished, Offloader};
@@ -73,6 +74,7 @@ mod departures;
 mod gathering;
 mod id_users;
 mod lag;
+mod large_values;
 mod membership;
 mod offload;
 mod outbox;
@@ -175,6 +177,8 @@ pub(crate) struct Setup {
     pub(crate) shared: Option<Arc<dyn SharedStore>>,
     /// How many peers this one is configured to stay connected to.
     pub(crate) configured_peers: usize,
+    /// Whether it keeps a link to only one of them.
+    pub(crate) fails_over: bool,
     /// The driver sets this flag when a daemon links to its peer.
     pub(crate) has_met_daemon: Arc<AtomicBool>,
     /// The driver of an app without a store describes here the edits that no daemon has on its disk when it stops.
@@ -216,6 +220,7 @@ pub struct Driver {
     write_ahead: WriteAhead,
     repair: Repair,
     trimmer: Trimmer,
+    large_values: LargeValues,
     local: LocalCopies,
     suspects: Option<Suspects>,
     /// The last refusal of an attachment that was reported. Its other parts are refused for the same reason.
@@ -248,7 +253,12 @@ impl Driver {
             holds: LinkHolds::default(),
             departures: Departures::default(),
             silences: Silences::new(lane),
-            membership: Membership::new(setup.configured_peers, setup.has_met_daemon, storage.is_some()),
+            membership: Membership::new(
+                setup.configured_peers,
+                setup.fails_over,
+                setup.has_met_daemon,
+                storage.is_some(),
+            ),
             lag: Lag::new(clock, metrics.clone()),
             ids: IdTracker::new(clock, quotas.clone(), setup.is_read_only),
             outbox: setup.outbox.saved_to(store.clone()),
@@ -259,6 +269,7 @@ impl Driver {
             write_ahead: WriteAhead::default(),
             repair: Repair::new(lane, store.clone()),
             trimmer: Trimmer::new(setup.retention, store.clone(), shared, quotas.clone(), events.clone()),
+            large_values: LargeValues::default(),
             local: LocalCopies::default(),
             suspects: setup.suspects,
             refused_attachment: None,
@@ -344,6 +355,7 @@ impl Driver {
             self.ids.deadline(),
             self.departures.deadline(),
             self.gathering.deadline(),
+            self.large_values.deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+use super::rotation::{Place, Rotation};
 use crate::conn::{self, Pipe, Reader};
 use crate::dial::{self, Dialer};
 use crate::event::Event;
@@ -53,6 +54,8 @@ pub(crate) struct Connector {
     pub(crate) sockets: Sockets,
     /// Whether this daemon is a standby, which dials nobody because it could not store what it receives.
     pub(crate) standby: Option<watch::Receiver<bool>>,
+    /// Present if only one of the peers is linked at a time.
+    pub(crate) rotation: Option<Rotation>,
 }
 
 /// A failed attempt to connect.
@@ -63,10 +66,12 @@ struct Failure {
 }
 
 impl Connector {
-    /// Keeps a link to a peer and its `status` up to date, until the peer is removed or this one stops.
+    /// Keeps a link to a peer and its `status` up to date, until the peer is removed or this one stops. With a `place` in
+    /// a rotation, it dials only in its turn, which ends when the attempt fails or the link does.
     pub(super) async fn stay_connected(
         self,
         target: Target,
+        place: Option<Place>,
         status: watch::Sender<PeerStatus>,
         mut orders: watch::Receiver<Order>,
     ) {
@@ -97,12 +102,13 @@ impl Connector {
                         tracing::warn!(peer = %url, %reason, "lost the link to a peer; will keep trying");
                     }
                     report(Some(reason));
+                    place.iter().for_each(Place::give_way);
                     if was_stable {
                         backoff.reset();
                     }
                     next_attempt = Some(jitter(backoff.advance(), JITTER));
                 }
-                Some(result) = self.connect_after(next_attempt, &target) => match result {
+                Some(result) = self.connect_after(next_attempt, place.as_ref(), &target) => match result {
                     Ok(ws) => {
                         let Some(lanes) = self.running_lanes() else { break };
                         let wire = Arc::clone(ws.get_ref().wire());
@@ -125,6 +131,7 @@ impl Connector {
                         }
                         if current.is_none() {
                             report(Some(reason));
+                            place.iter().for_each(Place::give_way);
                         }
                         let asked = retry_after.map(|delay| delay.min(self.longest_pause));
                         next_attempt = Some(asked.unwrap_or_else(|| jitter(backoff.advance(), JITTER)));
@@ -147,10 +154,14 @@ impl Connector {
     async fn connect_after(
         &self,
         pause: Option<Duration>,
+        place: Option<&Place>,
         target: &Target,
     ) -> Option<Result<WebSocketStream<Pipe<Reader>>, Failure>> {
         if !pause?.is_zero() {
             tokio::time::sleep(pause?).await;
+        }
+        if let Some(place) = place {
+            place.wait_for_turn().await;
         }
         if self.running_lanes().is_none() {
             return Some(Err(Failure { reason: "this peer is stopping".to_owned(), retry_after: None }));

@@ -8,7 +8,7 @@ use sync_daemon_store::supervisor::Supervisor;
 use tokio::sync::watch;
 
 use super::connection::{Connector, Order};
-use super::{Member, Source};
+use super::{Member, Rotation, Source};
 use crate::net::address::Target;
 use crate::status::PeerStatus;
 
@@ -88,7 +88,8 @@ impl Dialed {
     fn dial(&self, member: Member) -> Entry {
         let (report, status) = watch::channel(member.target.status());
         let (orders, receiver) = watch::channel(Order::Connect);
-        let task = self.connector.clone().stay_connected(member.target.clone(), report, receiver);
+        let place = self.connector.rotation.as_ref().map(Rotation::join);
+        let task = self.connector.clone().stay_connected(member.target.clone(), place, report, receiver);
         // The task may end, when its peer is removed, so only a panic counts as its death.
         let supervisor = self.supervisor.clone();
         tokio::spawn(AssertUnwindSafe(task).catch_unwind().map(move |result| {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdt::sync::{DocId, Gate};
+use sync_daemon_store::reserved::is_reserved;
 use sync_daemon_store::storage::accounts::Account;
 use tokio::time::Instant;
 
@@ -148,6 +149,13 @@ impl Allowance {
 impl Gate for Allowance {
     fn admit(&self, doc: &DocId, bytes: usize) -> Result<(), String> {
         self.charge(doc, bytes).map_err(|exceeded| exceeded.to_string())
+    }
+
+    fn has_room(&self, doc: &DocId, bytes: usize) -> bool {
+        let Some(ledger) = self.quotas.active() else { return true };
+        let fits = ledger.check_room(self.subject.as_ref(), doc, bytes as u64).is_ok();
+        // The parts of attachments never change, so loading one would show nothing.
+        fits && !self.state().refused_docs.contains(doc) || is_reserved(doc.as_str())
     }
 }
 

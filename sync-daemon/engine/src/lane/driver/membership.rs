@@ -18,6 +18,8 @@ use crate::write_concern::Durability;
 pub(super) struct Membership {
     /// How many peers this one is configured to stay connected to.
     configured_peers: usize,
+    /// Whether it keeps a link to only one of them, which then stands for all.
+    fails_over: bool,
     /// Set once a daemon has linked to this peer. All lanes share it.
     has_met_daemon: Arc<AtomicBool>,
     /// Whether this peer has a disk of its own.
@@ -25,8 +27,13 @@ pub(super) struct Membership {
 }
 
 impl Membership {
-    pub(super) fn new(configured_peers: usize, has_met_daemon: Arc<AtomicBool>, has_store: bool) -> Self {
-        Membership { configured_peers, has_met_daemon, has_store }
+    pub(super) fn new(
+        configured_peers: usize,
+        fails_over: bool,
+        has_met_daemon: Arc<AtomicBool>,
+        has_store: bool,
+    ) -> Self {
+        Membership { configured_peers, fails_over, has_met_daemon, has_store }
     }
 
     pub(super) fn set_configured_peers(&mut self, count: usize) {
@@ -92,7 +99,8 @@ impl Membership {
     /// configured daemons are linked.
     pub(super) fn is_stranded(&self, node: &Node, doc: &DocId, written: bool) -> bool {
         let carried = carried(node, written);
-        let all = node.config().role == Role::Client && carried.len() >= self.configured_peers.max(1);
+        let expected = if self.fails_over { 1 } else { self.configured_peers.max(1) };
+        let all = node.config().role == Role::Client && carried.len() >= expected;
         all && (!carried.iter().any(|interest| interest.includes(doc)) || is_incompatible(node, doc))
     }
 

@@ -95,6 +95,7 @@ impl Driver {
             Output::Changed { doc, novel, from } => {
                 self.ids.prolong(&self.node, &doc, &novel);
                 self.trimmer.mark_changed(&self.node, &doc);
+                self.large_values.mark_changed(&self.node, &doc);
                 if reserved::is_reserved(doc.as_str()) {
                     self.mark_unneeded(&doc);
                     self.suspects.iter().for_each(|suspects| suspects.add(&doc));

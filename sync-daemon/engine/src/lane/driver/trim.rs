@@ -67,6 +67,10 @@ impl Trimmer {
         Some(version.clone())
     }
 
+    pub(super) fn compact_when_durable(&mut self, versions: Vec<(DocId, VersionVector)>) {
+        self.erased.extend(versions);
+    }
+
     /// Has the store compact the documents whose erased versions have become durable.
     pub(super) fn request_compactions(&mut self, node: &Node) {
         self.erased.retain(|doc, version| {

@@ -230,13 +230,18 @@ impl Driver {
         Some(id)
     }
 
-    /// Erases in memory what is garbage, and what the embedded store has trimmed.
+    /// Erases in memory what is garbage, and what the embedded store has trimmed. Has the store drop its garbage.
     pub(super) fn handle_trimmed(&mut self, now: Millis) {
         for doc in self.trimmer.take_changed() {
             if let Some(version) = self.trimmer.find_garbage(&self.node, &doc) {
                 self.trim(now, doc, version, None);
             }
         }
+        for (doc, job) in self.large_values.take_due(now, &self.quotas) {
+            let id = doc.clone();
+            self.work_on(now, doc, Box::new(move |driver, now| driver.run_job(now, &id, true, job)));
+        }
+        self.trimmer.compact_when_durable(self.large_values.take_shrunk());
         self.trimmer.request_compactions(&self.node);
         let trimmed = self.store.as_ref().map(|store| store.state.take_trimmed(self.lane));
         for (doc, trim) in trimmed.unwrap_or_default() {

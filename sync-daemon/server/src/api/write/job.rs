@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document, Kind, Millis, OpenError};
+use crdt::sync::{DocId, Document, Kind, LARGE_VALUE, MAX_FREEING_DELTA, Millis, OpenError};
 use crdt::{ReplicaId, Replicated, VersionVector};
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::documents::loading::{self, Loading};
 use sync_daemon_engine::lane::driver::{Driver, Publish};
-use sync_daemon_engine::quota::{Quotas, Reservation};
+use sync_daemon_engine::quota::{Exceeded, Limit, Quotas, Reservation};
 use sync_daemon_services::content::native::{Doubts, Rules, kind_for};
 use sync_daemon_services::decision::Basis;
 use sync_daemon_store::error::PeerError;
@@ -23,6 +23,7 @@ use super::answer::Receipt;
 use super::edit::{Author, Edit, offload_if};
 use super::idempotency::Recorder;
 use super::over_quota;
+use super::pipeline::out_of_room;
 use crate::api::docs;
 use crate::api::etag::Preconditions;
 use crate::api::problem::Problem;
@@ -40,6 +41,8 @@ pub(super) struct Job {
     preconditions: Preconditions,
     author: Author,
     reservation: Reservation,
+    /// The quota that is full, so that the edit is made only if it frees room.
+    lacks_room: Option<Exceeded>,
     /// Whether the request has been counted towards the rate of edits.
     is_counted: bool,
     /// The conditions that the store checks in the present attempt.
@@ -101,6 +104,7 @@ impl Job {
             preconditions,
             author,
             reservation,
+            lacks_room: None,
             is_counted,
             guard: None,
             recorder,
@@ -198,7 +202,13 @@ impl Job {
         let bytes = self.edit.bytes();
         let admitted =
             if self.is_counted { self.reservation.add(bytes) } else { self.reservation.admit(bytes) };
-        admitted.map_err(|exceeded| over_quota(&exceeded))?;
+        let may_free = kind == Kind::DOC && bytes <= MAX_FREEING_DELTA && driver.node.is_bulky(&self.doc);
+        self.lacks_room = match admitted {
+            Err(exceeded) if exceeded.limit != Limit::Bytes || !may_free => {
+                return Err(over_quota(&exceeded));
+            }
+            admitted => admitted.err(),
+        };
         self.is_counted = true;
         Ok(Step::Edit(kind, rules))
     }
@@ -246,7 +256,7 @@ impl Job {
                     *doc = built;
                     Ok(())
                 }
-                None => self.edit.apply(&self.doc, doc, &self.author, &rules, &mut self.reservation),
+                None => self.apply(doc, &rules),
             };
             let receipt = applied.map(|()| Receipt::of(doc, &before, self.edit.update()));
             let publish = match &receipt {
@@ -264,6 +274,20 @@ impl Job {
             driver.node.evict_early(&id);
         }
         Ok(Editing { receipt, accepted })
+    }
+
+    /// Applies the edit. Without room, it is first tried on a copy.
+    fn apply(&mut self, doc: &mut AnyDoc, rules: &Rules) -> Result<(), Problem> {
+        if let Some(exceeded) = &self.lacks_room {
+            let original = doc.as_doc().ok_or_else(|| out_of_room(exceeded))?;
+            let mut trial = AnyDoc::Doc(original.fork(original.author()));
+            self.edit.apply(&self.doc, &mut trial, &self.author, rules, &mut self.reservation)?;
+            let delta = trial.delta_since(doc.version());
+            if delta.body.len() > MAX_FREEING_DELTA || doc.freed_bytes(&delta) < LARGE_VALUE {
+                return Err(out_of_room(exceeded));
+            }
+        }
+        self.edit.apply(&self.doc, doc, &self.author, rules, &mut self.reservation)
     }
 
     fn publish(&self, receipt: &Receipt) -> Publish {

@@ -1,0 +1,54 @@
+//! Measures the values of a document without encoding it, so that a host can tell when large ones go away.
+
+use crdt_core::Delta;
+use crdt_core::context::DotRanges;
+use crdt_core::dots::DotStore;
+
+use crate::api::doc::Doc;
+use crate::encoding::delta::decode;
+use crate::encoding::history::without_history;
+use crate::state::container::{Children, Container};
+use crate::value::Scalar;
+
+/// What a container counts for besides its values.
+const CONTAINER_BYTES: usize = 16;
+
+/// Roughly how many bytes a document takes without its history. Returns `None` if it has more than `most` containers.
+pub fn live_bytes(doc: &Doc, mut most: usize) -> Option<usize> {
+    let events = usize::try_from(doc.state().version().total()).ok()?;
+    Some(measure(doc.state().root(), &mut most)?.saturating_add(events))
+}
+
+/// Roughly how many bytes of a document's values a delta removes. A snapshot or a malformed delta removes none.
+pub fn freed_bytes(doc: &Doc, delta: &Delta) -> usize {
+    let delta = without_history(delta);
+    let table = Vec::from_iter(delta.replicas());
+    let Ok(body) = decode(&delta, &table) else { return 0 };
+    let mut removed = DotRanges::new();
+    let new = body.state.removals.iter().filter(|(by, _)| !doc.state().version().contains(*by));
+    new.for_each(|(_, dots)| removed.extend(dots));
+    measure(&doc.state().root().part(&removed), &mut { usize::MAX }).unwrap_or(0)
+}
+
+fn measure(children: &Children, containers_left: &mut usize) -> Option<usize> {
+    *containers_left = containers_left.checked_sub(children.len())?;
+    children.scan().try_fold(0, |sum, (_, container)| {
+        let bytes = match &*container {
+            Container::Register(register) => register.candidates().map(|(.., value)| size(value)).sum(),
+            Container::Values(values) => values.iter().map(size).sum(),
+            Container::Set(set) => set.iter().map(size).sum(),
+            Container::RwSet(set) => set.iter().map(size).sum(),
+            Container::Log(log) => log.iter().map(size).sum(),
+            other => other.children().map_or(Some(0), |nested| measure(nested, containers_left))?,
+        };
+        Some(sum + bytes + CONTAINER_BYTES)
+    })
+}
+
+fn size(value: &Scalar) -> usize {
+    match value {
+        Scalar::Str(text) => text.len(),
+        Scalar::Bytes(bytes) => bytes.len(),
+        _ => 0,
+    }
+}
