@@ -23,6 +23,7 @@ macro_rules! pages {
 pages! {
     readme: "README.md",
     api: "docs/api.md",
+    attachments: "docs/attachments.md",
     authors: "docs/authors.md",
     backup: "docs/backup.md",
     benchmarks: "docs/benchmarks.md",

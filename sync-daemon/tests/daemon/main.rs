@@ -3,6 +3,7 @@
 
 mod access;
 mod apps;
+mod attachments;
 mod authors;
 mod automerge_repo;
 mod automerge_sync;
@@ -15,7 +16,9 @@ mod damage;
 mod demo;
 mod edits;
 mod eviction;
+mod failover;
 mod feed;
+mod forgetting;
 mod history;
 mod http;
 mod http_client;
@@ -23,6 +26,7 @@ mod identity;
 mod json;
 mod keys;
 mod kill;
+mod large_values;
 mod light_client;
 mod limits;
 mod maintenance;

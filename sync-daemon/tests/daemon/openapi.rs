@@ -24,7 +24,11 @@ async fn the_document_has_every_route_and_no_other() {
     let mut described = BTreeSet::new();
     for (path, item) in document(None).await["paths"].as_object().unwrap() {
         for method in item.as_object().unwrap().keys().filter(|key| *key != "parameters") {
-            described.insert(format!("{} {}", method.to_uppercase(), path.replace("{name}", "*")));
+            described.insert(format!(
+                "{} {}",
+                method.to_uppercase(),
+                path.replace("{hash}/", "").replace("{name}", "*")
+            ));
         }
     }
     let is_api = |route: &String| {

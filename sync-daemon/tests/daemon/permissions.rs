@@ -16,7 +16,7 @@ use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use futures_util::future::join_all;
 use futures_util::{SinkExt, StreamExt};
 use sync_daemon::lease::{Decider, LeaseOptions, MAX_TTL};
-use sync_daemon::{Credentials, Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http, lane};
+use sync_daemon::{Attachment, Credentials, Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http, lane};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -62,6 +62,7 @@ struct World {
 #[derive(PartialEq, Debug)]
 struct Snapshot {
     documents: Vec<(String, String)>,
+    attachments: Vec<Attachment>,
     peers: Vec<String>,
     revocations: String,
     presence: Vec<Vec<u8>>,
@@ -181,6 +182,7 @@ impl World {
         }
         Snapshot {
             documents: status.docs.into_iter().map(|doc| (doc.name, doc.digest)).collect(),
+            attachments: self.peer.attachments(&id(TARGETS[0])).list().await.unwrap_or_default(),
             peers: status.peers.into_iter().map(|peer| peer.url).collect(),
             revocations: String::from_utf8(self.request(Token::Operator, "GET /v1/revocations", "").await.1)
                 .unwrap(),
@@ -241,6 +243,7 @@ impl Outcome {
         assert!(is_reader || !contains(received, SECRET), "{context} reveals content");
         assert!(is_reader || after.presence == before.presence, "{context} changes presence");
         assert_eq!(after.documents, before.documents, "{context}");
+        assert_eq!(after.attachments, before.attachments, "{context}");
         assert_eq!((&after.peers, &after.revocations), (&before.peers, &before.revocations), "{context}");
     }
 }
@@ -331,6 +334,11 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /v1/diff/*", "team/plan?from=first", "", READERS),
     ("POST /v1/restore/*", "team/plan?id=first", "", NOBODY),
     ("DELETE /v1/version/*", "team/plan?id=first", "", NOBODY),
+    ("GET /v1/attachments/*", "team/plan", "", READERS),
+    ("POST /v1/attachments/*", "team/plan", "a file", NOBODY),
+    ("GET /v1/attachment/*", "HASH/team/plan", "", READERS),
+    ("PUT /v1/attachment/*", "HASH/team/plan", SECRET, NOBODY),
+    ("DELETE /v1/attachment/*", "HASH/team/plan", "", NOBODY),
     ("POST /v1/command/*", "team/plan", r#"{"id":"a","command":{"put":[["x",1]]}}"#, NOBODY),
     ("PUT /v1/doc/*", "team/plan", r#"{"x":2}"#, NOBODY),
     ("PUT /v1/initial/*", "team/plan", r#"{"y":2}"#, NOBODY),
@@ -359,10 +367,13 @@ async fn routes() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(Some(dir.path())).await;
     world.peer.create_version(&id(TARGETS[0]), "first").await.unwrap();
+    let file = world.peer.attachments(&id(TARGETS[0])).add(std::io::Cursor::new(SECRET), "text/plain").await;
+    let hash = file.unwrap().hash.to_string();
     let options = LeaseOptions::default().holder(SECRET).ttl(MAX_TTL);
     world.peer.acquire_lease(TARGETS[0], &options).await.unwrap();
     let before = world.snapshot().await;
-    let request = |route: &str, rest: &str| format!("{}{rest}", route.trim_end_matches('*'));
+    let request =
+        |route: &str, rest: &str| format!("{}{}", route.trim_end_matches('*'), rest.replace("HASH", &hash));
     for (route, rest, body, allowed) in ROUTES {
         for token in ANYONE {
             let (status, received) = world.request(*token, &request(route, rest), body).await;

@@ -2,6 +2,7 @@
 #![allow(dead_code, unused_imports, reason = "no program uses all of it")]
 #![allow(clippy::unwrap_used, clippy::panic, reason = "any failure ends the test")]
 
+mod attachments;
 mod files;
 mod peers;
 mod process;
@@ -10,6 +11,7 @@ mod requests;
 mod tokens;
 mod wait;
 
+pub(crate) use self::attachments::*;
 pub(crate) use self::files::*;
 pub(crate) use self::peers::*;
 pub(crate) use self::process::*;

@@ -226,6 +226,11 @@ impl FileCopy {
         self.is_live() && self.stored() == self.size
     }
 
+    /// Whether all pieces after this one are here.
+    pub(super) fn has_all_after(&self, index: u64) -> bool {
+        (index + 1..self.piece_count()).all(|later| self.here.contains(&later))
+    }
+
     /// How many bytes are here, from the start and without a gap.
     pub(super) fn stored(&self) -> u64 {
         let whole = self.here.iter().zip(0..).take_while(|(index, expected)| *index == expected).count();

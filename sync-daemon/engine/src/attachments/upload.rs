@@ -85,7 +85,8 @@ impl Upload {
     /// there already. The one piece of an empty file is empty.
     pub async fn write(&mut self, offset: u64, bytes: Vec<u8>) -> Result<(), UploadError> {
         let (index, end) = (offset / PIECE_BYTES, offset + bytes.len() as u64);
-        if end == self.copy.size() && !self.is_complete() {
+        // Later pieces may have come from another daemon, so it need not be the last one that completes the copy.
+        if !self.is_complete() && (end > self.stored || end == 0) && self.copy.has_all_after(index) {
             self.check_hash(index, &bytes).await?;
         }
         if !self.has_begun {
@@ -129,22 +130,25 @@ impl Upload {
         Ok(())
     }
 
-    /// Checks the stored pieces together with the last one, and deletes the copy if they are not the file. They are read
+    /// Checks the stored pieces together with the missing one, and deletes the copy if they are not the file. They are read
     /// back, because other requests may have written them.
-    async fn check_hash(&mut self, index: u64, last: &[u8]) -> Result<(), AttachmentError> {
+    async fn check_hash(&mut self, index: u64, missing: &[u8]) -> Result<(), AttachmentError> {
         self.writer.flush().await?;
         let mut hasher = Hasher::default();
-        for earlier in 0..index {
-            match self.attachments.read_piece(&self.copy, earlier).await {
+        for number in 0..self.copy.piece_count() {
+            if number == index {
+                hasher.update(missing);
+                continue;
+            }
+            match self.attachments.read_piece(&self.copy, number).await {
                 Err(AttachmentError::Damaged) => break,
                 piece => hasher.update(&piece?),
             }
         }
-        hasher.update(last);
         if hasher.finish() == self.copy.hash() {
             return Ok(());
         }
-        // Another request may have completed the copy with the right last piece.
+        // Another request may have completed the copy with the right piece.
         let copies = self.attachments.copies(Some(&self.copy.hash())).await?;
         if copies.iter().any(|copy| copy.head() == self.copy.head() && !copy.is_complete()) {
             self.attachments.documents.delete_parts(self.copy.names().collect()).await?;
