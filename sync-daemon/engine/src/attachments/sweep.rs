@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crdt::sync::{DocId, Interest, Role};
+use crdt::sync::{DocId, Interest, Kind, Role};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::reserved::{self, MARK};
 use sync_daemon_store::storage::Selection;
@@ -22,19 +22,22 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// The documents whose attachments may need a sweep.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Suspects(Arc<(Mutex<BTreeSet<DocId>>, Notify)>);
+pub(crate) struct Suspects {
+    docs: Arc<Mutex<BTreeSet<DocId>>>,
+    added: Arc<Notify>,
+}
 
 impl Suspects {
     /// Notes a document, or the one that a part belongs to.
     pub(crate) fn add(&self, name: &DocId) {
         let doc = reserved::owner(name).unwrap_or_else(|| name.clone());
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).insert(doc);
-        self.0.1.notify_one();
+        self.docs.lock().unwrap_or_else(PoisonError::into_inner).insert(doc);
+        self.added.notify_one();
     }
 
     async fn take(&self) -> BTreeSet<DocId> {
-        self.0.1.notified().await;
-        std::mem::take(&mut self.0.0.lock().unwrap_or_else(PoisonError::into_inner))
+        self.added.notified().await;
+        std::mem::take(&mut self.docs.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Sweeps all documents, since the last run may have ended in a crash, and from then on the suspects.
@@ -103,6 +106,6 @@ impl Documents {
     async fn is_stored_as_deleted(&self, doc: &DocId) -> Result<bool, PeerError> {
         self.refresh(doc).await?;
         let id = doc.clone();
-        self.with(doc, move |driver, _| driver.node.kind(&id) == Some(crdt::sync::Kind::DELETED)).await
+        self.with(doc, move |driver, _| driver.node.kind(&id) == Some(Kind::DELETED)).await
     }
 }

@@ -8,7 +8,7 @@ use crdt::sync::{DocId, Role};
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde_json::json;
-use sync_daemon_engine::attachments::{AttachmentError, Attachments, FileHash};
+use sync_daemon_engine::attachments::{AttachmentError, FileHash};
 use sync_daemon_engine::net::budget::Budget;
 
 use super::Auth::Token;
@@ -41,12 +41,8 @@ async fn list(request: Request) -> Handled {
 
 async fn delete(request: Request) -> Handled {
     let (hash, doc) = target(&request)?;
-    attachments(&request, &doc).delete(&hash).await.map_err(Problem::from)?;
+    request.documents().attachments(&doc).delete(&hash).await.map_err(Problem::from)?;
     Ok(response::ok(response::JSON, json!({ "hash": hash, "deleted": true }).to_string()))
-}
-
-fn attachments(request: &Request, doc: &DocId) -> Attachments {
-    request.documents().attachments(doc)
 }
 
 /// The hash and the document in the path of a request.

@@ -4,11 +4,13 @@ use std::io::Cursor;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
-use sync_daemon::{AttachmentError, Peer, PeerError, Phase};
+use sync_daemon::{AttachmentError, Peer, PeerConfig, PeerError, PeerOptions, Phase};
 use tokio::io::{AsyncRead, AsyncSeek, ReadBuf};
 
 use super::{has_live_parts, live_parts};
-use crate::support::{MIB, Server, TestFile, app, client, note, only, put, start_in, until, url, within};
+use crate::support::{
+    MIB, Server, TestFile, app, client, daemon, note, only, put, start_in, until, url, within,
+};
 
 async fn is_synced(peer: &Peer) {
     until("the app is synced", async || peer.progress().await.unwrap().phase == Phase::Synced).await;
@@ -92,6 +94,22 @@ async fn an_app_deletes_a_file_that_it_never_had_and_another_attaches_it_again()
     has_live_parts(&owner, 0).await;
     has_live_parts(&server.peer, 0).await;
     assert!(matches!(own.read(&file.hash).await, Err(AttachmentError::DocumentDeleted)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_need_not_fit_into_any_cache() {
+    let file = TestFile::of(9 * MIB);
+    let server =
+        Server::with(PeerConfig { cache_bytes: 1, ..daemon("d", &[]) }, PeerOptions::default()).await;
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let config = PeerConfig { cache_bytes: 1, ..client(&[url(&server.peer)]) };
+    let (sender, receiver) = (start_in(&dirs[0], config.clone()).await, start_in(&dirs[1], config).await);
+    sender.attachments(&note()).add(file.reader(), "a/b").await.unwrap();
+    assert!(
+        within("the download", receiver.attachments(&note()).read(&file.hash)).await.unwrap() == file.bytes
+    );
+    within("the deletion", receiver.attachments(&note()).delete(&file.hash)).await.unwrap();
+    has_live_parts(&server.peer, 0).await;
 }
 
 /// A file whose first byte changes whenever it is rewound.

@@ -32,17 +32,18 @@ pub(super) struct LargeValues {
     /// The large documents that have changed since they were checked.
     changed: BTreeSet<DocId>,
     next_round: Millis,
-    findings: Findings,
+    findings: Arc<Mutex<Findings>>,
 }
 
 /// What the checks report from their threads.
-#[derive(Clone, Default)]
-struct Findings(Arc<Mutex<(Vec<(DocId, VersionVector)>, Duration)>>);
+#[derive(Default)]
+struct Findings {
+    shrunk: Vec<(DocId, VersionVector)>,
+    took: Duration,
+}
 
-impl Findings {
-    fn lock(&self) -> MutexGuard<'_, (Vec<(DocId, VersionVector)>, Duration)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock(findings: &Mutex<Findings>) -> MutexGuard<'_, Findings> {
+    findings.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl LargeValues {
@@ -63,13 +64,13 @@ impl LargeValues {
         }
         self.next_round = now + PAUSE;
         let job = |doc| {
-            let (findings, quotas) = (self.findings.clone(), quotas.clone());
+            let (findings, quotas) = (Arc::clone(&self.findings), quotas.clone());
             let job: Job = Box::new(move |lent| {
                 let began = Instant::now();
                 let shrunk = check(lent, &quotas).map(|version| (lent.id().clone(), version));
-                let mut findings = findings.lock();
-                findings.0.extend(shrunk);
-                findings.1 += began.elapsed();
+                let mut findings = lock(&findings);
+                findings.shrunk.extend(shrunk);
+                findings.took += began.elapsed();
                 After::Nothing
             });
             (doc, job)
@@ -79,7 +80,7 @@ impl LargeValues {
 
     /// The documents that are worth compacting once these versions are durable.
     pub(super) fn take_shrunk(&mut self) -> Vec<(DocId, VersionVector)> {
-        let (shrunk, took) = std::mem::take(&mut *self.findings.lock());
+        let Findings { shrunk, took } = std::mem::take(&mut *lock(&self.findings));
         self.next_round += (took * REST).as_millis() as Millis;
         shrunk
     }
