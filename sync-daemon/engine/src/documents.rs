@@ -19,9 +19,8 @@ use sync_daemon_store::error::PeerError;
 use sync_daemon_store::lanes::LANES;
 use sync_daemon_store::platform;
 use sync_daemon_store::version_token::Token;
-use tokio::sync::broadcast;
+use tokio::sync::{Mutex, broadcast};
 
-use crate::attachments::upload::Turns;
 use crate::authors::{self, Author};
 use crate::event::Event;
 use crate::lane::driver::Driver;
@@ -52,7 +51,8 @@ pub(crate) struct Parts {
     pub(crate) metrics: Metrics,
     pub(crate) events: broadcast::Sender<Event>,
     pub(crate) tasks: Tasks,
-    pub(crate) upload_turns: Turns,
+    /// The uploads of one file take turns at beginning a copy, so that they share it.
+    pub(crate) upload_turns: [Mutex<()>; 16],
 }
 
 /// The result of an edit.

@@ -4,7 +4,6 @@
 //! any other peer, the lanes note that in [`Suspects`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crdt::sync::{DocId, Interest, Kind, Role};
@@ -12,46 +11,25 @@ use sync_daemon_store::error::PeerError;
 use sync_daemon_store::reserved::{self, MARK};
 use sync_daemon_store::storage::Selection;
 use sync_daemon_store::throttle::warn_throttled;
-use tokio::sync::Notify;
 
 use super::layout::{self, Listed};
 use crate::documents::Documents;
+use crate::lane::suspects::Suspects;
 
 /// The least time between two sweeps of the suspects.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The documents whose attachments may need a sweep.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Suspects {
-    docs: Arc<Mutex<BTreeSet<DocId>>>,
-    added: Arc<Notify>,
-}
-
-impl Suspects {
-    /// Notes a document, or the one that a part belongs to.
-    pub(crate) fn add(&self, name: &DocId) {
-        let doc = reserved::owner(name).unwrap_or_else(|| name.clone());
-        self.docs.lock().unwrap_or_else(PoisonError::into_inner).insert(doc);
-        self.added.notify_one();
-    }
-
-    async fn take(&self) -> BTreeSet<DocId> {
-        self.added.notified().await;
-        std::mem::take(&mut self.docs.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Sweeps all documents, since the last run may have ended in a crash, and from then on the suspects.
-    pub(crate) async fn keep_sweeping(self, documents: Documents) {
-        let mut suspects = None;
-        loop {
-            match documents.sweep_listed(suspects.as_ref()).await {
-                Ok(()) => {}
-                Err(PeerError::Stopped) => return,
-                Err(error) => warn_throttled!(%error, "cannot remove the attachments of a deleted document"),
-            }
-            suspects = Some(self.take().await);
-            tokio::time::sleep(PAUSE).await;
+/// Sweeps all documents, since the last run may have ended in a crash, and from then on the suspects.
+pub(crate) async fn keep_sweeping(noted: Suspects, documents: Documents) {
+    let mut suspects = None;
+    loop {
+        match documents.sweep_listed(suspects.as_ref()).await {
+            Ok(()) => {}
+            Err(PeerError::Stopped) => return,
+            Err(error) => warn_throttled!(%error, "cannot remove the attachments of a deleted document"),
         }
+        suspects = Some(noted.take().await);
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

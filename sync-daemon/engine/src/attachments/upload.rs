@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use crdt::sync::DocId;
-use tokio::sync::Mutex;
 
 use super::layout::{self, FileCopy, FileHash, Hasher, Origin, PIECE_BYTES};
 use super::parts::Writer;
@@ -12,10 +11,6 @@ use crate::quota::{Exceeded, Reservation};
 
 /// At most how many bytes a part takes in the store besides its value.
 const OVERHEAD: u64 = 128;
-
-/// Makes the uploads of one file to one daemon take turns at beginning a copy, so that they share it.
-#[derive(Debug, Default)]
-pub(crate) struct Turns([Mutex<()>; 16]);
 
 /// Why an upload has failed.
 #[derive(Debug, thiserror::Error)]
@@ -119,7 +114,7 @@ impl Upload {
 
     async fn begin(&mut self) -> Result<(), UploadError> {
         let documents = self.attachments.documents.clone();
-        let Turns(turns) = documents.upload_turns();
+        let turns = documents.upload_turns();
         let _turn = turns[usize::from(self.copy.hash().as_bytes()[0]) % turns.len()].lock().await;
         self.find_copy().await?;
         if !self.has_begun {

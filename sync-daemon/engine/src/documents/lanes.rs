@@ -5,10 +5,9 @@ use std::time::Duration;
 use crdt::sync::{Config, DocId, Millis};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::lanes::lane;
-use tokio::sync::oneshot;
+use tokio::sync::{Mutex, oneshot};
 
 use super::Documents;
-use crate::attachments::upload::Turns;
 use crate::lane::driver::{Command, Driver};
 use crate::lane::{Lanes, answered};
 use crate::metrics::Metrics;
@@ -49,7 +48,7 @@ impl Documents {
         &self.0.metrics
     }
 
-    pub(crate) fn upload_turns(&self) -> &Turns {
+    pub(crate) fn upload_turns(&self) -> &[Mutex<()>] {
         &self.0.upload_turns
     }
 

@@ -19,12 +19,13 @@ use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
 
 use super::{Engine, copies, restore};
-use crate::attachments::sweep::Suspects;
+use crate::attachments::sweep;
 use crate::backend::Backend;
 use crate::dial::{Credentials, Dialer};
 use crate::documents::{Documents, Parts};
 use crate::event::EVENT_BUFFER;
 use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
+use crate::lane::suspects::Suspects;
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
 use crate::peers::{Connector, Initial, Peers, Rotation};
@@ -209,7 +210,7 @@ impl Launch {
             engine.tasks.spawn(copies::check(engine.documents.clone(), Arc::clone(state)).map(drop));
         }
         if let Some(suspects) = suspects {
-            engine.tasks.spawn(suspects.keep_sweeping(engine.documents.clone()));
+            engine.tasks.spawn(sweep::keep_sweeping(suspects, engine.documents.clone()));
         }
         engine.spawn_standby_watch();
         engine.tasks.spawn(store.keep_uptime_saved());

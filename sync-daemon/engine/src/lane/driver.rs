@@ -37,8 +37,8 @@ use tokio::sync::{OwnedSemaphorePermit, broadcast, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+use super::suspects::Suspects;
 use super::waiters::{Condition, Waiters};
-use crate::attachments::sweep::Suspects;
 use crate::event::Event;
 use crate::metrics::Metrics;
 use crate::quota::Quotas;
