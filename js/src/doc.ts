@@ -35,9 +35,9 @@ export class Doc extends MapHandle {
 
   constructor(options?: DocOptions)
   /** @internal */
-  constructor(raw: RawDoc)
-  constructor(source: DocOptions | RawDoc = {}) {
-    super(new Engine(source instanceof RawDoc ? source : new RawDoc(authorOf(source))), '')
+  constructor(source: RawDoc | Engine)
+  constructor(source: DocOptions | RawDoc | Engine = {}) {
+    super(source instanceof Engine ? source : new Engine(source instanceof RawDoc ? source : new RawDoc(authorOf(source))), '')
   }
 
   /** Loads the result of `save`. */

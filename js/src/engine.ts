@@ -4,7 +4,7 @@ import { checkFunction } from './check.js'
 import type { RawDoc } from './generated/bindings.js'
 import { Listeners } from './listeners.js'
 import { Batch } from './snapshot/batch.js'
-import type { Change, Unsubscribe } from './types.js'
+import type { Change, Patch, Unsubscribe } from './types.js'
 
 const NOT_ASYNC = 'a transaction must not be async'
 
@@ -16,6 +16,8 @@ export class Engine {
   /** The calls of listeners that are due, in order. */
   readonly #due: (() => void)[] = []
   #afterTransaction: (() => void)[] = []
+  /** The changes that `raw` does not report by itself. */
+  #resets: Change[] = []
   #revision = 0
   #isClosed = false
   /** The saved document, while WebAssembly does not hold it. */
@@ -75,6 +77,16 @@ export class Engine {
     }
   }
 
+  /** Runs a function that may only read. An edit in it throws. */
+  withoutEdits<Result>(read: () => Result): Result {
+    this.raw.setReadOnly(true)
+    try {
+      return read()
+    } finally {
+      this.raw.setReadOnly(false)
+    }
+  }
+
   /** Must follow each call that may have changed `raw`. */
   updated(source: 'local' | 'remote'): void {
     this.#revision++
@@ -92,8 +104,16 @@ export class Engine {
     this.#isNotifying = false
   }
 
+  /** Starts again as an empty document with a new id. `updated` must follow. */
+  reset(author: string): void {
+    const keys = this.raw.reset(author) as string[]
+    const patches = keys.map((key): Patch => ({ type: 'put', path: `/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`, value: undefined }))
+    if (this.#isObserved && patches.length > 0) this.#resets.push({ source: 'remote', origin: '', authors: [], patches, conflicts: [] })
+    this.#observe()
+  }
+
   #queueChanges(): void {
-    const changes = this.#raw.takeChanges() as Change[]
+    const changes = [...this.#resets.splice(0), ...(this.#raw.takeChanges() as Change[])]
     const batch = new Batch(changes)
     for (const update of this.#commits) update(batch)
     for (const change of changes) {

@@ -1,47 +1,63 @@
-import { checkFunction, checkOptions, checkString, wrongType } from './check.js'
+import { attach, checkAttachment, type Attachment } from './attachments/attachment.js'
+import { Download, type DownloadProgress } from './attachments/download.js'
+import { checkFunction, checkOptions, checkString } from './check.js'
 import { Doc } from './doc.js'
 import { checkName } from './generated/bindings.js'
 import { init } from './init.js'
-import type { Store } from './storage/store.js'
-import type { Target, Token } from './sync/connection.js'
+import { Listeners } from './listeners.js'
+import { explain, isTolerable } from './storage/partition.js'
+import { decodeRecord } from './storage/record.js'
+import { discardChanges } from './sync/changes.js'
 import { Coordinator } from './sync/coordinator.js'
-import { platform } from './sync/platform.js'
-import { parseServer } from './sync/server.js'
-import { SyncError, type Status, type SyncErrorCode } from './sync/status.js'
+import type { Hub } from './sync/hub.js'
+import type { LocalData } from './sync/local-data.js'
+import type { Scope, Target } from './sync/scope.js'
+import { checkSettings, moveOldCopies, signIn, SYNC_OPTIONS, type SyncOptions } from './sync/sign-in.js'
+import type { Status } from './sync/status.js'
+import type { TokenSource } from './sync/token.js'
 import type { Presence, Unsubscribe } from './types.js'
 
-export type { Token } from './sync/connection.js'
-export { SyncError, type Status, type StatusError, type SyncErrorCode, type SyncState } from './sync/status.js'
-
-/** The errors that waiting does not mend. */
-const REFUSALS: readonly SyncErrorCode[] = ['unauthorized', 'forbidden', 'read-only', 'edits-refused', 'clock-skew', 'deleted', 'wrong-kind', 'no-server', 'closed']
-
-export interface OpenOptions {
+export interface OpenOptions extends SyncOptions {
   /** The name of the document, on this device and on the daemon. */
   name: string
-  /** The address of a daemon, such as `wss://sync.example`. Without one, the document stays on this device. */
-  server?: string | undefined
-  /** An access token, or a function that is asked for one before each attempt to connect. */
-  token?: Token | null | undefined
-  /** Where Node stores documents. The default is `crdt-data` in the working directory. A browser ignores it. */
-  directory?: string | undefined
 }
 
-/** A document that is stored on this device, shared with other tabs, and synced with a daemon. `open` makes one. */
+export interface AttachmentOptions {
+  /** It ends the download, which resumes with the next call. */
+  signal?: AbortSignal | undefined
+  onProgress?: ((progress: DownloadProgress) => void) | undefined
+}
+
+/** A document that is stored on this device, shared with other tabs, and synced with a daemon. `open` and workspaces make them. */
 export class SyncedDoc extends Doc {
   readonly name: string
   readonly #coordinator: Coordinator
 
-  private constructor(name: string, store: Store, target: Target | undefined) {
+  private constructor(name: string, hub: Hub) {
     super()
     this.name = name
-    this.#coordinator = new Coordinator(this.engine, store, target)
+    this.#coordinator = new Coordinator(this.engine, name, hub)
   }
 
-  /** @internal */
-  static async start(name: string, store: Store, target: Target | undefined): Promise<SyncedDoc> {
-    const doc = new SyncedDoc(name, store, target)
-    await doc.#coordinator.start()
+  /**
+   * It takes over a hub that has been acquired for it.
+   * @internal
+   */
+  static async start(name: string, hub: Hub, connection: Scope | Target | undefined): Promise<SyncedDoc> {
+    let unmoved: Uint8Array[] = []
+    try {
+      await moveOldCopies(hub.data, { name, isPrefix: false }).catch(async (cause: unknown) => {
+        if (!isTolerable(explain(cause))) throw cause
+        // Without room for the move, the document is shown all the same, and its old copy stays until the next start.
+        const old = (await hub.data.store.oldCopies().catch(() => undefined))?.get(hub.data.store.oldCopyId(name))
+        unmoved = [...((await old?.read())?.records.values() ?? [])]
+      })
+    } catch (cause) {
+      hub.release()
+      throw explain(cause)
+    }
+    const doc = new SyncedDoc(name, hub)
+    await doc.#coordinator.start(connection, unmoved.map(decodeRecord))
     return doc
   }
 
@@ -51,17 +67,25 @@ export class SyncedDoc extends Doc {
 
   /** It stays the same object until something in it changes. */
   get status(): Status {
-    return this.#coordinator.status
+    return this.#coordinator.status.status
+  }
+
+  /** Whether this device has ever had all that a daemon had of the document. Until then, an empty document may not be empty there. */
+  get isDownloaded(): boolean {
+    return this.#coordinator.isDownloaded
+  }
+
+  /**
+   * It aborts when the document is closed.
+   * @internal
+   */
+  get signal(): AbortSignal {
+    return this.#coordinator.signal
   }
 
   /** Calls the listener with the status, at once and after each change. */
   onStatus(listener: (status: Status) => void): Unsubscribe {
-    checkFunction(listener, 'listener')
-    let last = this.status
-    listener(last)
-    return this.#coordinator.onProgress((status) => {
-      if (status !== last) listener((last = status))
-    })
+    return this.#coordinator.status.subscribe(listener)
   }
 
   /** Resolves when the edits so far are in the local store, and rejects with a `SyncError` if they cannot be written. */
@@ -69,36 +93,89 @@ export class SyncedDoc extends Doc {
     return this.#coordinator.whenStored()
   }
 
-  /** Resolves when the state is `synced`. It waits while the daemon is unreachable, and rejects with a `SyncError` if it refuses. */
+  /**
+   * Resolves when this document has caught up, and a daemon has its edits and attachments. It waits while the daemon is unreachable,
+   * and rejects with a `SyncError` if it refuses.
+   */
   whenSynced(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const check = () => {
-        const error = this.#coordinator.syncError
-        if (error !== undefined && REFUSALS.includes(error.code)) reject(new SyncError(error))
-        else if (this.status.state === 'synced') resolve()
-        else return
-        stop()
-      }
-      const stop = this.#coordinator.onProgress(check)
-      check()
-    })
+    return this.#coordinator.whenSynced()
   }
 
-  /** Stores the edits so far, and disconnects without waiting for the daemon. It rejects if edits are neither stored nor synced. */
+  /** Connects again at once, with a new token, so that the daemon looks at refused changes once more. */
+  retry(): void {
+    this.#coordinator.hub.retry()
+  }
+
+  /** Drops the unsent edits and attachments of all tabs. If there were edits, the document is empty until the daemon's copy arrives. */
+  async discard(): Promise<void> {
+    await discardChanges(this.#coordinator.hub.data, this.name)
+  }
+
+  /** Stores a file on this device, and uploads it in the background. Keep the result in the document. */
+  async attach(file: Blob | Uint8Array, options: { type?: string | undefined } = {}): Promise<Attachment> {
+    const { type } = checkOptions(options, ['type'])
+    return this.#withData(({ files }) => attach(files, this.name, file, type === undefined ? undefined : checkString(type, 'type')))
+  }
+
+  /** Reads an attached file, and downloads it first if need be. It waits while no daemon can deliver the file. */
+  async attachment(attachment: Attachment, options: AttachmentOptions = {}): Promise<Blob> {
+    const file = { ...checkAttachment(attachment), name: this.name }
+    const { signal, onProgress } = checkOptions(options, ['signal', 'onProgress'])
+    const listeners = new Listeners<DownloadProgress>()
+    if (onProgress !== undefined) checkFunction(onProgress, 'onProgress')
+    listeners.add(onProgress ?? (() => undefined))
+    const { scope } = this.#coordinator
+    const either = AbortSignal.any([this.signal, ...(signal ? [signal] : [])])
+    return this.#withData(({ files }) => new Download(files, file, scope?.access.bind(scope), either, listeners.emit.bind(listeners)).run())
+  }
+
+  /** Deletes an attached file here and, in the background, on the daemon. The document is not changed. */
+  async deleteAttachment(attachment: Attachment): Promise<void> {
+    const file = { ...checkAttachment(attachment), name: this.name }
+    await this.#withData(({ files, account }) => (account.servers.length === 0 ? files.remove(file) : files.put(file, 'deletion')))
+  }
+
+  /**
+   * Stores the edits so far, without waiting for the daemon. What is unsent is sent in the background, or after the next start. It
+   * rejects if edits are neither stored nor synced.
+   */
   close(): Promise<void> {
     return this.#coordinator.close()
   }
+
+  /**
+   * Like `close`, but the token is not used again.
+   * @internal
+   */
+  signOut(): Promise<void> {
+    return this.#coordinator.close(false)
+  }
+
+  /** The work goes on even if the document is closed meanwhile. */
+  async #withData<Result>(work: (data: LocalData) => Promise<Result>): Promise<Result> {
+    const hub = this.#coordinator.hub.retain()
+    try {
+      await hub.data.whenLoaded()
+      return await work(hub.data)
+    } finally {
+      hub.release()
+    }
+  }
 }
 
-/** Loads the local copy of a document, which is empty at first, and starts to sync it. It does not wait for the network. */
-export async function open(options: OpenOptions): Promise<SyncedDoc> {
-  const { name, server, directory } = checkOptions(options, ['name', 'server', 'token', 'directory'])
-  const token = options.token ?? undefined
-  checkString(name, 'name')
-  if (token !== undefined && typeof token !== 'string' && typeof token !== 'function') throw wrongType('token', 'a string or a function', token)
-  if (directory !== undefined) checkString(directory, 'directory')
-  const target = server === undefined ? undefined : { name, server: parseServer(checkString(server, 'server')), token }
+/** Loads the local copy of a document, which is empty at first, and starts to sync it. It does not wait for the daemon. */
+export function open(options: OpenOptions): Promise<SyncedDoc> {
+  return openWith(options, undefined)
+}
+
+/**
+ * Like `open`, with a source of tokens in the place of the option.
+ * @internal
+ */
+export async function openWith(options: OpenOptions, token: TokenSource | undefined): Promise<SyncedDoc> {
+  const name = checkString(checkOptions(options, ['name', ...SYNC_OPTIONS]).name, 'name')
+  const settings = checkSettings(options, token)
   await init()
   checkName(name)
-  return SyncedDoc.start(name, platform().createStore(name, directory), target)
+  return SyncedDoc.start(name, await signIn(settings, { name, isPrefix: false }), settings.target)
 }

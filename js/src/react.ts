@@ -1,112 +1,87 @@
 // Hooks for React 18 and later. Each takes undefined for a document that is not open yet, because hooks cannot be skipped.
 
-import { useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react'
+import { useMemo, useSyncExternalStore, type DependencyList } from 'react'
 
+import type { Attachment } from './attachments/attachment.js'
 import { checkPresence, wrongType } from './check.js'
 import { isEqual } from './equal.js'
 import { Handle } from './handles/handle.js'
-import { open, SyncedDoc, type OpenOptions, type Status } from './open.js'
+import { openWith, SyncedDoc, type OpenOptions } from './open.js'
+import { attachmentStore, type LoadedAttachment } from './react/attachment.js'
+import { OpeningStore, useOpening, useOpeningStore } from './react/opening.js'
+import { constant, storeOf, type Store } from './react/store.js'
+import { NO_UNDO, undoStore, type Undo } from './react/undo.js'
 import { Snapshot } from './snapshot/snapshot.js'
-import type { Presence, PresenceState, Unsubscribe } from './types.js'
+import type { Status } from './sync/status.js'
+import type { Presence, PresenceState } from './types.js'
+import type { UndoOptions } from './undo.js'
+import { openWorkspaceWith, Workspace, type WorkspaceOptions } from './workspace.js'
+import type { QueryOptions, QueryResult } from './workspace/query.js'
+
+export type { LoadedAttachment, Undo }
 
 /** Both fields are undefined while the document is loading. */
 export interface Opened {
   doc: SyncedDoc | undefined
-  /** Why the document could not be opened. Errors of the connection are in its status. */
+  /** Why the document could not be opened, or that the user has logged out. Errors of the connection are in its status. */
   error: Error | undefined
 }
 
-interface Store<Value> {
-  subscribe: (onChange: () => void) => Unsubscribe
-  get: () => Value
+/** Both fields are undefined while the workspace is loading. */
+export interface OpenedWorkspace<Row> {
+  workspace: Workspace<Row> | undefined
+  error: Error | undefined
 }
 
-const LOADING: Opened = Object.freeze({ doc: undefined, error: undefined })
 const NO_STATUS: Status = Object.freeze({ state: 'offline', unsynced: 0 })
 const NO_PEERS: ReadonlyMap<string, never> = new Map<string, never>()
-
-function constant<Value>(value: Value): Store<Value> {
-  return { subscribe: () => () => undefined, get: () => value }
-}
-
-/** A store whose value keeps its identity while its content is the same. `listen` must call its listener at once. */
-function storeOf<Value>(
-  read: () => Value,
-  listen: (listener: (value: Value) => void) => Unsubscribe,
-  isSame: (a: Value, b: Value) => boolean = isEqual,
-): Store<Value> {
-  let value = read()
-  let isListening = false
-  const keep = (next: Value) => (isSame(value, next) ? value : (value = next))
-  return {
-    subscribe(onChange) {
-      const unsubscribe = listen((next) => {
-        keep(next)
-        onChange()
-      })
-      isListening = true
-      return () => {
-        isListening = false
-        unsubscribe()
-      }
-    },
-    // React subscribes after it has rendered, and must see a change in between.
-    get: () => (isListening ? value : keep(read())),
-  }
-}
+const NO_KEYS: readonly string[] = Object.freeze([])
+const NO_ROWS: QueryResult<never> = Object.freeze({ rows: [], names: [], total: 0, isComplete: false, errors: [] })
+const NO_ATTACHMENT: LoadedAttachment = Object.freeze({})
 
 function contentStore<Content>(handle: Handle<Content>): Store<Content> {
   const snapshot = new Snapshot<Content>(handle)
   return { subscribe: (onChange) => snapshot.follow(onChange), get: () => snapshot.get() }
 }
 
-/** A store that keeps a document open for as long as it has a subscriber. */
-function openingStore(options: OpenOptions): Store<Opened> {
-  let opened = LOADING
-  return {
-    subscribe(onChange) {
-      let isWanted = true
-      const settle = (result: Opened) => {
-        if (!isWanted) return
-        opened = result
-        onChange()
-      }
-      // StrictMode unsubscribes at once and subscribes again. After waiting for that, only the second subscription opens.
-      const opening = Promise.resolve()
-        .then(async () => {
-          const doc = isWanted ? await open(options) : undefined
-          settle({ doc, error: undefined })
-          return doc
-        })
-        .catch((error: unknown) => {
-          settle({ doc: undefined, error: error instanceof Error ? error : new Error(String(error)) })
-        })
-      return () => {
-        isWanted = false
-        opened = LOADING
-        void opening.then((doc) => doc?.close())
-      }
-    },
-    get: () => opened,
-  }
+function checkWorkspace(workspace: unknown): void {
+  if (workspace !== undefined && !(workspace instanceof Workspace)) throw wrongType('workspace', 'a workspace, such as that of useWorkspace', workspace)
 }
 
 /**
- * Opens a document, and closes it when the component unmounts or the options change. A new token does not reopen the document;
- * the next connection uses it. Nothing is opened on a server, or while `options` is undefined.
+ * Opens a document, and closes it when the component unmounts or the options change. A new token reopens the document only if it
+ * names another user, or none. Nothing is opened on a server, or while `options` is undefined.
  */
 export function useOpen(options: OpenOptions | undefined): Opened {
-  const token = useRef(options?.token)
-  useInsertionEffect(() => {
-    token.current = options?.token ?? token.current
-  })
-  const hasToken = options?.token !== undefined
-  const store = useMemo(() => {
-    if (options === undefined) return constant(LOADING)
-    const latestToken = () => (typeof token.current === 'function' ? token.current() : (token.current ?? ''))
-    return openingStore(hasToken ? { ...options, token: latestToken } : options)
-  }, [JSON.stringify(options && { ...options, token: hasToken })])
-  return useSyncExternalStore(store.subscribe, store.get, () => LOADING)
+  const opening = useOpening(options, openWith)
+  return useMemo(() => ({ doc: opening.value, error: opening.error }), [opening])
+}
+
+/** Like `useOpen`, for a workspace. A new `row` function takes effect with a new `version` of the index. */
+export function useWorkspace<Row = unknown>(options: WorkspaceOptions<Row> | undefined): OpenedWorkspace<Row> {
+  const opening = useOpening(options, openWorkspaceWith<Row>)
+  return useMemo(() => ({ workspace: opening.value, error: opening.error }), [opening])
+}
+
+/** Opens a document of a workspace, and closes it when the component unmounts or the name changes. */
+export function useDoc<Row>(workspace: Workspace<Row> | undefined, name: string | undefined): Opened {
+  checkWorkspace(workspace)
+  const store = useMemo(() => (workspace && name !== undefined ? new OpeningStore(() => workspace.open(name)) : undefined), [workspace, name])
+  const opening = useOpeningStore(store)
+  return useMemo(() => ({ doc: opening.value, error: opening.error }), [opening])
+}
+
+/**
+ * The live result of a query. With `dependencies`, which list what its functions use, they can be written inline without running
+ * the query again in each render.
+ */
+export function useQuery<Row>(workspace: Workspace<Row> | undefined, options: QueryOptions<Row> = {}, dependencies?: DependencyList): QueryResult<Row> {
+  checkWorkspace(workspace)
+  const store = useMemo<Store<QueryResult<Row>>>(() => {
+    const query = workspace?.query(options)
+    return query === undefined ? constant(NO_ROWS) : { subscribe: query.subscribe.bind(query), get: query.get.bind(query) }
+  }, [workspace, JSON.stringify(options), ...(dependencies ?? [options.where, options.orderBy])])
+  return useSyncExternalStore(store.subscribe, store.get, () => NO_ROWS)
 }
 
 /**
@@ -125,10 +100,40 @@ export function useValue<Content>(handle: Handle<Content> | undefined): Content 
   return useSyncExternalStore(store.subscribe, store.get, store.get)
 }
 
-/** The sync status. Without a document, and on a server, it is offline with no unsynced edits. */
-export function useStatus(doc: SyncedDoc | undefined): Status {
-  if (doc !== undefined && !(doc instanceof SyncedDoc)) throw wrongType('doc', 'an open document, such as that of useOpen', doc)
-  const store = useMemo(() => (doc === undefined ? constant(NO_STATUS) : storeOf(() => doc.status, doc.onStatus.bind(doc))), [doc])
+/** The sorted keys of a map or a record. The component does not render again when only their values change. */
+export function useKeys(handle: (Handle<unknown> & { keys(): string[] }) | undefined): readonly string[] {
+  if (handle !== undefined && !(handle instanceof Handle && 'keys' in handle)) throw wrongType('handle', 'a Doc or the handle of a map', handle)
+  const store = useMemo<Store<readonly string[]>>(() => {
+    if (handle === undefined) return constant(NO_KEYS)
+    return storeOf(handle.keys.bind(handle), (listener) => {
+      listener(handle.keys())
+      return handle.engine.onChange((change) => {
+        if (handle.mayBeAffectedBy(change)) listener(handle.keys())
+      })
+    })
+  }, [handle?.engine, handle?.location, handle?.constructor])
+  return useSyncExternalStore(store.subscribe, store.get, store.get)
+}
+
+/** Undo and redo for this tab's edits of a document, from when the component has mounted. The options are those of `UndoManager`. */
+export function useUndo(doc: Handle<unknown> | undefined, options: UndoOptions = {}): Undo {
+  if (doc !== undefined && !(doc instanceof Handle)) throw wrongType('doc', 'a Doc', doc)
+  const store = useMemo(() => (doc === undefined ? constant(NO_UNDO) : undoStore(doc, options)), [doc?.engine, JSON.stringify(options)])
+  return useSyncExternalStore(store.subscribe, store.get, () => NO_UNDO)
+}
+
+/** Loads an attached file, from this device or from the daemon, for as long as the component shows it. */
+export function useAttachment(doc: SyncedDoc | undefined, attachment: Attachment | undefined): LoadedAttachment {
+  const store = useMemo(() => (doc && attachment ? attachmentStore(doc, attachment) : constant(NO_ATTACHMENT)), [doc, JSON.stringify(attachment)])
+  return useSyncExternalStore(store.subscribe, store.get, () => NO_ATTACHMENT)
+}
+
+/** The sync status of a document or a workspace. Without one, and on a server, it is offline with no unsynced edits. */
+export function useStatus<Row>(source: SyncedDoc | Workspace<Row> | undefined): Status {
+  if (source !== undefined && !(source instanceof SyncedDoc || source instanceof Workspace)) {
+    throw wrongType('doc', 'an open document, such as that of useOpen, or a workspace', source)
+  }
+  const store = useMemo(() => (source === undefined ? constant(NO_STATUS) : storeOf(() => source.status, source.onStatus.bind(source))), [source])
   return useSyncExternalStore(store.subscribe, store.get, () => NO_STATUS)
 }
 

@@ -1,5 +1,5 @@
 // `open` in Chromium, with real daemons.
-/* global doc, errors, sockets, start */
+/* global channels, doc, errors, sockets, start */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { after, before, test } from 'node:test'
@@ -220,8 +220,8 @@ test('a full store and a cleared one are reported, written again and compacted',
     }
     await doc.close()
     const result = request => new Promise(resolve => (request.onsuccess = () => resolve(request.result)))
-    const database = await result(indexedDB.open('sync-daemon:notes'))
-    return result(database.transaction('records').objectStore('records').count())
+    const database = await result(indexedDB.open('sync-daemon'))
+    return (await result(database.transaction('values').objectStore('values').getAllKeys())).filter(key => key.includes('records')).length
   })
   assert.ok(records < 10, 'the log was compacted')
   await load(heir, {})
@@ -241,15 +241,19 @@ test('a worker syncs for a page without a server, which catches up after it was 
   }), daemon.url)
   assert.deepEqual([seen, (await daemon.read('notes')).items], [['page', 'worker'], ['page', 'worker']])
   assert.deepEqual(await tab.evaluate(items), ['page'])
-  await tab.evaluate(() => {
-    document.dispatchEvent(new Event('resume'))
-    const channel = new BroadcastChannel('sync-daemon:notes 1')
-    for (const fields of [{ delta: new Uint8Array(3) }, { version: new Uint8Array([9]) }, { profile: { leading: null } }]) {
-      channel.postMessage({ from: 'other', type: 'update', ...fields })
-    }
-    channel.postMessage(null)
-  })
+  await tab.evaluate(() => document.dispatchEvent(new Event('resume')))
   await expectIn([tab], items, ['page', 'worker'])
+  await tab.evaluate(() => {
+    for (const name of channels) {
+      const channel = new BroadcastChannel(name)
+      for (const fields of [{ delta: new Uint8Array(3) }, { version: new Uint8Array([9]) }, { note: null }]) {
+        channel.postMessage({ from: 'other', type: 'update', facts: [], messages: [['edits', { name: 'notes', epoch: '000000', ...fields }], ['written', 1]] })
+      }
+      channel.postMessage(null)
+    }
+  })
+  await add(tab, 'later')
+  await expectIn([tab], items, ['later', 'page', 'worker'])
   await expectIn([tab], status, { state: 'offline', unsynced: 0 })
 })
 

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { crc32 } from 'node:zlib'
-import { Doc, open, SyncError } from '@sync-daemon/crdt'
+import { Doc, listUnsent, open, SyncError } from '@sync-daemon/crdt'
 import { Daemon, daemonWithKeys, defer, Relay, until } from './support/index.mjs'
 
 function newDirectory(t) {
@@ -67,7 +67,7 @@ test('edits are counted offline, survive a restart, and are synced only once the
   await assert.rejects(local.whenSynced(), error => error instanceof SyncError && error.code === 'no-server')
 
   const empty = await Daemon.start(t)
-  await (await openDoc(t, { directory, server: empty.url })).whenSynced()
+  await (await openDoc(t, { directory, server: empty.url, previousServer: daemon.url })).whenSynced()
   assert.deepEqual(await empty.read('notes'), { ...content, d: 'theirs' })
 })
 
@@ -140,7 +140,7 @@ test('a damaged record is set aside, and the edits after it return with the help
 
   const reopened = await openDoc(t, { directory, server: daemon.url })
   assert.match((await hasError(reopened, 'storage-damaged')).message, /checksum/)
-  assert.equal(filesIn(directory, '.damaged').length, 1)
+  assert.equal(filesIn(directory, '.record').filter(path => path.includes('damaged')).length, 1)
   for (let index = 0; index < 3; index++) {
     reopened.put('padding', crypto.getRandomValues(new Uint8Array(60_000)))
     await reopened.whenStored()
@@ -165,13 +165,13 @@ test('a deleted directory is written again, and a later format is left alone', a
   assert.deepEqual([reopened.toJSON(), reopened.status], [{ a: 1, b: 2 }, { state: 'offline', unsynced: 2 }])
   await reopened.close()
 
-  const files = filesIn(directory, '')
+  const files = filesIn(directory, '.record')
   const bytes = readFileSync(files.at(-1))
-  bytes[4] = 3
+  bytes[4] = 4
   bytes.writeUInt32LE(crc32(bytes.subarray(4)))
   writeFileSync(files.at(-1), bytes)
   await assert.rejects(open({ name: 'notes', directory }), { code: 'storage-too-new' })
-  assert.deepEqual(filesIn(directory, ''), files)
+  assert.deepEqual(filesIn(directory, '.record'), files)
   await assert.rejects(open({ name: 'notes', directory: files.at(-1) }), { code: 'storage-failed', message: /ENOTDIR/ })
 })
 
@@ -182,7 +182,7 @@ test('a large document is stored in blocks, and opens with its later edits', asy
     for (let n = 0; n < 2000; n++) first.map('numbers').put(`key ${n}`, n)
   })
   await first.close()
-  assert.ok(filesIn(directory, '').some(file => statSync(file).isFile() && readFileSync(file)[4] === 2))
+  assert.ok(filesIn(directory, '.record').some(file => readFileSync(file).includes('"isInBlocks":true')))
   const second = await openDoc(t, { directory })
   second.map('numbers').put('key 7', 'changed')
   await second.close()
@@ -216,7 +216,9 @@ test('every valid name gets a directory of its own, and wrong options throw', as
     await doc.close()
   }
   assert.deepEqual(readdirSync(parent), ['data'])
-  assert.equal(readdirSync(directory).filter(entry => /^[a-z0-9_-]+$/.test(entry)).length, names.length)
+  const directories = new Set(filesIn(directory, '.record').map(file => basename(dirname(file))))
+  assert.equal([...directories].filter(entry => /^[a-z0-9_-]+$/.test(entry) && entry !== 'con').length, names.length)
+  assert.deepEqual((await listUnsent({ directory })).map(({ name }) => name), names.toSorted())
   for (const options of [{ name: '' }, { name: 'a\0' }, { name: 1 }, { server: 'ftp://127.0.0.1' }, { server: '' }, { token: 1 }]) {
     await assert.rejects(open({ name: 'notes', directory, ...options }), TypeError)
   }

@@ -21,25 +21,25 @@ async function openDoc(t, options) {
   return doc
 }
 
-/** Ada leaves an unsent edit on a device, and Bob continues there. */
-async function switchUsers(t, ...args) {
+/** Bob's app takes over a copy with an edit of Ada's that no daemon has. */
+async function handOver(t, ...args) {
   const { daemon, keys, sign } = await daemonWithKeys(t)
-  const options = { server: daemon.url, directory: newDirectory(t) }
-  const as = sub => openDoc(t, { ...options, token: sign({ sub, write: ['*'] }) })
-  const ada = await as('ada')
+  const openAs = sub => openDoc(t, { server: daemon.url, token: sign({ sub, write: ['*'] }) })
+  const ada = await openAs('ada')
   ada.put('synced', true)
   await ada.whenSynced()
-  await daemon.stop('SIGTERM')
-  ada.put('unsent', true)
   await ada.close()
+  ada.put('unsent', true)
+  await daemon.stop('SIGTERM')
   await daemon.start(['--keys', keys, ...args])
-  const bob = await as('bob')
+  const bob = await openAs('bob')
+  bob.merge(ada)
   bob.put('bob', true)
-  return { bob, openAs: sub => openDoc(t, { server: daemon.url, token: sign({ sub, write: ['*'] }) }), daemon, keys }
+  return { bob, openAs, daemon, keys }
 }
 
-test('the next user of a device delivers the unsent edits of the previous one', async t => {
-  const { bob, openAs } = await switchUsers(t)
+test('a user can deliver the unsent edits of another', async t => {
+  const { bob, openAs } = await handOver(t)
   await bob.whenSynced()
   const reader = await openAs('carol')
   await reader.whenSynced()
@@ -47,7 +47,7 @@ test('the next user of a device delivers the unsent edits of the previous one', 
 })
 
 test('with --strict-authors, that user is told until the edits are accepted', async t => {
-  const { bob, daemon, keys } = await switchUsers(t, '--strict-authors', '*')
+  const { bob, daemon, keys } = await handOver(t, '--strict-authors', '*')
   await assert.rejects(bob.whenSynced(), { code: 'edits-refused', message: /belongs to someone else/ })
   assert.equal(bob.status.error.code, 'edits-refused')
   await daemon.stop('SIGTERM')

@@ -1,113 +1,156 @@
-import { createHash } from 'node:crypto'
-import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import { createHash, randomUUID } from 'node:crypto'
+import { open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 
-import type { Store, Write } from './store.js'
+import { forEach } from '../tasks.js'
+import type { Unsubscribe } from '../types.js'
+import { createDirectory, readFiles, syncDirectory, unlessMissing, WIDTH } from './disk.js'
+import { oldDirectories, oldDirectoryName } from './old-directories.js'
+import { Blocked, type Change, type Key, type OldCopy, type Store, type Write } from './store.js'
 
-const RECORD = '.record'
+const BYTES = '.record'
+const TEXT = '.json'
 const UNFINISHED = '.tmp'
-const DAMAGED = '.damaged'
+/** A directory whose name is a hash has the part of the key in this file. */
+const FULL_NAME = '.name'
+const MAX_NAME_LENGTH = 150
 /** An unfinished file of this age belongs to a process that has died. */
 const ABANDONED_AFTER_MS = 60 * 60 * 1000
-const MAX_LISTINGS = 100
 
-/** A directory for each document, and a file for each record. A file gets its name only once it is complete and on disk. */
+/** The name of a file for a part of a key. It is valid, and differs from the others, on every file system. */
+function escape(part: string): string {
+  const hex = (text: string) => Buffer.from(text).toString('hex').replace(/../g, '_$&')
+  const name = part.replace(/[^a-z0-9-]+/g, hex).replace(/^(con|prn|aux|nul|com\d|lpt\d)$/, hex)
+  return name.length <= MAX_NAME_LENGTH ? name : `__${createHash('sha256').update(part).digest('hex')}`
+}
+
+const isHash = (name: string) => name.startsWith('__')
+const unescape = (name: string) => name.replace(/(_[0-9a-f]{2})+/g, (run) => Buffer.from(run.replaceAll('_', ''), 'hex').toString())
+
+/** A file for each value, in a directory for each part of its key. A file gets its name only once it is complete. */
 export class FileStore implements Store {
   readonly location: string
+  readonly #root: string
+  /** Writes take turns in a few lanes, so that a first sync does not open thousands of files. */
+  readonly #lanes: Promise<unknown>[] = Array.from({ length: WIDTH }, () => Promise.resolve())
+  #writes = 0
 
-  constructor(name: string, directory = 'crdt-data') {
-    // The hash tells names apart on every file system. The rest is only a hint for people.
-    const hint = name.toLowerCase().replace(/[^a-z0-9]+/g, '_').slice(0, 40)
-    this.location = resolve(directory, `${hint}-${createHash('sha256').update(name).digest('hex').slice(0, 32)}`)
+  constructor(directory = 'crdt-data') {
+    this.location = resolve(directory)
+    this.#root = join(this.location, 'store')
   }
 
-  async read(isKnown: (key: string) => boolean): Promise<Map<string, Uint8Array | undefined>> {
-    await this.#createDirectory()
-    const found = new Map<string, Uint8Array | undefined>()
-    // Another process may compact meanwhile. Its snapshot exists before the records vanish, so the next listing has it.
-    for (let round = 0, isComplete = false; !isComplete; round++) {
-      if (round === MAX_LISTINGS) throw new Error(`a record in ${this.location} is listed but cannot be found`)
-      isComplete = true
-      const files = await readdir(this.location)
-      const keys = new Set(files.filter((file) => file.endsWith(RECORD)).map((file) => file.slice(0, -RECORD.length)))
-      for (const key of found.keys()) if (!keys.has(key)) found.delete(key)
-      for (const key of keys) {
-        if (found.has(key)) continue
-        const bytes = isKnown(key) ? undefined : await unlessMissing(readFile(this.#path(key)))
-        if (bytes !== undefined || isKnown(key)) found.set(key, bytes)
-        else isComplete = false
-      }
+  async keys(parent: Key): Promise<Key[]> {
+    const keys: Key[] = []
+    await this.#walk(parent, BYTES, (_, directory, stem) => void keys.push([...directory, unescape(stem)]))
+    return keys
+  }
+
+  async texts(parent: Key): Promise<string[]> {
+    const [paths, texts]: [string[], string[]] = [[], []]
+    await this.#walk(parent, TEXT, (path) => void paths.push(path))
+    await forEach(paths, WIDTH, async (path) => texts.push((await unlessMissing(readFile(path, 'utf8'))) ?? ''))
+    return texts
+  }
+
+  read(parent: Key, isKnown: (part: string) => boolean): Promise<Map<string, Uint8Array | undefined>> {
+    return readFiles(this.#path(parent), BYTES, isKnown)
+  }
+
+  bytes(key: Key): Promise<Uint8Array | undefined> {
+    return unlessMissing(readFile(this.#path(key) + BYTES))
+  }
+
+  write(write: Write): Promise<boolean[]> {
+    const lane = this.#writes++ % WIDTH
+    const result = Promise.resolve(this.#lanes[lane]).then(() => this.#write(write))
+    this.#lanes[lane] = result.catch(() => undefined)
+    return result
+  }
+
+  onCleared(): Unsubscribe {
+    return () => undefined // only a write notices that
+  }
+
+  oldCopies(): Promise<Map<string, OldCopy>> {
+    return oldDirectories(this.location)
+  }
+
+  oldCopyId(name: string): string {
+    return oldDirectoryName(name)
+  }
+
+  #path(key: Key): string {
+    return join(this.#root, ...key.map(escape))
+  }
+
+  async #walk(parent: Key, extension: string, visit: (path: string, directory: Key, stem: string) => void): Promise<void> {
+    const path = this.#path(parent)
+    const entries = (await unlessMissing(readdir(path, { withFileTypes: true }))) ?? []
+    for (const { name } of entries) if (name.endsWith(extension)) visit(join(path, name), parent, name.slice(0, -extension.length))
+    await forEach(entries.filter((entry) => entry.isDirectory()), WIDTH, async ({ name }) => {
+      const part = isHash(name) ? await unlessMissing(readFile(join(path, name, FULL_NAME), 'utf8')) : unescape(name)
+      if (part !== undefined) await this.#walk([...parent, part], extension, visit)
+    })
+  }
+
+  async #has(key: Key): Promise<boolean> {
+    for (const extension of [BYTES, TEXT]) if (await unlessMissing(stat(this.#path(key) + extension))) return true
+    return false
+  }
+
+  async #write({ changes, probes = [], unless }: Write): Promise<boolean[]> {
+    const isBlocked = async () => unless !== undefined && (await this.#has(unless))
+    if (await isBlocked()) throw new Blocked()
+    const found = await Promise.all(probes.map((key) => this.#has(key)))
+    for (const change of changes) await this.#change(change)
+    if (await isBlocked()) {
+      // Another process has set the key meanwhile, and may already have removed the rest.
+      for (const { key } of changes) await this.#change({ key })
+      throw new Blocked()
     }
-    return new Map([...found].sort(([a], [b]) => (a < b ? -1 : 1)))
+    const removed = changes.find(({ value, isTree }) => value === undefined && !isTree)
+    if (removed !== undefined) await removeAbandoned(dirname(this.#path(removed.key)))
+    return found
   }
 
-  async write({ key, bytes, replaces, witness }: Write): Promise<boolean> {
-    await this.#createDirectory()
-    const unfinished = this.#path(key, UNFINISHED)
-    try {
-      const file = await open(unfinished, 'wx')
-      try {
-        await file.writeFile(bytes)
-        await file.sync()
-      } finally {
-        await file.close()
-      }
-      await rename(unfinished, this.#path(key))
-    } catch (error) {
-      await rm(unfinished, { force: true })
-      throw error
+  async #change({ key, value, isCache = false, isTree }: Change): Promise<void> {
+    const path = this.#path(key)
+    if (value === undefined) {
+      if (isTree) await rm(path, { recursive: true, force: true, maxRetries: 5 })
+      else await Promise.all([rm(path + BYTES, { force: true }), rm(path + TEXT, { force: true })])
+      return
     }
-    await syncDirectory(this.location)
-    const isIntact = witness === undefined || (await unlessMissing(stat(this.#path(witness)))) !== undefined
-    for (const old of replaces) await rm(this.#path(old), { force: true })
-    if (replaces.length > 0) await this.#removeAbandoned()
-    return isIntact
-  }
-
-  async setAside(key: string): Promise<void> {
-    await unlessMissing(rename(this.#path(key), this.#path(key, DAMAGED)))
-  }
-
-  close(): void {
-    // No file stays open.
-  }
-
-  #path(key: string, extension = RECORD): string {
-    return join(this.location, key + extension)
-  }
-
-  async #createDirectory(): Promise<void> {
-    const outermost = await mkdir(this.location, { recursive: true })
-    if (outermost === undefined) return
-    for (let created = this.location; created.length >= outermost.length; created = dirname(created)) {
-      await syncDirectory(dirname(created))
+    await createDirectory(dirname(path))
+    for (const [index, part] of key.slice(0, -1).entries()) {
+      const fullName = isHash(escape(part)) && join(this.#path(key.slice(0, index + 1)), FULL_NAME)
+      if (fullName && !(await unlessMissing(stat(fullName)))) await replaceFile(fullName, part, true)
     }
-  }
-
-  async #removeAbandoned(): Promise<void> {
-    for (const file of await readdir(this.location)) {
-      const path = join(this.location, file)
-      const details = file.endsWith(UNFINISHED) ? await unlessMissing(stat(path)) : undefined
-      if (details !== undefined && Date.now() - details.mtimeMs > ABANDONED_AFTER_MS) await rm(path, { force: true })
-    }
+    await replaceFile(path + (typeof value === 'string' ? TEXT : BYTES), value, !isCache)
   }
 }
 
-async function unlessMissing<Result>(operation: Promise<Result>): Promise<Result | undefined> {
+async function replaceFile(path: string, content: Uint8Array | string, isDurable: boolean): Promise<void> {
+  const unfinished = join(dirname(path), randomUUID() + UNFINISHED)
   try {
-    return await operation
+    const file = await open(unfinished, 'wx')
+    try {
+      await file.writeFile(content)
+      if (isDurable) await file.sync()
+    } finally {
+      await file.close()
+    }
+    await rename(unfinished, path)
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    await rm(unfinished, { force: true })
     throw error
   }
+  if (isDurable) await syncDirectory(dirname(path))
 }
 
-async function syncDirectory(path: string): Promise<void> {
-  if (process.platform === 'win32') return // which cannot open a directory
-  const directory = await open(path, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
+async function removeAbandoned(directory: string): Promise<void> {
+  for (const file of (await unlessMissing(readdir(directory))) ?? []) {
+    const details = file.endsWith(UNFINISHED) ? await unlessMissing(stat(join(directory, file))) : undefined
+    if (details !== undefined && Date.now() - details.mtimeMs > ABANDONED_AFTER_MS) await rm(join(directory, file), { force: true })
   }
 }

@@ -1,112 +1,183 @@
+import { isEqual } from '../equal.js'
 import { covers, joinSpans, spansOf } from '../generated/bindings.js'
 import type { Replica, Spans } from '../sync/replica.js'
 import { messageOf, SyncError, type StatusError } from '../sync/status.js'
-import { decodeRecord, encodeRecord, newKey, type StoredRecord } from './record.js'
-import type { Store } from './store.js'
+import { basisOf, entryKey, recordsKey, type Catalogue, type Written } from './catalogue.js'
+import { joinNotes, type Note } from './note.js'
+import type { Partition } from './partition.js'
+import { decodeRecord, encodeRecord, epochOf, latestEpoch, newKey, type StoredRecord } from './record.js'
+import type { Change } from './store.js'
 
 /** What a record costs to load, in addition to its bytes. */
 const RECORD_WEIGHT = 256
 /** The log is compacted when the other records outweigh both this and the largest one. */
 const MIN_WEIGHT_TO_COMPACT = 64 * 1024
 const MAX_NEW_RECORDS = 1000
+/** A document that is closed keeps no more records than this, because every start lists them. */
+const MAX_RECORDS_AT_REST = 16
 
-interface Entry {
+/** Where the documents of an account are stored. */
+export interface Place {
+  readonly partition: Partition
+  readonly catalogue: Catalogue
+  /** Tells the catalogue and all other copies of a write. */
+  announce(written: Written, by?: Replica): void
+}
+
+interface Known {
   spans: Spans | undefined
   weight: number
 }
 
 /**
- * Reads a store into a replica, and writes what the store lacks. Each record is a delta since a version that is known to be in
- * the store, so it does not depend on a write that another tab may never finish. Only one operation may run at a time.
+ * Reads a document's records into a replica, and writes what the store lacks. Records never change, and a writer removes only those
+ * whose content it has written again. Each is a delta since a version that is known to be in the store, so it does not depend on a
+ * write that another tab may never finish. Only one operation may run at a time.
  */
 export class Log {
-  readonly #store: Store
+  readonly #name: string
+  readonly #place: Place
   readonly #replica: Replica
   readonly #onLoss: (error: StatusError) => void
-  /** The records that the replica has read or written. */
-  readonly #entries = new Map<string, Entry>()
+  /** The records of the present epoch that the replica has read or written. */
+  readonly #records = new Map<string, Known>()
+  /** The keys of the records of earlier epochs. */
+  #outdated: string[] = []
+  #epoch: string
   #version = joinSpans([])
+  #note: Note = {}
   /** What the last compaction has left, so that one that fails or cannot remove much is not repeated after every edit. */
   #left = { weight: 0, records: 0 }
 
   /** `onLoss` is called when records turn out to be gone or damaged. */
-  constructor(store: Store, replica: Replica, onLoss: (error: StatusError) => void) {
-    this.#store = store
+  constructor(name: string, place: Place, replica: Replica, onLoss: (error: StatusError) => void) {
+    this.#name = name
+    this.#place = place
     this.#replica = replica
     this.#onLoss = onLoss
+    this.#epoch = replica.epoch
   }
 
   /** The version that the store is known to have. */
   get version(): Spans {
+    this.#followEpoch()
     return this.#version
   }
 
   /** Whether the store is known to have all that the replica has. */
   get isComplete(): boolean {
-    return covers(this.#version, this.#replica.version)
+    return covers(this.version, this.#replica.version) && isEqual(this.#note, this.#replica.note)
   }
 
   get needsCompaction(): boolean {
     const { largest, others } = this.#weigh()
-    return others - this.#left.weight > Math.max(largest, MIN_WEIGHT_TO_COMPACT) || this.#entries.size - this.#left.records > MAX_NEW_RECORDS
+    return others - this.#left.weight > Math.max(largest, MIN_WEIGHT_TO_COMPACT) || this.#records.size - this.#left.records > MAX_NEW_RECORDS
   }
 
   /** Applies the records that others have written, and finds out which are gone. */
   async read(): Promise<void> {
-    const found = await this.#store.read((key) => this.#entries.has(key))
-    for (const key of this.#entries.keys()) if (!found.has(key)) this.#entries.delete(key)
-    const damaged = new Map<string, string>()
+    const { partition, catalogue } = this.#place
+    const listed = catalogue.keysOf(this.#name)
+    const found = await partition.read(recordsKey(this.#name), (key) => this.#records.has(key) || epochOf(key) < this.#replica.epoch)
+    this.#replica.enter(latestEpoch(found.keys()))
+    const before = this.version
+    for (const key of this.#records.keys()) if (!found.has(key)) this.#records.delete(key)
+    this.#outdated = [...found.keys()].filter((key) => epochOf(key) !== this.#epoch)
+    const damaged: [string, Uint8Array, string][] = []
     try {
       for (const [key, bytes] of found) {
-        const damage = bytes && this.#load(key, bytes)
-        if (damage !== undefined) damaged.set(key, damage)
+        const damage = bytes && epochOf(key) === this.#epoch ? this.#load(key, bytes) : undefined
+        if (bytes && damage !== undefined) damaged.push([key, bytes, damage])
       }
     } finally {
       this.#replica.announce()
     }
-    const before = this.#version
-    this.#version = joinSpans([...this.#entries.values()].flatMap(({ spans }) => spans ?? []))
+    this.#version = joinSpans([...this.#records.values()].flatMap(({ spans }) => spans ?? []))
+    if (this.#records.size === 0) this.#note = {}
     if (!covers(this.#version, before)) {
       this.#onLoss({ code: 'storage-cleared', message: 'the local copy was evicted or deleted, and is written again from memory' })
     }
-    for (const [key, damage] of damaged) {
+    const known = new Set(listed)
+    const [added, removed] = [[...found.keys()].filter((key) => !known.has(key)), listed.filter((key) => !found.has(key))]
+    if (added.length + removed.length > 0) catalogue.record({ name: this.#name, added, removed })
+    for (const [key, value, damage] of damaged) {
       this.#onLoss({ code: 'storage-damaged', message: `the record ${key} of the local copy was set aside: ${damage}` })
-      await this.#store.setAside(key)
+      await partition.write([{ key: ['damaged', this.#name, key], value }, { key: [...recordsKey(this.#name), key] }])
+      this.#place.announce({ name: this.#name, added: [], removed: [key] }, this.#replica)
     }
   }
 
   /** Writes what the store lacks, if anything. Returns false if the store has to be read, because records may be gone. */
   async append(outbox: readonly Uint8Array[]): Promise<boolean> {
-    const record = this.#recordAfter(this.#version, outbox)
-    return (record.delta === undefined && outbox.length === 0) || this.#write(record, [])
+    if (this.isComplete && outbox.length === 0) return true
+    return this.#write(this.#recordAfter(this.#version, outbox), [])
   }
 
   /** Like `append`, but it may run at any time, and nobody learns its outcome. It is for a page that is about to end. */
   appendUnchecked(outbox: readonly Uint8Array[]): void {
-    const delta = this.#replica.deltaAfter(this.#version)
-    if (delta === undefined && outbox.length === 0) return
-    this.#store.write({ key: newKey(), bytes: encodeRecord({ delta, outbox }), replaces: [], witness: undefined }).catch(() => undefined)
+    if (this.isComplete && outbox.length === 0) return
+    const [key, note] = [newKey(this.#epoch), this.#replica.note]
+    const value = encodeRecord({ delta: this.#replica.deltaAfter(this.#version), note, outbox })
+    const announce = () => {
+      this.#place.announce({ name: this.#name, added: [key], removed: [] })
+    }
+    this.#place.partition.write([{ key: [...recordsKey(this.#name), key], value }], { isUrgent: true }).then(announce, () => undefined)
   }
 
   /** Replaces the records by one. Those stay whose edits the replica lacks: they wait for earlier edits, which a daemon may have. */
-  async compact(): Promise<void> {
+  async compact(snapshot = this.#snapshot()): Promise<void> {
     const version = this.#replica.version
-    const replaces = [...this.#entries].filter(([, { spans }]) => spans === undefined || covers(version, spans)).map(([key]) => key)
+    const replaces = [...this.#records].filter(([, { spans }]) => spans === undefined || covers(version, spans)).map(([key]) => key)
     try {
-      await this.#write(this.#recordAfter(joinSpans([]), [this.#replica.saveOutbox()]), replaces)
+      await this.#write(snapshot, replaces)
     } finally {
-      this.#left = { weight: this.#weigh().others, records: this.#entries.size }
+      this.#left = { weight: this.#weigh().others, records: this.#records.size }
     }
+  }
+
+  /** Compacts a document that is being closed, if it has many records, or if much of their content is deleted. */
+  async tidy(): Promise<void> {
+    const { largest, others } = this.#weigh()
+    if (this.#records.size > MAX_RECORDS_AT_REST) return this.compact()
+    if (others === 0 || largest + others < MIN_WEIGHT_TO_COMPACT) return
+    const snapshot = this.#snapshot()
+    if ((snapshot.delta?.length ?? 0) < (largest + others) * 0.75) await this.compact(snapshot)
+  }
+
+  /** Writes the entry of the catalogue again if it is out of date. It must follow `read` and `append`. */
+  async describe(): Promise<void> {
+    if (!this.isComplete || this.#records.size === 0) return
+    const entry = this.#replica.describe(this.#name, basisOf([...this.#records.keys(), ...this.#outdated]))
+    if (isEqual(entry, this.#place.catalogue.entries.get(this.#name))) return
+    await this.#place.partition.write([{ key: entryKey(this.#name), value: JSON.stringify(entry), isCache: true }])
+    this.#place.announce({ name: this.#name, added: [], removed: [], entry }, this.#replica)
+  }
+
+  /** Starts afresh if the replica has begun a new epoch. */
+  #followEpoch(): void {
+    if (this.#epoch === this.#replica.epoch) return
+    this.#epoch = this.#replica.epoch
+    this.#outdated.push(...this.#records.keys())
+    this.#records.clear()
+    this.#version = joinSpans([])
+    this.#note = {}
+    this.#left = { weight: 0, records: 0 }
+  }
+
+  #snapshot(): StoredRecord {
+    this.#followEpoch()
+    return { ...this.#recordAfter(joinSpans([]), [this.#replica.saveOutbox()]), note: this.#replica.note }
   }
 
   #recordAfter(version: Spans, outbox: readonly Uint8Array[]): StoredRecord {
     const blocks = covers(joinSpans([]), version) ? this.#replica.inBlocks() : undefined
-    return { delta: blocks ?? this.#replica.deltaAfter(version), isInBlocks: blocks !== undefined, outbox }
+    const note = isEqual(this.#note, this.#replica.note) ? {} : this.#replica.note
+    return { delta: blocks ?? this.#replica.deltaAfter(version), isInBlocks: blocks !== undefined, note, outbox }
   }
 
   #weigh(): { largest: number; others: number } {
     let [total, largest] = [0, 0]
-    for (const { weight } of this.#entries.values()) {
+    for (const { weight } of this.#records.values()) {
       total += weight
       largest = Math.max(largest, weight)
     }
@@ -116,11 +187,10 @@ export class Log {
   /** Returns what is wrong with the record, if anything. */
   #load(key: string, bytes: Uint8Array): string | undefined {
     try {
-      const { delta, isInBlocks, outbox } = decodeRecord(bytes)
-      if (delta !== undefined && isInBlocks === true) this.#replica.applyBlocks(delta)
-      else if (delta !== undefined) this.#replica.apply(delta)
-      for (const part of outbox) this.#replica.mergeOutbox(part)
-      this.#entries.set(key, { spans: delta && spansOf(delta), weight: bytes.length + RECORD_WEIGHT })
+      const record = decodeRecord(bytes)
+      this.#replica.load(record)
+      this.#note = joinNotes(this.#note, record.note ?? {})
+      this.#records.set(key, { spans: record.delta && spansOf(record.delta), weight: bytes.length + RECORD_WEIGHT })
       return undefined
     } catch (error) {
       if (error instanceof SyncError) throw error
@@ -129,12 +199,26 @@ export class Log {
   }
 
   async #write(record: StoredRecord, replaces: readonly string[]): Promise<boolean> {
-    const [key, bytes, spans] = [newKey(), encodeRecord(record), record.delta && spansOf(record.delta)]
-    const [witness] = this.#entries.keys()
-    const isIntact = await this.#store.write({ key, bytes, replaces, witness })
-    for (const old of replaces) this.#entries.delete(old)
-    this.#entries.set(key, { spans, weight: bytes.length + RECORD_WEIGHT })
-    if (spans !== undefined) this.#version = joinSpans([this.#version, spans])
+    const [name, epoch, parent] = [this.#name, this.#epoch, recordsKey(this.#name)]
+    const [key, value, spans] = [newKey(epoch), encodeRecord(record), record.delta && spansOf(record.delta)]
+    // Earlier epochs go only when this one's first content is written, which a tab may hear of later than of the epoch.
+    const removed = new Set([...replaces, ...(this.#replica.note.replaced === undefined ? [] : this.#outdated)])
+    const entry = this.#replica.describe(name, basisOf([...this.#records.keys(), ...this.#outdated, key].filter((it) => !removed.has(it))))
+    const changes: Change[] = [
+      { key: [...parent, key], value },
+      ...Array.from(removed, (old) => ({ key: [...parent, old] })),
+      { key: entryKey(name), value: JSON.stringify(entry), isCache: true },
+    ]
+    const [witness] = this.#records.keys()
+    const isIntact = await this.#place.partition.write(changes, { witness: witness === undefined ? undefined : [...parent, witness] })
+    for (const old of removed) this.#records.delete(old)
+    this.#outdated = this.#outdated.filter((old) => !removed.has(old))
+    if (epoch === this.#epoch) {
+      this.#records.set(key, { spans, weight: value.length + RECORD_WEIGHT })
+      this.#note = joinNotes(this.#note, record.note ?? {})
+      if (spans !== undefined) this.#version = joinSpans([this.#version, spans])
+    } else this.#outdated.push(key)
+    this.#place.announce({ name, added: [key], removed: [...removed], entry }, this.#replica)
     return isIntact
   }
 }

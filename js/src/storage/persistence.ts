@@ -1,49 +1,51 @@
 import { Backoff } from '../sync/backoff.js'
-import { unref, type Timer } from '../sync/platform.js'
 import type { Replica, Spans } from '../sync/replica.js'
-import { messageOf, SyncError, type StatusError } from '../sync/status.js'
-import { Log } from './log.js'
-import type { Store } from './store.js'
+import type { StatusError } from '../sync/status.js'
+import { unref, type Timer } from '../tasks.js'
+import { Log, type Place } from './log.js'
+import { explain } from './partition.js'
 
 /** How long another tab has to store its edits before this one checks, and how long an acknowledgement may stay unstored. */
 const LATER_MS = 1000
 
-/** Keeps the local copy up to date: it decides when to read, write and compact, and tries again after a failure. */
+/** Keeps the local copy of a document up to date: it decides when to read, write and compact, and tries again after a failure. */
 export class Persistence {
-  readonly #store: Store
   readonly #replica: Replica
   readonly #log: Log
   readonly #onChange: () => void
   readonly #backoff = new Backoff()
   /** The news of the outbox that wait to be written, or `all` if the store may lack more than those. */
   #outbox: Uint8Array[] | 'all' = []
+  #epoch: string
   #mustRead = true
   #shouldCheck = false
   /** The end of the latest round, and the round that has not started yet. Edits during a write share the next one. */
   #latest: Promise<unknown> = Promise.resolve()
   #next: Promise<void> | undefined
+  #rounds = 0
   #timer: Timer | undefined
   #failure: StatusError | undefined
   #loss: StatusError | undefined
   #isClosed = false
 
   /** `onChange` is called after each round of reading and writing. */
-  constructor(store: Store, replica: Replica, onChange: () => void) {
-    this.#store = store
+  constructor(name: string, place: Place, replica: Replica, onChange: () => void) {
     this.#replica = replica
     this.#onChange = onChange
-    this.#log = new Log(store, replica, (loss) => {
+    this.#epoch = replica.epoch
+    this.#log = new Log(name, place, replica, (loss) => {
       this.#loss = loss
       this.#outbox = 'all'
     })
-    store.onCleared = () => {
-      this.#mustRead = true
-      this.save()
-    }
   }
 
   get version(): Spans {
     return this.#log.version
+  }
+
+  /** Whether the store has all that the replica has, and nothing is being read or written. */
+  get isSettled(): boolean {
+    return this.#rounds === 0 && this.#log.isComplete
   }
 
   /** Why the last attempt to write has failed. */
@@ -60,6 +62,11 @@ export class Persistence {
     this.#loss = undefined
   }
 
+  /** Saves the first read, for a document of which the store has nothing. */
+  assumeEmpty(): void {
+    this.#mustRead = false
+  }
+
   /** The news are written with the next edit, or soon. */
   addOutboxNews(news: Uint8Array): void {
     if (this.#outbox !== 'all') this.#outbox.push(news)
@@ -69,6 +76,7 @@ export class Persistence {
   /** Resolves when the store has everything that the replica has now. The first call loads the local copy. */
   flush(): Promise<void> {
     if (this.#next === undefined) {
+      this.#rounds++
       this.#next = this.#latest.then(() => {
         this.#next = undefined
         return this.#runRound()
@@ -83,6 +91,11 @@ export class Persistence {
     if (this.#failure === undefined && !this.#isClosed) void this.flush()
   }
 
+  /** Makes the next round begin with a read, because the store has changed. */
+  markChanged(): void {
+    this.#mustRead = true
+  }
+
   /** Soon reads what other tabs have written, and writes what they have not. */
   checkLater(): void {
     this.#shouldCheck = true
@@ -94,14 +107,18 @@ export class Persistence {
     this.#log.appendUnchecked(this.#outboxParts())
   }
 
-  async close(): Promise<void> {
+  /** Stops all later rounds, and resolves when the running ones have ended. */
+  async stop(): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#timer)
-    try {
-      await this.flush()
-    } finally {
-      this.#store.close()
-    }
+    await this.#latest
+  }
+
+  /** Writes what is left. */
+  async close(): Promise<void> {
+    await this.stop()
+    await this.flush()
+    await this.#log.tidy().catch(() => undefined)
   }
 
   #schedule(delayMs: number): void {
@@ -118,12 +135,16 @@ export class Persistence {
 
   async #runRound(): Promise<void> {
     try {
-      do {
+      let hasRead = false
+      for (let isDone = false; !isDone; ) {
+        hasRead ||= this.#mustRead
         if (this.#mustRead) await this.#read()
-        if (!(await this.#log.append(this.#takeOutbox()))) this.#mustRead = true
-      } while (this.#mustRead)
-      // The edits are safe without it, and it is tried again when the log has grown further.
+        isDone = await this.#log.append(this.#takeOutbox())
+        this.#mustRead ||= !isDone
+      }
+      // The edits are safe without these, and they are tried again later.
       if (this.#log.needsCompaction) await this.#log.compact().catch(() => undefined)
+      if (hasRead && !this.#mustRead) await this.#log.describe().catch(() => undefined)
       this.#failure = undefined
       this.#backoff.reset()
     } catch (cause) {
@@ -134,6 +155,7 @@ export class Persistence {
       this.#schedule(this.#backoff.next())
       throw error
     } finally {
+      this.#rounds--
       this.#onChange()
     }
   }
@@ -146,7 +168,13 @@ export class Persistence {
   }
 
   #outboxParts(): Uint8Array[] {
-    return this.#outbox === 'all' ? [this.#replica.saveOutbox()] : this.#outbox
+    if (this.#epoch !== this.#replica.epoch) {
+      // The waiting news are about the copy that was replaced.
+      this.#epoch = this.#replica.epoch
+      this.#outbox = this.#log.isComplete ? [] : 'all'
+    }
+    if (this.#outbox !== 'all') return this.#outbox
+    return this.#replica.isEmpty ? [] : [this.#replica.saveOutbox()]
   }
 
   #takeOutbox(): Uint8Array[] {
@@ -154,12 +182,4 @@ export class Persistence {
     this.#outbox = []
     return parts
   }
-}
-
-function explain(cause: unknown): SyncError {
-  if (cause instanceof SyncError) return cause
-  const { name, code } = cause as { name?: unknown; code?: unknown }
-  return name === 'QuotaExceededError' || code === 'ENOSPC' || code === 'EDQUOT'
-    ? new SyncError({ code: 'storage-full', message: `there is no room for the local copy: ${messageOf(cause)}` }, { cause })
-    : new SyncError({ code: 'storage-failed', message: `the local copy cannot be read or written: ${messageOf(cause)}` }, { cause })
 }

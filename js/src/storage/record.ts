@@ -1,23 +1,28 @@
-// The bytes and the key of a stored record. `docs/javascript-sync.md` describes the format.
+// The bytes and the key of a stored record. `docs/javascript-storage.md` describes the format.
 
 import { crc32 } from '../generated/bindings.js'
 import { SyncError } from '../sync/status.js'
+import type { Note } from './note.js'
 
-const FORMAT = 1
-/** The format of a record whose delta is in blocks. */
-const IN_BLOCKS = 2
+/** The formats of the first layout have no note. The delta of the second one is in blocks. */
+const [PLAIN, IN_BLOCKS, WITH_NOTE] = [1, 2, 3]
 /** The checksum and the format. */
 const HEADER_BYTES = 5
 const LENGTH_BYTES = 4
 
+/** A document starts a new epoch when its copy is replaced. The records and messages of earlier epochs no longer count. */
+export const FIRST_EPOCH = '000000'
+
 export interface StoredRecord {
   delta: Uint8Array | undefined
   isInBlocks?: boolean
+  /** It is undefined only in the formats of the first layout. */
+  note: Note | undefined
   outbox: readonly Uint8Array[]
 }
 
-export function encodeRecord({ delta = new Uint8Array(), isInBlocks = false, outbox }: StoredRecord): Uint8Array {
-  const parts = [delta, ...outbox]
+export function encodeRecord({ delta = new Uint8Array(), isInBlocks, note = {}, outbox }: StoredRecord): Uint8Array {
+  const parts = [new TextEncoder().encode(JSON.stringify(isInBlocks ? { ...note, isInBlocks } : note)), delta, ...outbox]
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + LENGTH_BYTES + part.length, HEADER_BYTES))
   const view = new DataView(bytes.buffer)
   let offset = HEADER_BYTES
@@ -26,7 +31,7 @@ export function encodeRecord({ delta = new Uint8Array(), isInBlocks = false, out
     bytes.set(part, offset + LENGTH_BYTES)
     offset += LENGTH_BYTES + part.length
   }
-  view.setUint8(4, isInBlocks ? IN_BLOCKS : FORMAT)
+  view.setUint8(4, WITH_NOTE)
   view.setUint32(0, crc32(bytes.subarray(4)), true)
   return bytes
 }
@@ -35,27 +40,45 @@ export function encodeRecord({ delta = new Uint8Array(), isInBlocks = false, out
 export function decodeRecord(bytes: Uint8Array): StoredRecord {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   if (bytes.length < HEADER_BYTES || view.getUint32(0, true) !== crc32(bytes.subarray(4))) throw new Error('its checksum is wrong')
-  const isInBlocks = view.getUint8(4) === IN_BLOCKS
-  if (!isInBlocks && view.getUint8(4) !== FORMAT) throw tooNew()
+  const format = view.getUint8(4)
+  if (![PLAIN, IN_BLOCKS, WITH_NOTE].includes(format)) throw tooNew()
   const parts = []
   for (let offset = HEADER_BYTES; offset < bytes.length; ) {
     const start = offset + LENGTH_BYTES
     offset = start + view.getUint32(offset, true)
     parts.push(bytes.subarray(start, offset))
   }
+  const json = format === WITH_NOTE ? new TextDecoder().decode(parts.shift()) : undefined
+  const { isInBlocks = format === IN_BLOCKS, ...note } = JSON.parse(json ?? '{}') as Note & { isInBlocks?: boolean }
   const [delta, ...outbox] = parts
-  return { delta: delta?.length ? delta : undefined, isInBlocks, outbox }
+  return { delta: delta?.length ? delta : undefined, isInBlocks, note: json === undefined ? undefined : note, outbox }
 }
 
 export function tooNew(): SyncError {
   return new SyncError({ code: 'storage-too-new', message: 'a later version of this package has written the local copy' })
 }
 
+function randomHex(words: number): string {
+  return Array.from(crypto.getRandomValues(new Uint32Array(words)), (word) => word.toString(16).padStart(8, '0')).join('')
+}
+
 let lastTime = 0
 
-/** A unique key. Keys sort by time, so that a record is usually read after those that it builds on. */
-export function newKey(): string {
+/** A unique key. The keys of an epoch sort by time, so that a record is usually read after those that it builds on. */
+export function newKey(epoch: string): string {
   lastTime = Math.max(lastTime + 1, Date.now())
-  const random = Array.from(crypto.getRandomValues(new Uint32Array(2)), (word) => word.toString(16).padStart(8, '0'))
-  return `${lastTime.toString(16).padStart(12, '0')}-${random.join('')}`
+  return `${epoch}-${lastTime.toString(16).padStart(12, '0')}-${randomHex(2)}`
+}
+
+export function epochOf(key: string): string {
+  return key.slice(0, key.indexOf('-'))
+}
+
+export function latestEpoch(keys: Iterable<string>): string {
+  return [...keys].map(epochOf).reduce((a, b) => (a > b ? a : b), FIRST_EPOCH)
+}
+
+/** A later epoch. If two tabs start one at the same time, the random part decides between them. */
+export function nextEpoch(epoch: string): string {
+  return (parseInt(epoch.slice(0, FIRST_EPOCH.length), 16) + 1).toString(16).padStart(FIRST_EPOCH.length, '0') + randomHex(1)
 }

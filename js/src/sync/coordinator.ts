@@ -1,230 +1,239 @@
 import type { Engine } from '../engine.js'
-import { isEqual } from '../equal.js'
-import { Listeners } from '../listeners.js'
-import { Persistence } from '../storage/persistence.js'
-import type { Store } from '../storage/store.js'
+import { newReplicaId } from '../replica-id.js'
+import { isGuest, type Account } from '../storage/accounts.js'
+import type { StoredRecord } from '../storage/record.js'
+import { coalesce } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
-import { Connection, type Report, type Target } from './connection.js'
-import { watchPage } from './page.js'
-import { unref, type Timer } from './platform.js'
+import type { Copy } from './copy.js'
+import { Hub } from './hub.js'
+import { WRONG_USER, type LocalData } from './local-data.js'
+import type { Progress, Report } from './messages.js'
 import { encodeTabs, TabPresence } from './presence.js'
-import { Replica, type Spans } from './replica.js'
-import { SyncError, type Status, type StatusError } from './status.js'
-import { MAX_SILENT_TICKS, Tabs, type Profile } from './tabs.js'
+import { Replica } from './replica.js'
+import type { Scope, Target } from './scope.js'
+import { StatusSource, type Reading } from './status-source.js'
+import { DELETED, droppedError, isRefusal, NO_SERVER, SyncError, type StatusError } from './status.js'
 
-const TICK_MS = 4000
-const NO_CONNECTION: Report = { state: 'offline', error: undefined, presence: new Map() }
 const CLOSED: StatusError = { code: 'closed', message: 'the document is closed, so its edits are no longer stored or synced' }
+const OFFLINE: Report = { state: 'offline', error: undefined }
 
-function asValue(tab: [id: string, state: string]): [string, string] {
-  return [tab[0], encodeTabs([tab]) ?? '']
+/** Why the holder of a token, or of none, may no longer use an account. */
+export function exclusionFrom(data: LocalData, target: Target | undefined): StatusError | undefined {
+  // A user who signs in takes over the guest's data, which a tab without a token must then not write to.
+  const isDisplacedGuest = target?.token.subject === null && data.account.user === undefined && !isGuest(data.account)
+  return data.ended ?? (isDisplacedGuest ? WRONG_USER : undefined)
 }
 
-/** Passes each change of an opened document on to the store, the other tabs and the daemon, and works out the status. */
+/** Ties a document that the app has opened to the local data and to its connection, and works out its status. */
 export class Coordinator {
-  readonly presence: TabPresence
+  readonly status = new StatusSource(this.#read.bind(this))
+  readonly #name: string
   readonly #replica: Replica
-  readonly #persistence: Persistence
-  readonly #tabs: Tabs
-  readonly #server: string | undefined
-  readonly #connection: Connection | undefined
-  readonly #listeners = new Listeners<Status>()
   readonly #lifetime = new AbortController()
-  #status: Status = { state: 'offline', unsynced: 0 }
-  /** The version that this tab had when its own link caught up. */
-  #caughtUpAt: Spans | undefined
-  /** It is set while the document is open and its page is not suspended. */
-  #ticker: Timer | undefined
-  #ticksWithoutLeader = 0
-  #isScheduled = false
+  readonly #updateSoon = coalesce(this.#update.bind(this))
+  #hub: Hub
+  #copy: Copy
+  #subscriptions: Unsubscribe[] = []
+  #presence: TabPresence
+  #scope: Scope | undefined
+  /** Whether the scope is the document's own, and not a workspace's. */
+  #ownsScope = false
+  #hasServer = false
+  #endedBy: StatusError | undefined
   #hasEditAfterClose = false
   #closing: Promise<void> | undefined
 
-  constructor(engine: Engine, store: Store, target: Target | undefined) {
-    const schedule = this.#schedule.bind(this)
-    this.#replica = new Replica(engine, this.#handleEdit.bind(this))
-    this.presence = new TabPresence(this.#replica.id, schedule)
-    this.#persistence = new Persistence(store, this.#replica, () => {
-      this.#connection?.acknowledge(this.#persistence.version)
-      schedule()
-    })
-    this.#tabs = new Tabs(store.location, this.#replica, {
-      onChange: schedule,
-      onStoreSuspect: () => {
-        this.#persistence.checkLater()
-      },
-    })
-    this.#server = target?.server.href
-    this.#connection =
-      target &&
-      new Connection(target, store.location, this.#replica, {
-        onChange: schedule,
-        onReceived: () => {
-          schedule()
-          this.#persistence.save()
-        },
-      })
+  /** It takes over a hub that has been acquired for it. */
+  constructor(engine: Engine, name: string, hub: Hub) {
+    this.#name = name
+    this.#hub = hub
+    this.#replica = new Replica(engine)
+    this.#presence = new TabPresence(newReplicaId(), this.#updateSoon)
+    this.#copy = this.#createCopy()
   }
 
-  get isClosed(): boolean {
-    return this.#lifetime.signal.aborted
+  get presence(): TabPresence {
+    return this.#presence
   }
 
-  /** It stays the same object until something in it changes. */
-  get status(): Status {
-    const report = this.#report()
-    const unsynced = this.#replica.unsynced
-    const state = report.state === 'synced' && unsynced > 0 ? 'syncing' : report.state
-    const error = this.#hasEditAfterClose ? CLOSED : (this.#persistence.failure ?? report.error ?? this.#persistence.loss)
-    const status: Status = { state, unsynced, ...(error && { error: Object.freeze({ ...error }) }) }
-    if (!isEqual(status, this.#status)) this.#status = status
-    return Object.freeze(this.#status)
+  get scope(): Scope | undefined {
+    return this.#scope
   }
 
-  /** Why the daemon does not sync the document, even if the status shows an error of the store instead. */
-  get syncError(): StatusError | undefined {
-    if (this.isClosed) return CLOSED
-    return this.#connection ? this.#report().error : { code: 'no-server', message: 'the document was opened without a server' }
+  /** It aborts when the document is closed. */
+  get signal(): AbortSignal {
+    return this.#lifetime.signal
   }
 
-  /** Calls the listener after anything that may have changed the status. */
-  onProgress(listener: (status: Status) => void): Unsubscribe {
-    return this.#listeners.add(listener)
+  get isDownloaded(): boolean {
+    return this.#replica.note.isDownloaded === true
   }
 
-  /** Loads the local copy, and starts to sync. */
-  async start(): Promise<void> {
+  /** Throws once the document is closed. */
+  get hub(): Hub {
+    if (this.#closing !== undefined) throw new SyncError(this.#endedBy ?? CLOSED)
+    return this.#hub
+  }
+
+  /** Loads the local copy, and starts to sync: through the scope of a workspace, or with a target of its own. */
+  async start(connection: Scope | Target | undefined, unstored: readonly StoredRecord[]): Promise<void> {
     try {
-      await this.#persistence.flush()
+      await this.#copy.load()
+      for (const record of unstored) this.#replica.load(record)
+      if (unstored.length > 0) this.#copy.save()
+      if (this.#replica.isForgotten) this.#copy.addNote({ isWanted: true })
+      // Without a server, nothing else would find the attachments.
+      if (connection === undefined) this.#hub.data.whenLoaded().catch(() => undefined)
+      const target = connection && 'target' in connection ? connection.target : connection
+      const exclusion = exclusionFrom(this.#hub.data, target)
+      if (exclusion !== undefined) throw new SyncError(exclusion)
     } catch (error) {
-      // With these, the app can still work online. With the others, it would show a document without the stored edits.
-      const isUsable = error instanceof SyncError && (error.code === 'storage-full' || error.code === 'storage-unavailable')
-      if (!isUsable) {
-        await this.close().catch(() => undefined)
-        throw error
-      }
+      await this.close().catch(() => undefined)
+      throw error
     }
-    watchPage(
-      {
-        onHide: this.#saveBeforeExit.bind(this),
-        onSuspend: () => {
-          if (this.#ticker !== undefined) this.#saveBeforeExit()
-          this.#suspend()
-        },
-        onResume: this.#resume.bind(this),
-        onWake: () => this.#connection?.retryNow(),
-        onOffline: () => this.#connection?.interrupt(),
-      },
-      this.#lifetime.signal,
-    )
-    this.#resume()
+    const { raw } = this.#replica.engine
+    raw.setAuthor(this.#hub.claimAuthor(this.#name) ?? raw.author())
+    this.#presence = new TabPresence(raw.author(), this.#updateSoon)
+    this.#hasServer = connection !== undefined
+    this.#ownsScope = connection !== undefined && !('target' in connection)
+    this.#scope = connection && ('target' in connection ? connection : this.#hub.openScope(connection, { name: this.#name, isPrefix: false }))
+    this.#attach()
   }
 
   async whenStored(): Promise<void> {
     if (this.#hasEditAfterClose) throw new SyncError(CLOSED)
-    await (this.#closing ?? this.#persistence.flush())
-    if (this.#closing && this.#persistence.failure) throw new SyncError(this.#persistence.failure)
+    // The app may be inside a transaction.
+    await (this.#closing ?? Promise.resolve().then(() => this.#closing ?? this.#copy.flush()))
+    if (this.#closing && this.#copy.failure) throw new SyncError(this.#copy.failure)
   }
 
-  close(): Promise<void> {
+  whenSynced(): Promise<void> {
+    return this.status.until(() => {
+      if (this.#closing !== undefined) return this.#endedBy ?? CLOSED
+      if (this.#scope === undefined) return NO_SERVER
+      const { state, error } = this.#report()
+      return isRefusal(error) ? error : state === 'synced' && this.#hub.data.unsentOf(this.#name) === undefined
+    })
+  }
+
+  /** Unless it `shouldLinger`, the document's token is not used again, even if changes are unsent. */
+  close(shouldLinger = true): Promise<void> {
     // It starts in a microtask, because the app may be inside a transaction.
     this.#closing ??= Promise.resolve().then(async () => {
-      this.#suspend()
-      this.#lifetime.abort()
-      this.#schedule()
-      this.#connection?.close()
+      const [hub, scope] = [this.#hub, this.#ownsScope ? this.#scope : undefined]
+      this.#lifetime.abort(new SyncError(this.#endedBy ?? CLOSED))
+      if (scope !== undefined && !shouldLinger) hub.closeScope(scope, false)
+      const closing = hub.data.copies.close(this.#copy)
+      if (this.#endedBy?.code === 'logged-out') {
+        this.#replica.clear()
+        this.#replica.announce()
+      }
+      this.#updateSoon()
       try {
-        await this.#persistence.close()
+        await closing
       } catch (error) {
         if (this.#replica.unsynced > 0) throw error
       } finally {
+        this.#detach()
+        if (scope !== undefined) hub.closeScope(scope, true)
+        hub.release()
         this.#replica.close()
       }
     })
     return this.#closing
   }
 
-  #handleEdit(): void {
-    this.#hasEditAfterClose = this.isClosed
-    this.#persistence.dismissLoss()
-    this.#schedule()
-    this.#persistence.save()
+  #createCopy(): Copy {
+    const onEdit = () => {
+      this.#hasEditAfterClose = this.#lifetime.signal.aborted
+      this.#updateSoon()
+    }
+    return this.#hub.data.copies.create(this.#name, this.#replica, true, { onChange: this.#updateSoon, onEdit })
   }
 
-  #resume(): void {
-    if (this.#ticker !== undefined) return
-    this.#ticker = unref(setInterval(this.#tick.bind(this), TICK_MS))
-    this.#tabs.join()
-    this.#persistence.checkLater()
-    this.#connection?.restart()
+  #attach(): void {
+    const { data } = this.#hub
+    // A document of its own counts the changes of closed documents too.
+    const concerns = (name: string) => name === this.#name || (this.#ownsScope && !data.copies.isOpen(name))
+    const onChange = (name: string) => {
+      if (concerns(name)) this.#updateSoon()
+    }
+    this.#subscriptions = [
+      data.tabs.onFact(({ kind, name }) => {
+        if (kind !== 'lock' && (name === this.#name || (kind !== 'progress' && this.#ownsScope))) this.#updateSoon()
+      }),
+      data.catalogue.onChange(onChange),
+      data.files.onChange(onChange),
+      data.onAccountChange(() => {
+        this.#endedBy ??= exclusionFrom(data, this.#scope?.target)
+        if (this.#endedBy !== undefined) this.close(false).catch(() => undefined)
+      }),
+      data.onMove(({ name, to }) => {
+        if (name === this.#name && this.#closing === undefined) this.#follow(to)
+      }),
+      this.#scope?.onChange(this.#updateSoon) ?? (() => undefined),
+    ]
+    this.#update()
+    this.#copy.greet()
   }
 
-  #suspend(): void {
-    if (this.#ticker === undefined) return
-    this.#distribute()
-    clearInterval(this.#ticker)
-    this.#ticker = undefined
-    this.#connection?.stop()
-    this.#tabs.leave()
+  #detach(): void {
+    for (const unsubscribe of this.#subscriptions.splice(0)) unsubscribe()
+    this.#hub.data.tabs.state('open', this.#name, this.#presence.id, undefined)
   }
 
-  #saveBeforeExit(): void {
-    this.#distribute()
-    this.#persistence.saveBeforeExit()
+  /** Goes on in the account that has taken the document over. */
+  #follow(account: Account): void {
+    const old = this.#hub
+    this.#detach()
+    void old.data.copies.close(this.#copy, true).finally(old.release.bind(old))
+    this.#hub = Hub.acquire(old.data.store, account)
+    this.#replica.leaveEpoch()
+    this.#copy = this.#createCopy()
+    this.#copy.load().catch(() => undefined)
+    this.#attach()
   }
 
-  #tick(): void {
-    this.#tabs.tick()
-    const lock = this.#connection?.lock
-    this.#ticksWithoutLeader = lock?.isWanted && this.#leader() === undefined ? this.#ticksWithoutLeader + 1 : 0
-    if (this.#ticksWithoutLeader >= MAX_SILENT_TICKS) lock?.steal()
-  }
-
-  /** The other tab that holds the lock. One that has just lost it may still claim it, so a connected one is preferred. */
-  #leader(): Profile['leading'] {
-    const claims = this.#tabs.others.flatMap(([, { leading }]) => (leading && leading.server === this.#server ? [leading] : []))
-    return claims.find(({ state }) => state === 'synced' || state === 'syncing') ?? claims[0]
-  }
-
-  /** The state of the connection that this tab relies on. */
-  #report(): Report {
-    if (this.#connection === undefined || this.#ticker === undefined) return NO_CONNECTION
-    const leader = this.#connection.lock.isHeld ? undefined : this.#leader()
-    if (leader?.state !== 'synced' && leader?.state !== 'syncing') return this.#connection.report
-    const hasCaughtUp = leader.caughtUpAt !== undefined && this.#replica.has(leader.caughtUpAt)
-    // A leader that may not write soon passes the lock on, and this tab's token may be a better one.
-    const isWaitingForTurn = leader.error?.code === 'read-only' && this.#connection.report.error?.code !== 'read-only'
-    return { state: hasCaughtUp ? 'synced' : 'syncing', error: isWaitingForTurn ? undefined : leader.error, presence: leader.presence }
-  }
-
-  #schedule(): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    queueMicrotask(() => {
-      this.#isScheduled = false
-      if (this.#ticker !== undefined) this.#distribute()
-      this.presence.setValues([...this.#report().presence, ...this.#presenceOfOtherTabs().map(asValue)])
-      this.#listeners.emit(this.status)
+  /** What the connection that has this document says about it. Of several, one that can sync it is preferred. */
+  #progress(): Progress | undefined {
+    const scope = this.#scope
+    if (scope === undefined || this.#hub.isSuspended || this.#lifetime.signal.aborted) return undefined
+    const all = this.#hub.data.tabs.facts('progress', this.#name).map(([id, progress]) => {
+      return scope.isWaitingForTurn(id, progress.error) ? { ...progress, error: undefined } : progress
     })
+    const usable = all.filter(({ isOpen }) => isOpen)
+    // A connection of the workspace reports a document that it may not read, although it does not have it open.
+    return usable.find(({ error }) => error === undefined) ?? usable[0] ?? (this.#ownsScope ? undefined : all[0])
   }
 
-  #distribute(): void {
-    const news = this.#replica.takeOutboxNews()
-    if (news !== undefined) this.#persistence.addOutboxNews(news)
-    const presence = this.presence.json
-    this.#tabs.share(news, { presence, leading: this.#leading() })
-    if (!this.#connection?.lock.isHeld) return
-    const own: [string, string][] = presence === undefined ? [] : [[this.presence.id, presence]]
-    this.#connection.send(encodeTabs(this.#connection.lock.isShared ? [...own, ...this.#presenceOfOtherTabs()] : own))
+  #report(): Report {
+    const [scope, progress] = [this.#scope, this.#progress()]
+    if (this.#replica.note.deletion !== undefined) return { state: 'offline', error: DELETED }
+    if (scope === undefined || this.#hub.isSuspended || this.#lifetime.signal.aborted) return OFFLINE
+    if (progress === undefined) return { ...scope.report, ...(scope.report.state === 'synced' && { state: 'syncing' }) }
+    const hasCaughtUp = progress.caughtUpAt !== undefined && this.#replica.has(progress.caughtUpAt)
+    return { state: hasCaughtUp ? 'synced' : 'syncing', error: progress.error ?? this.#hub.data.uploadError(this.#name) }
   }
 
-  #leading(): Profile['leading'] {
-    const report = this.#connection?.lock.isHeld && this.#connection.lock.isShared ? this.#connection.report : undefined
-    this.#caughtUpAt = report?.state === 'synced' ? (this.#caughtUpAt ?? this.#replica.version) : undefined
-    return report && this.#server !== undefined ? { ...report, server: this.#server, caughtUpAt: this.#caughtUpAt } : undefined
+  #read(): Reading {
+    const [{ data }, { state, error }] = [this.#hub, this.#report()]
+    const isClosed = this.#lifetime.signal.aborted
+    const counts = (name: string) => name === this.#name || (this.#ownsScope && !isClosed && !data.copies.isOpen(name))
+    let unsynced = this.#replica.unsynced + data.files.pending.filter(({ name }) => counts(name)).length
+    for (const name of data.catalogue.unsent) if (name !== this.#name && counts(name)) unsynced += data.catalogue.entries.get(name)?.unsynced ?? 0
+    const { dropped } = this.#replica
+    const own = this.#endedBy ?? (this.#hasEditAfterClose ? CLOSED : this.#copy.failure)
+    return { state, unsynced, upload: data.upload(counts), error: own ?? error ?? (dropped && droppedError(dropped)) ?? this.#copy.loss }
   }
 
-  #presenceOfOtherTabs(): [string, string][] {
-    return this.#tabs.others.flatMap(([id, { presence }]) => (presence === undefined ? [] : [[id, presence]]))
+  #update(): void {
+    const { tabs } = this.#hub.data
+    const isOpen = this.#subscriptions.length > 0 && !this.#lifetime.signal.aborted
+    if (isOpen) tabs.state('open', this.#name, this.#presence.id, { presence: this.#presence.json, hasServer: this.#hasServer })
+    const ofTabs = tabs.facts('open', this.#name).flatMap(([id, { presence }]): [string, string][] => {
+      return isOpen && presence !== undefined ? [[id, encodeTabs([[id, presence]]) ?? '']] : []
+    })
+    this.#presence.setValues([...(this.#progress()?.presence ?? []), ...ofTabs])
+    this.status.emit()
   }
 }

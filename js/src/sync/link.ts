@@ -1,165 +1,203 @@
-import { Permission, type RawSession } from '../generated/bindings.js'
-import { platform, type Timer } from './platform.js'
-import type { Replica, SessionEvent, Withholding } from './replica.js'
+import { Uploader } from '../attachments/uploader.js'
+import { coalesce, unref, type Timer } from '../tasks.js'
+import type { LocalData } from './local-data.js'
+import type { Interest } from './messages.js'
+import { platform } from './platform.js'
+import { diagnose, withToken } from './server.js'
+import { Session } from './session.js'
 import type { StatusError } from './status.js'
 
-const HANDSHAKE_TIMEOUT_MS = 20_000
 /** The daemon sends a digest about every 30 seconds. A script cannot see its pings. */
 const SILENCE_TIMEOUT_MS = 75_000
-/** While the socket holds this much, edits wait in the document, where they merge into one delta. */
+/** While the socket holds this much, edits wait in their documents, where they merge into one delta. */
 const MAX_BUFFERED_BYTES = 1 << 20
 /** A socket has no event for an emptied buffer. */
 const DRAIN_POLL_MS = 20
+const QUIET_MS = 50
 const GOING_AWAY = 1001
 
-export interface LinkEvents {
-  /** The outbox or the state of the link may have changed. */
-  onChange(): void
-  /** The daemon has sent edits. */
-  onReceived(): void
-  onPresence(from: string, value: Uint8Array | undefined): void
+/** One of those that share a link. */
+export interface Member {
+  /** A member without one only keeps the link open for its errands. */
+  readonly interest: Interest | undefined
+  /** The state of the link or of the member's documents may have changed. */
+  notify(): void
 }
 
-/** One socket to a daemon. It carries the messages of a session, and runs the session's timer. */
-export class Link {
-  /** Resolves when the socket has ended, for whatever reason. */
-  readonly ended: Promise<void>
-  readonly #socket: WebSocket
-  readonly #session: RawSession
-  readonly #replica: Replica
-  readonly #events: LinkEvents
-  #resolveEnded: (() => void) | undefined
-  #wakeTimer: Timer | undefined
-  #silenceTimer: Timer | undefined
-  #hasOpened = false
-  #hasCaughtUp = false
-  #hasEnded = false
-  #error: StatusError | undefined
+export interface LinkOptions {
+  server: URL
+  token: string
+  handshakeTimeoutMs: number
+  /** How long to wait before connecting again for the sake of refused edits. */
+  retryPauseMs: () => number
+}
 
-  constructor(url: URL, session: RawSession, replica: Replica, events: LinkEvents) {
-    this.#session = session
-    this.#replica = replica
-    this.#events = events
-    const socket = (this.#socket = platform().createSocket(url.href))
+/** How a link has ended. One that has ended `onPurpose` says nothing about the daemon. */
+export interface Ending {
+  error: StatusError | undefined
+  isOnPurpose: boolean
+}
+
+/** One socket to a daemon. It carries the messages of a session, runs its timer, and ends when its last member leaves. */
+export class Link {
+  readonly server: URL
+  readonly ended: Promise<Ending>
+  readonly #data: LocalData
+  readonly #options: LinkOptions
+  readonly #url: URL
+  readonly #socket: WebSocket
+  readonly #members = new Map<Member, Interest | undefined>()
+  readonly #advanceSoon = coalesce(this.#advance.bind(this))
+  readonly #timers = new Map<'wake' | 'silence' | 'quiet' | 'retry', Timer>()
+  #session: Session | undefined
+  #uploader: Uploader | undefined
+  #resolveEnded: ((ending: Ending) => void) | undefined
+  #diagnosis: Promise<StatusError | undefined> | undefined
+  #hasEnded = false
+
+  constructor(data: LocalData, options: LinkOptions) {
+    this.server = options.server
+    this.#data = data
+    this.#options = options
+    this.#url = withToken(options.server, options.token)
+    const socket = (this.#socket = platform().createSocket(this.#url.href))
     this.ended = new Promise((resolve) => (this.#resolveEnded = resolve))
     socket.binaryType = 'arraybuffer'
-    socket.onopen = () => {
-      this.#hasOpened = true
-      this.#expectMessage(HANDSHAKE_TIMEOUT_MS)
-      session.connect(performance.now())
-      session.wake(performance.now())
-      this.#advance()
-    }
-    socket.onmessage = ({ data }) => {
-      if (!(data instanceof ArrayBuffer)) {
-        this.close({ code: 'protocol', message: 'the server has sent text, so it is not a sync daemon' })
+    socket.onopen = this.#start.bind(this)
+    socket.onmessage = ({ data: message }) => {
+      if (!(message instanceof ArrayBuffer)) {
+        this.fail({ code: 'protocol', message: 'the server has sent text, so it is not a sync daemon' })
         return
       }
-      this.#expectMessage(SILENCE_TIMEOUT_MS)
-      session.receive(performance.now(), new Uint8Array(data))
+      this.#after('silence', SILENCE_TIMEOUT_MS, this.fail.bind(this, undefined))
+      if (!this.#session?.hasCaughtUp) this.#after('quiet', QUIET_MS, this.#handleQuiet.bind(this))
+      this.#session?.raw.receive(performance.now(), new Uint8Array(message))
       this.#advance()
     }
     socket.onerror = () => undefined // a close event follows
     socket.onclose = ({ code, reason }) => {
       // A working connection is closed for ordinary reasons, such as an expired token. The next attempt shows if one lasts.
-      const isRefusal = reason !== '' && code !== GOING_AWAY && !this.#hasCaughtUp
-      this.close(isRefusal ? { code: 'connection-refused', message: `the daemon has closed the connection: ${reason}` } : undefined)
+      const isRefusal = reason !== '' && code !== GOING_AWAY && !this.#session?.hasWorked
+      this.fail(isRefusal ? { code: 'connection-refused', message: `the daemon has closed the connection: ${reason}` } : undefined)
     }
-    this.#expectMessage(HANDSHAKE_TIMEOUT_MS)
+    this.#after('silence', options.handshakeTimeoutMs, this.fail.bind(this, undefined))
   }
 
-  get hasOpened(): boolean {
-    return this.#hasOpened
+  /** It is there from when the socket has opened. Its `raw` must not be used once the link has ended. */
+  get session(): Session | undefined {
+    return this.#session
   }
 
-  /** Whether the daemon has agreed to sync the document, and the socket is still open. */
-  get isEstablished(): boolean {
-    return this.#isOpen && this.#session.permission() !== Permission.Unknown
+  get hasEnded(): boolean {
+    return this.#hasEnded
   }
 
-  get hasCaughtUp(): boolean {
-    return this.#hasCaughtUp
+  get size(): number {
+    return this.#members.size
   }
 
-  get error(): StatusError | undefined {
-    if (this.#isOpen && this.#session.permission() === Permission.Read && this.#replica.unsynced > 0) {
-      return { code: 'read-only', message: 'the daemon allows this client to read the document, but not to write it' }
-    }
-    const withholding = this.#isOpen ? (this.#session.withholding() as Withholding | undefined) : undefined
-    if (withholding === undefined) return this.#error
-    return { code: withholding.isClockSkew ? 'clock-skew' : 'edits-refused', message: withholding.reason }
+  /** Whether changes of closed documents wait for this link. */
+  get hasErrands(): boolean {
+    return !this.#session?.hasHello || this.#session.hasErrands || this.#uploader?.hasWork === true
   }
 
-  get #isOpen(): boolean {
-    return this.#hasOpened && !this.#hasEnded
-  }
-
-  /** Sends what the session has to say. It must follow each change of the document or of the session. */
-  send(): void {
-    if (!this.#isOpen || this.#socket.readyState !== this.#socket.OPEN) return
-    const now = performance.now()
-    const isFull = () => this.#socket.bufferedAmount >= MAX_BUFFERED_BYTES
-    for (let message; !isFull() && (message = this.#session.transmit(now)) !== undefined; ) this.#socket.send(message)
-    const deadline = isFull() ? now + DRAIN_POLL_MS : this.#session.deadline()
-    clearTimeout(this.#wakeTimer)
-    if (deadline === undefined) return
-    this.#wakeTimer = setTimeout(() => {
-      this.#session.wake(performance.now())
-      this.#advance()
-    }, Math.max(1, Math.ceil(deadline - now)))
-  }
-
-  close(error?: StatusError): void {
+  /** Adds a member, or takes over its changed interest. */
+  add(member: Member): void {
+    const before = this.#members.get(member)
+    this.#members.set(member, member.interest)
     if (this.#hasEnded) return
-    this.#error = error ?? this.error
+    if (before !== undefined) this.#session?.remove(before)
+    if (member.interest !== undefined) this.#session?.add(member.interest)
+    this.#uploader?.wake()
+    this.#advanceSoon()
+  }
+
+  remove(member: Member): void {
+    const interest = this.#members.get(member)
+    if (!this.#members.delete(member) || this.#hasEnded) return
+    if (interest !== undefined) this.#session?.remove(interest)
+    if (this.#members.size === 0) this.close()
+  }
+
+  /** Sends now what would be sent in a microtask. */
+  flush(): void {
+    this.#advance()
+  }
+
+  /** Why the handshake has failed, if it has. */
+  diagnose(): Promise<StatusError | undefined> {
+    return (this.#diagnosis ??= diagnose(this.#url))
+  }
+
+  close(): void {
+    this.#end({ error: undefined, isOnPurpose: true })
+  }
+
+  fail(error: StatusError | undefined): void {
+    this.#end({ error, isOnPurpose: false })
+  }
+
+  #start(): void {
+    const interests = [...this.#members.values()].flatMap((interest) => interest ?? [])
+    const session = (this.#session = new Session(this.#data, interests, {
+      onChange: this.#advanceSoon,
+      onEnd: (error) => {
+        this.#end({ error, isOnPurpose: error === undefined })
+      },
+      onRetry: () => {
+        if (!this.#timers.has('retry')) this.#after('retry', this.#options.retryPauseMs(), this.close.bind(this))
+      },
+    }))
+    this.#uploader = new Uploader(this.#data, this.#options, session.isResponsibleFor.bind(session), this.#advanceSoon)
+    this.#after('silence', this.#options.handshakeTimeoutMs, this.fail.bind(this, undefined))
+    session.raw.wake(performance.now())
+    this.#advance()
+  }
+
+  #end(ending: Ending): void {
+    if (this.#hasEnded) return
     this.#hasEnded = true
-    clearTimeout(this.#wakeTimer)
-    clearTimeout(this.#silenceTimer)
+    for (const timer of this.#timers.values()) clearTimeout(timer)
     this.#socket.onopen = this.#socket.onmessage = this.#socket.onclose = null
     this.#socket.close()
-    this.#session.disconnect(performance.now())
-    this.#resolveEnded?.()
+    this.#uploader?.stop()
+    this.#session?.close()
+    this.#resolveEnded?.(ending)
   }
 
-  #expectMessage(withinMs: number): void {
-    clearTimeout(this.#silenceTimer)
-    this.#silenceTimer = setTimeout(() => {
-      this.close()
-    }, withinMs)
+  #after(purpose: 'wake' | 'silence' | 'quiet' | 'retry', ms: number, action: () => void): void {
+    clearTimeout(this.#timers.get(purpose))
+    this.#timers.set(purpose, unref(setTimeout(action, ms)))
+  }
+
+  #handleQuiet(): void {
+    this.#session?.handleQuiet()
+    this.#advance()
   }
 
   #advance(): void {
-    const events = this.#replica.takeEvents(this.#session, performance.now())
-    for (const event of events) this.#handle(event)
-    if (this.#session.permission() === Permission.None) {
-      this.close({ code: 'forbidden', message: 'the token does not allow this document, or the daemon does not carry it' })
+    const session = this.#session
+    const isOver = () => this.#hasEnded
+    if (session === undefined || isOver()) return
+    const changed = session.advance()
+    if (!isOver()) this.#send(session)
+    for (const [member, interest] of [...this.#members]) {
+      if (!isOver() && (interest?.isPrefix !== false || changed?.has(interest.name) !== false)) member.notify()
     }
-    this.#hasCaughtUp ||= this.#session.isCaughtUp()
-    this.send()
-    this.#events.onChange()
-    if (!events.some(({ type }) => type === 'changed')) return
-    this.#replica.announce()
-    this.#events.onReceived()
   }
 
-  #handle(event: SessionEvent): void {
-    switch (event.type) {
-      case 'changed':
-        break
-      case 'presence':
-        this.#events.onPresence(event.from, event.value)
-        break
-      case 'refused':
-        this.#error = { code: 'edits-refused', message: event.reason }
-        break
-      case 'otherKind':
-        this.close({ code: 'wrong-kind', message: event.reason })
-        break
-      case 'deleted':
-        this.close({ code: 'deleted', message: 'the document was deleted; the local copy is kept, but is no longer synced' })
-        break
-      case 'close':
-        this.close({ code: 'protocol', message: `the daemon has sent an invalid message: ${event.reason}` })
-    }
+  #send(session: Session): void {
+    if (this.#socket.readyState !== this.#socket.OPEN) return
+    const now = performance.now()
+    const isFull = () => this.#socket.bufferedAmount >= MAX_BUFFERED_BYTES || session.isBusy
+    for (let message; !isFull() && (message = session.raw.transmit(now)) !== undefined; ) this.#socket.send(message)
+    // Sending may have asked for documents.
+    if (session.raw.hasEvents()) this.#advanceSoon()
+    const deadline = isFull() ? now + DRAIN_POLL_MS : session.raw.deadline()
+    if (deadline === undefined) return
+    this.#after('wake', Math.max(1, Math.ceil(deadline - now)), () => {
+      session.raw.wake(performance.now())
+      this.#advance()
+    })
   }
 }

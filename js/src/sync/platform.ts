@@ -6,13 +6,16 @@ import type { Store } from '../storage/store.js'
 export interface Platform {
   /** The name under which the daemon's console lists this client. */
   readonly client: string
-  createStore(name: string, directory: string | undefined): Store
+  store(directory: string | undefined): Store
+  /** The socket does not keep Node running. */
   createSocket(url: string): WebSocket
 }
 
+let database: Store | undefined
+
 let current: Platform = {
   client: 'browser',
-  createStore: (name) => new IndexedDbStore(name),
+  store: () => (database ??= new IndexedDbStore()),
   createSocket: (url) => new WebSocket(url),
 }
 
@@ -22,13 +25,4 @@ export function platform(): Platform {
 
 export function setPlatform(replacement: Platform): void {
   current = replacement
-}
-
-export type Timer = ReturnType<typeof setTimeout>
-
-/** Lets Node exit although this timer or channel is active. Browsers have no such method. */
-export function unref<Resource>(resource: Resource): Resource {
-  const { unref: method } = resource as { unref?: () => void }
-  method?.call(resource)
-  return resource
 }

@@ -1,43 +1,113 @@
+import { fromBase64, toBase64 } from '../base64.js'
 import type { Engine } from '../engine.js'
-import { applyBlocks, covers, deltaAfter, inBlocks, RawOutbox, RawSession, versionOf } from '../generated/bindings.js'
+import { applyBlocks, covers, deltaAfter, inBlocks, joinSpans, ownVersionOf, RawOutbox, versionOf } from '../generated/bindings.js'
+import { newReplicaId } from '../replica-id.js'
+import type { Entry } from '../storage/catalogue.js'
+import { joinNotes, type Note } from '../storage/note.js'
+import { FIRST_EPOCH, nextEpoch, type StoredRecord } from '../storage/record.js'
 
 /** Ranges of events, in bytes that only `js/wasm/src/spans.rs` reads. A version is one range from the start for each replica. */
 export type Spans = Uint8Array
 
-/** A document and the count of its unsynced edits, as the store, the other tabs and the daemon see them. */
+/** What follows a copy that is replaced. */
+export interface Successor {
+  note: Note
+  delta?: Uint8Array
+  /** The events in the delta that came from a daemon. */
+  received?: Spans
+}
+
+export interface ReplicaEvents {
+  /** The app has edited the document, or has applied a delta to it. */
+  onEdit(): void
+  /** Edits have arrived from the store, a tab or a daemon. */
+  onImport(): void
+}
+
+const OVERTAKEN = 'the last edits in this tab, which were made while another tab was replacing the local copy'
+
+/** A document, its note and the count of its unsynced edits, as the store, the other tabs and the daemon see them. */
 export class Replica {
-  readonly #engine: Engine
-  readonly #outbox = new RawOutbox()
+  readonly engine: Engine
+  #events: ReplicaEvents | undefined
+  #outbox = new RawOutbox()
+  #epoch = FIRST_EPOCH
+  #note: Note = {}
+  /** The events that this replica wrote in an earlier epoch, until it is known whether the new one has taken them into account. */
+  #earlierEdits: Spans | undefined
   #isImporting = false
   #unsynced = 0
 
-  /** `onEdit` is called when the app has edited the document, or has applied a delta to it. */
-  constructor(engine: Engine, onEdit: () => void) {
-    this.#engine = engine
+  constructor(engine: Engine) {
+    this.engine = engine
     engine.onUpdate((source) => {
       const isEdit = source === 'local' ? this.#outbox.recordEdit(engine.raw) : !this.#isImporting
       this.#isImporting = false // further updates come from the app's listeners
-      if (isEdit) onEdit()
+      if (isEdit) this.#events?.onEdit()
     })
   }
 
-  get id(): string {
-    return this.#engine.raw.author()
+  listen(events: ReplicaEvents): void {
+    this.#events = events
+  }
+
+  get epoch(): string {
+    return this.#epoch
+  }
+
+  get note(): Note {
+    return this.#note
   }
 
   get version(): Spans {
-    return versionOf(this.#engine.raw)
+    return versionOf(this.engine.raw)
   }
 
+  get isEmpty(): boolean {
+    return covers(joinSpans([]), this.version)
+  }
+
+  get isForgotten(): boolean {
+    return this.#note.isForgotten === true && !this.#note.isWanted
+  }
+
+  /** The edits that a rebase has left out, until the app dismisses them. */
+  get dropped(): readonly string[] | undefined {
+    return this.#note.isDismissed ? undefined : this.#note.dropped
+  }
+
+  /** A deletion counts as an edit. */
   get unsynced(): number {
     // The status of a closed document must not load it again.
-    if (!this.#engine.isUnloaded) this.#unsynced = this.#outbox.unsynced(this.#engine.raw)
-    return this.#unsynced
+    if (!this.engine.isUnloaded) this.#unsynced = this.#outbox.unsynced(this.engine.raw)
+    return this.#unsynced + Number(this.#note.deletion !== undefined && !this.#note.isDeletionSent)
   }
 
+  describe(name: string, basis: number): Entry {
+    const { deletion, isDownloaded } = this.#note
+    return {
+      name,
+      basis,
+      epoch: this.#epoch,
+      unsynced: this.unsynced,
+      ...(!this.isEmpty && { version: toBase64(this.version) }),
+      ...(deletion !== undefined && { deletion }),
+      ...(isDownloaded && { isDownloaded }),
+      ...(this.isForgotten && { isForgotten: true }),
+      ...(this.dropped && { hasDropped: true }),
+    }
+  }
+
+  /** Shrinks a document that the app may still use. */
   close(): void {
-    this.#unsynced = this.unsynced
-    this.#engine.close()
+    this.#unsynced = this.#outbox.unsynced(this.engine.raw)
+    this.engine.close()
+  }
+
+  /** Frees a document that the app has never had. */
+  free(): void {
+    this.engine.raw.free()
+    this.#outbox.free()
   }
 
   has(spans: Spans): boolean {
@@ -45,32 +115,88 @@ export class Replica {
   }
 
   deltaAfter(version: Spans): Uint8Array | undefined {
-    return deltaAfter(this.#engine.raw, version)
+    return deltaAfter(this.engine.raw, version)
   }
 
   /** The whole document as a delta that loads lazily, if it is large. Only a store may hold it. */
   inBlocks(): Uint8Array | undefined {
-    return inBlocks(this.#engine.raw)
-  }
-
-  /** Like `apply`, for the result of `inBlocks`. */
-  applyBlocks(blocks: Uint8Array): void {
-    applyBlocks(this.#engine.raw, blocks)
+    return inBlocks(this.engine.raw)
   }
 
   /** Returns false if the delta has to wait for earlier ones, and throws if it is invalid. `announce` must follow. */
-  apply(delta: Uint8Array): boolean {
-    return this.#engine.raw.apply(delta)
+  load({ delta, isInBlocks, note, outbox }: StoredRecord): boolean {
+    if (delta !== undefined && isInBlocks) applyBlocks(this.engine.raw, delta)
+    const isApplied = delta === undefined || isInBlocks === true || this.engine.raw.apply(delta)
+    for (const part of outbox) this.#outbox.merge(part)
+    this.addNote(note ?? (this.#outbox.hasMetDaemon() ? { isDownloaded: true } : {}))
+    return isApplied
+  }
+
+  addNote(note: Note): void {
+    this.#note = joinNotes(this.#note, note)
+    const { replaced, deletion } = this.#note
+    if (this.#earlierEdits === undefined || replaced === undefined) return
+    const isLost = deletion === undefined && !covers(fromBase64(replaced), this.#earlierEdits)
+    this.#earlierEdits = undefined
+    if (isLost) this.addNote({ dropped: [OVERTAKEN] })
+  }
+
+  /** Empties the document if the epoch is a later one. `announce` must follow. */
+  enter(epoch: string): void {
+    if (epoch <= this.#epoch) return
+    this.#earlierEdits = this.unsynced > 0 ? ownVersionOf(this.engine.raw) : undefined
+    this.#epoch = epoch
+    this.clear()
+  }
+
+  /** Keeps the content for another store, whose epochs have nothing to do with those so far. */
+  leaveEpoch(): void {
+    this.#epoch = FIRST_EPOCH
+  }
+
+  /** Empties the document. Its listeners hear of that with the next `announce`. */
+  clear(): void {
+    this.#note = {}
+    this.#outbox.free()
+    this.#outbox = new RawOutbox()
+    // The daemon may have some edits of the old id, whose numbers must not be used again.
+    this.engine.reset(newReplicaId())
+  }
+
+  /** Begins a new epoch. */
+  replaceBy({ note, delta, received }: Successor): void {
+    const replaced = toBase64(this.version)
+    this.enter(nextEpoch(this.#epoch))
+    this.load({ delta, note: { ...note, replaced }, outbox: [] })
+    if (received !== undefined) this.#outbox.markReceived(received)
+    this.announce()
   }
 
   /** Tells the app's listeners of what has arrived. */
   announce(): void {
-    this.#engine.raw.retry()
+    this.engine.raw.retry()
+    this.#events?.onImport()
     this.#isImporting = true
-    this.#engine.updated('remote')
+    this.engine.updated('remote')
   }
 
-  /** What this tab has learned about unsynced edits since the last call. */
+  /** Records that these events came from a daemon. */
+  markReceived(events: Spans): void {
+    this.#outbox.markReceived(events)
+  }
+
+  /** Records that a daemon has this version on its disk. */
+  markAcknowledged(version: Spans): void {
+    this.#outbox.markAcknowledged(version)
+  }
+
+  /** Records that the daemon lets this user only read, so that initial content does not count as an edit. */
+  markReadOnly(): void {
+    this.#outbox.markReadOnly()
+    this.#unsynced = this.#outbox.unsynced(this.engine.raw)
+  }
+
+  /** What this replica has learned about unsynced edits since the last call. */
   takeOutboxNews(): Uint8Array | undefined {
     return this.#outbox.take()
   }
@@ -78,28 +204,4 @@ export class Replica {
   saveOutbox(): Uint8Array {
     return this.#outbox.save()
   }
-
-  mergeOutbox(bytes: Uint8Array): void {
-    this.#outbox.merge(bytes)
-  }
-
-  createSession(name: string, client: string): RawSession {
-    return new RawSession(this.#engine.raw, name, client, Math.random() * 2 ** 32)
-  }
-
-  /** Takes the events of a session, which also records what the daemon has acknowledged. */
-  takeEvents(session: RawSession, now: number): SessionEvent[] {
-    return session.events(now, this.#outbox) as SessionEvent[]
-  }
-}
-
-export type SessionEvent =
-  | { type: 'changed' | 'deleted' }
-  | { type: 'presence'; from: string; value: Uint8Array | undefined }
-  | { type: 'refused' | 'otherKind' | 'close'; reason: string }
-
-/** Why a daemon does not accept edits. */
-export interface Withholding {
-  isClockSkew: boolean
-  reason: string
 }

@@ -24,6 +24,11 @@ export function parseServer(server: string): URL {
   return url
 }
 
+/** What tells a server from others on this device. It stays the same when the server gets TLS, or its URL another query. */
+export function addressOf(server: URL): string {
+  return server.host + server.pathname
+}
+
 export function isLoopback(server: URL): boolean {
   return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(server.hostname)
 }

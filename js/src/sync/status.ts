@@ -1,4 +1,4 @@
-// What an opened document reports about its local copy and its daemon.
+// What an opened document or a workspace reports about its local copy and its daemon.
 
 /** `docs/javascript-sync.md` describes each of these. */
 export type SyncErrorCode =
@@ -20,6 +20,11 @@ export type SyncErrorCode =
   | 'protocol'
   | 'no-server'
   | 'closed'
+  | 'wrong-user'
+  | 'logged-out'
+  | 'unsent-edits'
+  | 'edits-dropped'
+  | 'attachment-damaged'
 
 /** An error as plain data, which can be sent to other tabs. */
 export interface StatusError {
@@ -32,13 +37,38 @@ export type SyncState = 'offline' | 'connecting' | 'syncing' | 'synced'
 export interface Status {
   /** It is `synced` while this copy has caught up with a daemon, and the daemon has every edit on its disk. */
   readonly state: SyncState
-  /** How many edits, of all tabs, no daemon has on its disk yet. */
+  /** How many edits and attachments, of all tabs, no daemon has on its disk yet. */
   readonly unsynced: number
+  /** How many bytes the waiting attachments have, and how many of them are sent. It is missing while none waits. */
+  readonly upload?: { readonly size: number; readonly sent: number }
   /** Being offline is not an error. */
   readonly error?: StatusError
 }
 
-/** Why `open`, `whenSynced`, `whenStored` or `close` has failed. */
+/** A local document with changes that no daemon has. */
+export interface Unsent {
+  readonly name: string
+  /** How many edits wait. A deletion counts as one. */
+  readonly edits: number
+  /** How many attachments wait to be uploaded or deleted. */
+  readonly attachments: number
+  /** Why they are not sent, unless the reason is that no daemon is connected. */
+  readonly error?: StatusError
+}
+
+/** The errors that waiting does not mend. */
+const REFUSALS: readonly SyncErrorCode[] = [
+  'unauthorized', 'forbidden', 'read-only', 'edits-refused', 'clock-skew', 'deleted', 'wrong-kind',
+  'no-server', 'closed', 'wrong-user', 'logged-out', 'attachment-damaged',
+]
+
+export function isRefusal(error: StatusError | undefined): error is StatusError {
+  return error !== undefined && REFUSALS.includes(error.code)
+}
+
+export const DELETED: StatusError = { code: 'deleted', message: 'the document was deleted; the local copy is kept, but is no longer synced' }
+
+/** Why an operation on local or synced data has failed. */
 export class SyncError extends Error implements StatusError {
   override readonly name = 'SyncError'
   readonly code: SyncErrorCode
@@ -51,4 +81,10 @@ export class SyncError extends Error implements StatusError {
 
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message || error.name : String(error)
+}
+
+export const NO_SERVER: StatusError = { code: 'no-server', message: 'it was opened without a server' }
+
+export function droppedError(edits: readonly string[]): StatusError {
+  return { code: 'edits-dropped', message: `the local copy was replaced, and these edits had no place in the new one: ${edits.join('; ')}` }
 }

@@ -1,156 +1,177 @@
-import { joinSpans, spansOf } from '../generated/bindings.js'
-import type { Report } from './connection.js'
-import { unref } from './platform.js'
-import type { Replica, Spans } from './replica.js'
+import { isEqual } from '../equal.js'
+import { Listeners } from '../listeners.js'
+import { coalesce, unref } from '../tasks.js'
+import type { Unsubscribe } from '../types.js'
 
 /** It is part of the channel's name, so that tabs with incompatible messages do not hear each other. */
-const PROTOCOL = 1
+const PROTOCOL = 2
 /** A tab that has been silent for more calls of `tick` has died or is frozen. */
 export const MAX_SILENT_TICKS = 2
 
-/** What a tab says about itself. */
-export interface Profile {
-  /** Its presence state as JSON. */
-  presence: string | undefined
-  /** It is set while the tab holds the lock for a server. `caughtUpAt` is its version when it had caught up with the daemon. */
-  leading: (Report & { server: string; caughtUpAt: Spans | undefined }) | undefined
-}
+/** A fact has a kind, the name of what it is about, and an id that tells it from the others about the same. */
+type Fact = [kind: string, name: string, id: string, value: unknown]
 
-interface Message {
+interface Envelope {
   from: string
-  /** A `roll-call` asks every tab for an `answer`. Both have a version, to which the others reply with what it lacks. */
+  /** A `roll-call` asks every tab for an `answer`. Both have all facts of their sender. */
   type: 'roll-call' | 'answer' | 'update' | 'goodbye'
-  version?: Spans
-  delta?: Uint8Array | undefined
-  outbox?: Uint8Array | undefined
-  profile?: Profile | undefined
+  /** A fact without a value is withdrawn. */
+  facts: Fact[]
+  messages: [type: string, message: unknown][]
 }
 
-export interface TabEvents {
-  onChange(): void
-  /** Another tab has sent edits or has gone, so the store may lack something, or have something new. */
-  onStoreSuspect(): void
-}
+const keyOf = ([kind, name, id]: Fact) => `${kind}\0${name}\0${id}`
 
 /**
- * Shares edits and profiles with the other tabs that have the document open. A regular roll call compares versions, which repairs
- * whatever a tab has missed. Tabs answer it in a message handler, because browsers slow down the timers of hidden tabs.
+ * Connects the tabs of an account. They send messages, and state facts, which hold until they are withdrawn or their tab is gone.
+ * Tabs answer the regular roll call in a message handler, because browsers slow down the timers of hidden tabs.
  */
-export class Tabs {
+export class Tabs<Facts, Messages> {
   readonly #name: string
-  readonly #replica: Replica
-  readonly #events: TabEvents
-  readonly #others = new Map<string, { profile: Profile; silentTicks: number }>()
+  readonly #id: string
+  readonly #onTabGone: () => void
+  /** The facts of all tabs, by kind, name and id. */
+  readonly #facts = new Map<string, Map<string, Map<string, unknown>>>()
+  readonly #own = new Map<string, Fact>()
+  readonly #others = new Map<string, { facts: Map<string, Fact>; silentTicks: number }>()
+  readonly #factListeners = new Listeners<{ kind: keyof Facts; name: string }>()
+  readonly #messageListeners = new Map<string, Listeners<never>>()
+  readonly #flushSoon = coalesce(this.flush.bind(this))
+  #unsentFacts = new Map<string, Fact>()
+  #unsentMessages: Envelope['messages'] = []
   #channel: BroadcastChannel | undefined
-  /** The version that has been sent to the others, or came from them. */
-  #shared: Spans = joinSpans([])
-  #profile: Profile = { presence: undefined, leading: undefined }
   #hasHeardRollCall = false
-  #hasAskedForMissed = false
 
-  constructor(location: string, replica: Replica, events: TabEvents) {
+  constructor(location: string, id: string, onTabGone: () => void) {
     this.#name = `${location} ${String(PROTOCOL)}`
-    this.#replica = replica
-    this.#events = events
+    this.#id = id
+    this.#onTabGone = onTabGone
   }
 
-  /** The profiles of the other tabs, by their ids. */
-  get others(): [string, Profile][] {
-    return Array.from(this.#others, ([id, { profile }]) => [id, profile])
+  get hasOthers(): boolean {
+    return this.#others.size > 0
+  }
+
+  /** The facts of this and the other tabs about something, by their ids. */
+  facts<Kind extends keyof Facts & string>(kind: Kind, name: string): [id: string, value: Facts[Kind]][] {
+    return [...(this.#facts.get(kind)?.get(name) ?? [])] as [string, Facts[Kind]][]
+  }
+
+  /** What there are facts of this kind about. */
+  names(kind: keyof Facts & string): string[] {
+    return [...(this.#facts.get(kind)?.keys() ?? [])]
+  }
+
+  state<Kind extends keyof Facts & string>(kind: Kind, name: string, id: string, value: Facts[Kind] | undefined): void {
+    const fact: Fact = [kind, name, id, value]
+    if (!this.#record(this.#own, fact)) return
+    this.#unsentFacts.set(keyOf(fact), fact)
+    this.#flushSoon()
+  }
+
+  /** The listener is called at once, also for this tab's facts, so it should only schedule work. */
+  onFact(listener: (change: { kind: keyof Facts; name: string }) => void): Unsubscribe {
+    return this.#factListeners.add(listener)
+  }
+
+  /** Sends a message to the other tabs. */
+  send<Type extends keyof Messages & string>(type: Type, message: Messages[Type]): void {
+    this.#unsentMessages.push([type, message])
+    this.#flushSoon()
+  }
+
+  onMessage<Type extends keyof Messages & string>(type: Type, listener: (message: Messages[Type]) => void): Unsubscribe {
+    const listeners = this.#messageListeners.get(type) ?? new Listeners<never>()
+    this.#messageListeners.set(type, listeners)
+    return listeners.add((message) => {
+      try {
+        listener(message)
+      } catch {
+        // The message is not from this package, or its delta is invalid. The document is unchanged.
+      }
+    })
   }
 
   join(): void {
     if (this.#channel !== undefined || typeof BroadcastChannel === 'undefined') return
     this.#channel = new BroadcastChannel(this.#name)
     this.#channel.onmessage = ({ data }) => {
-      try {
-        this.#receive(data as Message)
-      } catch {
-        // The message is not from this package, or its delta is invalid. The document is unchanged.
-      }
+      if (isEnvelope(data)) this.#receive(data)
     }
     unref(this.#channel)
-    this.#shared = this.#replica.version
-    this.#introduce('roll-call')
+    this.#post('roll-call')
   }
 
   leave(): void {
-    this.#post({ type: 'goodbye' })
+    this.#post('goodbye')
     this.#channel?.close()
     this.#channel = undefined
-    this.#others.clear()
-  }
-
-  /** Sends the new edits, and whichever of these has changed. */
-  share(outbox: Uint8Array | undefined, profile: Profile): void {
-    const delta = this.#replica.deltaAfter(this.#shared)
-    const isNewProfile = !isSameProfile(profile, this.#profile)
-    this.#profile = profile
-    if (delta !== undefined) this.#shared = this.#replica.version
-    if (delta !== undefined || outbox !== undefined || isNewProfile) {
-      this.#post({ type: 'update', delta, outbox, profile: isNewProfile ? profile : undefined })
-    }
+    for (const id of this.#others.keys()) this.#remove(id)
   }
 
   /** Must be called every few seconds. */
   tick(): void {
     for (const [id, other] of this.#others) if (++other.silentTicks > MAX_SILENT_TICKS) this.#remove(id)
-    if (!this.#hasHeardRollCall) this.#introduce('roll-call')
+    if (!this.#hasHeardRollCall) this.#post('roll-call')
     this.#hasHeardRollCall = false
   }
 
-  #introduce(type: 'roll-call' | 'answer'): void {
-    this.#post({ type, version: this.#replica.version, outbox: this.#replica.saveOutbox(), profile: this.#profile })
+  /** Sends now what would be sent in a microtask. */
+  flush(): void {
+    if (this.#unsentFacts.size + this.#unsentMessages.length > 0) this.#post('update')
   }
 
-  #post(message: Omit<Message, 'from'>): void {
-    this.#channel?.postMessage({ ...message, from: this.#replica.id })
+  #post(type: Envelope['type']): void {
+    const facts = [...(type === 'update' ? this.#unsentFacts : this.#own).values()]
+    this.#channel?.postMessage({ from: this.#id, type, facts, messages: this.#unsentMessages } satisfies Envelope)
+    this.#unsentFacts = new Map()
+    this.#unsentMessages = []
+  }
+
+  /** Records a fact of a tab. Returns whether it is new. */
+  #record(ofTab: Map<string, Fact>, fact: Fact): boolean {
+    const [[kind, name, id, value], key] = [fact, keyOf(fact)]
+    if (isEqual(ofTab.get(key)?.[3], value)) return false
+    const byName = this.#facts.get(kind) ?? new Map<string, Map<string, unknown>>()
+    const byId = byName.get(name) ?? new Map<string, unknown>()
+    this.#facts.set(kind, byName.set(name, byId.set(id, value)))
+    ofTab.set(key, fact)
+    if (value === undefined) {
+      ofTab.delete(key)
+      byId.delete(id)
+      if (byId.size === 0) byName.delete(name)
+    }
+    this.#factListeners.emit({ kind: kind as keyof Facts, name })
+    return true
+  }
+
+  #withdraw(ofTab: Map<string, Fact>, kept = new Set<string>()): void {
+    for (const [key, [kind, name, id]] of ofTab) if (!kept.has(key)) this.#record(ofTab, [kind, name, id, undefined])
   }
 
   #remove(id: string): void {
+    this.#withdraw(this.#others.get(id)?.facts ?? new Map<string, Fact>())
     this.#others.delete(id)
-    this.#events.onStoreSuspect()
-    this.#events.onChange()
+    this.#onTabGone()
   }
 
-  #receive({ from, type, version, delta, outbox, profile }: Message): void {
-    if (typeof from !== 'string') return
-    if (type === 'goodbye') {
-      this.#remove(from)
-      return
-    }
-    if (outbox instanceof Uint8Array) this.#replica.mergeOutbox(outbox)
-    if (delta instanceof Uint8Array) this.#apply(delta)
-    const latest = isProfile(profile) ? profile : this.#others.get(from)?.profile
-    if (latest !== undefined) this.#others.set(from, { profile: latest, silentTicks: 0 })
-    this.#events.onChange()
-    if (!(version instanceof Uint8Array)) return
-    const missed = this.#replica.deltaAfter(version)
-    if (missed !== undefined) this.#post({ type: 'update', delta: missed, outbox: this.#replica.saveOutbox() })
+  #receive({ from, type, facts, messages }: Envelope): void {
+    // A tab that was taken for dead must state its facts again.
+    if (type === 'update' && !this.#others.has(from)) this.#post('roll-call')
+    const other = { facts: this.#others.get(from)?.facts ?? new Map<string, Fact>(), silentTicks: 0 }
+    this.#others.set(from, other)
+    // A fact such as "caught up" may be about what the messages bring.
+    for (const [kind, message] of messages) this.#messageListeners.get(kind)?.emit(message as never)
+    if (type !== 'update') this.#withdraw(other.facts, new Set(facts.map(keyOf)))
+    for (const fact of facts) this.#record(other.facts, fact)
+    if (type === 'goodbye') this.#remove(from)
     if (type !== 'roll-call') return
     this.#hasHeardRollCall = true
-    this.#introduce('answer')
-  }
-
-  #apply(delta: Uint8Array): void {
-    const isApplied = this.#replica.apply(delta)
-    if (!isApplied && !this.#hasAskedForMissed) this.#introduce('answer')
-    this.#hasAskedForMissed = !isApplied
-    this.#shared = joinSpans([this.#shared, spansOf(delta)])
-    this.#replica.announce()
-    this.#events.onStoreSuspect()
+    this.#post('answer')
   }
 }
 
-function isProfile(profile: Partial<Profile> | null | undefined): profile is Profile {
-  if (typeof profile !== 'object' || profile === null) return false
-  const { presence = '', leading } = profile
-  if (leading?.caughtUpAt !== undefined) spansOf(leading.caughtUpAt) // throws if it is no version
-  return typeof presence === 'string' && (leading === undefined || leading.presence instanceof Map)
-}
-
-function isSameProfile({ presence, leading: a }: Profile, other: Profile): boolean {
-  const b = other.leading
-  const isSameRemotePresence = a?.presence === b?.presence || (a?.presence.size === 0 && b?.presence.size === 0)
-  return presence === other.presence && a?.state === b?.state && a?.error?.message === b?.error?.message && isSameRemotePresence
+function isEnvelope(data: unknown): data is Envelope {
+  const { from, facts, messages } = (data ?? {}) as Partial<Record<keyof Envelope, unknown>>
+  return typeof from === 'string' && [facts, messages].every((list) => Array.isArray(list) && list.every(Array.isArray))
 }

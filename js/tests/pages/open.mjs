@@ -1,13 +1,20 @@
 // The page and the worker of open-browser.test.mjs.
 import { open } from '@sync-daemon/crdt'
 
-/** The sockets that this tab has made, the errors that it has reported, and its open document. */
-Object.assign(globalThis, { sockets: [], errors: new Set(), doc: undefined })
+/** The sockets and channels that this tab has made, the errors that it has reported, and its open document. */
+Object.assign(globalThis, { sockets: [], channels: [], errors: new Set(), doc: undefined })
 
 globalThis.WebSocket = class extends WebSocket {
   constructor(url) {
     super(url)
     globalThis.sockets.push(this)
+  }
+}
+
+globalThis.BroadcastChannel = class extends BroadcastChannel {
+  constructor(name) {
+    super(name)
+    if (!globalThis.channels.includes(name)) globalThis.channels.push(name)
   }
 }
 

@@ -3,7 +3,7 @@
 use std::cell::{Ref, RefCell, RefMut};
 use std::rc::Rc;
 
-use crdt::doc::{DeltaBuffer, OpenTransaction, Tx};
+use crdt::doc::{DeltaBuffer, OpenTransaction, Tx, Value};
 use crdt::{Delta, Doc, ReplicaId, Replicated};
 use js_sys::Date;
 use wasm_bindgen::prelude::*;
@@ -13,7 +13,7 @@ use crate::changes::ChangeQueue;
 use crate::convert::parse_replica;
 use crate::error::{Result, error, range_error};
 use crate::memory::keep_room;
-use crate::pack::to_js;
+use crate::pack::{Packer, to_js};
 use crate::undo::UndoManagers;
 use crate::unpack::Unpacker;
 
@@ -29,6 +29,8 @@ pub struct RawDoc {
     early: DeltaBuffer,
     changes: ChangeQueue,
     undo: UndoManagers,
+    /// Whether the `row` function of a workspace has the document.
+    is_read_only: bool,
 }
 
 type Transaction<'t> = &'t mut dyn FnMut(&mut Tx<'_>) -> Result<()>;
@@ -49,8 +51,12 @@ fn check_intact(doc: &Doc) -> Result<()> {
 
 impl RawDoc {
     pub(crate) fn of(doc: Doc) -> Self {
+        RawDoc::sharing(Rc::new(RefCell::new(doc)))
+    }
+
+    pub(crate) fn sharing(doc: Rc<RefCell<Doc>>) -> Self {
         let (early, changes, undo) = Default::default();
-        RawDoc { doc: Rc::new(RefCell::new(doc)), transaction: None, early, changes, undo }
+        RawDoc { doc, transaction: None, early, changes, undo, is_read_only: false }
     }
 
     pub(crate) fn shared(&self) -> Rc<RefCell<Doc>> {
@@ -78,7 +84,9 @@ impl RawDoc {
 
     /// Edits in the open transaction, or else in one of its own.
     pub(crate) fn transact(&mut self, edit: Transaction<'_>) -> Result<()> {
-        if self.transaction.is_none() {
+        if self.is_read_only {
+            return Err(error("the row function of an index must not edit the document"));
+        } else if self.transaction.is_none() {
             self.undo.select_for("", &mut self.doc.borrow_mut());
         }
         self.run(edit)
@@ -141,6 +149,34 @@ impl RawDoc {
 
     pub fn author(&self) -> String {
         self.read().author().to_string()
+    }
+
+    /// Changes the id before the first edit.
+    #[wasm_bindgen(js_name = setAuthor)]
+    pub fn set_author(&mut self, author: &str) -> Result<()> {
+        self.settled()?.set_author(parse_replica(author)?);
+        Ok(())
+    }
+
+    #[wasm_bindgen(js_name = setReadOnly)]
+    pub fn set_read_only(&mut self, is_read_only: bool) {
+        self.is_read_only = is_read_only;
+    }
+
+    /// Starts again as an empty document with a new id, and without undo steps. Returns the keys that it had. Changes are not
+    /// collected afterwards, until `observe` is called.
+    pub fn reset(&mut self, author: &str) -> Result<JsValue> {
+        let empty = Doc::new(parse_replica(author)?);
+        self.observe(false);
+        self.early = DeltaBuffer::default();
+        self.with_undo(|undo, doc| {
+            let old = std::mem::replace(doc, empty);
+            undo.restart(doc);
+            Packer::build(|out| match old.value() {
+                Value::Map(entries) => out.array(entries.keys().map(|key| &**key)),
+                _ => out.array([""; 0]),
+            })
+        })
     }
 
     pub fn begin(&mut self, origin: &str, is_fallible: bool) -> Result<()> {

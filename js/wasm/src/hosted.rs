@@ -1,4 +1,4 @@
-//! [`Hosted`]: lets a sync node hold a document that the app edits directly.
+//! [`Hosted`]: lets a sync node hold a document that also gets edits from the store and from tabs.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -9,15 +9,17 @@ use crdt::sync::{Deleted, Document, Kind};
 use crdt::{Applied, ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
 
 pub(crate) enum Hosted {
-    /// The version is the one that the node knows of. [`catch_up`](Self::catch_up) advances it after the app's edits.
+    /// The version is the one that the node knows of. [`catch_up`](Self::catch_up) advances it after such edits.
     Doc(Rc<RefCell<Doc>>, VersionVector),
     Deleted(Deleted),
 }
 
 impl Hosted {
-    pub(crate) fn new(doc: Rc<RefCell<Doc>>) -> Self {
-        let version = doc.borrow().version().clone();
-        Hosted::Doc(doc, version)
+    pub(crate) fn shared(&self) -> Option<Rc<RefCell<Doc>>> {
+        match self {
+            Hosted::Doc(doc, _) => Some(Rc::clone(doc)),
+            Hosted::Deleted(_) => None,
+        }
     }
 
     pub(crate) fn is_stale(&self) -> bool {
@@ -84,9 +86,12 @@ impl Document for Hosted {
     const IS_CLIENT_ONLY: bool = true;
     const HAS_RUNS: bool = true;
 
-    /// A session has only the document that it was given, and perhaps its tombstone.
-    fn create(kind: Kind, _: ReplicaId) -> Option<Self> {
-        (kind == Kind::DELETED).then(|| Hosted::Deleted(Deleted::default()))
+    fn create(kind: Kind, author: ReplicaId) -> Option<Self> {
+        match kind {
+            Kind::DOC => Some(Hosted::Doc(Rc::new(RefCell::new(Doc::new(author))), VersionVector::new())),
+            Kind::DELETED => Some(Hosted::Deleted(Deleted::default())),
+            _ => None,
+        }
     }
 
     fn kind(&self) -> Kind {

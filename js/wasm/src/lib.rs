@@ -11,6 +11,7 @@ mod convert;
 mod counters;
 mod doc;
 mod error;
+mod hash;
 mod history;
 mod hosted;
 mod leaves;

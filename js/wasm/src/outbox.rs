@@ -2,10 +2,11 @@
 
 use crdt::doc::is_derived_id;
 use crdt::sync::Outbox;
-use crdt::{Delta, Dot, Replicated, Span, VersionVector};
+use crdt::{Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
 use wasm_bindgen::prelude::*;
 
 use crate::doc::RawDoc;
+use crate::error::Result;
 use crate::spans::{decode_version, encode_version};
 
 #[derive(Default)]
@@ -52,21 +53,10 @@ pub struct RawOutbox {
 }
 
 impl RawOutbox {
-    pub(crate) fn mark_acknowledged(&mut self, version: &VersionVector) {
-        let news = version.since(self.all.edits.remote_version());
-        let news = news.map(|span| (span.replica, span.to)).collect();
-        self.all.edits.mark_replicated(&news);
-        self.news.edits.mark_replicated(&news);
-    }
-
-    pub(crate) fn set_read_only(&mut self, is_read_only: bool) {
-        self.is_read_only = is_read_only;
-    }
-
-    pub(crate) fn mark_received(&mut self, events: &[Span]) {
-        for span in events {
-            self.all.received.advance(span.replica, span.to);
-            self.news.received.advance(span.replica, span.to);
+    fn add_received(&mut self, events: impl Iterator<Item = (ReplicaId, u64)>) {
+        for (replica, seq) in events {
+            self.all.received.advance(replica, seq);
+            self.news.received.advance(replica, seq);
         }
     }
 }
@@ -91,6 +81,34 @@ impl RawOutbox {
         is_new
     }
 
+    /// Records that a daemon has this version on its disk.
+    #[wasm_bindgen(js_name = markAcknowledged)]
+    pub fn mark_acknowledged(&mut self, version: &[u8]) -> Result<()> {
+        let version = decode_version(version)?;
+        let news = version.since(self.all.edits.remote_version());
+        let news = news.map(|span| (span.replica, span.to)).collect();
+        self.all.edits.mark_replicated(&news);
+        self.news.edits.mark_replicated(&news);
+        Ok(())
+    }
+
+    /// Records that these events came from a daemon.
+    #[wasm_bindgen(js_name = markReceived)]
+    pub fn mark_received(&mut self, spans: &[u8]) -> Result<()> {
+        decode_version(spans).map(|version| self.add_received(version.iter()))
+    }
+
+    #[wasm_bindgen(js_name = markReadOnly)]
+    pub fn mark_read_only(&mut self) {
+        self.is_read_only = true;
+    }
+
+    /// Whether any event has come from a daemon or was acknowledged by one.
+    #[wasm_bindgen(js_name = hasMetDaemon)]
+    pub fn has_met_daemon(&self) -> bool {
+        !self.all.received.is_empty() || !self.all.edits.remote_version().is_empty()
+    }
+
     pub fn unsynced(&mut self, doc: &RawDoc) -> f64 {
         let doc = doc.read();
         let waiting = doc.version().since(self.all.edits.remote_version());
@@ -100,7 +118,7 @@ impl RawOutbox {
         // Derived events belong to one of the other edits, or are initial content. A user who may only read has
         // that without having edited, and other tabs must not wait for it either.
         if self.is_read_only {
-            self.mark_received(&std::mem::take(&mut derived));
+            self.add_received(derived.drain(..).map(|events| (events.replica, events.to)));
         }
         let edits: u64 = own.iter().map(|events| self.all.edits.edits_in(events)).sum();
         edits.max((!derived.is_empty()).into()) as f64

@@ -1,27 +1,30 @@
-//! [`RawSession`]: the sync protocol for one document and one daemon. TypeScript owns the socket and the timer.
+//! [`RawSession`]: the sync protocol for one connection to a daemon. TypeScript owns the socket, the timer and the store,
+//! and decides which documents are in memory.
 //!
-//! Each `now` is a monotonic time in milliseconds.
+//! Each `now` is a monotonic time in milliseconds, and each version is in the bytes of `spans.rs`.
 
-use crdt::VersionVector;
-use crdt::sync::{Config, DocId, Input, Interest, Kind, LinkId, Mux, Node, Output, Role};
-use js_sys::Array;
+use std::collections::BTreeSet;
+
+use crdt::sync::{Config, DocId, Input, Interest, Kind, Lane, LinkId, Mux, Node, Output, Role};
+use crdt::{Doc, Replicated};
 use wasm_bindgen::prelude::*;
 
-use crate::doc::RawDoc;
-use crate::error::{Result, type_error};
+use crate::convert::parse_replica;
+use crate::doc::{RawDoc, now};
+use crate::error::{Result, error, type_error};
 use crate::hosted::Hosted;
-use crate::outbox::RawOutbox;
 use crate::pack::{Field, Pack, Packer};
-use crate::spans::decode_version;
+use crate::spans::{decode_version, encode_spans, encode_version};
+
+const LINK: LinkId = LinkId(1);
 
 #[wasm_bindgen]
 pub struct RawSession {
     mux: Mux<Hosted>,
-    name: DocId,
-    /// The present or latest connection.
-    link: LinkId,
-    /// The version that the document had when that connection began.
-    initial: VersionVector,
+    /// The documents whose acknowledgements are reported even while they are evicted. One frame can acknowledge all others.
+    unsent: BTreeSet<DocId>,
+    /// What `events` returns next.
+    outputs: Vec<Output>,
 }
 
 /// What the daemon allows on a connection.
@@ -44,64 +47,42 @@ fn parse_name(name: &str) -> Result<DocId> {
     name.parse().map_err(type_error)
 }
 
+fn parse_interest(name: &str, is_prefix: bool) -> Result<Interest> {
+    Ok(match is_prefix {
+        true => Interest { prefixes: vec![name.to_owned()], names: Vec::new() },
+        false => Interest::one(parse_name(name)?),
+    })
+}
+
 impl RawSession {
-    fn node(&mut self) -> &mut Node<Hosted> {
-        self.mux.node_mut(&self.name)
-    }
-
-    /// Tells the node the time, and of the events that the document has got from the app or from other tabs.
-    fn prepare(&mut self, now: f64) -> u64 {
-        let (now, name) = (now as u64, self.name.clone());
-        let node = self.node();
-        if node.doc(&name).is_some_and(Hosted::is_stale) {
-            // It fails only for a deleted document, which is not stale, or one with millions of writers.
-            let _ = node.edit(now, &name, Kind::DOC, Hosted::catch_up);
-        }
-        now
-    }
-
-    fn handle(&mut self, now: f64, input: Input) {
-        let now = self.prepare(now);
-        self.mux.handle(now, input);
+    fn node(&mut self, name: &str) -> Result<(&mut Node<Hosted>, DocId)> {
+        let name = parse_name(name)?;
+        Ok((self.mux.node_mut(&name), name))
     }
 }
 
+/// The connection.
 #[wasm_bindgen]
 impl RawSession {
-    /// `client` is the name that the daemon's console shows.
+    /// `client` is the name that the daemon's console shows. Earlier sessions may have had the same id.
     #[wasm_bindgen(constructor)]
-    pub fn new(doc: &RawDoc, name: &str, client: &str, seed: u32) -> Result<RawSession> {
-        let name = parse_name(name)?;
-        let config = Config::new(doc.read().author(), client, Role::Client);
-        let mut mux = Mux::new(Config { interest: Interest::one(name.clone()), ..config }, seed.into());
-        mux.node_mut(&name).load(name.clone(), Hosted::new(doc.shared()));
-        Ok(RawSession { mux, name, link: LinkId(0), initial: VersionVector::new() })
+    pub fn new(now: f64, id: &str, client: &str, seed: u32) -> Result<RawSession> {
+        let config = Config::new(parse_replica(id)?, client, Role::Client);
+        let mut mux = Mux::new(Config { interest: Interest::default(), ..config }, seed.into());
+        mux.nodes_mut().iter_mut().for_each(|node| node.succeed(now as u64));
+        Ok(RawSession { mux, unsent: BTreeSet::new(), outputs: Vec::new() })
     }
 
     pub fn connect(&mut self, now: f64) {
-        self.disconnect(now);
-        self.link.0 += 1;
-        self.initial = self.mux.node(&self.name).version(&self.name).cloned().unwrap_or_default();
-        self.handle(now, Input::LinkUp { link: self.link, dialed: true });
-    }
-
-    pub fn disconnect(&mut self, now: f64) {
-        self.handle(now, Input::LinkDown { link: self.link });
+        self.mux.handle(now as u64, Input::LinkUp { link: LINK, dialed: true });
     }
 
     pub fn receive(&mut self, now: f64, bytes: Vec<u8>) {
-        self.handle(now, Input::Frame { link: self.link, bytes });
-    }
-
-    /// Reports that the local store has this version.
-    pub fn stored(&mut self, now: f64, version: &[u8]) -> Result<()> {
-        let version = decode_version(version)?;
-        self.handle(now, Input::Durable { doc: self.name.clone(), version });
-        Ok(())
+        self.mux.handle(now as u64, Input::Frame { link: LINK, bytes });
     }
 
     pub fn wake(&mut self, now: f64) {
-        self.handle(now, Input::Wake);
+        self.mux.handle(now as u64, Input::Wake);
     }
 
     /// When to call `wake`.
@@ -111,76 +92,243 @@ impl RawSession {
 
     /// The next message for the socket.
     pub fn transmit(&mut self, now: f64) -> Option<Vec<u8>> {
-        let now = self.prepare(now);
-        self.mux.poll_transmit(now, self.link)
+        self.mux.poll_transmit(now as u64, LINK)
     }
 
-    #[wasm_bindgen(js_name = setPresence)]
-    pub fn set_presence(&mut self, now: f64, value: Option<Vec<u8>>) {
-        let (now, name) = (self.prepare(now), self.name.clone());
-        self.node().set_presence(now, &name, value);
-    }
-
-    /// Whether each side has what the other had when the connection began. This daemon may lack edits that another one
-    /// has acknowledged.
-    #[wasm_bindgen(js_name = isCaughtUp)]
-    pub fn is_caught_up(&self) -> bool {
-        let node = self.mux.node(&self.name);
-        let is_uploaded = self.initial.is_empty()
-            || matches!(self.permission(), Permission::Read)
-            || node.peer_durable(self.link, &self.name).is_some_and(|durable| durable.covers(&self.initial));
-        is_uploaded && node.is_synced(self.link, &self.name)
-    }
-
-    pub fn permission(&self) -> Permission {
-        let node = self.mux.node(&self.name);
-        match node.peer_interest(self.link).zip(node.peer_writable(self.link)) {
-            None => Permission::Unknown,
-            Some((_, writable)) if writable.includes(&self.name) => Permission::Write,
-            Some((readable, _)) if readable.includes(&self.name) => Permission::Read,
-            Some(_) => Permission::None,
+    /// Starts or stops receiving a document, or all that start with a prefix.
+    pub fn subscribe(&mut self, name: &str, is_prefix: bool, is_wanted: bool) -> Result<()> {
+        let interest = parse_interest(name, is_prefix)?;
+        for (number, node) in (0..).zip(self.mux.nodes_mut()) {
+            let part = Lane { number, of: Lane::COUNT }.part(&interest);
+            match is_wanted {
+                _ if part == Interest::default() => {}
+                true => _ = node.subscribe(part),
+                false => node.unsubscribe(&part),
+            }
         }
+        Ok(())
+    }
+
+    /// For a prefix, the most that is allowed for any document in it.
+    pub fn permission(&self, name: &str, is_prefix: bool) -> Result<Permission> {
+        let wanted = parse_interest(name, is_prefix)?;
+        let allows = |interest: &Interest| interest.meet(&wanted) != Interest::default();
+        // A lane is told only its own names, and all prefixes.
+        let nodes = match wanted.names.first() {
+            Some(name) => std::slice::from_ref(self.mux.node(name)),
+            None => self.mux.nodes(),
+        };
+        let mut most = Permission::None;
+        for node in nodes {
+            match node.peer_interest(LINK).zip(node.peer_writable(LINK)) {
+                None => return Ok(Permission::Unknown),
+                Some((_, writable)) if allows(writable) => return Ok(Permission::Write),
+                Some((readable, _)) if allows(readable) => most = Permission::Read,
+                Some(_) => {}
+            }
+        }
+        Ok(most)
+    }
+
+    /// Whether all that the daemon had within the prefixes has arrived, apart from what is refused.
+    #[wasm_bindgen(js_name = hasCaughtUp)]
+    pub fn has_caught_up(&self) -> bool {
+        self.mux.nodes().iter().all(|node| node.has_caught_up(LINK))
+    }
+
+    /// Asks the daemon whether that is so, in the lanes that await nothing. The node would ask only after a growing pause.
+    pub fn compare(&mut self) {
+        for node in self.mux.nodes_mut().iter_mut().filter(|node| !node.has_caught_up(LINK)) {
+            node.compare(LINK);
+        }
+    }
+
+    /// Returns what has happened since the last call. `js/src/sync/session.ts` describes the events.
+    pub fn events(&mut self) -> JsValue {
+        self.has_events();
+        let outputs = std::mem::take(&mut self.outputs);
+        Packer::build(|out| out.array_of(&outputs, |output, out| self.pack(output, out)))
+    }
+
+    #[wasm_bindgen(js_name = hasEvents)]
+    pub fn has_events(&mut self) -> bool {
+        while let Some(output) = self.mux.poll_output() {
+            let is_wanted = match &output {
+                Output::Changed { from, .. } => from.is_some(),
+                Output::Acked { doc, .. } => self.unsent.contains(doc) || self.mux.node(doc).is_in_use(doc),
+                Output::Deleted { doc } => {
+                    self.mux.node_mut(doc).take_deleted(doc);
+                    true
+                }
+                Output::Ready { .. } | Output::Store { .. } | Output::InStep { .. } => false,
+                _ => true,
+            };
+            self.outputs.extend(is_wanted.then_some(output));
+        }
+        for node in self.mux.nodes_mut() {
+            while let Some((link, doc, why)) = node.poll_withholding() {
+                self.outputs.push(Output::Refused { link, doc, reason: why.reason });
+            }
+        }
+        !self.outputs.is_empty()
+    }
+
+    fn pack(&self, output: &Output, out: &mut Packer) {
+        let mut event = |kind: &str, doc: Option<&DocId>, fields: &[Field<'_>]| {
+            let name = doc.map(DocId::as_str);
+            out.object(&[&[("type", &kind as &dyn Pack), ("name", &name)], fields].concat());
+        };
+        let is_deleted = |doc| self.mux.node(doc).kind(doc) == Some(Kind::DELETED);
+        match output {
+            Output::Deleted { doc } => event("deleted", Some(doc), &[]),
+            Output::Changed { doc, .. } if is_deleted(doc) => event("deleted", Some(doc), &[]),
+            Output::Changed { doc, novel, .. } => {
+                event("changed", Some(doc), &[("spans", &&encode_spans(novel.clone())[..])]);
+            }
+            Output::Acked { doc, .. } => event("acknowledged", Some(doc), &[]),
+            Output::Load { doc } => event("load", Some(doc), &[]),
+            Output::Synced { doc, .. } => event("synced", Some(doc), &[]),
+            Output::Presence { doc, .. } => event("presence", Some(doc), &[]),
+            Output::Refused { doc, reason, .. } => {
+                let node = self.mux.node(doc);
+                let kind = match node.refused_snapshot(doc) {
+                    Some(_) => "behind",
+                    None if node.is_incompatible(LINK, doc) => "otherKind",
+                    None if node.withholding(LINK, doc).is_some() => "withheld",
+                    None => "refused",
+                };
+                event(kind, Some(doc), &[("reason", reason)]);
+            }
+            Output::Close { reason, .. } => event("close", None, &[("reason", reason)]),
+            _ => event("hello", None, &[]),
+        }
+    }
+}
+
+/// The documents.
+#[wasm_bindgen]
+impl RawSession {
+    /// Tells the session what the store has of a document. A document in memory changes only through `publish`.
+    pub fn learn(&mut self, now: f64, name: &str, version: &[u8], is_deleted: bool, is_unsent: bool) -> Result<()> {
+        let (node, name) = self.node(name)?;
+        let (kind, version) = (if is_deleted { Kind::DELETED } else { Kind::DOC }, decode_version(version)?);
+        node.learn_stored(now as u64, &name, kind, &version);
+        if is_deleted {
+            node.handle(now as u64, Input::Durable { doc: name.clone(), version });
+        }
+        _ = if is_unsent { self.unsent.insert(name) } else { self.unsent.remove(&name) };
+        Ok(())
+    }
+
+    pub fn ignore(&mut self, name: &str) -> Result<()> {
+        self.node(name).map(|(node, name)| node.ignore(name))
+    }
+
+    /// Causes a `load` event for a document that is evicted.
+    pub fn request(&mut self, name: &str) -> Result<()> {
+        self.node(name).map(|(node, name)| _ = node.ensure(&name))
+    }
+
+    /// Answers a `load` event. Returns `false`, and changes nothing, if the document lacks what `learn` has announced.
+    pub fn loaded(&mut self, now: f64, name: &str, doc: &RawDoc) -> Result<bool> {
+        let (node, id) = self.node(name)?;
+        let announced = node.version(&id).cloned().unwrap_or_default();
+        if node.kind(&id) != Some(Kind::DELETED) && !doc.read().version().covers(&announced) {
+            return Ok(false);
+        }
+        node.loaded(now as u64, &id, Some((Hosted::Doc(doc.shared(), announced), 0)));
+        self.publish(now, name).map(|()| true)
+    }
+
+    /// A document that the session has created for the daemon's edits.
+    pub fn doc(&mut self, name: &str) -> Result<Option<RawDoc>> {
+        let (node, name) = self.node(name)?;
+        Ok(node.doc(&name).and_then(Hosted::shared).map(RawDoc::sharing))
+    }
+
+    /// Must follow each change that a document in memory has got from the store or from a tab.
+    pub fn publish(&mut self, now: f64, name: &str) -> Result<()> {
+        let (node, name) = self.node(name)?;
+        if node.doc(&name).is_some_and(Hosted::is_stale) {
+            // It fails only for a deleted document, which is not stale, or one with millions of writers.
+            let _ = node.edit(now as u64, &name, Kind::DOC, Hosted::catch_up);
+        }
+        Ok(())
+    }
+
+    /// Reports that the local store has this version.
+    pub fn stored(&mut self, now: f64, name: &str, version: &[u8]) -> Result<()> {
+        let (doc, version) = (parse_name(name)?, decode_version(version)?);
+        self.mux.handle(now as u64, Input::Durable { doc, version });
+        Ok(())
+    }
+
+    /// Returns whether the session no longer uses the content of the document.
+    pub fn evict(&mut self, name: &str) -> Result<bool> {
+        self.node(name).map(|(node, name)| node.kind(&name) == Some(Kind::DELETED) || node.evict(&name))
+    }
+
+    /// Asks the daemon about a document ahead of all others.
+    pub fn inquire(&mut self, name: &str) -> Result<()> {
+        self.node(name).map(|(node, name)| node.inquire(&name, Kind::DOC))
+    }
+
+    /// The version of a document's tombstone.
+    pub fn tombstone(&mut self, name: &str) -> Result<Option<Vec<u8>>> {
+        let (node, name) = self.node(name)?;
+        Ok(node.version(&name).filter(|_| node.kind(&name) == Some(Kind::DELETED)).map(encode_version))
+    }
+
+    /// What the daemon has confirmed to be on its disk.
+    pub fn acknowledged(&mut self, name: &str) -> Result<Vec<u8>> {
+        let (node, name) = self.node(name)?;
+        Ok(encode_version(&node.peer_durable(LINK, &name).cloned().unwrap_or_default()))
+    }
+
+    /// Whether all that the daemon had of a document has arrived.
+    #[wasm_bindgen(js_name = hasReceived)]
+    pub fn has_received(&mut self, name: &str) -> Result<bool> {
+        self.node(name).map(|(node, name)| node.is_synced(LINK, &name))
     }
 
     /// Why the daemon does not accept the edits, for as long as that lasts.
-    pub fn withholding(&self) -> JsValue {
-        self.mux.node(&self.name).withholding(self.link, &self.name).map_or(JsValue::UNDEFINED, |why| {
-            Packer::build(|out| {
-                out.object(&[("isClockSkew", &why.is_clock_skew), ("reason", &why.reason.as_str())])
-            })
-        })
+    pub fn withholding(&mut self, name: &str) -> Result<JsValue> {
+        let (node, name) = self.node(name)?;
+        Ok(node.withholding(LINK, &name).map_or(JsValue::UNDEFINED, |why| {
+            let code = if why.is_clock_skew { "clock-skew" } else { "edits-refused" };
+            Packer::build(|out| out.object(&[("code", &code), ("message", &why.reason)]))
+        }))
     }
 
-    /// Returns what has happened since the last call, and records in the outbox what the daemon is known to have.
-    pub fn events(&mut self, now: f64, outbox: &mut RawOutbox) -> JsValue {
-        self.prepare(now);
-        let node = self.mux.node(&self.name);
-        outbox.set_read_only(matches!(self.permission(), Permission::Read));
-        let is_deleted = node.kind(&self.name) == Some(Kind::DELETED);
-        let refusal = if node.is_incompatible(self.link, &self.name) { "otherKind" } else { "refused" };
-        let events = Array::new();
-        let push = |kind: &str, fields: &[Field<'_>]| {
-            events
-                .push(&Packer::build(|out| out.object(&[&[("type", &kind as &dyn Pack)], fields].concat())));
+    /// After a `behind` event: replays the unsent edits on the daemon's copy, as the replica `author`. Returns the result
+    /// as a delta, and describes the edits whose places are gone.
+    pub fn rebase(&mut self, name: &str, author: &str) -> Result<JsValue> {
+        let (node, name) = self.node(name)?;
+        let (Some(theirs), Some(ours)) = (node.refused_snapshot(&name), node.doc(&name).and_then(Hosted::shared))
+        else {
+            return Ok(JsValue::UNDEFINED);
         };
-        while let Some(output) = self.mux.poll_output() {
-            match output {
-                // The version of a tombstone includes edits that the daemon has never stored.
-                Output::Changed { .. } | Output::Acked { .. } if is_deleted => {}
-                Output::Changed { novel, from: Some(_), .. } => {
-                    outbox.mark_received(&novel);
-                    push("changed", &[]);
-                }
-                Output::Acked { version, .. } => outbox.mark_acknowledged(&version),
-                Output::Deleted { .. } => push("deleted", &[]),
-                Output::Presence { from, value, .. } => {
-                    push("presence", &[("from", &from), ("value", &value.as_deref())]);
-                }
-                Output::Refused { reason, .. } => push(refusal, &[("reason", &reason)]),
-                Output::Close { reason, .. } => push("close", &[("reason", &reason)]),
-                _ => {}
-            }
-        }
-        events.into()
+        let mut onto = Doc::new(parse_replica(author)?);
+        onto.apply(theirs).map_err(error)?;
+        let received = encode_version(onto.version());
+        let (doc, dropped) = ours.borrow().rescue(onto).apply(now(), |_| true);
+        let delta = doc.delta_since(&Default::default()).to_bytes();
+        let dropped = Vec::from_iter(dropped.iter().map(ToString::to_string));
+        Ok(Packer::build(|out| {
+            out.object(&[("delta", &&delta[..]), ("received", &&received[..]), ("dropped", &dropped)]);
+        }))
+    }
+
+    #[wasm_bindgen(js_name = setPresence)]
+    pub fn set_presence(&mut self, now: f64, name: &str, value: Option<Vec<u8>>) -> Result<()> {
+        self.node(name).map(|(node, name)| node.set_presence(now as u64, &name, value))
+    }
+
+    /// The presence values of the other clients, by their ids.
+    pub fn presence(&mut self, name: &str) -> Result<JsValue> {
+        let (node, name) = self.node(name)?;
+        let all = node.presence(&name);
+        let others = all.iter().filter(|(id, _)| *id != node.config().id);
+        Ok(Packer::build(|out| out.entries(others.map(|(id, value)| (id.to_string(), &value[..])))))
     }
 }

@@ -7,10 +7,11 @@ use crdt::{Delta, Replicated, Span, VersionVector};
 use js_sys::Uint8Array;
 use wasm_bindgen::prelude::*;
 
+use crate::convert::parse_replica;
 use crate::doc::RawDoc;
 use crate::error::{Result, error};
 
-fn encode(spans: Vec<Span>) -> Vec<u8> {
+pub(crate) fn encode_spans(spans: Vec<Span>) -> Vec<u8> {
     Delta { spans, ..Delta::default() }.to_bytes()
 }
 
@@ -19,7 +20,7 @@ fn decode(bytes: &[u8]) -> Result<Vec<Span>> {
 }
 
 pub(crate) fn encode_version(version: &VersionVector) -> Vec<u8> {
-    encode(version.since(&VersionVector::new()).collect())
+    encode_spans(version.since(&VersionVector::new()).collect())
 }
 
 /// The version at which the spans end.
@@ -32,10 +33,17 @@ pub fn version_of(doc: &RawDoc) -> Vec<u8> {
     encode_version(doc.read().version())
 }
 
+/// The events that a document has written under its present id.
+#[wasm_bindgen(js_name = ownVersionOf)]
+pub fn own_version_of(doc: &RawDoc) -> Vec<u8> {
+    let doc = doc.read();
+    encode_version(&doc.version().iter().filter(|(replica, _)| *replica == doc.author()).collect())
+}
+
 /// The events in a delta. Throws if the delta is damaged.
 #[wasm_bindgen(js_name = spansOf)]
 pub fn spans_of(delta: &[u8]) -> Result<Vec<u8>> {
-    decode(delta).map(encode)
+    decode(delta).map(encode_spans)
 }
 
 /// The latest version that these spans cover together without a gap.
@@ -57,6 +65,14 @@ pub fn join_spans(parts: Vec<Uint8Array>) -> Result<Vec<u8>> {
 #[wasm_bindgen]
 pub fn covers(version: &[u8], spans: &[u8]) -> Result<bool> {
     Ok(decode_version(version)?.covers(&decode_version(spans)?))
+}
+
+/// A version with one more event, by a replica that has none yet. Such an event deletes a document.
+#[wasm_bindgen(js_name = withEvent)]
+pub fn with_event(version: &[u8], replica: &str) -> Result<Vec<u8>> {
+    let mut version = decode_version(version)?;
+    version.advance(parse_replica(replica)?, 1);
+    Ok(encode_version(&version))
 }
 
 /// What a replica at this version lacks, if anything.

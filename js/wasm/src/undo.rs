@@ -12,8 +12,8 @@ use crate::error::{Result, error};
 /// A document records for one manager at a time, so they take turns by the origin of each transaction.
 #[derive(Default)]
 pub(crate) struct UndoManagers {
-    /// Each manager by its number, with the origins that it tracks; `None` stands for all that no other one names.
-    all: BTreeMap<u32, (Option<Vec<String>>, UndoManager)>,
+    /// Each manager by its number, with its options. One without origins tracks all that no other one names.
+    all: BTreeMap<u32, (UndoOptions, UndoManager)>,
     recording: Option<u32>,
     created: u32,
 }
@@ -23,14 +23,25 @@ impl UndoManagers {
         self.all.is_empty()
     }
 
+    /// Drops all steps, because another document has taken the place of the one that they were made in.
+    pub(crate) fn restart(&mut self, doc: &mut Doc) {
+        self.recording = None;
+        for (options, manager) in self.all.values_mut() {
+            *manager = UndoManager::new(doc, options.clone());
+            manager.pause(doc);
+        }
+    }
+
     /// Lets the newest manager that tracks this origin record.
     pub(crate) fn select_for(&mut self, origin: &str, doc: &mut Doc) {
         if self.all.is_empty() {
             return;
         }
         let newest = || self.all.iter().rev();
-        let named = newest().find(|(_, (origins, _))| origins.iter().flatten().any(|name| name == origin));
-        if let Some((number, _)) = named.or_else(|| newest().find(|(_, (origins, _))| origins.is_none())) {
+        let names_it = |options: &UndoOptions| options.tracked_origins.iter().flatten().any(|name| name == origin);
+        let named = newest().find(|(_, (options, _))| names_it(options));
+        let general = || newest().find(|(_, (options, _))| options.tracked_origins.is_none());
+        if let Some((number, _)) = named.or_else(general) {
             self.select(Some(*number), doc);
         }
     }
@@ -72,11 +83,11 @@ impl RawDoc {
     ) -> Result<u32> {
         let mut options = UndoOptions::default();
         (options.capture_timeout_ms, options.max_steps) = (capture_timeout_ms.into(), max_steps);
-        options.tracked_origins.clone_from(&origins);
+        options.tracked_origins = origins;
         self.with_undo(|managers, doc| {
             managers.created += 1;
             managers.select(Some(managers.created), doc);
-            managers.all.insert(managers.created, (origins, UndoManager::new(doc, options)));
+            managers.all.insert(managers.created, (options.clone(), UndoManager::new(doc, options)));
             managers.created
         })
     }

@@ -16,8 +16,8 @@ impl<D: Document> Node<D> {
         self.ignored.insert(id);
     }
 
-    /// Whether this node has received all that the peer on a link had when they compared their documents, apart from what
-    /// it refuses or ignores. Unlike [`is_in_step`](Self::is_in_step), this also becomes true while some documents differ
+    /// Whether this node and the peer on a link have exchanged all that differed when they compared their documents, apart
+    /// from what either refuses or ignores. Unlike [`is_in_step`](Self::is_in_step), this also becomes true while some documents differ
     /// for good.
     pub fn has_caught_up(&self, id: LinkId) -> bool {
         self.is_in_step(id)

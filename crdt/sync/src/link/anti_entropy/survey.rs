@@ -72,14 +72,16 @@ impl Link {
         };
     }
 
-    /// Whether the peer has announced all its documents, and all that is accepted of them has arrived.
+    /// Whether the peer has announced all its documents, and each side has all that it accepts from the other.
     pub(crate) fn has_caught_up<D: Document>(&self, docs: &Docs<D>, ours: &Interest) -> bool {
         self.survey.is_complete
             && self.docs.iter().all(|(doc, state)| {
-                state.is_synced()
-                    || state.is_refused()
-                    || !ours.includes(doc)
-                    || docs.version(doc).covers(state.reported())
+                let version = docs.version(doc);
+                let is_unsendable =
+                    || self.scope.is_read_only(doc) || state.is_too_large() || self.why_withheld(doc).is_some();
+                let has_received = state.is_synced() || version.covers(state.reported());
+                let has_sent = state.reported().covers(version) || is_unsendable();
+                state.is_refused() || !ours.includes(doc) || !self.scope.wants(doc) || has_received && has_sent
             })
     }
 }

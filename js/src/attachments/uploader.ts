@@ -1,0 +1,177 @@
+import { Backoff } from '../sync/backoff.js'
+import type { LocalData } from '../sync/local-data.js'
+import type { LocalFile } from '../sync/messages.js'
+import { messageOf, SyncError, type StatusError } from '../sync/status.js'
+import { coalesce, unref, type Timer } from '../tasks.js'
+import type { Unsubscribe } from '../types.js'
+import { Refusal, request, Watchdog, type Access } from './http.js'
+import { isPending, PIECE_BYTES } from './local.js'
+
+const DAMAGED: StatusError = { code: 'attachment-damaged', message: 'the local bytes of an attachment are incomplete; attach it again, or delete it' }
+
+/** Runs the work unless another tab or link does. Returns whether it has. */
+async function unlessTaken(name: string, work: () => Promise<void>): Promise<boolean> {
+  const locks = (globalThis as { navigator?: { locks?: LockManager } }).navigator?.locks
+  const isFree = await locks?.request(name, { ifAvailable: true }, (lock) => lock !== null).catch(() => true)
+  if (isFree === false) return false
+  await (locks && isFree ? locks.request(name, work) : work())
+  return true
+}
+
+/**
+ * Brings the daemon of a link up to date with the local attachments, one file at a time. It also compares the stored files of the open
+ * documents with the daemon, which may have deleted or lost some.
+ */
+export class Uploader {
+  readonly #data: LocalData
+  readonly #access: Access
+  readonly #isResponsibleFor: (name: string) => boolean
+  readonly #onChange: () => void
+  readonly #lifetime = new AbortController()
+  readonly #subscriptions: Unsubscribe[]
+  /** The files that need nothing more, and those that wait for another attempt. A file with a new state is a new object. */
+  readonly #done = new WeakSet<LocalFile>()
+  readonly #postponed = new Set<LocalFile>()
+  readonly #reported = new Set<LocalFile>()
+  readonly #backoff = new Backoff()
+  /** Must be called when the link has become responsible for more. */
+  readonly wake = coalesce(() => void this.#run())
+  #timer: Timer | undefined
+  #isRunning = false
+
+  constructor(data: LocalData, access: Access, isResponsibleFor: (name: string) => boolean, onChange: () => void) {
+    this.#data = data
+    this.#access = access
+    this.#isResponsibleFor = isResponsibleFor
+    this.#onChange = onChange
+    const onFact = ({ kind, name }: { kind: string; name: string }) => {
+      if (kind === 'lock' ? data.files.pending.length > 0 : kind === 'open' && data.files.of(name).length > 0) this.wake()
+    }
+    this.#subscriptions = [data.files.onChange(this.wake), data.tabs.onFact(onFact)]
+    this.wake()
+  }
+
+  get hasWork(): boolean {
+    return this.#data.files.pending.some(({ name }) => this.#isResponsibleFor(name))
+  }
+
+  stop(): void {
+    this.#lifetime.abort()
+    clearTimeout(this.#timer)
+    for (const unsubscribe of this.#subscriptions) unsubscribe()
+    for (const file of this.#reported) this.#report(file, undefined)
+  }
+
+  #next(): LocalFile | undefined {
+    const { files, copies, account } = this.#data
+    const isDue = (file: LocalFile) => !this.#done.has(file) && !this.#postponed.has(file) && this.#isResponsibleFor(file.name)
+    const needsCheck = ({ name, state, since }: LocalFile) => state === 'stored' && (copies.isOpen(name) || since < (account.movedAt ?? 0))
+    // Small files do not wait for a large one that came earlier.
+    return files.pending.filter(isDue).sort((a, b) => a.size - b.size)[0] ?? files.all.find((file) => needsCheck(file) && isDue(file))
+  }
+
+  async #run(): Promise<void> {
+    for (const file of this.#reported) if (this.#data.files.get(file) !== file) this.#report(file, undefined)
+    if (this.#isRunning) return
+    this.#isRunning = true
+    for (let file; !this.#lifetime.signal.aborted && (file = this.#next()) !== undefined; ) {
+      if (await this.#attempt(file)) this.#done.add(file)
+      else this.#postpone(file)
+      this.#onChange()
+    }
+    this.#isRunning = false
+  }
+
+  #postpone(file: LocalFile): void {
+    this.#postponed.add(file)
+    const resume = () => {
+      this.#timer = undefined
+      this.#postponed.clear()
+      this.wake()
+    }
+    if (!this.#lifetime.signal.aborted) this.#timer ??= unref(setTimeout(resume, this.#backoff.next()))
+  }
+
+  async #attempt(file: LocalFile): Promise<boolean> {
+    const work = async () => {
+      if (this.#data.files.get(file) !== file) return
+      await (file.state === 'deletion' ? this.#delete(file) : file.state === 'upload' ? this.#upload(file) : this.#check(file))
+      this.#report(file, undefined)
+    }
+    try {
+      return await unlessTaken(`${this.#data.location} file ${file.hash} ${file.name}`, work)
+    } catch (cause) {
+      // A file that is only checked is no change of this user's, so it is no error if the daemon does not take it.
+      if (!isPending(file)) return cause instanceof Refusal && cause.status < 500
+      const { code, message } = cause instanceof SyncError ? cause : { code: 'protocol' as const, message: messageOf(cause) }
+      // An expired token also ends the link, and the next one brings a new token.
+      const sent = this.#data.tabs.facts('upload', file.name).find(([hash]) => hash === file.hash)?.[1].sent ?? 0
+      this.#report(file, { sent, error: code === 'unauthorized' ? undefined : { code, message } })
+      return false
+    }
+  }
+
+  #report(file: LocalFile, progress: { sent: number; error: StatusError | undefined } | undefined): void {
+    if (progress === undefined ? !this.#reported.delete(file) : this.#lifetime.signal.aborted) return
+    if (progress !== undefined) this.#reported.add(file)
+    this.#data.tabs.state('upload', file.name, file.hash, progress)
+  }
+
+  async #send(file: LocalFile, options: Parameters<typeof request>[2]): Promise<string> {
+    const watchdog = new Watchdog(this.#lifetime.signal)
+    try {
+      return await (await request(this.#access, file, { ...options, signal: watchdog.signal })).text()
+    } finally {
+      watchdog.end()
+    }
+  }
+
+  /** Returns the status of an answer that says that the daemon does not have the file. */
+  async #sendUnlessGone(file: LocalFile, method: string): Promise<number | undefined> {
+    try {
+      await this.#send(file, { method })
+      return undefined
+    } catch (error) {
+      if (error instanceof Refusal && (error.status === 404 || error.status === 410)) return error.status
+      throw error
+    }
+  }
+
+  async #delete(file: LocalFile): Promise<void> {
+    await this.#sendUnlessGone(file, 'DELETE')
+    if (this.#data.files.get(file) === file) await this.#data.files.remove(file)
+  }
+
+  async #check(file: LocalFile): Promise<void> {
+    const status = await this.#sendUnlessGone(file, 'HEAD')
+    if (this.#data.files.get(file) !== file) return
+    if (status === 410) await this.#data.files.remove(file)
+    else if (status === 404) await this.#upload(file)
+    else if (file.since < (this.#data.account.movedAt ?? 0)) await this.#markStored(file)
+  }
+
+  async #markStored(file: LocalFile): Promise<void> {
+    await this.#data.files.put(file, 'stored')
+    this.#done.add(this.#data.files.get(file) ?? file)
+  }
+
+  async #upload(file: LocalFile): Promise<void> {
+    const { files } = this.#data
+    const put = async (range: string, body?: Uint8Array) => {
+      const headers = { 'content-type': file.type, 'content-range': `bytes ${range}/${String(file.size)}` }
+      const { stored } = JSON.parse(await this.#send(file, { method: 'PUT', headers, body: (body ?? null) as BodyInit | null })) as { stored: unknown }
+      if (typeof stored !== 'number') throw new Error('the answer to an upload is not that of a sync daemon')
+      return stored
+    }
+    // The daemon says where to go on, so an upload resumes in any tab and after any interruption.
+    for (let sent = await put('*'); sent < file.size && files.get(file) === file; ) {
+      if (isPending(file)) this.#report(file, { sent, error: undefined })
+      const index = Math.floor(sent / PIECE_BYTES)
+      const piece = await files.piece(file, index)
+      if (!piece?.length) throw new SyncError(DAMAGED)
+      sent = await put(`${String(index * PIECE_BYTES)}-${String(index * PIECE_BYTES + piece.length - 1)}`, piece)
+      this.#backoff.reset()
+    }
+    if (files.get(file) === file) await this.#markStored(file)
+  }
+}

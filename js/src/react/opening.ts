@@ -1,0 +1,142 @@
+// Keeps a document or a workspace open for as long as a component is mounted, and for the user that its token names.
+
+import { useEffect, useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react'
+
+import type { SyncOptions } from '../sync/sign-in.js'
+import { SyncError, type Status } from '../sync/status.js'
+import { grantOf, subjectOf, TokenSource, type Token } from '../sync/token.js'
+import type { Unsubscribe } from '../types.js'
+import { constant, type Store } from './store.js'
+
+interface Openable {
+  onStatus(listener: (status: Status) => void): Unsubscribe
+  retry(): void
+  close(): Promise<void>
+  signOut(): Promise<void>
+}
+
+export interface Opening<Value> {
+  value: Value | undefined
+  error: Error | undefined
+}
+
+const LOADING = Object.freeze({ value: undefined, error: undefined })
+
+interface Policy {
+  /** Whether what was opened belongs to a user who is no longer signed in. */
+  hasSignedOut(): boolean
+  /** Whether to open again when the token turns out to be another user's. */
+  followsUser: boolean
+}
+
+/** A store that keeps something open for as long as it has a subscriber. */
+export class OpeningStore<Value extends Openable> implements Store<Opening<Value>> {
+  readonly #open: () => Promise<Value>
+  readonly #policy: Policy
+  #opening: Opening<Value> = LOADING
+  #onChange: () => void = () => undefined
+  #stop: (() => void) | undefined
+
+  constructor(open: () => Promise<Value>, policy: Policy = { hasSignedOut: () => false, followsUser: false }) {
+    this.#open = open
+    this.#policy = policy
+  }
+
+  readonly get = (): Opening<Value> => this.#opening
+
+  readonly subscribe = (onChange: () => void): Unsubscribe => {
+    this.#onChange = onChange
+    this.#start()
+    return () => {
+      this.#stop?.()
+      this.#stop = undefined
+    }
+  }
+
+  /** Makes use of a token that allows something else. */
+  handleNewGrant(): void {
+    if (this.#opening.error !== undefined) this.#restart()
+    else this.#opening.value?.retry()
+  }
+
+  #restart(): void {
+    if (this.#stop === undefined) return
+    this.#stop()
+    this.#start()
+    this.#onChange()
+  }
+
+  #start(): void {
+    let isWanted = true
+    const settle = (opening: Opening<Value>) => {
+      if (!isWanted) return
+      this.#opening = opening
+      this.#onChange()
+    }
+    const watch = ({ error }: Status) => {
+      if (isWanted && error?.code === 'wrong-user' && this.#policy.followsUser) this.#restart()
+      else if (error?.code === 'logged-out') settle({ value: undefined, error: new SyncError(error) })
+    }
+    // StrictMode unsubscribes at once and subscribes again. After waiting for that, only the second subscription opens.
+    const opening = Promise.resolve()
+      .then(async () => {
+        const value = isWanted ? await this.#open() : undefined
+        settle({ value, error: undefined })
+        value?.onStatus(watch)
+        return value
+      })
+      .catch((error: unknown) => {
+        settle({ value: undefined, error: error instanceof Error ? error : new Error(String(error)) })
+      })
+    this.#stop = () => {
+      isWanted = false
+      this.#opening = LOADING
+      const hasSignedOut = this.#policy.hasSignedOut()
+      void opening.then((value) => (hasSignedOut ? value?.signOut() : value?.close()))
+    }
+  }
+}
+
+export function useOpeningStore<Value extends Openable>(store: OpeningStore<Value> | undefined): Opening<Value> {
+  const { subscribe, get } = useMemo(() => store ?? constant<Opening<Value>>(LOADING), [store])
+  return useSyncExternalStore(subscribe, get, () => LOADING)
+}
+
+/** Opens again when an option other than the token changes, and when the token goes away or names another user. */
+export function useOpening<Options extends SyncOptions, Value extends Openable>(
+  options: Options | undefined,
+  open: (options: Options, token: TokenSource) => Promise<Value>,
+): Opening<Value> {
+  const token = options?.token ?? undefined
+  const latest = useRef<{ token: Token | undefined; user: string | undefined }>({ token, user: undefined })
+  // A function is taken to be for the same user as the token before it, until it returns a token for another.
+  const subject = typeof token === 'function' ? undefined : subjectOf(typeof token === 'string' ? token : undefined)
+  const user = subject === null ? undefined : (subject === undefined && latest.current.user) || JSON.stringify([subject, options?.user])
+  const identity = options && JSON.stringify([user, options.user])
+  const signedInAs = useRef(identity)
+  useInsertionEffect(() => {
+    // Without options, what was open sends its last edits with the token that it had.
+    if (options === undefined) return
+    latest.current = { token, user }
+    signedInAs.current = identity
+  })
+
+  const store = useMemo(() => {
+    if (options === undefined) return undefined
+    const hasSignedOut = () => signedInAs.current !== identity
+    const ask = () => {
+      if (hasSignedOut()) throw new Error('the user has signed out')
+      return typeof latest.current.token === 'function' ? latest.current.token() : latest.current.token
+    }
+    const source = () => new TokenSource(ask, typeof latest.current.token === 'function' ? undefined : subjectOf(latest.current.token))
+    return new OpeningStore(() => open(options, source()), { hasSignedOut, followsUser: options.user === undefined })
+  }, [JSON.stringify(options && { ...options, token: identity })])
+
+  const grant = typeof token === 'string' ? grantOf(token.trim()) : undefined
+  const used = useRef({ store, grant })
+  useEffect(() => {
+    if (used.current.store === store && grant !== undefined && used.current.grant !== grant) store?.handleNewGrant()
+    used.current = { store, grant }
+  }, [store, grant])
+  return useOpeningStore(store)
+}

@@ -1,0 +1,59 @@
+// What an app can do with the local copy of a document besides editing it.
+
+import { toBase64 } from '../base64.js'
+import { withEvent } from '../generated/bindings.js'
+import { newReplicaId } from '../replica-id.js'
+import type { Copy } from './copy.js'
+import type { LocalData } from './local-data.js'
+import { SyncError } from './status.js'
+
+/** Works on the copy that the app has open in this tab, or else on one that is loaded for the purpose. */
+async function change(data: LocalData, name: string, work: (copy: Copy) => Promise<void>): Promise<void> {
+  await data.whenLoaded()
+  if (data.ended !== undefined) throw new SyncError(data.ended)
+  const opened = data.copies.opened(name)
+  if (opened === undefined) return data.copies.use(name, work)
+  await opened.refresh().catch(() => undefined)
+  await work(opened)
+}
+
+export async function deleteDocument(data: LocalData, name: string): Promise<void> {
+  await change(data, name, (copy) => {
+    const { deletion = toBase64(withEvent(copy.replica.version, newReplicaId())), isDeletionSent } = copy.replica.note
+    return copy.replaceBy({ note: { deletion, ...(isDeletionSent && { isDeletionSent }) } })
+  })
+  await data.files.removeAll(name)
+}
+
+/** Frees the room of a document that was deleted elsewhere, unless it is open or has changes that no daemon has got. */
+export async function dropDeleted(data: LocalData, name: string): Promise<void> {
+  const isDue = () => !data.copies.isOpen(name) && data.unsentOf(name) === undefined
+  if (!isDue()) return
+  await change(data, name, async (copy) => {
+    const { deletion } = copy.replica.note
+    if (deletion === undefined || !isDue() || copy.replica.unsynced > 0) return
+    if (!copy.replica.isEmpty) await copy.replaceBy({ note: { deletion, isDeletionSent: true } })
+    await data.files.removeAll(name)
+  })
+}
+
+export async function discardChanges(data: LocalData, name: string): Promise<void> {
+  await change(data, name, async (copy) => {
+    const { unsynced, note } = copy.replica
+    if (unsynced > 0 || note.deletion !== undefined) await copy.replaceBy({ note: {} })
+    else if (copy.replica.dropped) copy.addNote({ isDismissed: true })
+    await copy.flush()
+  })
+  for (const file of data.files.pending) if (file.name === name) await data.files.remove(file)
+}
+
+export async function forgetDocument(data: LocalData, name: string): Promise<void> {
+  await change(data, name, async (copy) => {
+    if (copy.replica.unsynced > 0 || data.unsentOf(name) !== undefined) {
+      throw new SyncError({ code: 'unsent-edits', message: `${name} has changes that no daemon has; wait until it is synced, or discard them` })
+    }
+    if (data.copies.isOpen(name)) throw new Error(`${name} is open in this or another tab; close it first`)
+    if (copy.replica.note.deletion === undefined) await copy.replaceBy({ note: { isForgotten: true } })
+  })
+  await data.files.removeAll(name)
+}

@@ -1,0 +1,226 @@
+import { fromBase64 } from '../base64.js'
+import { isEqual } from '../equal.js'
+import { joinSpans, spansOf } from '../generated/bindings.js'
+import type { Written } from '../storage/catalogue.js'
+import type { Place } from '../storage/log.js'
+import type { Note } from '../storage/note.js'
+import { isTolerable } from '../storage/partition.js'
+import { Persistence } from '../storage/persistence.js'
+import { coalesce } from '../tasks.js'
+import type { Edits } from './messages.js'
+import type { Replica, Spans, Successor } from './replica.js'
+import type { StatusError } from './status.js'
+
+/** The other copies of a document, in this tab and in others. */
+export interface Others extends Place {
+  /** Whether the app has the document open in any tab. Otherwise the copies learn of each other through the store. */
+  isOpen(name: string): boolean
+  share(edits: Edits, from: Copy): void
+}
+
+export interface CopyEvents {
+  /** The content or the note may have changed, or a round of reading and writing has ended. It should only schedule work. */
+  onChange(): void
+  /** Edits have arrived from the store or from another copy. */
+  onImport?(): void
+  onEdit?(): void
+}
+
+/**
+ * A document in memory, which keeps itself in step with the store and with its other copies. The app has one for each time that it
+ * opens the document, and a connection has one of its own. A regular greeting compares versions, which repairs what a copy has missed.
+ */
+export class Copy {
+  readonly name: string
+  readonly replica: Replica
+  readonly #others: Others
+  readonly #persistence: Persistence
+  readonly #events: CopyEvents
+  readonly #shareSoon = coalesce(this.share.bind(this))
+  /** What has been sent to the other copies, or came from them. */
+  #shared: { epoch: string; version: Spans; note: Note } | undefined
+  #hasAskedForMissed = false
+  #isClosed = false
+
+  constructor(name: string, replica: Replica, others: Others, events: CopyEvents) {
+    this.name = name
+    this.replica = replica
+    this.#others = others
+    this.#events = events
+    this.#persistence = new Persistence(name, others, replica, () => {
+      if (this.#isClosed) return
+      if (this.#shared === undefined && this.#persistence.failure === undefined) this.#join()
+      this.#shareSoon()
+      events.onChange()
+    })
+    replica.listen({
+      onEdit: () => {
+        events.onEdit?.()
+        this.#persistence.dismissLoss()
+        this.save()
+      },
+      onImport: () => {
+        if (this.#isClosed) return
+        events.onImport?.()
+        events.onChange()
+      },
+    })
+  }
+
+  /** Whether it has the stored edits, or goes on without a store. */
+  get isLoaded(): boolean {
+    return this.#shared !== undefined
+  }
+
+  get isSettled(): boolean {
+    return this.#persistence.isSettled
+  }
+
+  get storedVersion(): Spans {
+    return this.#persistence.version
+  }
+
+  get failure(): StatusError | undefined {
+    return this.#persistence.failure
+  }
+
+  get loss(): StatusError | undefined {
+    return this.#persistence.loss
+  }
+
+  /** If it rejects, the copy tries again by itself until it is closed. */
+  async load(): Promise<void> {
+    try {
+      await this.#persistence.flush()
+    } catch (error) {
+      if (!isTolerable(error)) throw error
+      if (!this.#isClosed) this.#join()
+    }
+  }
+
+  /** Takes the place of `load` for a document of which the store has nothing. */
+  loadEmpty(): void {
+    this.#persistence.assumeEmpty()
+    this.#join()
+  }
+
+  /** Resolves when the store has everything that this copy has now. */
+  flush(): Promise<void> {
+    this.share()
+    return this.#persistence.flush()
+  }
+
+  /** Like `flush`, and first reads what others have stored. */
+  refresh(): Promise<void> {
+    this.#persistence.markChanged()
+    return this.flush()
+  }
+
+  /** Must follow each change that was made directly to the replica. */
+  save(): void {
+    if (this.#isClosed) return
+    this.#shareSoon()
+    // The round must start after the outbox has passed on its news.
+    queueMicrotask(this.#persistence.save.bind(this.#persistence))
+    this.#events.onChange()
+  }
+
+  addNote(note: Note): void {
+    const before = this.replica.note
+    this.replica.addNote(note)
+    if (!isEqual(before, this.replica.note)) this.save()
+  }
+
+  /** Replaces the document in this and all other copies, and resolves when the store has the result. */
+  replaceBy(successor: Successor): Promise<void> {
+    this.replica.replaceBy(successor)
+    return this.flush()
+  }
+
+  /** Passes on what is new. */
+  share(): void {
+    const [replica, shared] = [this.replica, this.#shared]
+    if (shared === undefined || this.#isClosed) return
+    const outbox = replica.takeOutboxNews()
+    if (outbox !== undefined) this.#persistence.addOutboxNews(outbox)
+    const { epoch, version, note } = replica
+    this.#shared = { epoch, version, note }
+    if (!this.#others.isOpen(this.name)) return
+    const isSameEpoch = epoch === shared.epoch
+    const delta = replica.deltaAfter(isSameEpoch ? shared.version : joinSpans([]))
+    const isSameNote = isSameEpoch && isEqual(note, shared.note)
+    if (delta === undefined && outbox === undefined && isSameNote) return
+    this.#send({ delta, outbox: isSameEpoch ? outbox : replica.saveOutbox(), note: isSameNote ? undefined : note })
+  }
+
+  /** Asks the other copies for what this one lacks. */
+  greet(isReply = false): void {
+    if (!this.isLoaded || this.#isClosed || !this.#others.isOpen(this.name)) return
+    this.#send({ version: this.replica.version, outbox: this.replica.saveOutbox(), note: this.replica.note, isReply })
+  }
+
+  /** Throws if the delta is invalid. */
+  receive({ epoch, delta, outbox, note = {}, version, isReply }: Edits): void {
+    const replica = this.replica
+    if (this.#shared === undefined || this.#isClosed) return
+    // The sender of an earlier epoch reads the store soon.
+    if (epoch < replica.epoch) return
+    const isNewEpoch = epoch > replica.epoch
+    const before = isNewEpoch ? { epoch, version: joinSpans([]), note: {} } : this.#shared
+    const wasShared = isNewEpoch || isEqual(before.note, replica.note)
+    replica.enter(epoch)
+    const isApplied = replica.load({ delta, note, outbox: outbox ? [outbox] : [] })
+    this.#shared = { epoch, version: joinSpans([before.version, ...(delta ? [spansOf(delta)] : [])]), note: wasShared ? replica.note : before.note }
+    if (delta !== undefined || isNewEpoch) replica.announce()
+    if (isNewEpoch) this.#persistence.markChanged()
+    if (!this.isSettled || version === undefined) this.#persistence.checkLater()
+    this.#events.onChange()
+
+    const lacksSome = !isApplied || (version !== undefined && !isReply && !replica.has(version))
+    const shouldAsk = lacksSome && (isApplied || !this.#hasAskedForMissed)
+    this.#hasAskedForMissed = !isApplied
+    if (shouldAsk) this.greet(true)
+    const missed = version && replica.deltaAfter(version)
+    if (missed !== undefined) this.#send({ delta: missed, outbox: replica.saveOutbox(), note: replica.note })
+  }
+
+  /** Handles a write of another copy. */
+  noticeWrite({ added, removed, entry }: Written): void {
+    if (added.length + removed.length === 0 || this.#isClosed) return
+    const replica = this.replica
+    const isKnown = entry?.epoch === replica.epoch && entry.deletion === replica.note.deletion && replica.has(entry.version ? fromBase64(entry.version) : joinSpans([]))
+    this.#persistence.markChanged()
+    if (isKnown) this.#persistence.checkLater()
+    else this.#persistence.save()
+  }
+
+  /** Soon reads the store, which may have changed unnoticed. */
+  checkLater(): void {
+    this.#persistence.checkLater()
+  }
+
+  /** Starts to write before it returns. */
+  saveBeforeExit(): void {
+    if (!this.isLoaded || this.#isClosed) return
+    this.share()
+    this.#persistence.saveBeforeExit()
+  }
+
+  /** Writes what is left, unless the copy is abandoned. The replica is no longer used once this has settled. */
+  async close(isAbandoned = false): Promise<void> {
+    this.share()
+    this.#isClosed = true
+    await (isAbandoned || !this.isLoaded ? this.#persistence.stop() : this.#persistence.close())
+  }
+
+  #join(): void {
+    const { epoch, version, note } = this.replica
+    this.#shared = { epoch, version, note }
+    this.greet()
+    this.#events.onChange()
+  }
+
+  #send(edits: Omit<Edits, 'name' | 'epoch'>): void {
+    this.#others.share({ ...edits, name: this.name, epoch: this.replica.epoch }, this)
+  }
+}

@@ -1,0 +1,166 @@
+import { fromBase64, toBase64 } from '../base64.js'
+import { covers, Permission, type RawDoc, type RawSession } from '../generated/bindings.js'
+import { newReplicaId } from '../replica-id.js'
+import { newReplica } from './copies.js'
+import type { Copy } from './copy.js'
+import type { LocalData } from './local-data.js'
+import { encodeTabs } from './presence.js'
+import type { Spans } from './replica.js'
+import { DELETED, type StatusError } from './status.js'
+
+export const FORBIDDEN: StatusError = { code: 'forbidden', message: 'the token does not allow this document, or the daemon does not carry it' }
+export const READ_ONLY: StatusError = { code: 'read-only', message: 'the daemon allows this client to read the document, but not to write it' }
+
+export interface HostedEvents {
+  /** `update` is due. */
+  onChange(): void
+  /** The session's idea of the document can no longer be corrected, so the connection must start again. */
+  onConflict(): void
+}
+
+/** A document that a session has in memory. It passes on to the copy what the daemon has said, and the other way round. */
+export class Hosted {
+  readonly copy: Copy
+  readonly #session: RawSession
+  readonly #data: LocalData
+  readonly #events: HostedEvents
+  /** The epoch in which the session got the document. It is undefined while the session does not have it. */
+  #epoch: string | undefined
+  #isRequested = false
+  #hasReadAgain = false
+  /** The version that the document had when the session got it. */
+  #initial: Spans | undefined
+  #caughtUpAt: Spans | undefined
+  #presence: string | undefined
+  #usedAt = performance.now()
+
+  /** `created` is the document that the session has made for the daemon's edits. */
+  constructor(name: string, created: RawDoc | undefined, session: RawSession, data: LocalData, events: HostedEvents) {
+    this.#session = session
+    this.#data = data
+    this.#events = events
+    this.copy = data.copies.create(name, newReplica(created), false, {
+      onImport: this.#publish.bind(this),
+      onChange: () => {
+        this.#usedAt = performance.now()
+        events.onChange()
+      },
+    })
+    if (created !== undefined) this.#epoch = this.copy.replica.epoch
+    // Another process may have stored a document that the catalogue lacks, which only matters once the app has opened it.
+    if (data.catalogue.keysOf(name).length === 0 && !data.copies.isOpen(name)) this.copy.loadEmpty()
+    else this.copy.load().catch(() => undefined)
+  }
+
+  get idleMs(): number {
+    return performance.now() - this.#usedAt
+  }
+
+  get caughtUpAt(): Spans | undefined {
+    return this.#caughtUpAt
+  }
+
+  /** Handles the session's request for the document. */
+  request(): void {
+    this.#isRequested = true
+  }
+
+  /** Handles edits of the daemon, which the session has applied. */
+  receive(events: Spans): void {
+    this.copy.replica.markReceived(events)
+    this.copy.replica.announce()
+    this.copy.save()
+  }
+
+  /** Replays the unsent edits on the daemon's copy, which has dropped the history that they build on. */
+  rebase(): void {
+    const rebased = this.#session.rebase(this.copy.name, newReplicaId()) as { delta: Uint8Array; received: Spans; dropped: string[] } | undefined
+    if (rebased === undefined) return
+    const dropped = [...(this.copy.replica.dropped ?? []), ...rebased.dropped]
+    this.copy.replaceBy({ ...rebased, note: { isDownloaded: true, ...(dropped.length > 0 && { dropped }) } }).catch(() => undefined)
+  }
+
+  /** Brings the session and the copy up to date with each other. `isUploaded` says that the daemon has all stored documents. */
+  update(isUploaded: boolean): void {
+    const [session, copy, { name, replica }] = [this.#session, this.copy, this.copy]
+    if (!copy.isLoaded) return
+    if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
+    if (this.#isRequested) this.#supply()
+    const tombstone = session.tombstone(name)
+    if (tombstone !== undefined) {
+      // The version of a tombstone includes edits that the daemon has never stored, so it acknowledges only the deletion.
+      const own = replica.note.isDeletionSent ? undefined : replica.note.deletion
+      const isSent = own === undefined || covers(session.acknowledged(name), fromBase64(own))
+      copy.addNote({ deletion: toBase64(tombstone), ...(isSent && { isDeletionSent: true }) })
+      return
+    }
+    const permission = session.permission(name, false)
+    replica.markAcknowledged(session.acknowledged(name))
+    if (permission === Permission.Read) replica.markReadOnly()
+    copy.share()
+    if (this.#epoch === undefined) return
+    session.stored(performance.now(), name, copy.storedVersion)
+    if (permission < Permission.Read || !session.hasReceived(name)) return
+    copy.addNote({ isDownloaded: true })
+    // This daemon may lack edits that another one has acknowledged.
+    if (isUploaded || permission === Permission.Read || !this.#initial || covers(session.acknowledged(name), this.#initial)) {
+      this.#caughtUpAt ??= replica.version
+    }
+  }
+
+  /** Why the document is not synced, apart from what the daemon has said about it. */
+  problem(): StatusError | undefined {
+    const { name, replica, failure, loss } = this.copy
+    if (!this.copy.isLoaded) return failure
+    if (replica.note.isDeletionSent) return replica.unsynced > 0 ? DELETED : undefined
+    if (this.#session.permission(name, false) === Permission.Read && replica.unsynced > 0) return READ_ONLY
+    // A document that is open reports the state of the store by itself.
+    return this.#data.copies.isOpen(name) ? undefined : (failure ?? loss)
+  }
+
+  /** Sends the presence of all tabs. Returns that of the other clients. */
+  exchangePresence(): [string, string][] {
+    const { name } = this.copy
+    const states = this.#data.tabs.facts('open', name).flatMap(([id, { presence }]): [string, string][] => (presence ? [[id, presence]] : []))
+    const value = encodeTabs(states)
+    if (value !== this.#presence) this.#session.setPresence(performance.now(), name, value === undefined ? undefined : new TextEncoder().encode(value))
+    this.#presence = value
+    const values = this.#session.presence(name) as Record<string, Uint8Array>
+    return Object.entries(values).map(([id, bytes]) => [id, new TextDecoder().decode(bytes)])
+  }
+
+  withdrawPresence(): void {
+    if (this.#presence !== undefined) this.#session.setPresence(performance.now(), this.copy.name, undefined)
+    this.#presence = this.#caughtUpAt = undefined
+  }
+
+  #learnDeletion(version: string): void {
+    const { name, replica } = this.copy
+    this.#session.learn(performance.now(), name, fromBase64(version), true, !replica.note.isDeletionSent)
+    this.#epoch = replica.epoch
+  }
+
+  #supply(): void {
+    const { name, replica } = this.copy
+    if (this.#session.loaded(performance.now(), name, replica.engine.raw)) {
+      this.#isRequested = false
+      this.#epoch = replica.epoch
+      this.#initial = replica.version
+    } else if (!this.#hasReadAgain) {
+      this.#hasReadAgain = true
+      this.copy.refresh().catch(() => undefined)
+    } else if (this.copy.isSettled || this.copy.failure) {
+      // The store has less than its catalogue said, for example because a record is damaged.
+      this.#events.onConflict()
+    }
+  }
+
+  /** It runs before the session can see the changed document. */
+  #publish(): void {
+    const { name, replica } = this.copy
+    if (this.#epoch === undefined) return
+    if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
+    else if (replica.epoch === this.#epoch) this.#session.publish(performance.now(), name)
+    else this.#events.onConflict()
+  }
+}

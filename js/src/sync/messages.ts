@@ -1,0 +1,94 @@
+// What the tabs of an account tell each other.
+
+import type { Account } from '../storage/accounts.js'
+import type { Written } from '../storage/catalogue.js'
+import type { Note } from '../storage/note.js'
+import type { Spans } from './replica.js'
+import type { StatusError, SyncState } from './status.js'
+import type { Tabs } from './tabs.js'
+
+/** One document, or all that start with a prefix. */
+export interface Interest {
+  readonly name: string
+  readonly isPrefix: boolean
+}
+
+export function includes({ name, isPrefix }: Interest, doc: string): boolean {
+  return isPrefix ? doc.startsWith(name) : doc === name
+}
+
+/** The state of a connection. It is `synced` once it has caught up, whatever has been edited since. */
+export interface Report {
+  readonly state: SyncState
+  readonly error: StatusError | undefined
+}
+
+/** What a connection says about a document that is open in some tab, or that it cannot sync. */
+export interface Progress {
+  readonly isOpen: boolean
+  /** The version that the document had when it had caught up with the daemon. */
+  readonly caughtUpAt: Spans | undefined
+  readonly error: StatusError | undefined
+  /** The presence values of other clients, by their ids. */
+  readonly presence: readonly [string, string][]
+}
+
+/** A file that is attached to a document, as this device knows it. */
+export interface LocalFile {
+  readonly name: string
+  readonly hash: string
+  readonly size: number
+  readonly type: string
+  /** A `partial` file is being attached or downloaded. The daemon is yet to get an `upload`, and to hear of a `deletion`. */
+  readonly state: 'partial' | 'upload' | 'stored' | 'deletion'
+  /** When it got that state. */
+  readonly since: number
+}
+
+/** A document reduced by the `row` function of a workspace. */
+export interface StoredRow {
+  readonly name: string
+  /** The `version` of the index. */
+  readonly index: number | string
+  /** It names the version of the document. */
+  readonly stamp: number
+  /** It is missing if the function has returned nothing. */
+  readonly row?: unknown
+}
+
+export interface Edits {
+  readonly name: string
+  readonly epoch: string
+  readonly delta?: Uint8Array | undefined
+  readonly outbox?: Uint8Array | undefined
+  readonly note?: Note | undefined
+  /** The sender's version, if it asks for what it lacks. */
+  readonly version?: Spans | undefined
+  readonly isReply?: boolean
+}
+
+/** The name of a fact is that of a document, except for a `lock`. */
+interface Facts {
+  /** The app has the document open. Its presence state is in JSON. */
+  open: { readonly presence: string | undefined; readonly hasServer: boolean }
+  progress: Progress
+  /** A tab holds the lock of this name, and so syncs this interest. */
+  lock: Report & { readonly interest: Interest }
+  /** The id is the hash of the file. */
+  upload: { readonly sent: number; readonly error: StatusError | undefined }
+}
+
+interface Messages {
+  edits: Edits
+  written: Written
+  file: { readonly name: string; readonly hash: string; readonly file: LocalFile | undefined }
+  rows: { readonly prefix: string; readonly rows: readonly StoredRow[] }
+  /** The account has a new owner or address. */
+  account: Account
+  /** This document has got a server, and with it another account. */
+  moved: { readonly name: string; readonly to: Account }
+  retry: null
+  ended: StatusError
+}
+
+export type AccountTabs = Tabs<Facts, Messages>

@@ -1,0 +1,262 @@
+import type { Access } from '../attachments/http.js'
+import { Permission } from '../generated/bindings.js'
+import { Listeners } from '../listeners.js'
+import { newReplicaId } from '../replica-id.js'
+import { sleep, unref, type Timer } from '../tasks.js'
+import type { Unsubscribe } from '../types.js'
+import { Backoff } from './backoff.js'
+import { FORBIDDEN } from './hosted.js'
+import type { Ending, Link, Member } from './link.js'
+import type { Links } from './links.js'
+import type { LocalData } from './local-data.js'
+import { Lock } from './lock.js'
+import { includes, type Interest, type Report } from './messages.js'
+import { isLoopback, withToken } from './server.js'
+import { messageOf, SyncError, type StatusError } from './status.js'
+import { MAX_SILENT_TICKS } from './tabs.js'
+import { subjectOf, TOKEN_PATIENCE_MS, type TokenSource } from './token.js'
+
+/** A daemon on this machine costs nothing to try, and a developer who starts it wants to see the result. */
+const LONGEST_LOOPBACK_PAUSE_MS = 1000
+
+export interface Target {
+  readonly servers: readonly URL[]
+  readonly token: TokenSource
+}
+
+/**
+ * Keeps a document or a prefix connected to a daemon. The tabs that have it open share a lock, whose holder joins a link. A tab holds
+ * the lock only for one attempt, so one that fails lets the next one try.
+ */
+export class Scope implements Member {
+  readonly target: Target
+  readonly #id = newReplicaId()
+  readonly #data: LocalData
+  readonly #links: Links
+  readonly #lockName: string
+  readonly #lock: Lock
+  readonly #backoff: Backoff
+  /** How long a read-only link is kept while edits wait. The next token, or that of another tab, may allow them. */
+  readonly #readOnlyBackoff = new Backoff()
+  readonly #listeners = new Listeners<undefined>()
+  #interest: Interest | undefined
+  #link: Link | undefined
+  #leave: ((ending: Ending) => void) | undefined
+  #running: AbortController | undefined
+  #readOnlyTimer: Timer | undefined
+  #ticksWithoutLeader = 0
+  #hasFailed = false
+  #wasReadOnly = false
+  #error: StatusError | undefined
+  #access: Promise<string> | undefined
+
+  constructor(data: LocalData, links: Links, target: Target, interest: Interest) {
+    this.target = target
+    this.#data = data
+    this.#links = links
+    this.#interest = interest
+    this.#backoff = new Backoff(target.servers.every(isLoopback) ? LONGEST_LOOPBACK_PAUSE_MS : undefined)
+    this.#lockName = `${data.location} ${interest.isPrefix ? 'prefix' : 'name'} ${interest.name}`
+    this.#lock = new Lock(this.#lockName, this.restart.bind(this))
+  }
+
+  /** It is undefined once the scope only sends the changes of closed documents. */
+  get interest(): Interest | undefined {
+    return this.#interest
+  }
+
+  /** Whether such changes may still need this scope. */
+  get hasErrands(): boolean {
+    if (this.#link?.hasEnded === false && this.#link.session?.hasHello) return this.#link.hasErrands
+    return this.#data.catalogue.unsent.size + this.#data.files.pending.length > 0
+  }
+
+  /** The state of the connection that this tab relies on. */
+  get report(): Report {
+    const reports = this.#lock.isHeld ? [] : this.#data.tabs.facts('lock', this.#lockName).map(([, report]) => report)
+    // A tab that has just lost the lock may still claim it, so a connected one is preferred.
+    return reports.find(({ state }) => state === 'synced' || state === 'syncing') ?? this.#ownReport()
+  }
+
+  /**
+   * Whether to keep quiet about an error of the session with this id. A leader that may not write soon passes the lock on, and this
+   * tab's token may be a better one.
+   */
+  isWaitingForTurn(session: string, error: StatusError | undefined): boolean {
+    return error?.code === 'read-only' && session !== this.#link?.session?.id && !this.#wasReadOnly
+  }
+
+  /** The listener is called when the report may have changed. */
+  onChange(listener: () => void): Unsubscribe {
+    const stopFacts = this.#data.tabs.onFact(({ kind, name }) => {
+      if (kind === 'lock' && name === this.#lockName) listener()
+    })
+    const stop = this.#listeners.add(listener)
+    return () => {
+      stopFacts()
+      stop()
+    }
+  }
+
+  /** Leaves the link, if there is one, and connects without a pause. */
+  restart(): void {
+    this.stop()
+    this.#backoff.reset()
+    this.#running = new AbortController()
+    void this.#run(this.#running.signal)
+  }
+
+  /** Like `restart`, and forgets why the last attempt has failed. */
+  retry(): void {
+    this.#error = undefined
+    this.#hasFailed = this.#wasReadOnly = false
+    this.restart()
+  }
+
+  /** Ends the pause before the next attempt, or an attempt that may be stuck. */
+  retryNow(): void {
+    if (this.#running !== undefined && !this.#link?.session?.hasHello && !this.#lock.isWanted) this.restart()
+  }
+
+  stop(): void {
+    this.#running?.abort()
+    this.#running = undefined
+    this.#dropLink()
+  }
+
+  /** Gives up the interest and the lock, and stays only to send the changes of closed documents. */
+  linger(): void {
+    this.#link?.flush()
+    this.#interest = undefined
+    this.#link?.add(this)
+    if (this.#link === undefined) this.restart()
+    this.#lock.release()
+    this.#publish()
+  }
+
+  /** Must be called every few seconds. It takes the lock from a tab that does not respond. */
+  tick(): void {
+    const isLeaderless = this.#lock.isWanted && this.#data.tabs.facts('lock', this.#lockName).length === 0
+    this.#ticksWithoutLeader = isLeaderless ? this.#ticksWithoutLeader + 1 : 0
+    if (this.#ticksWithoutLeader >= MAX_SILENT_TICKS) this.#lock.steal()
+  }
+
+  /** The daemon and the token for a request. After a `failure`, it is another daemon, and the token function is asked again. */
+  async access(signal: AbortSignal, failure?: Access): Promise<Access> {
+    if (failure !== undefined) this.#access = undefined
+    if (failure !== undefined && this.#link?.server.href !== failure.server.href) this.#links.markFailed(failure.server)
+    const token = await (this.#access ??= this.#authorize(signal)).catch((error: unknown) => {
+      this.#access = undefined
+      throw error
+    })
+    return { server: this.#links.choose(this.target.servers), token }
+  }
+
+  notify(): void {
+    const [interest, session] = [this.#interest, this.#link?.hasEnded === false ? this.#link.session : undefined]
+    const permission = interest && session?.raw.permission(interest.name, interest.isPrefix)
+    if (interest && session && permission !== undefined && permission !== Permission.Unknown) {
+      const problems = [...session.problems].flatMap(([name, error]) => (includes(interest, name) ? [error] : []))
+      // The error of a single document stays in its status while the next attempt is made.
+      this.#error = interest.isPrefix ? undefined : problems[0]
+      if (permission === Permission.None) this.#leave?.({ error: FORBIDDEN, isOnPurpose: false })
+      else if (problems.some(({ code }) => code === 'read-only')) this.#leaveSoon()
+    }
+    this.#publish()
+  }
+
+  #leaveSoon(): void {
+    this.#wasReadOnly = true
+    const leave = () => {
+      this.#backoff.reset()
+      this.#leave?.({ error: undefined, isOnPurpose: false })
+    }
+    this.#readOnlyTimer ??= unref(setTimeout(leave, this.#readOnlyBackoff.next()))
+  }
+
+  #ownReport(): Report {
+    const [interest, session] = [this.#interest, this.#link?.hasEnded === false ? this.#link.session : undefined]
+    if (interest && session && session.raw.permission(interest.name, interest.isPrefix) >= Permission.Read) {
+      return { state: session.hasCaughtUp ? 'synced' : 'syncing', error: undefined }
+    }
+    // Retries count as offline, so that a badge does not flicker.
+    return { state: this.#hasFailed ? 'offline' : 'connecting', error: this.#error }
+  }
+
+  #publish(): void {
+    const interest = this.#lock.isHeld ? this.#interest : undefined
+    this.#data.tabs.state('lock', this.#lockName, this.#id, interest && { ...this.#ownReport(), interest })
+    this.#listeners.emit(undefined)
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const isStopped = () => signal.aborted
+    while (!isStopped()) {
+      const { error, isOnPurpose } = await this.#attempt(signal)
+      if (isStopped()) return
+      const link = this.#link
+      const hasOpened = link === undefined || link.session !== undefined
+      if (link?.session?.hasWorked && error === undefined) this.#backoff.reset()
+      // A daemon that does not take this client's edits counts as failed, although its link may go on for others.
+      if (link?.hasEnded === false) this.#links.markFailed(link.server)
+      this.#hasFailed = !isOnPurpose
+      this.#error = error ?? this.#error
+      this.#dropLink()
+      const pause = sleep(this.#backoff.next(), signal)
+      if (!hasOpened && !isOnPurpose && this.#interest !== undefined) {
+        const diagnosis = await link.diagnose()
+        if (isStopped()) return
+        this.#error = diagnosis
+        this.#publish()
+      }
+      await pause
+    }
+  }
+
+  async #attempt(signal: AbortSignal): Promise<Ending> {
+    const acquire = async () => {
+      if (this.#interest !== undefined) await this.#lock.acquire(signal)
+      signal.throwIfAborted()
+      this.#publish()
+    }
+    const passOn = () => {
+      this.#lock.release()
+      this.#publish()
+    }
+    let token: string | undefined
+    try {
+      await this.#data.whenLoaded()
+      await acquire()
+      const patience = unref(setTimeout(passOn, TOKEN_PATIENCE_MS))
+      token = await this.#authorize(signal).finally(clearTimeout.bind(undefined, patience))
+      this.#access = Promise.resolve(token)
+      await acquire()
+      this.#link = this.#links.join(this, this.target.servers, token)
+    } catch (error) {
+      if (error instanceof SyncError) return { error: { code: error.code, message: error.message }, isOnPurpose: false }
+      // A page with HTTPS may not use ws://, for example. The message can contain the URL.
+      const server = this.#links.choose(this.target.servers)
+      if (!signal.aborted) this.#links.markFailed(server)
+      return { error: { code: 'connection-refused', message: messageOf(error).replaceAll(withToken(server, token).href, server.href) }, isOnPurpose: false }
+    }
+    return Promise.race([this.#link.ended, new Promise<Ending>((resolve) => (this.#leave = resolve))])
+  }
+
+  /** Gets a token, and makes sure that it is not another user's. */
+  async #authorize(signal: AbortSignal): Promise<string> {
+    const token = await this.target.token.get(signal)
+    const subject = subjectOf(token)
+    if (subject !== null) await this.#data.admit(subject)
+    return token
+  }
+
+  #dropLink(): void {
+    this.#leave?.({ error: undefined, isOnPurpose: true })
+    this.#link?.remove(this)
+    this.#link = this.#leave = undefined
+    clearTimeout(this.#readOnlyTimer)
+    this.#readOnlyTimer = undefined
+    this.#lock.release()
+    this.#publish()
+  }
+}

@@ -1,0 +1,67 @@
+import { checkFunction } from '../check.js'
+import { isEqual } from '../equal.js'
+import { Listeners } from '../listeners.js'
+import type { Unsubscribe } from '../types.js'
+import { isRefusal, SyncError, type Status, type StatusError, type SyncState } from './status.js'
+
+export interface Reading {
+  /** The state of the connection, whatever is unsynced. */
+  state: SyncState
+  unsynced: number
+  upload: Status['upload']
+  error: StatusError | undefined
+}
+
+/** The status of a document or a workspace, and those who wait for it. */
+export class StatusSource {
+  readonly #read: () => Reading
+  readonly #listeners = new Listeners<undefined>()
+  #status: Status = Object.freeze({ state: 'offline', unsynced: 0 })
+
+  constructor(read: () => Reading) {
+    this.#read = read
+  }
+
+  /** It stays the same object until something in it changes. */
+  get status(): Status {
+    const { state, unsynced, upload, error } = this.#read()
+    const status: Status = {
+      state: state === 'synced' && unsynced > 0 ? 'syncing' : state,
+      unsynced,
+      ...(upload && { upload: Object.freeze(upload) }),
+      ...(error && { error: Object.freeze({ code: error.code, message: error.message }) }),
+    }
+    if (!isEqual(status, this.#status)) this.#status = Object.freeze(status)
+    return this.#status
+  }
+
+  /** Must be called after anything that may have changed the status. */
+  emit(): void {
+    this.#listeners.emit(undefined)
+  }
+
+  /** Calls the listener with the status, at once and after each change. */
+  subscribe(listener: (status: Status) => void): Unsubscribe {
+    checkFunction(listener, 'listener')
+    let last = this.status
+    listener(last)
+    return this.#listeners.add(() => {
+      if (this.status !== last) listener((last = this.status))
+    })
+  }
+
+  /** Resolves when the outcome is `true`, and rejects when it is an error that waiting does not mend. */
+  until(outcome: () => StatusError | boolean): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const check = () => {
+        const result = outcome()
+        if (result === true) resolve()
+        else if (result !== false && isRefusal(result)) reject(new SyncError(result))
+        else return
+        stop()
+      }
+      const stop = this.#listeners.add(check)
+      check()
+    })
+  }
+}

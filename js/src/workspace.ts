@@ -1,0 +1,361 @@
+import { checkFunction, checkOptions, checkString, wrongType } from './check.js'
+import { checkName } from './generated/bindings.js'
+import { init } from './init.js'
+import { Listeners } from './listeners.js'
+import { SyncedDoc } from './open.js'
+import { toggle } from './sets.js'
+import { explain, isTolerable } from './storage/partition.js'
+import { deleteDocument, discardChanges, dropDeleted, forgetDocument } from './sync/changes.js'
+import { exclusionFrom } from './sync/coordinator.js'
+import { LOAD_WIDTH } from './sync/copies.js'
+import type { Hub } from './sync/hub.js'
+import type { LocalData } from './sync/local-data.js'
+import type { Report } from './sync/messages.js'
+import type { Scope, Target } from './sync/scope.js'
+import { checkSettings, moveOldCopies, signIn, SYNC_OPTIONS, type SyncOptions } from './sync/sign-in.js'
+import { StatusSource, type Reading } from './sync/status-source.js'
+import { isRefusal, NO_SERVER, SyncError, type Status, type StatusError, type Unsent } from './sync/status.js'
+import type { TokenSource } from './sync/token.js'
+import { coalesce, forEach } from './tasks.js'
+import type { Unsubscribe } from './types.js'
+import { Query, type QueryOptions, type Table } from './workspace/query.js'
+import { Rows, type IndexOptions } from './workspace/rows.js'
+
+const CLOSED: StatusError = { code: 'closed', message: 'the workspace is closed' }
+const DROPPED: StatusError = { code: 'edits-dropped', message: 'edits had no place in the copy that replaced the local one; open it to see them' }
+
+export interface WorkspaceOptions<Row> extends SyncOptions {
+  /** What the names of its documents start with, such as `notes/ada/`. */
+  prefix: string
+  /** How a document becomes a row for queries. */
+  index?: IndexOptions<Row> | undefined
+}
+
+/** A document that this device knows of. */
+export interface Listed {
+  readonly name: string
+  /** Whether this device has ever had all that a daemon had of it. That is not so for a new or forgotten document. */
+  readonly isDownloaded: boolean
+  readonly unsynced: number
+}
+
+/** All documents within a prefix, which are stored on this device and synced in the background. `openWorkspace` makes one. */
+export class Workspace<Row = unknown> {
+  readonly prefix: string
+  readonly #hub: Hub
+  readonly #rows: Rows<Row> | undefined
+  readonly #status = new StatusSource(this.#read.bind(this))
+  readonly #docs = new Set<SyncedDoc>()
+  readonly #rowChanges = new Listeners<ReadonlySet<string>>()
+  readonly #updateSoon = coalesce(this.#update.bind(this))
+  readonly #subscriptions: Unsubscribe[] = []
+  /** The deleted documents that may still take room, and those that have dropped edits. */
+  readonly #deleted = new Set<string>()
+  readonly #dropped = new Set<string>()
+  #scope: Scope | undefined
+  #hasSynced = false
+  #isTidying = false
+  #revision = 0
+  #wasComplete = false
+  #endedBy: StatusError | undefined
+  #closing: Promise<void> | undefined
+
+  private constructor(prefix: string, hub: Hub, index: IndexOptions<Row> | undefined) {
+    this.prefix = prefix
+    this.#hub = hub
+    this.#rows = index && new Rows(hub.data, prefix, index)
+  }
+
+  /**
+   * It takes over a hub that has been acquired for it.
+   * @internal
+   */
+  static async start<Row>(prefix: string, hub: Hub, target: Target | undefined, index: IndexOptions<Row> | undefined): Promise<Workspace<Row>> {
+    const workspace = new Workspace(prefix, hub, index)
+    try {
+      await workspace.#start(target)
+    } catch (cause) {
+      await workspace.close()
+      throw explain(cause)
+    }
+    return workspace
+  }
+
+  /** It counts the unsent changes of all of this user's local documents, and stays the same object until something in it changes. */
+  get status(): Status {
+    return this.#status.status
+  }
+
+  /** Calls the listener with the status, at once and after each change. */
+  onStatus(listener: (status: Status) => void): Unsubscribe {
+    return this.#status.subscribe(listener)
+  }
+
+  /** Loads a document, which is empty if this device does not have it. Close it when it is no longer shown. */
+  async open(name: string): Promise<SyncedDoc> {
+    this.#check(name)
+    const doc = await SyncedDoc.start(name, this.#hub.retain(), this.#scope)
+    this.#docs.add(doc)
+    doc.signal.addEventListener('abort', () => this.#docs.delete(doc))
+    if (this.#closing === undefined) return doc
+    await doc.close()
+    throw new SyncError(this.#endedBy ?? CLOSED)
+  }
+
+  /** The documents that this device knows of, sorted by name. Deleted ones and those that were never edited are left out. */
+  list(): Listed[] {
+    const { catalogue, copies, tabs } = this.#data
+    const names = [...new Set([...catalogue.entries.keys(), ...tabs.names('open')])].filter((name) => name.startsWith(this.prefix))
+    return names.sort().flatMap((name) => {
+      const entry = copies.opened(name)?.replica.describe(name, 0) ?? catalogue.entries.get(name)
+      const exists = entry !== undefined && entry.deletion === undefined && (entry.version !== undefined || entry.isForgotten)
+      return exists ? [{ name, isDownloaded: entry.isDownloaded === true, unsynced: entry.unsynced }] : []
+    })
+  }
+
+  /** All of this user's local documents with changes that no daemon has, sorted by name. */
+  unsent(): Unsent[] {
+    return this.#data.unsent()
+  }
+
+  /** A live view of the rows of the index. */
+  query(options: QueryOptions<Row> = {}): Query<Row> {
+    return new Query(this.#table(), options)
+  }
+
+  /** Calls the listener with each row, at once and after each change. The row is undefined once its document has none. */
+  onRow(listener: (name: string, row: Row | undefined) => void): Unsubscribe {
+    checkFunction(listener, 'listener')
+    const { rows } = this.#table()
+    const report = (names: Iterable<string>) => {
+      for (const name of names) listener(name, rows.get(name))
+    }
+    report([...rows.keys()])
+    return this.#rowChanges.add(report)
+  }
+
+  /** Deletes a document with its attachments, on all devices and for good. Its name cannot be used again. */
+  async delete(name: string): Promise<void> {
+    await deleteDocument(this.#check(name), name)
+  }
+
+  /** Removes a closed document from this device until it is opened again. It rejects while the document has unsent changes. */
+  async forget(name: string): Promise<void> {
+    await forgetDocument(this.#check(name), name)
+  }
+
+  /** Drops the unsent changes of one of the documents that `unsent` lists, which returns to the daemon's copy. */
+  async discard(name: string): Promise<void> {
+    checkName(checkString(name, 'name'))
+    await discardChanges(this.#check(this.prefix), name)
+  }
+
+  /** Connects again at once, with a new token, so that the daemon looks at refused changes once more. */
+  retry(): void {
+    this.#check(this.prefix)
+    this.#hub.retry()
+  }
+
+  /** Resolves when the rows show all edits that this tab has. */
+  async whenIndexed(): Promise<void> {
+    await this.#status.until(() => (this.#closing === undefined ? this.#rows?.isCurrent !== false : (this.#endedBy ?? CLOSED)))
+    await this.#rows?.whenSaved()
+  }
+
+  /**
+   * Resolves when all documents within the prefix have caught up and have their rows, and a daemon has their changes. It waits while
+   * the daemon is unreachable, and rejects with a `SyncError` if it refuses any.
+   */
+  async whenSynced(): Promise<void> {
+    await this.#status.until(() => {
+      if (this.#closing !== undefined) return this.#endedBy ?? CLOSED
+      if (this.#scope === undefined) return NO_SERVER
+      const { state, error } = this.#report()
+      const refusal = [error, ...this.#problems()].find(isRefusal)
+      const isSent = () => !this.unsent().some(({ name }) => name.startsWith(this.prefix))
+      return refusal ?? (state === 'synced' && this.#hasSynced && isSent())
+    })
+    await this.whenIndexed()
+  }
+
+  /** Closes its open documents, and stops syncing. What is unsent is sent in the background, or after the next start. */
+  close(): Promise<void> {
+    return this.#close(true)
+  }
+
+  /**
+   * Like `close`, but the token is not used again.
+   * @internal
+   */
+  signOut(): Promise<void> {
+    return this.#close(false)
+  }
+
+  get #data(): LocalData {
+    return this.#hub.data
+  }
+
+  async #start(target: Target | undefined): Promise<void> {
+    const [data, interest] = [this.#data, { name: this.prefix, isPrefix: true }]
+    const [synced] = await Promise.all([data.partition.texts(['synced', this.prefix]).catch(() => []), data.whenLoaded(), this.#rows?.load()])
+    // A copy that finds no room now is moved when it is opened.
+    await moveOldCopies(data, interest).catch((cause: unknown) => {
+      if (!isTolerable(explain(cause))) throw cause
+    })
+    await data.copies.refreshStale()
+    const exclusion = exclusionFrom(data, target)
+    if (exclusion !== undefined) throw new SyncError(exclusion)
+
+    this.#hasSynced = target === undefined || synced.length > 0
+    this.#scope = target && this.#hub.openScope(target, interest)
+    this.#rows?.start()
+    this.#subscriptions.push(
+      data.catalogue.onChange(this.#review.bind(this)),
+      data.copies.onChange(this.#updateSoon),
+      data.files.onChange(this.#updateSoon),
+      data.tabs.onFact(this.#updateSoon),
+      data.onAccountChange(() => {
+        this.#endedBy ??= exclusionFrom(data, target)
+        if (this.#endedBy !== undefined) this.#close(false).catch(() => undefined)
+      }),
+      this.#scope?.onChange(this.#updateSoon) ?? (() => undefined),
+    )
+    this.#rows?.onChange(this.#publishRows.bind(this))
+    for (const name of data.catalogue.entries.keys()) this.#review(name)
+  }
+
+  /** Checks that a name is within the prefix, and that the workspace is open. */
+  #check(name: string): LocalData {
+    if (this.#closing !== undefined) throw new SyncError(this.#endedBy ?? CLOSED)
+    checkName(checkString(name, 'name'))
+    if (!name.startsWith(this.prefix)) throw new TypeError(`the name ${JSON.stringify(name)} does not start with the prefix ${JSON.stringify(this.prefix)}`)
+    return this.#data
+  }
+
+  #table(): Table<Row> {
+    const rows = this.#rows
+    if (rows === undefined) throw new TypeError('a workspace has rows only if it is opened with the option index')
+    const [isComplete, revision] = [() => this.#hasSynced && rows.isComplete, () => this.#revision]
+    return {
+      rows: rows.all,
+      errors: rows.errors,
+      get isComplete() {
+        return isComplete()
+      },
+      get revision() {
+        return revision()
+      },
+      onChange: (listener) => this.#rowChanges.add(listener),
+    }
+  }
+
+  #publishRows(names: ReadonlySet<string>): void {
+    const isComplete = this.#hasSynced && this.#rows?.isComplete === true
+    if (names.size > 0 || isComplete !== this.#wasComplete) {
+      this.#wasComplete = isComplete
+      this.#revision++
+      this.#rowChanges.emit(names)
+    }
+    this.#updateSoon()
+  }
+
+  #review(name: string): void {
+    this.#updateSoon()
+    if (!name.startsWith(this.prefix)) return
+    const entry = this.#data.catalogue.entries.get(name)
+    toggle(this.#dropped, name, entry?.hasDropped === true)
+    toggle(this.#deleted, name, entry?.deletion !== undefined && (entry.version !== undefined || this.#data.files.of(name).length > 0))
+  }
+
+  #update(): void {
+    if (this.#closing === undefined) {
+      if (!this.#hasSynced && this.#report().state === 'synced') this.#markSynced()
+      if (this.#deleted.size > 0 && !this.#isTidying) void this.#tidy()
+    }
+    this.#status.emit()
+  }
+
+  #markSynced(): void {
+    this.#hasSynced = true
+    this.#publishRows(new Set())
+    this.#data.partition.write([{ key: ['synced', this.prefix, 'once'], value: 'true' }]).catch(() => undefined)
+    // In Node, the daemon has only now told the names that the old directories may belong to.
+    moveOldCopies(this.#data, { name: this.prefix, isPrefix: true }).catch(() => undefined)
+  }
+
+  async #tidy(): Promise<void> {
+    const data = this.#data
+    const due = [...this.#deleted].filter((name) => !data.copies.isOpen(name) && data.unsentOf(name) === undefined)
+    if (due.length === 0) return
+    this.#isTidying = true
+    // A document that cannot be dropped now is tried again when it next changes, or at the next start.
+    for (const name of due) this.#deleted.delete(name)
+    await forEach(due, LOAD_WIDTH, (name) => dropDeleted(data, name).catch(() => undefined))
+    this.#isTidying = false
+    this.#updateSoon()
+  }
+
+  #report(): Report {
+    return this.#scope === undefined || this.#hub.isSuspended || this.#closing ? { state: 'offline', error: undefined } : this.#scope.report
+  }
+
+  /** Why single documents within the prefix are not stored or synced. Each message names its document. */
+  #problems(): StatusError[] {
+    const { tabs, copies, files } = this.#data
+    const isShown = (id: string, error: StatusError | undefined) => !this.#scope?.isWaitingForTurn(id, error)
+    const found = [
+      ...Array.from(this.#docs, ({ name }) => [name, copies.opened(name)?.failure] as const),
+      ...copies.unreadable,
+      ...tabs.names('progress').flatMap((name) => tabs.facts('progress', name).map(([id, { error }]) => [name, isShown(id, error) ? error : undefined] as const)),
+      ...Array.from(new Set(files.pending.map(({ name }) => name)), (name) => [name, this.#data.uploadError(name)] as const),
+      ...Array.from(this.#dropped, (name) => [name, DROPPED] as const),
+    ]
+    return found.flatMap(([name, error]) => (error && name.startsWith(this.prefix) ? [{ code: error.code, message: `${name}: ${error.message}` }] : []))
+  }
+
+  #read(): Reading {
+    const { state, error } = this.#report()
+    const unsynced = this.#data.countUnsent()
+    return { state, unsynced, upload: this.#data.upload(() => true), error: this.#endedBy ?? error ?? this.#problems()[0] }
+  }
+
+  #close(shouldLinger: boolean): Promise<void> {
+    this.#closing ??= Promise.resolve().then(async () => {
+      const [hub, scope] = [this.#hub, this.#scope]
+      if (scope !== undefined && !shouldLinger) hub.closeScope(scope, false)
+      const results = await Promise.allSettled(Array.from(this.#docs, (doc) => doc.close()))
+      for (const unsubscribe of this.#subscriptions) unsubscribe()
+      this.#rows?.close(this.#endedBy?.code === 'logged-out')
+      if (scope !== undefined) hub.closeScope(scope, true)
+      this.#status.emit()
+      await Promise.all([this.#rows?.whenSaved(), hub.data.copies.settle()])
+      hub.release()
+      for (const result of results) if (result.status === 'rejected') throw result.reason
+    })
+    return this.#closing
+  }
+}
+
+/** Reads the list of a prefix's local documents and their rows, and starts to sync all of them. It does not wait for the daemon. */
+export function openWorkspace<Row = unknown>(options: WorkspaceOptions<Row>): Promise<Workspace<Row>> {
+  return openWorkspaceWith(options, undefined)
+}
+
+/**
+ * Like `openWorkspace`, with a source of tokens in the place of the option.
+ * @internal
+ */
+export async function openWorkspaceWith<Row>(options: WorkspaceOptions<Row>, token: TokenSource | undefined): Promise<Workspace<Row>> {
+  const { prefix, index } = checkOptions(options, ['prefix', 'index', ...SYNC_OPTIONS])
+  // The empty prefix would include the pieces of all attachments.
+  if (checkString(prefix, 'prefix') === '') throw new TypeError('prefix must not be empty; give the documents names such as notes/1')
+  if (index !== undefined) {
+    const { version, row } = checkOptions(index, ['version', 'row'])
+    if (typeof version !== 'string' && !Number.isFinite(version)) throw wrongType('the version of the index', 'a number or a string', version)
+    checkFunction(row, 'row')
+  }
+  const settings = checkSettings(options, token)
+  await init()
+  checkName(prefix)
+  return Workspace.start(prefix, await signIn(settings, { name: prefix, isPrefix: true }), settings.target, index)
+}

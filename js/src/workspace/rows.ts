@@ -1,0 +1,243 @@
+import { Doc } from '../doc.js'
+import { isEqual } from '../equal.js'
+import { hashOf } from '../hash.js'
+import { Listeners } from '../listeners.js'
+import { toggle } from '../sets.js'
+import type { Entry } from '../storage/catalogue.js'
+import { parseAll } from '../storage/store.js'
+import { LOAD_WIDTH } from '../sync/copies.js'
+import type { Copy } from '../sync/copy.js'
+import type { LocalData } from '../sync/local-data.js'
+import type { StoredRow } from '../sync/messages.js'
+import { messageOf } from '../sync/status.js'
+import { coalesce, forEach, unref, type Timer } from '../tasks.js'
+import type { Unsubscribe } from '../types.js'
+
+/** How long another tab has to send the row of a document that it has in memory, before this one loads the document. */
+const OTHER_TAB_MS = 1000
+/** The rows of open documents take at most about this share of the time, however fast the user types. */
+const BUSY_SHARE = 1 / 8
+
+export interface IndexOptions<Row> {
+  /** Change it whenever `row` changes, so that the stored rows are computed again. */
+  version: number | string
+  /** Reduces a document to a small JSON value, or to undefined to leave it out. It must not edit the document or keep it. */
+  row: (doc: Doc, name: string) => Row | undefined
+}
+
+/** It is undefined for a document that has no row whatever the function says. */
+function stampOf(entry: Entry | undefined): number | undefined {
+  return entry?.version === undefined || entry.deletion !== undefined ? undefined : hashOf(entry.epoch + entry.version)
+}
+
+function freeze<Value>(value: Value): Value {
+  if (typeof value === 'object' && value !== null) Object.values(Object.freeze(value)).forEach(freeze)
+  return value
+}
+
+/** Keeps a row for each document within a prefix, in memory and in the store. A row is computed again when its document changes. */
+export class Rows<Row> {
+  readonly #data: LocalData
+  readonly #prefix: string
+  readonly #index: IndexOptions<Row>
+  readonly #stamps = new Map<string, number>()
+  readonly #rows = new Map<string, Row>()
+  readonly #errors = new Map<string, string>()
+  readonly #stale = new Set<string>()
+  /** The stale documents that have never had a row. */
+  readonly #missing = new Set<string>()
+  readonly #listeners = new Listeners<ReadonlySet<string>>()
+  readonly #publishSoon = coalesce(this.#publish.bind(this))
+  readonly #subscriptions: Unsubscribe[] = []
+  #changed = new Set<string>()
+  #unsaved = new Map<string, StoredRow | undefined>()
+  #timers: { resident?: Timer | undefined; stored?: Timer | undefined } = {}
+  #saving = Promise.resolve()
+  #pauseMs = 0
+  #isLoading = false
+  #isClosed = false
+
+  constructor(data: LocalData, prefix: string, index: IndexOptions<Row>) {
+    this.#data = data
+    this.#prefix = prefix
+    this.#index = index
+  }
+
+  get all(): ReadonlyMap<string, Row> {
+    return this.#rows
+  }
+
+  /** Why documents have no rows, by their names. */
+  get errors(): ReadonlyMap<string, string> {
+    return this.#errors
+  }
+
+  /** Whether each document has a row, even if that is about to be updated. */
+  get isComplete(): boolean {
+    return this.#missing.size === 0
+  }
+
+  get isCurrent(): boolean {
+    return this.#stale.size === 0 && this.#changed.size === 0
+  }
+
+  /** The listener is called with the names of the rows that have changed, and with none if only the progress has. */
+  onChange(listener: (names: ReadonlySet<string>) => void): Unsubscribe {
+    return this.#listeners.add(listener)
+  }
+
+  /** Reads the stored rows. `start` must follow once the catalogue is loaded. */
+  async load(): Promise<void> {
+    this.#subscriptions.push(
+      this.#data.tabs.onMessage('rows', ({ prefix, rows }) => {
+        if (prefix !== this.#prefix) return
+        // A row that this tab has computed from an open document may be newer.
+        for (const row of rows) if (row.index === this.#index.version && this.#data.copies.opened(row.name) === undefined) this.#set(row)
+        for (const { name } of rows) this.#check(name)
+      }),
+    )
+    // Rows that cannot be read are computed again.
+    for (const row of parseAll<StoredRow>(await this.#data.partition.texts(['rows', this.#prefix]).catch(() => []))) {
+      if (row.index === this.#index.version && !this.#stamps.has(row.name)) this.#set(row)
+    }
+  }
+
+  start(): void {
+    const { catalogue, copies } = this.#data
+    this.#subscriptions.push(
+      catalogue.onChange(this.#check.bind(this)),
+      copies.onChange(({ copy, isLeaving }) => {
+        if (!copy.name.startsWith(this.#prefix)) return
+        if (isLeaving) this.#compute(copy)
+        else this.#markStale(copy.name)
+      }),
+    )
+    for (const name of new Set([...catalogue.entries.keys(), ...this.#stamps.keys()])) this.#check(name)
+    this.#changed.clear()
+    void this.#loadStale()
+  }
+
+  /** Resolves when the rows so far are stored. */
+  whenSaved(): Promise<void> {
+    return this.#saving
+  }
+
+  /** With `shouldClear`, the rows also leave the memory. */
+  close(shouldClear: boolean): void {
+    this.#publish()
+    this.#isClosed = true
+    for (const unsubscribe of this.#subscriptions) unsubscribe()
+    for (const timer of Object.values(this.#timers)) clearTimeout(timer)
+    if (shouldClear) for (const name of [...this.#stamps.keys()]) this.#remove(name)
+    this.#stale.clear()
+    this.#publish()
+  }
+
+  /** Compares a row with the catalogue. */
+  #check(name: string): void {
+    if (!name.startsWith(this.#prefix) || this.#isClosed) return
+    const stamp = stampOf(this.#data.catalogue.entries.get(name))
+    if (this.#data.copies.loaded(name) !== undefined) this.#markStale(name)
+    else if (stamp === undefined) this.#remove(name)
+    else if (stamp !== this.#stamps.get(name)) this.#markStale(name)
+    else this.#markCurrent(name)
+  }
+
+  #markStale(name: string): void {
+    this.#stale.add(name)
+    const isNew = !this.#stamps.has(name) && stampOf(this.#data.catalogue.entries.get(name)) !== undefined
+    if (toggle(this.#missing, name, isNew)) this.#publishSoon()
+    this.#timers.resident ??= setTimeout(this.#computeResident.bind(this), this.#pauseMs)
+  }
+
+  #markCurrent(name: string): void {
+    this.#missing.delete(name)
+    if (this.#stale.delete(name)) this.#publishSoon()
+  }
+
+  #computeResident(): void {
+    const start = performance.now()
+    this.#timers.resident = undefined
+    for (const name of [...this.#stale]) {
+      const copy = this.#data.copies.loaded(name)
+      if (copy !== undefined) this.#compute(copy)
+    }
+    this.#pauseMs = Math.min(OTHER_TAB_MS, (performance.now() - start) / BUSY_SHARE)
+    if (this.#stale.size === 0) return
+    this.#timers.stored ??= setTimeout(() => void this.#loadStale(), this.#data.tabs.hasOthers ? OTHER_TAB_MS : 0)
+  }
+
+  async #loadStale(): Promise<void> {
+    clearTimeout(this.#timers.stored)
+    this.#timers.stored = undefined
+    if (this.#isLoading) return
+    this.#isLoading = true
+    await forEach(this.#stale, LOAD_WIDTH, async (name) => {
+      if (this.#isClosed || !this.#stale.has(name)) return
+      // The row is computed when the copy leaves.
+      await this.#data.copies.use(name, () => undefined).catch((error: unknown) => {
+        this.#fail(name, stampOf(this.#data.catalogue.entries.get(name)) ?? 0, error)
+      })
+    })
+    this.#isLoading = false
+    if (this.#stale.size > 0 && !this.#isClosed) this.#timers.stored ??= unref(setTimeout(() => void this.#loadStale(), OTHER_TAB_MS))
+  }
+
+  #compute({ name, replica }: Copy): void {
+    const stamp = stampOf(replica.describe(name, 0))
+    if (stamp === undefined) this.#remove(name)
+    else if (stamp !== this.#stamps.get(name)) {
+      try {
+        const result = replica.engine.withoutEdits(() => this.#index.row(new Doc(replica.engine), name))
+        if (result instanceof Promise) throw new TypeError('the row function must not be async')
+        // A row is the same before and after it is stored.
+        const stored = JSON.parse(JSON.stringify({ name, index: this.#index.version, stamp, row: result })) as StoredRow
+        this.#set(stored)
+        this.#unsaved.set(name, stored)
+      } catch (error) {
+        this.#fail(name, stamp, error)
+      }
+    }
+    this.#markCurrent(name)
+  }
+
+  /** A failure is not stored, so the next start tries again. */
+  #fail(name: string, stamp: number, error: unknown): void {
+    this.#remove(name)
+    this.#stamps.set(name, stamp)
+    this.#errors.set(name, messageOf(error))
+    this.#changed.add(name)
+    this.#publishSoon()
+  }
+
+  #set({ name, stamp, row }: StoredRow): void {
+    this.#stamps.set(name, stamp)
+    if (!this.#errors.delete(name) && isEqual(this.#rows.get(name), row)) return
+    if (row === undefined) this.#rows.delete(name)
+    else this.#rows.set(name, freeze(row as Row))
+    this.#changed.add(name)
+    this.#publishSoon()
+  }
+
+  #remove(name: string): void {
+    this.#markCurrent(name)
+    if (!this.#stamps.has(name)) return
+    this.#set({ name, index: this.#index.version, stamp: 0 })
+    this.#stamps.delete(name)
+    this.#unsaved.set(name, undefined)
+    this.#publishSoon()
+  }
+
+  #publish(): void {
+    const [changed, unsaved] = [this.#changed, [...this.#unsaved]]
+    this.#changed = new Set()
+    this.#unsaved = new Map()
+    if (unsaved.length > 0 && !this.#isClosed) {
+      this.#data.tabs.send('rows', { prefix: this.#prefix, rows: unsaved.flatMap(([, row]) => row ?? []) })
+      const changes = unsaved.map(([name, row]) => ({ key: ['rows', this.#prefix, name], value: row && JSON.stringify(row), isCache: true }))
+      // A row that is not stored is computed again at the next start.
+      this.#saving = Promise.allSettled([this.#saving, this.#data.partition.write(changes)]).then(() => undefined)
+    }
+    this.#listeners.emit(changed)
+  }
+}
