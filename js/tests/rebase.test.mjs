@@ -1,0 +1,117 @@
+// A device with unsent edits that is behind the daemon's garbage collection.
+//
+// JavaScript cannot collect garbage, so these tests use two frozen files of `crdt/tests/portable/golden.rs`: a document, and the same
+// document after one more transaction and a collection of all its history.
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { Doc, UndoManager } from '@sync-daemon/crdt'
+import { Backend, eventually, newDirectory, openDoc, openNotes, restarted, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
+import { Daemon } from './support/index.mjs'
+import { Wire } from './support/wire.mjs'
+
+const [EARLY, COLLECTED] = ['doc-6.bin', 'doc-7-all.bin'].map(name => readFileSync(new URL(`../../crdt/tests/golden/${name}`, import.meta.url)))
+const REBASED = { note: '?e 👋! Bye', title: 'new', votes: 2, mine: true }
+
+const summaryOf = ({ note, title, votes, mine }) => ({ note, title, votes, mine })
+
+/** A device that has synced the early document and has gone offline, after which the daemon's copy was collected. */
+async function leftBehind(t) {
+  const daemon = await Daemon.start(t)
+  const [wire, backend] = [await Wire.start(t, daemon), new Backend(daemon)]
+  const options = { server: wire.url, directory: newDirectory(t) }
+  await backend.merge('notes/a', EARLY)
+  const doc = await openDoc(t, options)
+  await doc.whenSynced()
+  await doc.close()
+  wire.disconnect()
+  await backend.merge('notes/a', COLLECTED)
+  return { wire, backend, options }
+}
+
+function edit(doc) {
+  doc.text('note').insert(doc.text('note').length, ' Bye')
+  doc.counter('votes').add(5)
+  doc.put('mine', true)
+  assert.throws(() => doc.fork().apply(COLLECTED), /garbage-collected/)
+}
+
+/** Writes into a list element on the device, and removes that element on the daemon. */
+async function editWithoutPlace(doc, backend) {
+  doc.list('todo').map(0).text('what').insert(5, ' and butter')
+  const theirs = Doc.load(COLLECTED)
+  const version = theirs.version
+  theirs.list('todo').delete(1)
+  await backend.merge('notes/a', theirs.deltaSince(version))
+}
+
+test('the edits of an open document are replayed once, in all of its copies', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const docs = [await openDoc(t, options), await openDoc(t, options)]
+  const undo = new UndoManager(docs[1])
+  edit(docs[1])
+  await eventually(() => docs[0].get('mine'), true)
+  wire.connect()
+  await docs[1].whenSynced()
+  assert.deepEqual(summaryOf(await backend.read('notes/a')), REBASED)
+  await eventually(() => docs.map(doc => [summaryOf(doc.toJSON()), doc.status]), docs.map(() => [REBASED, SYNCED]))
+  assert.equal(undo.canUndo, false)
+
+  for (const doc of docs) doc.counter('votes').add(1)
+  await eventually(async () => (await backend.read('notes/a')).votes, 4)
+  await Promise.all(docs.map(doc => doc.close()))
+  wire.disconnect()
+  assert.deepEqual(summaryOf((await openDoc(t, { ...options, directory: await restarted(t, options.directory) })).toJSON()), { ...REBASED, votes: 4 })
+})
+
+test('the edits of a closed document are replayed in the background', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const doc = await openDoc(t, options)
+  edit(doc)
+  await doc.close()
+  wire.connect()
+  await eventually(async () => summaryOf(await backend.read('notes/a')), REBASED)
+})
+
+test('a copy without unsent edits just catches up', async t => {
+  const { wire, options } = await leftBehind(t)
+  wire.connect()
+  const notes = await openNotes(t, options)
+  await notes.whenSynced()
+  assert.deepEqual([titlesOf(notes), notes.status], [['new'], SYNCED])
+})
+
+test('an edit whose place is gone is reported with its content, and the others are sent', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const doc = await openDoc(t, options)
+  edit(doc)
+  await editWithoutPlace(doc, backend)
+  wire.connect()
+  await doc.whenSynced()
+  assert.equal(doc.status.error?.code, 'edits-dropped')
+  assert.match(doc.status.error.message, /and butter/)
+  const content = await backend.read('notes/a')
+  assert.deepEqual([summaryOf(content), content.todo], [REBASED, ['milk']])
+
+  doc.put('later', true)
+  await doc.whenSynced()
+  assert.equal(doc.status.error?.code, 'edits-dropped')
+  await doc.discard()
+  assert.deepEqual([summaryOf(doc.toJSON()), doc.get('later')], [REBASED, true])
+  await eventually(() => doc.status, SYNCED)
+})
+
+test('a workspace reports the dropped edits of a closed document, also after a restart', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const first = await openNotes(t, options)
+  await visit(first, 'notes/a', doc => (edit(doc), editWithoutPlace(doc, backend)))
+  wire.connect()
+  await first.whenSynced()
+  assert.deepEqual([summaryOf(await backend.read('notes/a')), titlesOf(first), first.status.error?.code], [REBASED, ['new'], 'edits-dropped'])
+  await first.close()
+
+  const notes = await openNotes(t, { ...options, directory: await restarted(t, options.directory) })
+  assert.match(notes.status.error?.message, /^notes\/a/)
+  assert.match(await visit(notes, 'notes/a', doc => doc.status.error?.message), /and butter/)
+  await notes.discard('notes/a')
+  await eventually(() => [notes.status, titlesOf(notes)], [SYNCED, ['new']])
+})

@@ -1,0 +1,310 @@
+// Whose local data is whose, logout, and the move from the first layout, in Node with real files and real daemons.
+import assert from 'node:assert/strict'
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { listUnsent, logOut } from '@sync-daemon/crdt'
+import { Backend, copyOf, eventually, filesIn, namesOf, newDirectory, openDoc, openNotes, restarted, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
+import { FIRST_LAYOUT, OLD_CONTENTS, OLD_UNSENT, oldDirectoryOf } from './support/first-layout.mjs'
+import { Daemon, daemonWithKeys } from './support/index.mjs'
+import { Wire } from './support/wire.mjs'
+
+/** A daemon on which Ada and Bob may write everything, and a device that they share. */
+async function setUp(t) {
+  const { daemon, sign } = await daemonWithKeys(t)
+  const wire = await Wire.start(t, daemon)
+  const device = { server: wire.url, directory: newDirectory(t) }
+  const [ada, bob] = ['ada', 'bob'].map(sub => ({ ...device, token: sign({ sub, write: ['*'] }) }))
+  return { wire, sign, backend: new Backend(daemon, sign({ write: ['*'] })), device, ada, bob }
+}
+
+/** Options for a device whose daemon is not running. */
+async function offlineDevice(t) {
+  return { server: (await Daemon.create(t)).url, directory: newDirectory(t) }
+}
+
+async function write(t, options, content) {
+  const doc = await openDoc(t, options)
+  for (const [key, value] of Object.entries(content)) doc.put(key, value)
+  await doc.close()
+}
+
+async function read(t, options) {
+  const doc = await openDoc(t, options)
+  await doc.close()
+  return doc.toJSON()
+}
+
+const errorOf = source => source.status.error?.code
+const unsent = (name, edits, attachments = 0) => ({ name, edits, attachments })
+
+/** Logout leaves only the marks that block late writes. */
+function assertNothingRemains(directory) {
+  assert.deepEqual(filesIn(directory).map(path => relative(directory, path)).filter(path => !path.startsWith(join('store', 'ended'))), [])
+  assert.deepEqual(readdirSync(directory, { recursive: true }).filter(path => /notes|ada/.test(path.replace(/^store.(ended|data).[^/\\]*/, ''))), [])
+  for (const path of filesIn(directory)) assert.match(readFileSync(path, 'utf8'), /^[a-z0-9]+-\d+$/)
+}
+
+test("the next user neither sees nor sends the previous user's edits", async t => {
+  const { wire, sign, backend, ada, bob } = await setUp(t)
+  wire.disconnect()
+  await write(t, ada, { byAda: true })
+  const directory = await restarted(t, ada.directory)
+  wire.connect()
+
+  const notes = await openNotes(t, { ...bob, directory })
+  assert.deepEqual([notes.list(), notes.unsent(), notes.status.unsynced], [[], [], 0])
+  await visit(notes, 'notes/a', doc => doc.put('byBob', true))
+  await notes.whenSynced()
+  assert.deepEqual([await backend.read('notes/a'), await backend.authors('notes/a')], [{ byBob: true }, ['bob']])
+  assert.deepEqual([await listUnsent({ directory, user: 'ada' }), await listUnsent({ directory, user: 'bob' })], [[unsent('notes/a', 1)], []])
+
+  // Another token of the same user finds the same data.
+  const doc = await openDoc(t, { ...ada, directory, token: sign({ sub: 'ada', write: ['notes/*'] }) })
+  assert.deepEqual(doc.toJSON(), { byAda: true })
+  await doc.whenSynced()
+  assert.deepEqual([await backend.read('notes/a'), (await backend.authors('notes/a')).sort()], [{ byAda: true, byBob: true }, ['ada', 'bob']])
+})
+
+test('a user who may only read does not write through the connection of another', async t => {
+  const { sign, backend, device, ada } = await setUp(t)
+  const [writer, reader] = [await openDoc(t, ada), await openDoc(t, { ...device, token: sign({ sub: 'eve', read: ['*'] }) })]
+  await Promise.all([writer.whenSynced(), reader.whenSynced()])
+  reader.put('byEve', true)
+  await assert.rejects(reader.whenSynced(), { code: 'read-only' })
+  writer.put('byAda', true)
+  await eventually(() => [reader.toJSON(), writer.status], [{ byAda: true, byEve: true }, SYNCED])
+  assert.deepEqual([writer.toJSON(), await backend.read('notes/a')], [{ byAda: true }, { byAda: true }])
+})
+
+test('two servers have separate copies of a name', async t => {
+  const [staging, production] = await Promise.all([Daemon.create(t), Daemon.start(t)])
+  const directory = newDirectory(t)
+  await write(t, { directory, server: staging.url }, { from: 'staging' })
+  const doc = await openDoc(t, { directory, server: production.url })
+  await doc.whenSynced()
+  assert.deepEqual([doc.toJSON(), doc.status, await production.read('notes/a')], [{}, SYNCED, undefined])
+  assert.deepEqual([await listUnsent({ directory, server: staging.url }), await listUnsent({ directory, server: production.url })], [[unsent('notes/a', 1)], []])
+  assert.deepEqual(await read(t, { directory, server: `${staging.url}/other` }), {})
+  assert.deepEqual(await read(t, { directory, server: `${staging.url.replace('ws', 'http')}/sync` }), { from: 'staging' })
+})
+
+test('the option user keeps the users of opaque tokens apart, without waiting for the token', async t => {
+  const device = await offlineDevice(t)
+  const never = () => new Promise(() => {})
+  for (const user of ['ada', 'bob']) await write(t, { ...device, user, token: `secret-of-${user}` }, { user })
+  for (const token of ['renewed', never, undefined]) {
+    for (const user of ['ada', 'bob']) assert.deepEqual(await read(t, { ...device, user, token }), { user })
+  }
+  assert.deepEqual(await read(t, { ...device, token: 'opaque' }), {})
+  assert.deepEqual(await read(t, device), {})
+  assert.ok(filesIn(device.directory).every(path => !readFileSync(path).includes('secret-of')), 'no token is stored')
+})
+
+test('a token function selects its user, and one that fails or hangs gets the user who was there last', async t => {
+  const { wire, backend, device, ada, bob } = await setUp(t)
+  wire.disconnect()
+  await write(t, { ...device, token: async () => ada.token }, { user: 'ada' })
+  await write(t, { ...device, token: () => bob.token }, { user: 'bob' })
+  assert.deepEqual(await read(t, { ...device, token: async () => ada.token }), { user: 'ada' })
+
+  const directory = await restarted(t, device.directory)
+  let token = () => Promise.reject(new Error('the backend is away'))
+  const doc = await openDoc(t, { ...device, directory, token: () => token() })
+  await eventually(() => [doc.toJSON(), errorOf(doc)], [{ user: 'ada' }, 'token-failed'])
+  assert.deepEqual(await read(t, { ...device, directory: copyOf(t, directory), token: () => new Promise(() => {}) }), { user: 'ada' })
+  token = () => ada.token
+  wire.connect()
+  await doc.whenSynced()
+  assert.deepEqual([await backend.read('notes/a'), await backend.authors('notes/a')], [{ user: 'ada' }, ['ada']])
+})
+
+test("a token that turns out to be another user's is not used", async t => {
+  const { wire, backend, device, ada, bob } = await setUp(t)
+  wire.disconnect()
+  await write(t, ada, { byAda: true })
+  const directory = await restarted(t, device.directory)
+  wire.connect()
+
+  let answer
+  const late = new Promise(resolve => (answer = resolve))
+  const notes = await openNotes(t, { ...device, directory, token: () => late })
+  assert.deepEqual(namesOf(notes.list()), ['notes/a'])
+  answer(bob.token)
+  await assert.rejects(notes.whenSynced(), { code: 'wrong-user' })
+  await notes.close()
+
+  const again = await openNotes(t, { ...device, directory, token: () => late })
+  await again.whenSynced()
+  assert.deepEqual([again.list(), await backend.read('notes/a'), await listUnsent({ directory })], [[], 404, [unsent('notes/a', 1)]])
+})
+
+test('a token function that changes its user does not send the open copy', async t => {
+  const { wire, backend, device, ada, bob } = await setUp(t)
+  let token = ada.token
+  const doc = await openDoc(t, { ...device, token: () => token })
+  await doc.whenSynced()
+  wire.disconnect()
+  token = bob.token
+  doc.put('byAda', true)
+  await eventually(() => errorOf(doc), 'wrong-user')
+  wire.connect()
+  await assert.rejects(doc.whenSynced(), { code: 'wrong-user' })
+  assert.equal(await backend.read('notes/a'), 404)
+  token = ada.token
+  doc.retry()
+  await doc.whenSynced()
+  assert.deepEqual(await backend.authors('notes/a'), ['ada'])
+})
+
+test("a guest's data goes to the first user who signs in, and to no later one", async t => {
+  const { backend, device, ada, bob } = await setUp(t)
+  const guest = await openDoc(t, device)
+  guest.put('byGuest', true)
+  await assert.rejects(guest.whenSynced(), { code: 'unauthorized' })
+  await (await openNotes(t, ada)).whenSynced()
+  assert.deepEqual([await backend.read('notes/a'), await backend.authors('notes/a')], [{ byGuest: true }, ['ada']])
+  await eventually(() => errorOf(guest), 'wrong-user')
+
+  assert.deepEqual(await read(t, device), {})
+  await write(t, { ...device, name: 'notes/b' }, { byLaterGuest: true })
+  const notes = await openNotes(t, bob)
+  await notes.whenSynced()
+  assert.deepEqual([namesOf(notes.list()), await backend.read('notes/b')], [['notes/a'], 404])
+})
+
+test('a document without a server moves to the first one, with its attachments and while it is open', async t => {
+  const { backend, device, ada, bob } = await setUp(t)
+  const local = await openDoc(t, { directory: device.directory })
+  const file = await local.attach(new Blob(['ticket']))
+  local.put('title', 'local')
+  await local.whenStored()
+  const notes = await openNotes(t, ada)
+  await notes.whenSynced()
+  assert.deepEqual([await backend.read('notes/a'), await backend.fileStatus('notes/a', file)], [{ title: 'local' }, 200])
+  local.put('title', 'later')
+  await eventually(() => backend.read('notes/a'), { title: 'later' })
+  assert.deepEqual(await read(t, { ...bob, server: (await Daemon.create(t)).url }), {})
+})
+
+test('logOut says first what is unsent, and then leaves nothing of the user', async t => {
+  const { wire, backend, device, ada } = await setUp(t)
+  const { directory } = device
+  await backend.put('notes/synced', { title: 'private' })
+  const notes = await openNotes(t, ada)
+  await notes.whenSynced()
+  wire.disconnect()
+  await setTitle(notes, 'notes/closed', 'private')
+  const [doc, plain] = [await notes.open('notes/open'), await openDoc(t, { ...ada, name: 'notes/synced' })]
+  await doc.attach(new Blob(['private']))
+  doc.put('title', 'private')
+  let shown
+  notes.query().subscribe(({ rows }) => (shown = rows))
+  const waiting = assert.rejects(notes.whenSynced(), { code: 'logged-out' })
+
+  const expected = [unsent('notes/closed', 1), unsent('notes/open', 1, 1)]
+  assert.deepEqual([await listUnsent({ directory }), notes.unsent()], [expected, expected])
+  await assert.rejects(logOut({ directory }), { code: 'unsent-edits', message: /notes\/closed, notes\/open/ })
+  assert.equal(await logOut({ directory, confirm: async () => false }), false)
+  await assert.rejects(logOut({ directory, confirm: () => assert.fail('no dialog') }), /no dialog/)
+  assert.deepEqual([doc.get('title'), await listUnsent({ directory })], ['private', expected])
+
+  // An edit while the question is on the screen causes another question.
+  const questions = []
+  const confirm = list => {
+    if (questions.push(list) === 1) doc.put('late', true)
+    return true
+  }
+  assert.equal(await logOut({ directory, confirm }), true)
+  assert.deepEqual(questions, [expected, [expected[0], unsent('notes/open', 2, 1)]])
+  await waiting
+  await eventually(() => [doc.toJSON(), plain.toJSON(), shown, notes.list(), [doc, plain, notes].map(errorOf)], [{}, {}, [], [], Array(3).fill('logged-out')])
+  await assert.rejects(notes.open('notes/open'), { code: 'logged-out' })
+  await assert.rejects(doc.attach(new Blob(['late'])), { code: 'logged-out' })
+  doc.put('title', 'after the logout')
+  await Promise.all([doc, plain, notes].map(it => it.close()))
+  assertNothingRemains(directory)
+
+  wire.connect()
+  const again = await openNotes(t, ada)
+  assert.deepEqual([again.list(), again.query().get().isComplete], [[], false])
+  await again.whenSynced()
+  assert.deepEqual([titlesOf(again), await backend.names()], [['private'], ['notes/synced']])
+})
+
+test('logOut in the middle of a first sync asks nothing, and leaves nothing', async t => {
+  const { wire, backend, device, ada } = await setUp(t)
+  await backend.fill(100)
+  const notes = await openNotes(t, ada)
+  await new Promise(resolve => notes.onRow(resolve))
+  assert.equal(await logOut({ directory: device.directory, confirm: () => assert.fail('nothing is unsent') }), true)
+  await notes.close()
+  await eventually(() => wire.sockets.open, 0)
+  assertNothingRemains(device.directory)
+})
+
+test('logOut removes only the selected user and server', async t => {
+  const [first, { server }] = [await offlineDevice(t), await offlineDevice(t)]
+  const { directory } = first
+  const owners = [{ ...first, user: 'ada' }, { ...first, user: 'bob' }, { directory, server, user: 'ada' }, { directory, server, user: 'bob' }]
+  for (const owner of owners) await write(t, owner, { isKept: true })
+  const kept = () => Promise.all(owners.map(async owner => (await read(t, owner)).isKept === true))
+  for (const [selection, expected] of [[{ user: 'eve' }, [1, 1, 1, 1]], [owners[0], [0, 1, 1, 1]], [{ user: 'ada' }, [0, 1, 0, 1]], [{ server }, [0, 1, 0, 0]], [{}, [0, 0, 0, 0]]]) {
+    await logOut({ directory, ...selection, confirm: () => true })
+    assert.deepEqual(await kept(), expected.map(Boolean))
+  }
+  await assert.rejects(logOut({ directory, confirm: true }), /confirm/)
+  await assert.rejects(listUnsent({ directory, token: 'x' }), /token/)
+})
+
+test('copies of the first layout move to the first user who opens them, with their unsent edits', async t => {
+  const { wire, backend, device, ada, bob } = await setUp(t)
+  cpSync(FIRST_LAYOUT, device.directory, { recursive: true })
+  assert.deepEqual((await listUnsent(device)).map(({ edits }) => edits), [2, 1])
+  wire.disconnect()
+  for (const [name, content] of Object.entries(OLD_CONTENTS)) {
+    const doc = await openDoc(t, { ...ada, name })
+    assert.deepEqual([doc.toJSON(), doc.isDownloaded], [content, name !== 'notes/c'])
+    await doc.close()
+  }
+  assert.deepEqual([readdirSync(device.directory), await listUnsent(device), await read(t, bob)], [['store'], OLD_UNSENT, {}])
+  wire.connect()
+  await (await openNotes(t, { ...ada, directory: await restarted(t, device.directory) })).whenSynced()
+  for (const [name, content] of Object.entries(OLD_CONTENTS)) assert.deepEqual(await backend.read(name), content)
+})
+
+test('a workspace moves the old copies whose names the daemon tells it', async t => {
+  const { backend, device, ada } = await setUp(t)
+  cpSync(FIRST_LAYOUT, device.directory, { recursive: true })
+  await backend.put('notes/a', { theirs: true })
+  await openNotes(t, ada)
+  await eventually(() => backend.read('notes/a'), { ...OLD_CONTENTS['notes/a'], theirs: true })
+  await eventually(() => existsSync(join(device.directory, oldDirectoryOf('notes/a'))), false)
+})
+
+test('a move that was cut short is finished, and loses or doubles nothing', async t => {
+  const moved = await offlineDevice(t)
+  const old = oldDirectoryOf('notes/a')
+  const files = readdirSync(join(FIRST_LAYOUT, old)).sort()
+  cpSync(join(FIRST_LAYOUT, old), join(moved.directory, old), { recursive: true })
+  await read(t, moved)
+  const cuts = {
+    'before the removal': () => {},
+    'during the removal': directory => rmSync(join(directory, old, files[0])),
+    'during the writes': directory => filesIn(join(directory, 'store')).filter(path => path.endsWith(files[0]) || path.endsWith(files.at(-1))).forEach(path => rmSync(path)),
+  }
+  for (const [when, cut] of Object.entries(cuts)) {
+    const directory = copyOf(t, moved.directory)
+    cpSync(join(FIRST_LAYOUT, old), join(directory, old), { recursive: true })
+    cut(directory)
+    const doc = await openDoc(t, { ...moved, directory })
+    assert.deepEqual([doc.toJSON(), doc.status.unsynced, errorOf(doc), readdirSync(directory)], [OLD_CONTENTS['notes/a'], 2, undefined, ['store']], when)
+    await doc.close()
+  }
+})
+
+test('logOut asks about the unsent edits in old copies, and removes these copies', async t => {
+  const directory = copyOf(t, FIRST_LAYOUT)
+  await assert.rejects(logOut({ directory }), { code: 'unsent-edits' })
+  assert.equal(await logOut({ directory, confirm: list => list.length === 2 }), true)
+  assertNothingRemains(directory)
+})
