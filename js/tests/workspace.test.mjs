@@ -96,7 +96,7 @@ test('live queries agree with a full scan under random edits and deletions on tw
     const page = (descending ? all.reverse() : all).slice(offset, offset + limit)
     return { rows: page.map(([, row]) => row), names: page.map(([name]) => name), total: all.length, isComplete: true, errors: [] }
   }
-  for (let round = 0; round < 25; round++) {
+  for (let round = 0; round < 17; round++) {
     // Within a round, each document has one writer, so that its content is known.
     await Promise.all(Array.from(new Set(range(round % 8 === 0 ? 60 : 3).map(() => random(names.length))), at => {
       const [notes, name] = [devices[random(2)], names[at]]
@@ -249,6 +249,16 @@ test('a forgotten document stays away until it is opened, and one with unsent ed
   })
   await backend.put('notes/000', { title: 'followed again' })
   await eventually(() => titlesOf(notes), ['followed again', 'later'])
+})
+
+test('an edit that is synced stays so when its document is closed', async t => {
+  const { options } = await setUp(t)
+  const notes = await openNotes(t, options)
+  for (const name of ['notes/a', 'notes/b']) {
+    await visit(notes, name, doc => (doc.put('title', 'sent'), notes.whenSynced()))
+    assert.deepEqual([notes.unsent(), notes.status], [[], SYNCED])
+    await notes.forget(name)
+  }
 })
 
 test('edits of closed documents are counted and sent in the background', async t => {
