@@ -1,6 +1,14 @@
-// Base64, for the embedded module and for cursors.
+// Base64, for the embedded module, for cursors and for versions.
+
+/** Recent browsers have these, which are many times faster. */
+interface Native {
+  fromBase64?: (text: string) => Uint8Array<ArrayBuffer>
+  toBase64?: () => string
+}
 
 export function fromBase64(text: string): Uint8Array<ArrayBuffer> {
+  const native = (Uint8Array as Native).fromBase64?.(text)
+  if (native !== undefined) return native
   const binary = atob(text)
   const bytes = new Uint8Array(binary.length)
   for (let index = 0; index < binary.length; index++) bytes[index] = binary.charCodeAt(index)
@@ -8,5 +16,5 @@ export function fromBase64(text: string): Uint8Array<ArrayBuffer> {
 }
 
 export function toBase64(bytes: Uint8Array): string {
-  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
+  return (bytes as Native).toBase64?.() ?? btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
 }

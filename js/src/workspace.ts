@@ -21,6 +21,7 @@ import type { Unsubscribe } from './types.js'
 import { Query, type QueryOptions, type Table } from './workspace/query.js'
 import { Rows, type IndexOptions } from './workspace/rows.js'
 
+const MAX_NAME_BYTES = 640
 const CLOSED: StatusError = { code: 'closed', message: 'the workspace is closed' }
 const DROPPED: StatusError = { code: 'edits-dropped', message: 'edits had no place in the copy that replaced the local one; open it to see them' }
 
@@ -54,6 +55,8 @@ export class Workspace<Row = unknown> {
   readonly #dropped = new Set<string>()
   #scope: Scope | undefined
   #hasSynced = false
+  /** The write that records the first sync. */
+  #marking: Promise<unknown> | undefined
   #isTidying = false
   #revision = 0
   #wasComplete = false
@@ -76,7 +79,7 @@ export class Workspace<Row = unknown> {
       await workspace.#start(target)
     } catch (cause) {
       await workspace.close()
-      throw explain(cause)
+      throw cause
     }
     return workspace
   }
@@ -159,7 +162,6 @@ export class Workspace<Row = unknown> {
   /** Resolves when the rows show all edits that this tab has. */
   async whenIndexed(): Promise<void> {
     await this.#status.until(() => (this.#closing === undefined ? this.#rows?.isCurrent !== false : (this.#endedBy ?? CLOSED)))
-    await this.#rows?.whenSaved()
   }
 
   /**
@@ -176,6 +178,7 @@ export class Workspace<Row = unknown> {
       return refusal ?? (state === 'synced' && this.#hasSynced && isSent())
     })
     await this.whenIndexed()
+    await Promise.all([this.#marking, this.#rows?.save(), this.#data.catalogue.save()])
   }
 
   /** Closes its open documents, and stops syncing. What is unsent is sent in the background, or after the next start. */
@@ -200,7 +203,7 @@ export class Workspace<Row = unknown> {
     const [synced] = await Promise.all([data.partition.texts(['synced', this.prefix]).catch(() => []), data.whenLoaded(), this.#rows?.load()])
     // A copy that finds no room now is moved when it is opened.
     await moveOldCopies(data, interest).catch((cause: unknown) => {
-      if (!isTolerable(explain(cause))) throw cause
+      if (!isTolerable(explain(cause))) throw explain(cause)
     })
     await data.copies.refreshStale()
     const exclusion = exclusionFrom(data, target)
@@ -278,7 +281,7 @@ export class Workspace<Row = unknown> {
   #markSynced(): void {
     this.#hasSynced = true
     this.#publishRows(new Set())
-    this.#data.partition.write([{ key: ['synced', this.prefix, 'once'], value: 'true' }]).catch(() => undefined)
+    this.#marking = this.#data.partition.write([{ key: ['synced', this.prefix, 'once'], value: 'true' }]).catch(() => undefined)
     // In Node, the daemon has only now told the names that the old directories may belong to.
     moveOldCopies(this.#data, { name: this.prefix, isPrefix: true }).catch(() => undefined)
   }
@@ -328,7 +331,7 @@ export class Workspace<Row = unknown> {
       this.#rows?.close(this.#endedBy?.code === 'logged-out')
       if (scope !== undefined) hub.closeScope(scope, true)
       this.#status.emit()
-      await Promise.all([this.#rows?.whenSaved(), hub.data.copies.settle()])
+      await Promise.all([this.#rows?.save(), this.#marking, hub.data.copies.settle()])
       hub.release()
       for (const result of results) if (result.status === 'rejected') throw result.reason
     })
@@ -349,13 +352,16 @@ export async function openWorkspaceWith<Row>(options: WorkspaceOptions<Row>, tok
   const { prefix, index } = checkOptions(options, ['prefix', 'index', ...SYNC_OPTIONS])
   // The empty prefix would include the pieces of all attachments.
   if (checkString(prefix, 'prefix') === '') throw new TypeError('prefix must not be empty; give the documents names such as notes/1')
+  if (/\p{Cc}/u.test(prefix) || new TextEncoder().encode(prefix).length > MAX_NAME_BYTES) {
+    throw new TypeError(`prefix must have at most ${String(MAX_NAME_BYTES)} bytes, and no control characters`)
+  }
   if (index !== undefined) {
     const { version, row } = checkOptions(index, ['version', 'row'])
     if (typeof version !== 'string' && !Number.isFinite(version)) throw wrongType('the version of the index', 'a number or a string', version)
     checkFunction(row, 'row')
   }
   const settings = checkSettings(options, token)
-  await init()
-  checkName(prefix)
+  // The module is compiled while the store is read. Whoever needs it asks again, and gets its error.
+  init().catch(() => undefined)
   return Workspace.start(prefix, await signIn(settings, { name: prefix, isPrefix: true }), settings.target, index)
 }

@@ -11,6 +11,8 @@ export interface Access {
   readonly token: string
 }
 
+export type RequestOptions = Omit<RequestInit, 'headers'> & { method: string; headers?: Record<string, string> }
+
 /** An answer that is no success. */
 export class Refusal extends SyncError {
   readonly status: number
@@ -34,7 +36,7 @@ async function refusalOf(response: Response, method: string): Promise<Refusal> {
   // Only its code tells the 404 of a daemon without these routes from that of a missing file.
   if (problem.code === 'no_route' || status === 405) return new Refusal(405, 'protocol', 'the daemon is too old for attachments')
   const isSetup = problem.code === 'host_not_allowed' || problem.code === 'origin_not_allowed'
-  const forbidden = isSetup ? 'connection-refused' : method === 'GET' || problem.code === 'forbidden' ? 'forbidden' : 'edits-refused'
+  const forbidden = isSetup ? 'connection-refused' : method === 'GET' ? 'forbidden' : problem.code === 'forbidden' ? 'read-only' : 'edits-refused'
   const codes: Record<number, SyncErrorCode> = { 401: 'unauthorized', 403: forbidden, 410: 'deleted', 413: 'edits-refused', 422: 'attachment-damaged' }
   return new Refusal(status, codes[status] ?? 'connection-refused', `the daemon answers with status ${String(status)} for an attachment: ${detail}`)
 }
@@ -71,7 +73,7 @@ export class Watchdog {
 }
 
 /** Rejects with a `Refusal`, or with another `SyncError` if there is no answer. */
-export async function request({ server, token }: Access, { name, hash }: FileId, options: RequestInit & { method: string; headers?: Record<string, string> }): Promise<Response> {
+export async function request({ server, token }: Access, { name, hash }: FileId, options: RequestOptions): Promise<Response> {
   const url = new URL(`v1/attachment/${hash}/${encodeURIComponent(name)}`, server.href.replace(/^ws/, 'http'))
   const headers = { accept: 'application/problem+json, */*', ...options.headers, ...(token !== '' && { authorization: `Bearer ${token}` }) }
   const send = (credentials: RequestCredentials) => fetch(url, { ...options, headers, credentials, cache: 'no-store' })

@@ -1,3 +1,4 @@
+import { isEqual } from '../equal.js'
 import { Listeners } from '../listeners.js'
 import type { Partition } from '../storage/partition.js'
 import { parseAll, type Key } from '../storage/store.js'
@@ -57,10 +58,14 @@ export class LocalFiles {
   async load(): Promise<void> {
     const before = new Set(this.all)
     const stored = parseAll<LocalFile>(await this.#partition.texts(['files']))
-    // A file that has changed meanwhile is newer than what was read.
-    const changed = this.all.filter((file) => !before.has(file))
-    this.clear()
-    for (const file of [...stored, ...changed]) this.#record(file, file)
+    const found = new Set<LocalFile>()
+    for (const file of stored) {
+      // A known file stays the same object unless it has changed. One that has changed meanwhile is newer than what was read.
+      const known = this.get(file)
+      if (known === undefined || (before.has(known) && !isEqual(known, file))) this.#record(file, file)
+      found.add(this.get(file) ?? file)
+    }
+    for (const file of before) if (!found.has(file) && this.get(file) === file) this.#record(file, undefined)
     const abandoned = this.all.filter(({ state, since }) => state === 'partial' && Date.now() - since > ABANDONED_AFTER_MS)
     await Promise.allSettled(abandoned.map((file) => this.remove(file)))
   }

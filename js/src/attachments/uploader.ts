@@ -1,10 +1,10 @@
 import { Backoff } from '../sync/backoff.js'
 import type { LocalData } from '../sync/local-data.js'
-import type { LocalFile } from '../sync/messages.js'
+import type { LocalFile, UploadProgress } from '../sync/messages.js'
 import { messageOf, SyncError, type StatusError } from '../sync/status.js'
 import { coalesce, unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
-import { Refusal, request, Watchdog, type Access } from './http.js'
+import { Refusal, request, Watchdog, type Access, type RequestOptions } from './http.js'
 import { isPending, PIECE_BYTES } from './local.js'
 
 const DAMAGED: StatusError = { code: 'attachment-damaged', message: 'the local bytes of an attachment are incomplete; attach it again, or delete it' }
@@ -105,19 +105,22 @@ export class Uploader {
       if (!isPending(file)) return cause instanceof Refusal && cause.status < 500
       const { code, message } = cause instanceof SyncError ? cause : { code: 'protocol' as const, message: messageOf(cause) }
       // An expired token also ends the link, and the next one brings a new token.
-      const sent = this.#data.tabs.facts('upload', file.name).find(([hash]) => hash === file.hash)?.[1].sent ?? 0
-      this.#report(file, { sent, error: code === 'unauthorized' ? undefined : { code, message } })
+      this.#report(file, { sent: this.#progressOf(file)?.sent ?? 0, error: code === 'unauthorized' ? undefined : { code, message } })
       return false
     }
   }
 
-  #report(file: LocalFile, progress: { sent: number; error: StatusError | undefined } | undefined): void {
+  #progressOf({ name, hash }: LocalFile): UploadProgress | undefined {
+    return this.#data.tabs.facts('upload', name).find(([id]) => id === hash)?.[1]
+  }
+
+  #report(file: LocalFile, progress: UploadProgress | undefined): void {
     if (progress === undefined ? !this.#reported.delete(file) : this.#lifetime.signal.aborted) return
     if (progress !== undefined) this.#reported.add(file)
     this.#data.tabs.state('upload', file.name, file.hash, progress)
   }
 
-  async #send(file: LocalFile, options: Parameters<typeof request>[2]): Promise<string> {
+  async #send(file: LocalFile, options: RequestOptions): Promise<string> {
     const watchdog = new Watchdog(this.#lifetime.signal)
     try {
       return await (await request(this.#access, file, { ...options, signal: watchdog.signal })).text()
@@ -163,14 +166,17 @@ export class Uploader {
       if (typeof stored !== 'number') throw new Error('the answer to an upload is not that of a sync daemon')
       return stored
     }
+    // An earlier refusal stays in the status until a piece is accepted.
+    let error = this.#progressOf(file)?.error
     // The daemon says where to go on, so an upload resumes in any tab and after any interruption.
     for (let sent = await put('*'); sent < file.size && files.get(file) === file; ) {
-      if (isPending(file)) this.#report(file, { sent, error: undefined })
+      if (isPending(file)) this.#report(file, { sent, error })
       const index = Math.floor(sent / PIECE_BYTES)
       const piece = await files.piece(file, index)
       if (!piece?.length) throw new SyncError(DAMAGED)
       sent = await put(`${String(index * PIECE_BYTES)}-${String(index * PIECE_BYTES + piece.length - 1)}`, piece)
       this.#backoff.reset()
+      error = undefined
     }
     if (files.get(file) === file) await this.#markStored(file)
   }

@@ -2,8 +2,9 @@ import { hashOf } from '../hash.js'
 import { Listeners } from '../listeners.js'
 import { toggle } from '../sets.js'
 import type { Unsubscribe } from '../types.js'
+import { Cache } from './cache.js'
 import type { Partition } from './partition.js'
-import { parseAll, type Key } from './store.js'
+import type { Key } from './store.js'
 
 /** What is known about a stored document without loading it. */
 export interface Entry {
@@ -30,7 +31,6 @@ export interface Written {
 }
 
 export const recordsKey = (name: string): Key => ['records', name]
-export const entryKey = (name: string): Key => ['entries', name]
 
 export function basisOf(keys: Iterable<string>): number {
   let sum = 0
@@ -39,14 +39,14 @@ export function basisOf(keys: Iterable<string>): number {
 }
 
 /**
- * The entries of all documents of an account. An entry is only a cache, so that no write has to read it first: whoever finds it
- * stale loads the document and writes it again.
+ * The entries of all documents of an account, and the keys of their records. An entry is only a cache, so that no write has to wait
+ * for it: whoever finds it stale loads the document and describes it again.
  */
 export class Catalogue {
   readonly #partition: Partition
   readonly #changes = new Listeners<string>()
   readonly #keys = new Map<string, Set<string>>()
-  readonly #entries = new Map<string, Entry>()
+  readonly #entries: Cache<Entry>
   readonly #unsent = new Set<string>()
   readonly #stale = new Set<string>()
   /** The writes since each running `load` began, which its result may lack. */
@@ -54,10 +54,11 @@ export class Catalogue {
 
   constructor(partition: Partition) {
     this.#partition = partition
+    this.#entries = new Cache(partition, ['entries'])
   }
 
   get entries(): ReadonlyMap<string, Entry> {
-    return this.#entries
+    return this.#entries.values
   }
 
   /** The names of the documents with unsynced edits. */
@@ -80,52 +81,63 @@ export class Catalogue {
     return this.#changes.add(listener)
   }
 
-  /** Reads all entries, in place of those that are known. */
+  /** Lists the stored records in place of those that are known, and reads the entries. */
   async load(): Promise<void> {
     const writes: Written[] = []
     this.#overtaking.add(writes)
-    const reading = Promise.all([this.#partition.texts(['entries']), this.#partition.keys(['records'])])
-    const [texts, keys] = await reading.finally(() => this.#overtaking.delete(writes))
-    const before = this.#reset()
-    for (const entry of parseAll<Entry>(texts)) this.#entries.set(entry.name, entry)
+    const reading = Promise.all([this.#entries.read(), this.#partition.keys(['records'])])
+    const [entries, keys] = await reading.finally(() => this.#overtaking.delete(writes))
+    this.#keys.clear()
     for (const [, name = '', key = ''] of keys) this.#keys.set(name, (this.#keys.get(name) ?? new Set<string>()).add(key))
-    for (const written of writes) this.#apply(written)
-    for (const name of new Set([...before, ...this.#keys.keys(), ...this.#entries.keys()])) this.#review(name)
+    for (const written of writes) this.#applyKeys(written)
+    for (const entry of entries) if (!this.entries.has(entry.name) || !this.#isCurrent(entry.name)) this.#entries.set(entry.name, entry, false)
+    this.#entries.markLoaded()
+    for (const name of new Set([...this.#keys.keys(), ...this.entries.keys(), ...this.#stale])) this.#review(name)
+  }
+
+  /** Resolves when the entries are stored, so that the next start need not load any document. */
+  save(isUrgent = false): Promise<void> {
+    return this.#entries.save(isUrgent)
   }
 
   clear(): void {
-    for (const name of this.#reset()) this.#review(name)
-  }
-
-  record(written: Written): void {
-    for (const writes of this.#overtaking) writes.push(written)
-    this.#apply(written)
-    this.#review(written.name)
-  }
-
-  /** Forgets everything, and returns the names that were known. */
-  #reset(): string[] {
     const names = [...this.#keys.keys()]
     this.#keys.clear()
-    this.#entries.clear()
-    return names
+    for (const name of names) this.#review(name)
   }
 
-  #apply({ name, added, removed, entry }: Written): void {
+  /** An entry is saved by the tab that has made it. */
+  record(written: Written, isOwn = false): void {
+    const { name, entry } = written
+    for (const writes of this.#overtaking) writes.push(written)
+    this.#applyKeys(written)
+    // A tab that has not heard of a new epoch yet may still write in the old one.
+    const isLatest = entry !== undefined && (entry.epoch >= (this.entries.get(name)?.epoch ?? '') || entry.basis === this.#basisOf(name))
+    if (isLatest) this.#entries.set(name, entry, isOwn)
+    this.#review(name)
+  }
+
+  #applyKeys({ name, added, removed }: Written): void {
     const keys = this.#keys.get(name) ?? new Set()
     for (const key of added) keys.add(key)
     for (const key of removed) keys.delete(key)
-    this.#keys.set(name, keys)
-    // A tab that has not heard of a new epoch yet may still write in the old one.
-    if (entry !== undefined && entry.epoch >= (this.#entries.get(name)?.epoch ?? '')) this.#entries.set(name, entry)
+    if (keys.size === 0) this.#keys.delete(name)
+    else this.#keys.set(name, keys)
+  }
+
+  #basisOf(name: string): number {
+    return basisOf(this.#keys.get(name) ?? [])
+  }
+
+  #isCurrent(name: string): boolean {
+    return this.entries.get(name)?.basis === this.#basisOf(name)
   }
 
   #review(name: string): void {
-    const keys = this.#keys.get(name)
-    if (!keys?.size) for (const known of [this.#keys, this.#entries]) known.delete(name)
-    const entry = this.#entries.get(name)
-    toggle(this.#stale, name, Boolean(keys?.size) && entry?.basis !== basisOf(keys ?? []))
-    toggle(this.#unsent, name, entry !== undefined && entry.unsynced > 0)
+    const isStored = this.#keys.has(name)
+    if (!isStored) this.#entries.set(name, undefined, true)
+    toggle(this.#stale, name, isStored && !this.#isCurrent(name))
+    toggle(this.#unsent, name, (this.entries.get(name)?.unsynced ?? 0) > 0)
     this.#changes.emit(name)
   }
 }

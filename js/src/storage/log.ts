@@ -1,8 +1,8 @@
 import { isEqual } from '../equal.js'
 import { covers, joinSpans, spansOf } from '../generated/bindings.js'
-import type { Replica, Spans } from '../sync/replica.js'
+import { noSpans, type Replica, type Spans } from '../sync/replica.js'
 import { messageOf, SyncError, type StatusError } from '../sync/status.js'
-import { basisOf, entryKey, recordsKey, type Catalogue, type Written } from './catalogue.js'
+import { basisOf, recordsKey, type Catalogue, type Written } from './catalogue.js'
 import { joinNotes, type Note } from './note.js'
 import type { Partition } from './partition.js'
 import { decodeRecord, encodeRecord, epochOf, latestEpoch, newKey, type StoredRecord } from './record.js'
@@ -44,7 +44,7 @@ export class Log {
   /** The keys of the records of earlier epochs. */
   #outdated: string[] = []
   #epoch: string
-  #version = joinSpans([])
+  #version = noSpans()
   #note: Note = {}
   /** What the last compaction has left, so that one that fails or cannot remove much is not repeated after every edit. */
   #left = { weight: 0, records: 0 }
@@ -144,12 +144,11 @@ export class Log {
     if ((snapshot.delta?.length ?? 0) < (largest + others) * 0.75) await this.compact(snapshot)
   }
 
-  /** Writes the entry of the catalogue again if it is out of date. It must follow `read` and `append`. */
-  async describe(): Promise<void> {
+  /** Corrects the entry of the catalogue if it is out of date. It must follow `read` and `append`. */
+  describe(): void {
     if (!this.isComplete || this.#records.size === 0) return
     const entry = this.#replica.describe(this.#name, basisOf([...this.#records.keys(), ...this.#outdated]))
     if (isEqual(entry, this.#place.catalogue.entries.get(this.#name))) return
-    await this.#place.partition.write([{ key: entryKey(this.#name), value: JSON.stringify(entry), isCache: true }])
     this.#place.announce({ name: this.#name, added: [], removed: [], entry }, this.#replica)
   }
 
@@ -159,18 +158,18 @@ export class Log {
     this.#epoch = this.#replica.epoch
     this.#outdated.push(...this.#records.keys())
     this.#records.clear()
-    this.#version = joinSpans([])
+    this.#version = noSpans()
     this.#note = {}
     this.#left = { weight: 0, records: 0 }
   }
 
   #snapshot(): StoredRecord {
     this.#followEpoch()
-    return { ...this.#recordAfter(joinSpans([]), [this.#replica.saveOutbox()]), note: this.#replica.note }
+    return { ...this.#recordAfter(noSpans(), [this.#replica.saveOutbox()]), note: this.#replica.note }
   }
 
   #recordAfter(version: Spans, outbox: readonly Uint8Array[]): StoredRecord {
-    const blocks = covers(joinSpans([]), version) ? this.#replica.inBlocks() : undefined
+    const blocks = covers(noSpans(), version) ? this.#replica.inBlocks() : undefined
     const note = isEqual(this.#note, this.#replica.note) ? {} : this.#replica.note
     return { delta: blocks ?? this.#replica.deltaAfter(version), isInBlocks: blocks !== undefined, note, outbox }
   }
@@ -204,11 +203,7 @@ export class Log {
     // Earlier epochs go only when this one's first content is written, which a tab may hear of later than of the epoch.
     const removed = new Set([...replaces, ...(this.#replica.note.replaced === undefined ? [] : this.#outdated)])
     const entry = this.#replica.describe(name, basisOf([...this.#records.keys(), ...this.#outdated, key].filter((it) => !removed.has(it))))
-    const changes: Change[] = [
-      { key: [...parent, key], value },
-      ...Array.from(removed, (old) => ({ key: [...parent, old] })),
-      { key: entryKey(name), value: JSON.stringify(entry), isCache: true },
-    ]
+    const changes: Change[] = [{ key: [...parent, key], value }, ...Array.from(removed, (old) => ({ key: [...parent, old] }))]
     const [witness] = this.#records.keys()
     const isIntact = await this.#place.partition.write(changes, { witness: witness === undefined ? undefined : [...parent, witness] })
     for (const old of removed) this.#records.delete(old)

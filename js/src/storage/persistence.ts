@@ -70,7 +70,7 @@ export class Persistence {
   /** The news are written with the next edit, or soon. */
   addOutboxNews(news: Uint8Array): void {
     if (this.#outbox !== 'all') this.#outbox.push(news)
-    this.#schedule(LATER_MS)
+    if (this.#next === undefined) this.#schedule(LATER_MS)
   }
 
   /** Resolves when the store has everything that the replica has now. The first call loads the local copy. */
@@ -142,9 +142,9 @@ export class Persistence {
         isDone = await this.#log.append(this.#takeOutbox())
         this.#mustRead ||= !isDone
       }
-      // The edits are safe without these, and they are tried again later.
+      // The edits are safe without it, and it is tried again when the log has grown further.
       if (this.#log.needsCompaction) await this.#log.compact().catch(() => undefined)
-      if (hasRead && !this.#mustRead) await this.#log.describe().catch(() => undefined)
+      if (hasRead && !this.#mustRead) this.#log.describe()
       this.#failure = undefined
       this.#backoff.reset()
     } catch (cause) {

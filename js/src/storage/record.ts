@@ -10,6 +10,8 @@ const [PLAIN, IN_BLOCKS, WITH_NOTE] = [1, 2, 3]
 const HEADER_BYTES = 5
 const LENGTH_BYTES = 4
 
+const encoder = new TextEncoder()
+
 /** A document starts a new epoch when its copy is replaced. The records and messages of earlier epochs no longer count. */
 export const FIRST_EPOCH = '000000'
 
@@ -22,7 +24,7 @@ export interface StoredRecord {
 }
 
 export function encodeRecord({ delta = new Uint8Array(), isInBlocks, note = {}, outbox }: StoredRecord): Uint8Array {
-  const parts = [new TextEncoder().encode(JSON.stringify(isInBlocks ? { ...note, isInBlocks } : note)), delta, ...outbox]
+  const parts = [encoder.encode(JSON.stringify(isInBlocks ? { ...note, isInBlocks } : note)), delta, ...outbox]
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + LENGTH_BYTES + part.length, HEADER_BYTES))
   const view = new DataView(bytes.buffer)
   let offset = HEADER_BYTES
@@ -63,11 +65,12 @@ function randomHex(words: number): string {
 }
 
 let lastTime = 0
+let writer: string | undefined
 
 /** A unique key. The keys of an epoch sort by time, so that a record is usually read after those that it builds on. */
 export function newKey(epoch: string): string {
   lastTime = Math.max(lastTime + 1, Date.now())
-  return `${epoch}-${lastTime.toString(16).padStart(12, '0')}-${randomHex(2)}`
+  return `${epoch}-${lastTime.toString(16).padStart(12, '0')}-${(writer ??= randomHex(2))}`
 }
 
 export function epochOf(key: string): string {

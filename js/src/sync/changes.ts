@@ -40,7 +40,8 @@ export async function dropDeleted(data: LocalData, name: string): Promise<void> 
 export async function discardChanges(data: LocalData, name: string): Promise<void> {
   await change(data, name, async (copy) => {
     const { unsynced, note } = copy.replica
-    if (unsynced > 0 || note.deletion !== undefined) await copy.replaceBy({ note: {} })
+    const { deletion, isDeletionSent } = note
+    if (unsynced > 0) await copy.replaceBy({ note: deletion !== undefined && isDeletionSent ? { deletion, isDeletionSent } : {} })
     else if (copy.replica.dropped) copy.addNote({ isDismissed: true })
     await copy.flush()
   })

@@ -136,8 +136,10 @@ export class Coordinator {
       } finally {
         this.#detach()
         if (scope !== undefined) hub.closeScope(scope, true)
-        hub.release()
         this.#replica.close()
+        // A workspace saves the entries of many documents together.
+        if (this.#ownsScope || this.#scope === undefined) await hub.data.catalogue.save()
+        hub.release()
       }
     })
     return this.#closing

@@ -38,7 +38,7 @@ export class Copies implements Others {
     this.partition = partition
     this.catalogue = catalogue
     this.#tabs = tabs
-    tabs.onMessage('written', this.#handleWritten.bind(this))
+    tabs.onMessage('written', this.#handleWritten.bind(this, false))
     tabs.onMessage('edits', (edits) => {
       for (const copy of this.#of(edits.name)) copy.receive(edits)
     })
@@ -111,7 +111,7 @@ export class Copies implements Others {
     }
   }
 
-  /** Loads the documents whose entries are stale, which writes these again. */
+  /** Loads the documents whose entries are stale, which corrects these. */
   async refreshStale(): Promise<void> {
     clearTimeout(this.#refreshTimer)
     this.#refreshTimer = undefined
@@ -124,6 +124,7 @@ export class Copies implements Others {
   /** Resolves when no copy is being closed, and the open ones have stored their edits or have failed to. */
   async settle(): Promise<void> {
     await Promise.allSettled([...this.#closing, ...this.all.map((copy) => (copy.isLoaded ? copy.flush() : undefined))])
+    await this.catalogue.save()
   }
 
   /** Ends all work in the background. */
@@ -146,16 +147,16 @@ export class Copies implements Others {
 
   announce(written: Written, by?: Replica): void {
     this.#tabs.send('written', written)
-    this.#handleWritten(written, by)
+    this.#handleWritten(true, written, by)
   }
 
   #of(name: string): Copy[] {
     return [...(this.#byName.get(name)?.keys() ?? [])]
   }
 
-  #handleWritten(written: Written, by?: Replica): void {
+  #handleWritten(isOwn: boolean, written: Written, by?: Replica): void {
     if (this.#isEnded) return
-    this.catalogue.record(written)
+    this.catalogue.record(written, isOwn)
     for (const copy of this.#of(written.name)) if (copy.replica !== by) copy.noticeWrite(written)
   }
 }

@@ -8,7 +8,7 @@ import { isTolerable } from '../storage/partition.js'
 import { Persistence } from '../storage/persistence.js'
 import { coalesce } from '../tasks.js'
 import type { Edits } from './messages.js'
-import type { Replica, Spans, Successor } from './replica.js'
+import { noSpans, type Replica, type Spans, type Successor } from './replica.js'
 import type { StatusError } from './status.js'
 
 /** The other copies of a document, in this tab and in others. */
@@ -120,8 +120,8 @@ export class Copy {
   save(): void {
     if (this.#isClosed) return
     this.#shareSoon()
-    // The round must start after the outbox has passed on its news.
-    queueMicrotask(this.#persistence.save.bind(this.#persistence))
+    // The round starts in a later microtask, after the outbox has passed on its news.
+    this.#persistence.save()
     this.#events.onChange()
   }
 
@@ -147,7 +147,7 @@ export class Copy {
     this.#shared = { epoch, version, note }
     if (!this.#others.isOpen(this.name)) return
     const isSameEpoch = epoch === shared.epoch
-    const delta = replica.deltaAfter(isSameEpoch ? shared.version : joinSpans([]))
+    const delta = replica.deltaAfter(isSameEpoch ? shared.version : noSpans())
     const isSameNote = isSameEpoch && isEqual(note, shared.note)
     if (delta === undefined && outbox === undefined && isSameNote) return
     this.#send({ delta, outbox: isSameEpoch ? outbox : replica.saveOutbox(), note: isSameNote ? undefined : note })
@@ -166,7 +166,7 @@ export class Copy {
     // The sender of an earlier epoch reads the store soon.
     if (epoch < replica.epoch) return
     const isNewEpoch = epoch > replica.epoch
-    const before = isNewEpoch ? { epoch, version: joinSpans([]), note: {} } : this.#shared
+    const before = isNewEpoch ? { epoch, version: noSpans(), note: {} } : this.#shared
     const wasShared = isNewEpoch || isEqual(before.note, replica.note)
     replica.enter(epoch)
     const isApplied = replica.load({ delta, note, outbox: outbox ? [outbox] : [] })
@@ -188,7 +188,7 @@ export class Copy {
   noticeWrite({ added, removed, entry }: Written): void {
     if (added.length + removed.length === 0 || this.#isClosed) return
     const replica = this.replica
-    const isKnown = entry?.epoch === replica.epoch && entry.deletion === replica.note.deletion && replica.has(entry.version ? fromBase64(entry.version) : joinSpans([]))
+    const isKnown = entry?.epoch === replica.epoch && entry.deletion === replica.note.deletion && replica.has(entry.version ? fromBase64(entry.version) : noSpans())
     this.#persistence.markChanged()
     if (isKnown) this.#persistence.checkLater()
     else this.#persistence.save()
@@ -209,6 +209,9 @@ export class Copy {
   /** Writes what is left, unless the copy is abandoned. The replica is no longer used once this has settled. */
   async close(isAbandoned = false): Promise<void> {
     this.share()
+    // Another copy may have passed on an acknowledgement that it has not stored yet.
+    const counted = this.#others.catalogue.entries.get(this.name)?.unsynced ?? 0
+    if (this.isLoaded && counted > this.replica.unsynced) this.#persistence.addOutboxNews(this.replica.saveOutbox())
     this.#isClosed = true
     await (isAbandoned || !this.isLoaded ? this.#persistence.stop() : this.#persistence.close())
   }

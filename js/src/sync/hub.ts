@@ -51,7 +51,7 @@ export class Hub {
     })
     watchPage(
       {
-        onHide: this.#saveBeforeExit.bind(this),
+        onHide: data.saveBeforeExit.bind(data),
         onSuspend: this.#suspend.bind(this),
         onResume: () => {
           if (this.#resume()) data.reload().catch(() => undefined)
@@ -162,7 +162,7 @@ export class Hub {
 
   #suspend(): void {
     if (this.#ticker === undefined) return
-    this.#saveBeforeExit()
+    this.data.saveBeforeExit()
     this.#stop()
     this.data.tabs.leave()
   }
@@ -171,11 +171,6 @@ export class Hub {
     clearInterval(this.#ticker)
     this.#ticker = undefined
     for (const scope of this.#allScopes) scope.stop()
-  }
-
-  #saveBeforeExit(): void {
-    for (const copy of this.data.copies.all) copy.saveBeforeExit()
-    this.data.tabs.flush()
   }
 
   #tick(): void {

@@ -13,7 +13,8 @@ const SILENCE_TIMEOUT_MS = 75_000
 const MAX_BUFFERED_BYTES = 1 << 20
 /** A socket has no event for an emptied buffer. */
 const DRAIN_POLL_MS = 20
-const QUIET_MS = 50
+/** How often the link looks whether messages have stopped. A timer for each message would be slow. */
+const CHECK_MS = 100
 const GOING_AWAY = 1001
 
 /** One of those that share a link. */
@@ -48,11 +49,14 @@ export class Link {
   readonly #socket: WebSocket
   readonly #members = new Map<Member, Interest | undefined>()
   readonly #advanceSoon = coalesce(this.#advance.bind(this))
-  readonly #timers = new Map<'wake' | 'silence' | 'quiet' | 'retry', Timer>()
+  readonly #timers = new Map<'wake' | 'silence' | 'check' | 'retry', Timer>()
   #session: Session | undefined
   #uploader: Uploader | undefined
   #resolveEnded: ((ending: Ending) => void) | undefined
   #diagnosis: Promise<StatusError | undefined> | undefined
+  #wakeAt = 0
+  /** Whether a message has arrived since the last check. */
+  #hasHeard = false
   #hasEnded = false
 
   constructor(data: LocalData, options: LinkOptions) {
@@ -69,8 +73,8 @@ export class Link {
         this.fail({ code: 'protocol', message: 'the server has sent text, so it is not a sync daemon' })
         return
       }
-      this.#after('silence', SILENCE_TIMEOUT_MS, this.fail.bind(this, undefined))
-      if (!this.#session?.hasCaughtUp) this.#after('quiet', QUIET_MS, this.#handleQuiet.bind(this))
+      this.#hasHeard = true
+      if (!this.#timers.has('check')) this.#after('check', CHECK_MS, this.#check.bind(this))
       this.#session?.raw.receive(performance.now(), new Uint8Array(message))
       this.#advance()
     }
@@ -165,13 +169,21 @@ export class Link {
     this.#resolveEnded?.(ending)
   }
 
-  #after(purpose: 'wake' | 'silence' | 'quiet' | 'retry', ms: number, action: () => void): void {
+  #after(purpose: 'wake' | 'silence' | 'check' | 'retry', ms: number, action: () => void): void {
     clearTimeout(this.#timers.get(purpose))
-    this.#timers.set(purpose, unref(setTimeout(action, ms)))
+    const timer = setTimeout(() => {
+      this.#timers.delete(purpose)
+      action()
+    }, ms)
+    this.#timers.set(purpose, unref(timer))
   }
 
-  #handleQuiet(): void {
-    this.#session?.handleQuiet()
+  #check(): void {
+    if (!this.#session?.hasHello) return
+    if (this.#hasHeard) this.#after('silence', SILENCE_TIMEOUT_MS, this.fail.bind(this, undefined))
+    // A comparison in the middle of a sync would only make the daemon repeat itself.
+    if (this.#hasHeard || !this.#session.compare()) this.#after('check', CHECK_MS, this.#check.bind(this))
+    this.#hasHeard = false
     this.#advance()
   }
 
@@ -194,7 +206,8 @@ export class Link {
     // Sending may have asked for documents.
     if (session.raw.hasEvents()) this.#advanceSoon()
     const deadline = isFull() ? now + DRAIN_POLL_MS : session.raw.deadline()
-    if (deadline === undefined) return
+    if (deadline === undefined || (this.#timers.has('wake') && deadline >= this.#wakeAt)) return
+    this.#wakeAt = deadline
     this.#after('wake', Math.max(1, Math.ceil(deadline - now)), () => {
       session.raw.wake(performance.now())
       this.#advance()

@@ -1,4 +1,5 @@
 import { LocalFiles } from '../attachments/local.js'
+import { init } from '../init.js'
 import { Listeners } from '../listeners.js'
 import { newReplicaId } from '../replica-id.js'
 import { admitSubject, exclusively, findAccount, findHolder, listAccounts, listEnded, type Account } from '../storage/accounts.js'
@@ -24,6 +25,7 @@ export class LocalData {
   readonly copies: Copies
   readonly files: LocalFiles
   readonly #accountChanges = new Listeners<undefined>()
+  readonly #exits = new Listeners<undefined>()
   readonly #moves = new Listeners<{ name: string; to: Account }>()
   readonly #stopListening: Unsubscribe
   #account: Account
@@ -101,6 +103,19 @@ export class LocalData {
     for (const copy of this.copies.all) copy.checkLater()
   }
 
+  /** The listener is called when the page may end without further notice. */
+  onExit(listener: () => void): Unsubscribe {
+    return this.#exits.add(listener)
+  }
+
+  /** Starts to write before it returns. */
+  saveBeforeExit(): void {
+    for (const copy of this.copies.all) copy.saveBeforeExit()
+    this.#exits.emit(undefined)
+    void this.catalogue.save(true)
+    this.tabs.flush()
+  }
+
   /** Takes over a later state of the account, and tells the other tabs. */
   update(account: Account): void {
     this.tabs.send('account', account)
@@ -129,6 +144,7 @@ export class LocalData {
 
   close(): void {
     this.copies.end()
+    void this.catalogue.save()
     this.#stopListening()
     this.tabs.leave()
   }
@@ -174,7 +190,7 @@ export class LocalData {
   }
 
   #editsOf(name: string): number {
-    return this.copies.opened(name)?.replica.unsynced ?? this.catalogue.entries.get(name)?.unsynced ?? 0
+    return this.copies.loaded(name)?.replica.unsynced ?? this.catalogue.entries.get(name)?.unsynced ?? 0
   }
 
   async #load(): Promise<void> {
@@ -183,6 +199,7 @@ export class LocalData {
     } catch (error) {
       if (!isTolerable(error)) throw error
     }
+    await init()
     await this.copies.refreshStale()
   }
 

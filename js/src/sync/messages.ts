@@ -45,6 +45,11 @@ export interface LocalFile {
   readonly since: number
 }
 
+export interface UploadProgress {
+  readonly sent: number
+  readonly error: StatusError | undefined
+}
+
 /** A document reduced by the `row` function of a workspace. */
 export interface StoredRow {
   readonly name: string
@@ -75,7 +80,7 @@ interface Facts {
   /** A tab holds the lock of this name, and so syncs this interest. */
   lock: Report & { readonly interest: Interest }
   /** The id is the hash of the file. */
-  upload: { readonly sent: number; readonly error: StatusError | undefined }
+  upload: UploadProgress
 }
 
 interface Messages {

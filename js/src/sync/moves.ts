@@ -4,7 +4,7 @@
 
 import { PIECE_BYTES } from '../attachments/local.js'
 import { endAccount, removeAccount, type Account } from '../storage/accounts.js'
-import { entryKey, recordsKey } from '../storage/catalogue.js'
+import { recordsKey } from '../storage/catalogue.js'
 import { epochOf, latestEpoch } from '../storage/record.js'
 import type { OldCopy } from '../storage/store.js'
 import { forEach } from '../tasks.js'
@@ -53,6 +53,7 @@ async function withAccount(target: LocalData, account: Account, work: (source: L
     await Promise.all([hub.data.whenLoaded(), target.whenLoaded()])
     await hub.data.copies.settle()
     await work(hub.data)
+    await hub.data.catalogue.save()
   } finally {
     hub.release()
   }
@@ -64,7 +65,7 @@ export function adoptLocal(target: LocalData, account: Account, interest: Intere
     forEach(namesIn(source).filter((name) => includes(interest, name)), LOAD_WIDTH, async (name) => {
       const removed = await moveDocument(source, target, name)
       source.announceMove(name, target.account)
-      await source.partition.write([...removed.map((key) => ({ key: [...recordsKey(name), key] })), { key: entryKey(name) }])
+      await source.partition.write(removed.map((key) => ({ key: [...recordsKey(name), key] })))
       source.copies.announce({ name, added: [], removed })
       await source.files.removeAll(name)
     }),

@@ -9,6 +9,13 @@ import { FIRST_EPOCH, nextEpoch, type StoredRecord } from '../storage/record.js'
 /** Ranges of events, in bytes that only `js/wasm/src/spans.rs` reads. A version is one range from the start for each replica. */
 export type Spans = Uint8Array
 
+let none: Spans | undefined
+
+/** The version of an empty document. */
+export function noSpans(): Spans {
+  return (none ??= joinSpans([]))
+}
+
 /** What follows a copy that is replaced. */
 export interface Successor {
   note: Note
@@ -35,6 +42,8 @@ export class Replica {
   #note: Note = {}
   /** The events that this replica wrote in an earlier epoch, until it is known whether the new one has taken them into account. */
   #earlierEdits: Spans | undefined
+  /** It is asked for many times after each change. */
+  #version: { revision: number; spans: Spans } | undefined
   #isImporting = false
   #unsynced = 0
 
@@ -60,11 +69,12 @@ export class Replica {
   }
 
   get version(): Spans {
-    return versionOf(this.engine.raw)
+    if (this.#version?.revision !== this.engine.revision) this.#version = { revision: this.engine.revision, spans: versionOf(this.engine.raw) }
+    return this.#version.spans
   }
 
   get isEmpty(): boolean {
-    return covers(joinSpans([]), this.version)
+    return this.version.length === noSpans().length
   }
 
   get isForgotten(): boolean {
@@ -125,6 +135,7 @@ export class Replica {
 
   /** Returns false if the delta has to wait for earlier ones, and throws if it is invalid. `announce` must follow. */
   load({ delta, isInBlocks, note, outbox }: StoredRecord): boolean {
+    this.#version = undefined
     if (delta !== undefined && isInBlocks) applyBlocks(this.engine.raw, delta)
     const isApplied = delta === undefined || isInBlocks === true || this.engine.raw.apply(delta)
     for (const part of outbox) this.#outbox.merge(part)
@@ -157,6 +168,7 @@ export class Replica {
   /** Empties the document. Its listeners hear of that with the next `announce`. */
   clear(): void {
     this.#note = {}
+    this.#version = undefined
     this.#outbox.free()
     this.#outbox = new RawOutbox()
     // The daemon may have some edits of the old id, whose numbers must not be used again.
@@ -175,6 +187,7 @@ export class Replica {
   /** Tells the app's listeners of what has arrived. */
   announce(): void {
     this.engine.raw.retry()
+    this.#version = undefined
     this.#events?.onImport()
     this.#isImporting = true
     this.engine.updated('remote')

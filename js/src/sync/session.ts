@@ -1,5 +1,5 @@
 import { fromBase64 } from '../base64.js'
-import { joinSpans, Permission, RawSession } from '../generated/bindings.js'
+import { Permission, RawSession } from '../generated/bindings.js'
 import { newReplicaId } from '../replica-id.js'
 import { toggle } from '../sets.js'
 import { unref, type Timer } from '../tasks.js'
@@ -8,7 +8,7 @@ import { FORBIDDEN, Hosted, READ_ONLY } from './hosted.js'
 import type { LocalData } from './local-data.js'
 import { includes, type Interest } from './messages.js'
 import { platform } from './platform.js'
-import type { Spans } from './replica.js'
+import { noSpans, type Spans } from './replica.js'
 import { DELETED, type StatusError } from './status.js'
 
 /** A document that is not open leaves memory after this long, and at once if more than this many are there. */
@@ -152,10 +152,13 @@ export class Session {
     return events.some(({ type }) => type === 'hello') ? undefined : dirty
   }
 
-  /** Must be called when the connection has been quiet for a moment. */
-  handleQuiet(): void {
-    if (this.#awaitsPrefix && this.#hasExchanged) this.raw.compare()
+  /** Asks the daemon whether the first sync is done, if that may be so. Returns false if it is too early to ask. */
+  compare(): boolean {
+    if (!this.#awaitsPrefix || !this.#hasExchanged) return true
+    if (this.#unstored.size > 0) return false
+    this.raw.compare()
     this.#hasExchanged = false
+    return true
   }
 
   close(): void {
@@ -196,19 +199,18 @@ export class Session {
     const entry = catalogue.entries.get(name)
     const [isOpen, isUnsent, before] = [copies.isOpen(name), catalogue.unsent.has(name), this.#learned.get(name)]
     if (this.#isClosed || !(before !== undefined || this.#wants(name) || (isUnsent && this.isResponsibleFor(name)))) return
-    if (entry !== undefined && entry.deletion === undefined) {
-      const state = entry.isForgotten ? 'forgotten' : entry.epoch
-      if (before && before !== state) {
-        this.#events.onEnd()
-        return
-      }
-      this.#learned.set(name, state)
-    } else this.#learned.set(name, before ?? '')
+    const state = entry === undefined ? (before ?? '') : entry.deletion !== undefined ? 'deleted' : entry.isForgotten ? 'forgotten' : entry.epoch
+    // A session cannot take back what it has told the daemon. A deletion only adds to that.
+    if (before && before !== state && state !== 'deleted') {
+      this.#events.onEnd()
+      return
+    }
+    this.#learned.set(name, state)
 
     // The version in a stale entry may be too high. The session gets the right one when it loads the document.
     const version = entry?.deletion ?? (catalogue.stale.has(name) ? undefined : entry?.version)
-    if (entry?.isForgotten && entry.deletion === undefined) this.raw.ignore(name)
-    else this.raw.learn(performance.now(), name, version ? fromBase64(version) : joinSpans([]), entry?.deletion !== undefined, isUnsent)
+    if (state === 'forgotten') this.raw.ignore(name)
+    else this.raw.learn(performance.now(), name, version ? fromBase64(version) : noSpans(), entry?.deletion !== undefined, isUnsent)
     if (isOpen || isUnsent || this.#hosted.has(name) || this.#reported.has(name) || this.#errands.has(name)) this.#mark(name)
     else this.#events.onChange()
   }
@@ -240,7 +242,7 @@ export class Session {
       return
     }
     const { type, name } = event
-    this.#hasExchanged ||= type !== 'presence'
+    this.#hasExchanged ||= type === 'changed' || type === 'deleted' || type === 'acknowledged'
     this.#hasWorked ||= type === 'synced' || type === 'acknowledged'
     if (type === 'changed') this.#host(name).receive(event.spans)
     else if (type === 'load') this.#host(name).request()

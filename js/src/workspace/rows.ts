@@ -3,8 +3,8 @@ import { isEqual } from '../equal.js'
 import { hashOf } from '../hash.js'
 import { Listeners } from '../listeners.js'
 import { toggle } from '../sets.js'
+import { Cache } from '../storage/cache.js'
 import type { Entry } from '../storage/catalogue.js'
-import { parseAll } from '../storage/store.js'
 import { LOAD_WIDTH } from '../sync/copies.js'
 import type { Copy } from '../sync/copy.js'
 import type { LocalData } from '../sync/local-data.js'
@@ -40,19 +40,20 @@ export class Rows<Row> {
   readonly #data: LocalData
   readonly #prefix: string
   readonly #index: IndexOptions<Row>
-  readonly #stamps = new Map<string, number>()
+  readonly #cache: Cache<StoredRow>
   readonly #rows = new Map<string, Row>()
   readonly #errors = new Map<string, string>()
+  /** The stamps at which the documents with errors have failed. These are not stored, so the next start tries again. */
+  readonly #failedAt = new Map<string, number>()
   readonly #stale = new Set<string>()
   /** The stale documents that have never had a row. */
   readonly #missing = new Set<string>()
   readonly #listeners = new Listeners<ReadonlySet<string>>()
   readonly #publishSoon = coalesce(this.#publish.bind(this))
   readonly #subscriptions: Unsubscribe[] = []
+  readonly #unshared: StoredRow[] = []
   #changed = new Set<string>()
-  #unsaved = new Map<string, StoredRow | undefined>()
   #timers: { resident?: Timer | undefined; stored?: Timer | undefined } = {}
-  #saving = Promise.resolve()
   #pauseMs = 0
   #isLoading = false
   #isClosed = false
@@ -61,6 +62,7 @@ export class Rows<Row> {
     this.#data = data
     this.#prefix = prefix
     this.#index = index
+    this.#cache = new Cache(data.partition, ['rows', prefix])
   }
 
   get all(): ReadonlyMap<string, Row> {
@@ -92,19 +94,21 @@ export class Rows<Row> {
       this.#data.tabs.onMessage('rows', ({ prefix, rows }) => {
         if (prefix !== this.#prefix) return
         // A row that this tab has computed from an open document may be newer.
-        for (const row of rows) if (row.index === this.#index.version && this.#data.copies.opened(row.name) === undefined) this.#set(row)
+        for (const row of rows) if (row.index === this.#index.version && this.#data.copies.opened(row.name) === undefined) this.#set(row, false)
         for (const { name } of rows) this.#check(name)
       }),
     )
     // Rows that cannot be read are computed again.
-    for (const row of parseAll<StoredRow>(await this.#data.partition.texts(['rows', this.#prefix]).catch(() => []))) {
-      if (row.index === this.#index.version && !this.#stamps.has(row.name)) this.#set(row)
+    for (const row of await this.#cache.read().catch(() => [])) {
+      if (row.index === this.#index.version && this.#stampOf(row.name) === undefined) this.#set(row, false)
     }
+    this.#cache.markLoaded()
   }
 
   start(): void {
     const { catalogue, copies } = this.#data
     this.#subscriptions.push(
+      this.#data.onExit(() => void this.#cache.save(true)),
       catalogue.onChange(this.#check.bind(this)),
       copies.onChange(({ copy, isLeaving }) => {
         if (!copy.name.startsWith(this.#prefix)) return
@@ -112,14 +116,15 @@ export class Rows<Row> {
         else this.#markStale(copy.name)
       }),
     )
-    for (const name of new Set([...catalogue.entries.keys(), ...this.#stamps.keys()])) this.#check(name)
+    for (const name of catalogue.entries.keys()) this.#check(name)
+    for (const name of this.#cache.values.keys()) if (!catalogue.entries.has(name)) this.#check(name)
     this.#changed.clear()
     void this.#loadStale()
   }
 
   /** Resolves when the rows so far are stored. */
-  whenSaved(): Promise<void> {
-    return this.#saving
+  save(): Promise<void> {
+    return this.#cache.save()
   }
 
   /** With `shouldClear`, the rows also leave the memory. */
@@ -128,9 +133,13 @@ export class Rows<Row> {
     this.#isClosed = true
     for (const unsubscribe of this.#subscriptions) unsubscribe()
     for (const timer of Object.values(this.#timers)) clearTimeout(timer)
-    if (shouldClear) for (const name of [...this.#stamps.keys()]) this.#remove(name)
+    if (shouldClear) for (const name of [...this.#cache.values.keys(), ...this.#errors.keys()]) this.#remove(name)
     this.#stale.clear()
     this.#publish()
+  }
+
+  #stampOf(name: string): number | undefined {
+    return this.#failedAt.get(name) ?? this.#cache.values.get(name)?.stamp
   }
 
   /** Compares a row with the catalogue. */
@@ -139,13 +148,13 @@ export class Rows<Row> {
     const stamp = stampOf(this.#data.catalogue.entries.get(name))
     if (this.#data.copies.loaded(name) !== undefined) this.#markStale(name)
     else if (stamp === undefined) this.#remove(name)
-    else if (stamp !== this.#stamps.get(name)) this.#markStale(name)
+    else if (stamp !== this.#stampOf(name)) this.#markStale(name)
     else this.#markCurrent(name)
   }
 
   #markStale(name: string): void {
     this.#stale.add(name)
-    const isNew = !this.#stamps.has(name) && stampOf(this.#data.catalogue.entries.get(name)) !== undefined
+    const isNew = this.#stampOf(name) === undefined && stampOf(this.#data.catalogue.entries.get(name)) !== undefined
     if (toggle(this.#missing, name, isNew)) this.#publishSoon()
     this.#timers.resident ??= setTimeout(this.#computeResident.bind(this), this.#pauseMs)
   }
@@ -186,14 +195,15 @@ export class Rows<Row> {
   #compute({ name, replica }: Copy): void {
     const stamp = stampOf(replica.describe(name, 0))
     if (stamp === undefined) this.#remove(name)
-    else if (stamp !== this.#stamps.get(name)) {
+    else if (stamp !== this.#stampOf(name)) {
       try {
         const result = replica.engine.withoutEdits(() => this.#index.row(new Doc(replica.engine), name))
         if (result instanceof Promise) throw new TypeError('the row function must not be async')
         // A row is the same before and after it is stored.
         const stored = JSON.parse(JSON.stringify({ name, index: this.#index.version, stamp, row: result })) as StoredRow
-        this.#set(stored)
-        this.#unsaved.set(name, stored)
+        this.#set(stored, true)
+        this.#unshared.push(stored)
+        this.#publishSoon()
       } catch (error) {
         this.#fail(name, stamp, error)
       }
@@ -201,43 +211,38 @@ export class Rows<Row> {
     this.#markCurrent(name)
   }
 
-  /** A failure is not stored, so the next start tries again. */
   #fail(name: string, stamp: number, error: unknown): void {
     this.#remove(name)
-    this.#stamps.set(name, stamp)
+    this.#failedAt.set(name, stamp)
     this.#errors.set(name, messageOf(error))
     this.#changed.add(name)
     this.#publishSoon()
   }
 
-  #set({ name, stamp, row }: StoredRow): void {
-    this.#stamps.set(name, stamp)
-    if (!this.#errors.delete(name) && isEqual(this.#rows.get(name), row)) return
-    if (row === undefined) this.#rows.delete(name)
-    else this.#rows.set(name, freeze(row as Row))
-    this.#changed.add(name)
-    this.#publishSoon()
+  #set(stored: StoredRow, isOwn: boolean): void {
+    this.#cache.set(stored.name, stored, isOwn)
+    this.#show(stored.name, stored.row as Row | undefined)
   }
 
   #remove(name: string): void {
     this.#markCurrent(name)
-    if (!this.#stamps.has(name)) return
-    this.#set({ name, index: this.#index.version, stamp: 0 })
-    this.#stamps.delete(name)
-    this.#unsaved.set(name, undefined)
+    this.#cache.set(name, undefined, true)
+    this.#show(name, undefined)
+  }
+
+  #show(name: string, row: Row | undefined): void {
+    this.#failedAt.delete(name)
+    if (!this.#errors.delete(name) && isEqual(this.#rows.get(name), row)) return
+    if (row === undefined) this.#rows.delete(name)
+    else this.#rows.set(name, freeze(row))
+    this.#changed.add(name)
     this.#publishSoon()
   }
 
   #publish(): void {
-    const [changed, unsaved] = [this.#changed, [...this.#unsaved]]
+    const changed = this.#changed
     this.#changed = new Set()
-    this.#unsaved = new Map()
-    if (unsaved.length > 0 && !this.#isClosed) {
-      this.#data.tabs.send('rows', { prefix: this.#prefix, rows: unsaved.flatMap(([, row]) => row ?? []) })
-      const changes = unsaved.map(([name, row]) => ({ key: ['rows', this.#prefix, name], value: row && JSON.stringify(row), isCache: true }))
-      // A row that is not stored is computed again at the next start.
-      this.#saving = Promise.allSettled([this.#saving, this.#data.partition.write(changes)]).then(() => undefined)
-    }
+    if (this.#unshared.length > 0) this.#data.tabs.send('rows', { prefix: this.#prefix, rows: this.#unshared.splice(0) })
     this.#listeners.emit(changed)
   }
 }

@@ -86,9 +86,12 @@ impl Document for Hosted {
     const IS_CLIENT_ONLY: bool = true;
     const HAS_RUNS: bool = true;
 
-    fn create(kind: Kind, author: ReplicaId) -> Option<Self> {
+    /// The document never writes. With the session's id, it would refuse the edits that the app makes under that id.
+    fn create(kind: Kind, _: ReplicaId) -> Option<Self> {
         match kind {
-            Kind::DOC => Some(Hosted::Doc(Rc::new(RefCell::new(Doc::new(author))), VersionVector::new())),
+            Kind::DOC => {
+                Some(Hosted::Doc(Rc::new(RefCell::new(Doc::new(ReplicaId::MIN))), VersionVector::new()))
+            }
             Kind::DELETED => Some(Hosted::Deleted(Deleted::default())),
             _ => None,
         }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crdt::sync::{Config, DocId, Input, Interest, Kind, Lane, LinkId, Mux, Node, Output, Role};
+use crdt::sync::{Config, DocId, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role};
 use crdt::{Doc, Replicated};
 use wasm_bindgen::prelude::*;
 
@@ -17,6 +17,8 @@ use crate::pack::{Field, Pack, Packer};
 use crate::spans::{decode_version, encode_spans, encode_version};
 
 const LINK: LinkId = LinkId(1);
+/// The only daemon sends all edits unasked. A request would mostly repeat what a busy page has not read from its socket yet.
+const WANT_DELAY: Millis = 10_000;
 
 #[wasm_bindgen]
 pub struct RawSession {
@@ -68,7 +70,8 @@ impl RawSession {
     #[wasm_bindgen(constructor)]
     pub fn new(now: f64, id: &str, client: &str, seed: u32) -> Result<RawSession> {
         let config = Config::new(parse_replica(id)?, client, Role::Client);
-        let mut mux = Mux::new(Config { interest: Interest::default(), ..config }, seed.into());
+        let config = Config { interest: Interest::default(), want_delay: WANT_DELAY, ..config };
+        let mut mux = Mux::new(config, seed.into());
         mux.nodes_mut().iter_mut().for_each(|node| node.succeed(now as u64));
         Ok(RawSession { mux, unsent: BTreeSet::new(), outputs: Vec::new() })
     }
@@ -209,7 +212,14 @@ impl RawSession {
 #[wasm_bindgen]
 impl RawSession {
     /// Tells the session what the store has of a document. A document in memory changes only through `publish`.
-    pub fn learn(&mut self, now: f64, name: &str, version: &[u8], is_deleted: bool, is_unsent: bool) -> Result<()> {
+    pub fn learn(
+        &mut self,
+        now: f64,
+        name: &str,
+        version: &[u8],
+        is_deleted: bool,
+        is_unsent: bool,
+    ) -> Result<()> {
         let (node, name) = self.node(name)?;
         let (kind, version) = (if is_deleted { Kind::DELETED } else { Kind::DOC }, decode_version(version)?);
         node.learn_stored(now as u64, &name, kind, &version);
@@ -304,7 +314,8 @@ impl RawSession {
     /// as a delta, and describes the edits whose places are gone.
     pub fn rebase(&mut self, name: &str, author: &str) -> Result<JsValue> {
         let (node, name) = self.node(name)?;
-        let (Some(theirs), Some(ours)) = (node.refused_snapshot(&name), node.doc(&name).and_then(Hosted::shared))
+        let (Some(theirs), Some(ours)) =
+            (node.refused_snapshot(&name), node.doc(&name).and_then(Hosted::shared))
         else {
             return Ok(JsValue::UNDEFINED);
         };

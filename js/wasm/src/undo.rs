@@ -38,7 +38,8 @@ impl UndoManagers {
             return;
         }
         let newest = || self.all.iter().rev();
-        let names_it = |options: &UndoOptions| options.tracked_origins.iter().flatten().any(|name| name == origin);
+        let names_it =
+            |options: &UndoOptions| options.tracked_origins.iter().flatten().any(|name| name == origin);
         let named = newest().find(|(_, (options, _))| names_it(options));
         let general = || newest().find(|(_, (options, _))| options.tracked_origins.is_none());
         if let Some((number, _)) = named.or_else(general) {

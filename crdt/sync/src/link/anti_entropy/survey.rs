@@ -77,11 +77,15 @@ impl Link {
         self.survey.is_complete
             && self.docs.iter().all(|(doc, state)| {
                 let version = docs.version(doc);
-                let is_unsendable =
-                    || self.scope.is_read_only(doc) || state.is_too_large() || self.why_withheld(doc).is_some();
+                let is_unsendable = || {
+                    self.scope.is_read_only(doc) || state.is_too_large() || self.why_withheld(doc).is_some()
+                };
                 let has_received = state.is_synced() || version.covers(state.reported());
                 let has_sent = state.reported().covers(version) || is_unsendable();
-                state.is_refused() || !ours.includes(doc) || !self.scope.wants(doc) || has_received && has_sent
+                state.is_refused()
+                    || !ours.includes(doc)
+                    || !self.scope.wants(doc)
+                    || has_received && has_sent
             })
     }
 }
