@@ -251,6 +251,24 @@ test('a forgotten document stays away until it is opened, and one with unsent ed
   await eventually(() => titlesOf(notes), ['followed again', 'later'])
 })
 
+test('an edit counts as unsent from when its document is closed until the daemon has it', async t => {
+  const { wire, backend, options } = await setUp(t)
+  await backend.fill(10)
+  const notes = await openNotes(t, options)
+  await notes.whenSynced()
+  // The connection stays open, and still has the documents in memory.
+  await wire.stallAfter('up', 0)
+  const names = range(20).map(noteName)
+  for (const [at, name] of names.entries()) {
+    await setTitle(notes, name, 'mine')
+    assert.deepEqual([namesOf(notes.unsent()), notes.status.unsynced], [names.slice(0, at + 1), at + 1])
+  }
+  wire.disconnect()
+  wire.connect()
+  await notes.whenSynced()
+  assert.deepEqual(await Promise.all(names.map(name => backend.read(name))), names.map(() => ({ title: 'mine' })))
+})
+
 test('an edit that is synced stays so when its document is closed', async t => {
   const { options } = await setUp(t)
   const notes = await openNotes(t, options)
