@@ -11,6 +11,8 @@ import { SyncError } from './status.js'
 async function change(data: LocalData, name: string, work: (copy: Copy) => Promise<void>): Promise<void> {
   await data.whenLoaded()
   if (data.ended !== undefined) throw new SyncError(data.ended)
+  // Another copy may hold an acknowledgement that the store does not have yet.
+  await data.copies.settle()
   const opened = data.copies.opened(name)
   if (opened === undefined) return data.copies.use(name, work)
   await opened.refresh().catch(() => undefined)
