@@ -194,6 +194,9 @@ impl<D: Document> Node<D> {
         for link in self.links.values_mut() {
             link.handle_our_interest(before, ours, docs.keys().copied());
             link.request_known(&added, &self.docs);
+            if self.config.role == Role::Client {
+                link.docs.mark_outdated(|doc| added.includes(doc) && !before.includes(doc));
+            }
         }
         self.mark_links_dirty();
     }

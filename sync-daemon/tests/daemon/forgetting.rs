@@ -86,3 +86,27 @@ async fn a_document_is_forgotten_on_disk_with_its_attachments_once_a_daemon_has_
         has(&start_in(dir.path().join(name), client(&[url(&server.peer)])).await, &version).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_document_that_is_subscribed_again_is_synced_only_with_what_it_has_missed() {
+    for interest in [Interest::one(note()), only("notes/")] {
+        let server = Server::start().await;
+        let config = PeerConfig { interest: interest.clone(), ..client(&[url(&server.peer)]) };
+        let app = Peer::start(config).await.unwrap();
+        put(&server.peer, "round", 0).await;
+        for round in 1..20 {
+            within("the document", app.wait_synced(&note())).await.unwrap();
+            app.unsubscribe(interest.clone()).await.unwrap();
+            // The daemon has handled the change of interest once it has confirmed a later edit.
+            let other = id("other/a");
+            let version = app.transact(&other, move |tx| tx.put("round", round)).await.unwrap().version;
+            within("the edit", app.wait_durable(&other, &version)).await.unwrap();
+            if round % 3 > 0 {
+                put(&server.peer, "round", round).await;
+            }
+            app.subscribe(interest.clone()).await.unwrap();
+            within("the document", app.wait_synced(&note())).await.unwrap();
+            assert_eq!(content(&app).await, content(&server.peer).await);
+        }
+    }
+}

@@ -197,7 +197,12 @@ impl Link {
         let limit = if config.role == Role::Daemon { NAMED_AT_ONCE } else { usize::MAX };
         for (doc, _) in docs.each_within(&theirs.beyond(before)).take(limit) {
             self.queue.push_backlog(doc);
-            self.announcements.push(doc);
+            // A client that had the document before cannot tell from silence that nothing has changed.
+            if self.handshake.is_client() && !before.includes(doc) {
+                self.announce_again(doc);
+            } else {
+                self.announcements.push(doc);
+            }
         }
     }
 

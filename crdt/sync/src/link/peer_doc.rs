@@ -66,6 +66,8 @@ pub(crate) struct PeerDocState {
     has_version: bool,
     /// Whether `Output::Synced` has been reported.
     synced: bool,
+    /// Whether the peer has not stated its version since this node began to want the document again.
+    is_outdated: bool,
     /// Whether an edit or the number of writers exceeds the peer's limits. No further deltas are sent then.
     too_large: bool,
     /// Whether the document rejected a delta from the peer. No further deltas are accepted then.
@@ -238,6 +240,11 @@ impl PeerDocState {
         self.acked = VersionVector::new();
     }
 
+    /// Records that the peer may have events which it has not mentioned, because this node did not want them.
+    pub(super) fn mark_outdated(&mut self) {
+        (self.is_outdated, self.synced) = (true, false);
+    }
+
     /// Records a Have from the peer. Returns whether it needs a Have in reply.
     pub(crate) fn record_have(&mut self, kind: Kind, version: &VersionVector) -> bool {
         self.kind = Some(kind);
@@ -282,13 +289,14 @@ impl PeerDocState {
 
     /// Records that the peer's version is known. Returns whether that is new.
     pub(crate) fn mark_version_known(&mut self) -> bool {
+        self.is_outdated = false;
         !std::mem::replace(&mut self.has_version, true)
     }
 
     /// Checks whether the local `version` now covers what the peer reported. Returns `None` if the peer's
-    /// version is unknown, or if an earlier check succeeded.
+    /// version is unknown or outdated, or if an earlier check succeeded.
     pub(crate) fn check_synced(&mut self, version: &VersionVector) -> Option<bool> {
-        if !self.has_version || self.synced {
+        if !self.has_version || self.is_outdated || self.synced {
             return None;
         }
         self.synced = version.covers(&self.reported);

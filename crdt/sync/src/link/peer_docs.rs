@@ -153,6 +153,12 @@ impl PeerDocs {
         }
     }
 
+    /// See [`PeerDocState::mark_outdated`].
+    pub(crate) fn mark_outdated(&mut self, is_affected: impl Fn(&DocId) -> bool) {
+        let affected = self.states.iter_mut().filter(|(doc, state)| state.has_version() && is_affected(doc));
+        affected.for_each(|(_, state)| state.mark_outdated());
+    }
+
     /// See [`PeerDocState::forget`].
     pub(crate) fn forget(&mut self, doc: &DocId, had: &VersionVector) {
         self.restart(doc);
