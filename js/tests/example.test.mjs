@@ -7,15 +7,16 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
+import { openWorkspace } from '@sync-daemon/crdt'
 import { launch, newProfile } from './support/browser.mjs'
 import { BINARY, defer, until } from './support/index.mjs'
 
 const APP = fileURLToPath(new URL('../../examples/web', import.meta.url))
-const CARD = 'Record a short demo'
+const SEEDED = ['Launch plan', 'Trip to Lisbon', 'Reading list']
 
-async function start(t, dataDir, port) {
+async function start(t, dataDir, port, settings) {
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('SYNC_'))
-  const env = { ...Object.fromEntries(inherited), SYNC_DAEMON: BINARY, DATA_DIR: dataDir, PORT: port }
+  const env = { ...Object.fromEntries(inherited), SYNC_DAEMON: BINARY, DATA_DIR: dataDir, PORT: port, ...settings }
   // It gets a process group of its own, as in a terminal, where Ctrl-C signals the whole group.
   const child = spawn('npm', ['start'], { cwd: APP, env, detached: true })
   let [output, isRunning] = ['', true]
@@ -34,50 +35,101 @@ async function start(t, dataDir, port) {
   return { url, daemon: `http${daemon}`, stop }
 }
 
-async function visit(t, browser, url, name) {
-  const page = await (await newProfile(t, browser)).newPage()
-  await page.goto(url)
-  await page.getByLabel('Your name').fill(name)
-  await page.evaluate(() => navigator.serviceWorker.ready)
-  await page.getByText(CARD).waitFor()
-  return page
+async function startWithUsers(t, names, settings) {
+  assert.ok(existsSync(join(APP, 'node_modules')), 'run npm ci in examples/web first')
+  const dataDir = mkdtempSync(join(tmpdir(), 'crdt-example-'))
+  defer(t, () => rmSync(dataDir, { recursive: true, force: true, maxRetries: 5 }))
+  const browser = await launch()
+  defer(t, () => browser.close())
+  const app = await start(t, dataDir, '0', settings)
+  async function visit(name) {
+    const page = await (await newProfile(t, browser)).newPage()
+    await page.goto(app.url)
+    await signIn(page, name)
+    await page.evaluate(() => navigator.serviceWorker.ready)
+    await lists(page, SEEDED)
+    await badge(page, 'Saved')
+    return page
+  }
+  return { app, dataDir, users: await Promise.all(names.map(visit)) }
 }
 
-const column = (page, title) => page.getByRole('region', { name: title })
-const card = (page, title) => page.locator('.card', { hasText: title })
-const notes = page => page.getByRole('textbox', { name: 'Notes' })
-const badge = (page, text) => page.locator('.badge', { hasText: text }).waitFor()
-const boardOf = page => page.locator('.column').evaluateAll(all => all.map(one => [...one.querySelectorAll('p')].map(p => p.textContent)))
+const note = page => page.getByRole('textbox', { name: 'Note' })
+const button = (page, name) => page.getByRole('button', { name, exact: true })
+const badge = (page, text) => page.locator('.badge').getByText(text, { exact: true }).waitFor()
+const titlesOf = page => page.locator('nav a b').allTextContents()
+const lists = (page, titles) => until(`the list is ${titles}`, async () => isDeepStrictEqual(await titlesOf(page), titles))
 
-/** The text of each top-level block of the notes, without the names on carets. */
-const blocksOf = page => notes(page).evaluate(({ editor }) => editor.state.doc.children.map(block => block.textContent))
+/** The text of each top-level block of the note, without the names on carets. */
+const blocksOf = page => note(page).evaluate(({ editor }) => editor.state.doc.children.map(block => block.textContent))
+
+/** The pictures of these tests differ in their widths. */
+const showsPictures = (page, widths) => until(`the pictures are ${widths} pixels wide`, async () => {
+  return isDeepStrictEqual(await note(page).locator('figure img').evaluateAll(all => all.map(image => image.naturalWidth)), widths)
+})
+
+async function signIn(page, name) {
+  await page.getByLabel('Your name').fill(name)
+  await button(page, 'Sign in').click()
+}
+
+async function choose(page, title) {
+  await page.locator('nav a', { hasText: title }).click()
+  await note(page).locator('h1', { hasText: title }).waitFor()
+}
+
+async function write(page, text) {
+  await button(page, 'New note').click()
+  await page.locator('.tiptap:focus', { hasNotText: /\w/ }).waitFor()
+  await page.keyboard.type(text)
+}
+
+/** Offline mode alone may leave an open WebSocket working. */
+async function reloadOffline(page) {
+  await page.context().setOffline(true)
+  await page.reload()
+  await badge(page, /^Offline/)
+}
+
+/** Clicks a button, answers the question that it asks, and returns that. */
+async function answer(page, name, choice) {
+  const [question] = await Promise.all([page.waitForEvent('dialog').then(dialog => dialog[choice]().then(() => dialog.message())), button(page, name).click()])
+  return question
+}
+
+/** A PNG of noise, which takes about 400 bytes for each pixel of its width. */
+async function picture(page, width) {
+  const url = await page.evaluate(width => {
+    const context = Object.assign(document.createElement('canvas'), { width, height: 100 }).getContext('2d')
+    context.putImageData(new ImageData(Uint8ClampedArray.from({ length: 400 * width }, () => Math.random() * 256), width), 0, 0)
+    return context.canvas.toDataURL()
+  }, width)
+  return { name: 'noise.png', mimeType: 'image/png', buffer: Buffer.from(url.split(',')[1], 'base64') }
+}
+
+async function addPicture(page, width) {
+  const [chooser] = await Promise.all([page.waitForEvent('filechooser'), button(page, 'Add picture').click()])
+  await chooser.setFiles(await picture(page, width))
+}
+
+/** Pastes a picture, or drops it on an element. */
+async function transferPicture(element, type, width) {
+  await element.evaluate((target, { type, bytes }) => {
+    const [data, { x, y }] = [new DataTransfer(), target.getBoundingClientRect()]
+    data.items.add(new File([Uint8Array.from(bytes)], 'noise.png', { type: 'image/png' }))
+    const init = { bubbles: true, cancelable: true, clipboardData: data, dataTransfer: data, clientX: x + 1, clientY: y + 5 }
+    target.dispatchEvent(type === 'paste' ? new ClipboardEvent(type, init) : new DragEvent(type, init))
+  }, { type, bytes: [...(await picture(element.page(), width)).buffer] })
+}
 
 async function append(page, block, text) {
-  const paragraph = notes(page).locator(block).first()
+  const paragraph = note(page).locator(block).first()
   const { width, height } = await paragraph.boundingBox()
   await paragraph.click({ position: { x: width - 2, y: height - 8 } })
   await page.keyboard.type(text)
 }
 
-/** Lifts a card with the mouse, and holds it over the top of a column. */
-async function hold(page, title, target) {
-  await card(page, title).getByText(title).hover()
-  await page.mouse.down()
-  const { x, y, width } = await column(page, target).locator('.cards').boundingBox()
-  await page.mouse.move(x + width / 2, y + 20, { steps: 8 })
-  await page.getByText(/^\s*You have moved the item/).waitFor({ state: 'attached' })
-}
-
-async function moveRightByKeyboard(page, title, target) {
-  await card(page, title).getByText(title).press('Space')
-  await page.getByText(/You have lifted an item/).waitFor({ state: 'attached' })
-  await page.keyboard.press('ArrowRight')
-  await page.getByText(/^\s*You have moved the item/).waitFor({ state: 'attached' })
-  await page.keyboard.press('Space')
-  await column(page, target).getByText(title).waitFor()
-}
-
-/** Drags a block of the notes by its handle, and drops it above another. */
+/** Drags a block of the note by its handle, and drops it above another. */
 async function dragBlock(page, block, target) {
   await block.hover()
   const handle = page.getByTitle('Drag to move')
@@ -89,94 +141,82 @@ async function dragBlock(page, block, target) {
   await page.mouse.up()
 }
 
-async function startWithUsers(t, names) {
-  assert.ok(existsSync(join(APP, 'node_modules')), 'run npm ci in examples/web first')
-  const dataDir = mkdtempSync(join(tmpdir(), 'crdt-example-'))
-  defer(t, () => rmSync(dataDir, { recursive: true, force: true, maxRetries: 5 }))
-  const browser = await launch()
-  defer(t, () => browser.close())
-  const app = await start(t, dataDir, '0')
-  return { app, dataDir, users: await Promise.all(names.map(name => visit(t, browser, app.url, name))) }
-}
-
-test('two users edit the notes and the board, reload without a server, and converge', async t => {
+test('two users write together, and without a server they search and edit notes that they never opened', async t => {
   const { app, dataDir, users } = await startWithUsers(t, ['Ada', '<b>Bo'])
   const [ada, bo] = users
 
+  await write(ada, 'Groceries\nOat milk')
+  await choose(bo, 'Groceries')
   await ada.getByRole('img', { name: '<b>Bo' }).waitFor()
-  await append(bo, 'h1', ' 🚀')
-  await notes(ada).locator('h1', { hasText: 'Launch plan 🚀' }).locator('.crdt-caret', { hasText: '<b>Bo' }).waitFor()
-  await append(ada, 'p', ' ')
-  await ada.getByRole('button', { name: 'Bold' }).click()
-  await ada.locator('.tiptap:focus').waitFor()
-  await ada.keyboard.type('Really.')
-  await notes(bo).locator('strong', { hasText: 'Really.' }).waitFor()
-
-  // One user deletes a card while the other drags one.
-  await hold(ada, CARD, 'Doing')
-  await card(bo, CARD).getByText('Ada is moving this').waitFor()
-  await bo.getByLabel('Delete Polish the first screen').click()
-  await ada.mouse.up()
-  for (const page of users) await column(page, 'Doing').getByText(CARD).waitFor()
+  await append(bo, 'h1', ' 🛒')
+  await note(ada).locator('h1', { hasText: 'Groceries 🛒' }).locator('.crdt-caret', { hasText: '<b>Bo' }).waitFor()
+  await addPicture(ada, 30)
+  await showsPictures(bo, [30])
+  await transferPicture(note(ada), 'paste', 40)
+  await showsPictures(ada, [30, 40])
+  await transferPicture(note(ada).locator('h1'), 'drop', 20)
+  await showsPictures(bo, [20, 30, 40])
   for (const page of users) await badge(page, 'Saved')
 
   await app.stop('SIGINT')
   for (const url of [app.url, app.daemon]) await assert.rejects(fetch(url), error => error.cause.code === 'ECONNREFUSED')
+  for (const page of users) await reloadOffline(page)
+  await showsPictures(bo, [20, 30, 40])
+  await bo.getByLabel('Search').fill('ferr castle')
+  await lists(bo, ['Trip to Lisbon'])
+  await choose(bo, 'Trip to Lisbon')
+  await append(bo, 'p', ' Bring sunscreen.')
+  await addPicture(bo, 50)
+  await showsPictures(bo, [50])
+  await bo.getByLabel('Search').fill('')
+  await choose(bo, 'Reading list')
+  await answer(bo, 'Delete note', 'accept')
+  await lists(bo, ['Groceries 🛒', 'Launch plan', 'Trip to Lisbon'])
+  await reloadOffline(bo)
+  await badge(bo, /Offline · \d+ unsynced/)
+  assert.equal(await bo.getByRole('alert').count(), 0)
 
-  // Both move the same card to different columns, and vote for it.
-  await hold(ada, CARD, 'To do')
-  await ada.mouse.up()
-  await column(ada, 'To do').getByText(CARD).waitFor()
-  await moveRightByKeyboard(bo, CARD, 'Done')
-  for (const page of users) await card(page, CARD).getByTitle('Vote').click()
-  await bo.getByLabel('Add a card to Done').fill('Work offline')
-  await bo.keyboard.press('Enter')
-  await append(ada, 'h2', ' today')
-  for (const page of users) {
-    const board = await boardOf(page)
-    await page.context().setOffline(true)
-    await page.reload()
-    await badge(page, /Offline · \d+ unsynced/)
-    assert.deepEqual(await boardOf(page), board)
-  }
-
+  // The results of a search follow the edits of a note that neither user has open.
+  await ada.getByLabel('Search').fill('sunscreen')
+  await lists(ada, [])
   await start(t, dataDir, new URL(app.url).port)
+  await bo.route('**/v1/attachment/**', route => route.abort())
   for (const page of users) await page.context().setOffline(false)
-  for (const page of users) {
-    await card(page, CARD).getByText('▲ 2').waitFor()
-    await column(page, 'Done').getByText('Work offline').waitFor()
-    await notes(page).locator('h2', { hasText: 'Things to try today' }).waitFor()
-    await badge(page, 'Saved')
-    assert.equal(await notes(page).locator('h1').count(), 1)
-  }
-  await until('the boards are equal', async () => isDeepStrictEqual(await boardOf(ada), await boardOf(bo)))
-  assert.deepEqual((await boardOf(ada)).flat().sort(), [
-    'Ask three teams for feedback', 'Choose a name', CARD, 'Test on a long train ride', 'Work offline', 'Write the announcement',
-  ])
+  await choose(ada, 'Trip to Lisbon')
+  await note(ada).getByText('Waiting for this picture').waitFor()
+  await bo.unrouteAll()
+  await showsPictures(ada, [50])
+  await ada.getByLabel('Search').fill('')
+  await lists(ada, ['Groceries 🛒', 'Launch plan', 'Trip to Lisbon'])
+  for (const page of users) await badge(page, 'Saved')
 })
 
-test('a dragged block takes along what an offline user types in it, and undo reverts only the move', async t => {
-  const { users } = await startWithUsers(t, ['Ada', 'Bo'])
+// These share one start, which takes longer than each of them.
+test('two users with a small quota', async t => {
+  const started = await startWithUsers(t, ['Ada', 'Bo'], { SYNC_QUOTA: 'notes/* bytes=200KB' })
+  await t.test('a dragged block takes along what an offline user types in it, and undo reverts only the move', () => dragAndUndo(started.users))
+  await t.test('refused changes can be sent again or discarded', () => handleRefusals(started.users))
+  await t.test('the list has pages, and logging out asks about unsent changes and signs out all tabs', t => pageAndLogOut(t, started))
+})
+
+async function dragAndUndo(users) {
   const [ada, bo] = users
-  const tasks = page => notes(page).locator('[data-type=taskList]')
-  const button = (page, name) => page.getByRole('button', { name, exact: true })
-  const shows = (page, blocks) => until(`the notes are ${JSON.stringify(blocks)}`, async () => isDeepStrictEqual(await blocksOf(page), blocks))
+  for (const page of users) await choose(page, 'Launch plan')
+  const tasks = page => note(page).locator('[data-type=taskList]')
+  const shows = (page, blocks) => until(`the note is ${JSON.stringify(blocks)}`, async () => isDeepStrictEqual(await blocksOf(page), blocks))
   async function bothShow(blocks) {
     for (const page of users) {
       await shows(page, blocks)
-      assert.deepEqual(await tasks(page).getByRole('checkbox').evaluateAll(all => all.map(box => box.checked)), [false, true, false])
+      assert.deepEqual(await tasks(page).getByRole('checkbox').evaluateAll(all => all.map(box => box.checked)), [false, true, false, false])
     }
   }
-  await notes(ada).getByRole('cell', { name: 'Tuesday' }).waitFor()
+  await note(ada).getByRole('cell', { name: 'Tuesday' }).waitFor()
   const [title, intro, heading, list, ...rest] = await blocksOf(ada)
   const typed = list.replace('in both.', 'in both. Even offline.')
   assert.ok(await button(ada, 'Undo').isDisabled())
 
-  // Offline mode alone may leave an open WebSocket working, so Bo also reloads.
-  await bo.context().setOffline(true)
-  await bo.reload()
-  await badge(bo, 'Offline')
-  await dragBlock(ada, tasks(ada), notes(ada).getByText(intro))
+  await reloadOffline(bo)
+  await dragBlock(ada, tasks(ada), note(ada).getByText(intro))
   await shows(ada, [title, list, intro, heading, ...rest])
   await append(bo, 'li p', ' Even offline.')
   await tasks(bo).getByRole('checkbox').nth(1).check()
@@ -192,4 +232,67 @@ test('a dragged block takes along what an offline user types in it, and undo rev
   assert.ok(await button(ada, 'Undo').isDisabled())
   await button(ada, 'Redo').click()
   await bothShow([title, typed, intro, heading, ...rest])
-})
+}
+
+async function handleRefusals([ada, bo]) {
+  const refusal = title => ada.locator('header').getByRole('alert').filter({ hasText: title })
+
+  await choose(ada, 'Trip to Lisbon')
+  await addPicture(ada, 1000)
+  await refusal(/Trip to Lisbon.*quota/).waitFor()
+  await badge(ada, /^Not saved/)
+  await Promise.all([ada.waitForRequest(/demo-token/), button(ada, 'Retry').click()])
+  await answer(ada, 'Discard', 'accept')
+  await badge(ada, 'Saved')
+  await note(ada).getByText('Take the tram').waitFor()
+
+  await choose(ada, 'Reading list')
+  await reloadOffline(ada)
+  await append(ada, 'p', ' Too late.')
+  await choose(bo, 'Reading list')
+  await answer(bo, 'Delete note', 'accept')
+  await lists(bo, SEEDED.slice(0, 2))
+  await badge(bo, 'Saved')
+  await ada.context().setOffline(false)
+  await refusal('the document was deleted').waitFor()
+  await lists(ada, SEEDED.slice(0, 2))
+  await note(ada).getByText('Too late.').waitFor()
+  await answer(ada, 'Discard', 'accept')
+  await badge(ada, 'Saved')
+}
+
+async function pageAndLogOut(t, { app, dataDir, users: [ada] }) {
+  const kept = await titlesOf(ada)
+  const token = await (await fetch(`${app.url}demo-token?user=Bo`, { method: 'POST' })).text()
+  const workspace = await openWorkspace({ prefix: 'notes/', server: app.daemon, token, directory: join(dataDir, 'bo') })
+  defer(t, () => workspace.close())
+  const older = Array.from({ length: 21 - kept.length }, (_, index) => `Note ${index}`)
+  for (const [index, title] of older.entries()) {
+    const doc = await workspace.open(`notes/${index}`)
+    doc.put('createdAt', 100 - index)
+    doc.text('body').insert(0, title)
+    await doc.close()
+  }
+  await ada.getByText('1–20 of 21').waitFor()
+  await button(ada, 'Older').click()
+  await lists(ada, older.slice(-1))
+  await workspace.delete(`notes/${older.length - 1}`)
+  const firstPage = [...kept, ...older.slice(0, -1)]
+  await lists(ada, firstPage)
+
+  await reloadOffline(ada)
+  const tab = await ada.context().newPage()
+  await tab.goto(app.url)
+  await write(tab, 'Secret')
+  await ada.locator('nav a', { hasText: 'Secret' }).waitFor()
+  assert.match(await answer(ada, 'Log out', 'dismiss'), /• Secret \(edits: \d+, pictures: 0\)/)
+  await choose(ada, 'Secret')
+  await answer(ada, 'Log out', 'accept')
+  for (const page of [ada, tab]) await button(page, 'Sign in').waitFor()
+
+  await signIn(ada, 'Ada')
+  await tab.getByText('The notes have not arrived yet.').waitFor()
+  await ada.context().setOffline(false)
+  for (const page of [ada, tab]) await badge(page, 'Saved')
+  for (const page of [ada, tab]) await lists(page, firstPage)
+}

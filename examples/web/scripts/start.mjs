@@ -1,13 +1,17 @@
 // Builds what is missing, and runs a daemon and a web server until Ctrl-C.
 import { execSync, spawn } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 
+import { demoTokens, signToken } from './demo-token.mjs'
+
 const root = fileURLToPath(new URL('..', import.meta.url))
 const packageDir = join(root, '../../js')
 const dataDir = resolve(root, process.env.DATA_DIR ?? 'data')
+const keyFile = join(dataDir, 'keys')
 const isDev = process.argv.includes('--dev')
 
 /**
@@ -23,7 +27,7 @@ function runOnce(command, cwd, result) {
 
 /** Starts a daemon on a free port, and returns its address. If either this process or the daemon ends, so does the other. */
 function startDaemon() {
-  const args = ['run', '--listen', '127.0.0.1:0', '--data-dir', join(dataDir, 'daemon'), '--log-level', 'warn']
+  const args = ['run', '--listen', '127.0.0.1:0', '--data-dir', join(dataDir, 'daemon'), '--keys', keyFile, '--log-level', 'warn']
   const { SYNC_DAEMON: built, ...env } = process.env
   const cargoArgs = ['run', '--manifest-path', join(root, '../../Cargo.toml'), '--package', 'sync-daemon', '--bin', 'sync-daemon', '--']
   const daemon = spawn(built ?? 'cargo', built ? args : [...cargoArgs, ...args], { env, stdio: ['ignore', 'pipe', 'inherit'] })
@@ -52,11 +56,16 @@ runOnce('npm ci', root, 'node_modules/.package-lock.json')
 const [vite, { seed }] = await Promise.all([import('vite'), import('./seed.mjs')])
 if (!isDev) await vite.build({ root, logLevel: 'warn' })
 
+const isFirstStart = !existsSync(keyFile)
+mkdirSync(dataDir, { recursive: true })
+if (isFirstStart) writeFileSync(keyFile, randomBytes(32).toString('base64url'), { mode: 0o600 })
+const key = readFileSync(keyFile, 'utf8').trim()
 const daemon = await startDaemon()
-await seed({ server: daemon, directory: join(dataDir, 'seed') })
+if (isFirstStart) await seed({ server: daemon, token: signToken(key, 'seed'), directory: join(dataDir, 'seed') })
 
-// A browser keeps the document for each port, so the server must not move to another one by itself.
+// A browser keeps the notes for each port, so the server must not move to another one by itself.
 const port = Number(process.env.PORT ?? (isDev ? 5173 : 4173))
-const options = { port, strictPort: true, proxy: { '/sync': { target: daemon, ws: true } } }
-const server = isDev ? await (await vite.createServer({ root, server: options })).listen() : await vite.preview({ root, preview: options })
+const options = { port, strictPort: true, proxy: { '/sync': { target: daemon, ws: true }, '/v1/attachment/': daemon.replace('ws', 'http') } }
+const config = { root, plugins: [demoTokens(key)], server: options, preview: options }
+const server = isDev ? await (await vite.createServer(config)).listen() : await vite.preview(config)
 console.log(`\nThe app is at ${server.resolvedUrls?.local[0]} and its daemon is at ${daemon}. Ctrl-C stops both.`)

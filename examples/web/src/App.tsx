@@ -1,31 +1,45 @@
-import { useOpen } from '@sync-daemon/crdt/react'
-import { useMemo } from 'react'
+import { useDoc, useWorkspace } from '@sync-daemon/crdt/react'
+import { useSyncExternalStore } from 'react'
 
-import { Board } from './Board'
 import icon from './icon.svg'
-import { Workspace } from './model'
-import { Notes } from './Notes'
-import { People } from './People'
+import { index, PREFIX } from './model'
+import { Note } from './Note'
+import { NoteList } from './NoteList'
+import { fetchToken, SERVER, SignIn, signOut, useUser } from './session'
 import { SyncBadge } from './SyncBadge'
 
+function onHashChange(listener: () => void) {
+  addEventListener('hashchange', listener)
+  return () => removeEventListener('hashchange', listener)
+}
+
 export function App() {
-  // The web server passes /sync on to the daemon. A daemon elsewhere has an address such as wss://sync.example.
-  const { doc, error } = useOpen({ name: 'workspace', server: '/sync' })
-  const workspace = useMemo(() => doc?.as(Workspace), [doc])
+  const user = useUser()
+  return user === null ? <SignIn /> : <SignedIn key={user} user={user} />
+}
+
+function SignedIn({ user }: { user: string }) {
+  // `user` selects the local data, so the notes open without waiting for a token.
+  const { workspace: notes, error } = useWorkspace({ prefix: PREFIX, server: SERVER, user, token: () => fetchToken(user), index })
+  const hash = useSyncExternalStore(onHashChange, () => location.hash.slice(1))
+  const selected = hash.startsWith(PREFIX) ? hash : undefined
+  const { doc, error: noteError } = useDoc(notes, selected)
 
   if (error) return <p role="alert">The notes cannot be opened: {error.message}</p>
-  if (!doc || !workspace) return null
+  if (!notes) return null
   return (
     <>
       <header>
         <img src={icon} alt="" width={26} height={26} />
         <h1>Shared notes</h1>
-        <SyncBadge doc={doc} />
-        <People presence={doc.presence} />
+        <SyncBadge notes={notes} />
+        <b className="user">{user}</b>
+        <button onClick={() => void signOut(notes, user)}>Log out</button>
       </header>
-      <main>
-        <Notes text={workspace.at('notes')} presence={doc.presence} />
-        <Board board={workspace.at('board')} presence={doc.presence} />
+      <main className={selected && 'has-note'}>
+        <NoteList notes={notes} selected={selected} />
+        {doc && <Note key={doc.id} notes={notes} doc={doc} user={user} />}
+        {!doc && <p className="hint">{selected ? noteError?.message : 'Choose a note, or write a new one.'}</p>}
       </main>
     </>
   )

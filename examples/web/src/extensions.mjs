@@ -1,4 +1,4 @@
-// The kinds of content that the notes can hold. This file is plain JavaScript because Node also loads it, for the first content.
+// What a note can hold besides pictures. This file is plain JavaScript because Node also loads it, for the first notes.
 import { TaskItem, TaskList } from '@tiptap/extension-list'
 import { TableKit } from '@tiptap/extension-table'
 import StarterKit from '@tiptap/starter-kit'

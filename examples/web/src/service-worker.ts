@@ -1,4 +1,4 @@
-// Keeps the app's own files, so that it opens without a network. The package keeps the document.
+// Keeps the app's own files, so that it opens without a network. The package keeps the notes.
 
 declare const self: ServiceWorkerGlobalScope
 /** The build fills this in. Each name has a hash of the file's content. */

@@ -1,0 +1,46 @@
+import type { SyncedDoc } from '@sync-daemon/crdt'
+import { useStatus } from '@sync-daemon/crdt/react'
+import { Collaboration } from '@sync-daemon/crdt/tiptap'
+import { DragHandle } from '@tiptap/extension-drag-handle-react'
+import { EditorContent, useEditor } from '@tiptap/react'
+
+import { extensions } from './extensions.mjs'
+import type { Notes } from './model'
+import { People } from './People'
+import { Picture, PictureButton } from './Picture'
+import { Toolbar } from './Toolbar'
+
+export function Note({ notes, doc, user }: { notes: Notes; doc: SyncedDoc; user: string }) {
+  const isDeleted = useStatus(doc).error?.code === 'deleted'
+  const editor = useEditor({
+    // With Collaboration, undo reverts only this user's edits.
+    extensions: [...extensions, Picture.configure({ doc }), Collaboration.configure({ text: doc.text('body'), presence: doc.presence })],
+    editorProps: { attributes: { role: 'textbox', 'aria-label': 'Note', 'aria-multiline': 'true' } },
+    onMount: ({ editor }) => editor.isEmpty && editor.commands.focus(),
+  })
+
+  async function remove() {
+    if (!confirm('Delete this note and its pictures for everyone?')) return
+    await notes.delete(doc.name)
+    location.hash = ''
+  }
+
+  return (
+    <article>
+      <div className="bar">
+        <a href="#">‹ Notes</a>
+        <People presence={doc.presence} user={user} />
+        <PictureButton editor={editor} doc={doc} />
+        <button disabled={isDeleted} onClick={() => void remove()}>Delete note</button>
+      </div>
+      <Toolbar editor={editor} />
+      {isDeleted && <p role="alert">This note was deleted. Copy what you want to keep.</p>}
+      <div className="page">
+        <EditorContent editor={editor} />
+        <DragHandle editor={editor}>
+          <span title="Drag to move" aria-hidden />
+        </DragHandle>
+      </div>
+    </article>
+  )
+}

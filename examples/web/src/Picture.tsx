@@ -1,0 +1,63 @@
+// A picture is an attachment of its note. The text holds only the reference.
+
+import type { Attachment, SyncedDoc } from '@sync-daemon/crdt'
+import { useAttachment } from '@sync-daemon/crdt/react'
+import { Plugin } from '@tiptap/pm/state'
+import { Node, NodeViewWrapper, ReactNodeViewRenderer, type Editor } from '@tiptap/react'
+
+const TYPES = ['image/png', 'image/jpeg', 'image/gif', 'image/webp', 'image/avif']
+
+/** Stores the pictures among the files, and inserts them at the caret. Returns whether there are any. */
+function insertPictures(editor: Editor, doc: SyncedDoc | undefined, files: FileList | null | undefined): boolean {
+  const pictures = [...(files ?? [])].filter(({ type }) => TYPES.includes(type))
+  if (!doc || pictures.length === 0) return false
+  Promise.all(pictures.map(async (file) => ({ type: 'picture', attrs: await doc.attach(file) })))
+    .then((nodes) => editor.isDestroyed || editor.chain().focus().insertContentAt(editor.state.selection.to, nodes).run())
+    .catch((error: unknown) => alert(`The picture cannot be added: ${String(error)}`))
+  return true
+}
+
+export const Picture = Node.create<{ doc?: SyncedDoc }>({
+  name: 'picture',
+  group: 'block',
+  draggable: true,
+  addAttributes: () => ({ hash: { parseHTML: (element) => element.getAttribute('hash') }, size: {}, type: {} }),
+  // A reference is valid only in its own note, so one that was copied from another is not pasted.
+  parseHTML() {
+    return [{ tag: 'figure[hash]', getAttrs: ({ dataset }) => dataset.note === this.options.doc?.name && null }]
+  },
+  renderHTML({ HTMLAttributes }) {
+    return ['figure', { ...HTMLAttributes, 'data-note': this.options.doc?.name }]
+  },
+  addNodeView() {
+    return ReactNodeViewRenderer(({ node }) => <Figure doc={this.options.doc} file={node.attrs as Attachment} />)
+  },
+  addProseMirrorPlugins() {
+    const { editor, options } = this
+    const handlePaste = (_: unknown, event: ClipboardEvent) => insertPictures(editor, options.doc, event.clipboardData?.files)
+    const handleDrop = (_: unknown, { clientX: left, clientY: top, dataTransfer }: DragEvent) =>
+      !editor.view.dragging &&
+      insertPictures(editor, options.doc, dataTransfer?.files) &&
+      editor.commands.setTextSelection(editor.view.posAtCoords({ left, top })?.pos ?? editor.state.selection)
+    return [new Plugin({ props: { handlePaste, handleDrop } })]
+  },
+})
+
+function Figure({ doc, file }: { doc: SyncedDoc | undefined; file: Attachment }) {
+  const { url, progress, error } = useAttachment(doc, file)
+  const bar = <progress aria-label="Download" max={progress?.size} value={progress?.received ?? 0} />
+  return (
+    <NodeViewWrapper as="figure" data-drag-handle>
+      {url ? <img src={url} alt="Picture" /> : <p className="hint">{error?.message ?? (progress?.isWaiting ? 'Waiting for this picture' : bar)}</p>}
+    </NodeViewWrapper>
+  )
+}
+
+export function PictureButton({ editor, doc }: { editor: Editor; doc: SyncedDoc }) {
+  function choose() {
+    const input = Object.assign(document.createElement('input'), { type: 'file', accept: TYPES.join(), multiple: true })
+    input.onchange = () => insertPictures(editor, doc, input.files)
+    input.click()
+  }
+  return <button onClick={choose}>Add picture</button>
+}
