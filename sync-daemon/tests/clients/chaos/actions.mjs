@@ -1,4 +1,5 @@
 // What users do besides typing. The entries have the form of those in faults.mjs, but end at once.
+import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { until } from '../support/wait.mjs'
 import { edits } from './audit.mjs'
@@ -19,6 +20,21 @@ export const ACTIONS = [
       const user = random.pick([device.name, world.newName('guest'), world.newName('user'), random.pick(world.devices).name])
       world.tell(user.startsWith('guest') ? `the user of ${device.name} signs out, and goes on as ${user}` : `${device.name} signs in as ${user}`)
       await device.signIn(user)
+    },
+  },
+  {
+    weight: 4,
+    targets: world => world.devices.filter(({ account }) => account !== undefined),
+    async begin(world, device, random) {
+      const [previous, next] = [device.account, random.pick([device.name, 'ada', 'bo'].filter(user => user !== device.account))]
+      world.tell(`${previous} edits offline on ${device.name}, and hands it to ${next}`)
+      device.line.break(false)
+      const unsent = await device.edit('mine')
+      if (device.documents.length > 1) await device.edit('mine', { place: 1, file: random.text(100) })
+      await device.signIn(next)
+      await device.edit('yours')
+      assert.ok(!edits(await device.read()).includes(unsent), `${device.name} shows ${next} an unsent edit of ${previous}`)
+      device.line.mend()
     },
   },
   {

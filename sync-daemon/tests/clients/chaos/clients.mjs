@@ -1,13 +1,16 @@
 // The kinds of clients. Each class is constructed with `{ line, doc, folder, clock, isNew, onRefusal, onFault }`, and has these methods:
 //
-// - `connect(token)` and `disconnect()`, between which it reconnects by itself. It keeps its copy of the document.
-// - `edit(id, memo)` makes one transaction.
+// - `connect(token, user)` and `disconnect()`, between which it reconnects by itself. It keeps its copy of the document.
+// - `edit(id, memo, { doc, file })` makes one transaction.
 // - `isSaved()` is what an app would show: whether the daemon has all of this client's edits on disk.
-// - `read()` returns its copy of the document, if it has one.
+// - `read(doc)` returns its copy of the document, if it has one.
+//
+// A client with `keepsUsersApart` has a copy for each user. One with `ownDocuments` also edits those. One with `hasAttachments`
+// attaches the `file` of an edit, and has `download(doc, { hash, size })`.
 import { generateAutomergeUrl } from '@automerge/automerge-repo'
 import { AutomergeClient } from './clients/automerge.mjs'
 import { HttpClient } from './clients/http.mjs'
-import { PackageClient } from './clients/package.mjs'
+import { PackageClient, WorkspaceClient } from './clients/package.mjs'
 import { PeerClient } from './clients/peer.mjs'
 import { HocuspocusClient, YWebsocketClient } from './clients/yjs.mjs'
 
@@ -24,6 +27,7 @@ export const CLIENTS = {
   hocuspocus: { Client: HocuspocusClient, documents: ['yjs'] },
   automerge: { Client: AutomergeClient, documents: ['automerge'] },
   npm: { Client: PackageClient, documents: ['native'] },
+  workspace: { Client: WorkspaceClient, documents: ['native'] },
   peer: { Client: PeerClient, documents: ['native'] },
   http: { Client: HttpClient, documents: ['yjs', 'automerge', 'native'] },
 }

@@ -98,6 +98,22 @@ export class Deployment {
     return { 200: () => JSON.parse(answer.text), 404: () => ({}) }[answer?.status]?.()
   }
 
+  /** Returns an attached file, or rejects with the reason why the entrance does not supply it. */
+  download(entrance, doc, { hash }) {
+    return this.#get(entrance, `/v1/attachment/${hash}/${doc}`)
+  }
+
+  /** The subjects to which an entrance attributes the edits of a document. */
+  async authors(entrance, doc) {
+    return [...new Set(JSON.parse(await this.#get(entrance, `/v1/authors/${doc}`)).authors.map(({ subject }) => subject))]
+  }
+
+  async #get(entrance, path) {
+    const answer = await request(entrance, path, { token: this.#settings.operatorToken })
+    if (answer?.status !== 200) throw new Error(answer ? `status ${answer.status}, ${answer.text.trim()}` : 'no answer')
+    return answer.text
+  }
+
   /** Each daemon is linked to all others. */
   async #startMesh(size) {
     for (let number = 1; number <= size; number++) await this.#startLinked(`daemon${number}`, [...this.sites])

@@ -1,13 +1,15 @@
 // A user's device: a client with its own clock and its own line. It tells the audit what the client reports as saved.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defer } from '../support/cleanup.mjs'
-import { edits } from './audit.mjs'
+import { edits, hashOf } from './audit.mjs'
 import { CLIENTS } from './clients.mjs'
 import { Clock } from './clock.mjs'
 import { Line } from './line.mjs'
 
 /** An edit of this size stays off a fleet's bus. */
 const LARGE = 200_000
+/** A file of this size has two pieces. */
+const LARGE_FILE = 1_100_000
 /** How many edits a user makes in one step at most, so that a slow machine does not get more load. */
 const EDITS_PER_STEP = 4
 
@@ -18,11 +20,13 @@ export class Device {
   clock
   line
   entrance
+  /** Whose copy is open. It is undefined if all users of the device share one. */
+  account
   /** The last refusal that the client has reported since it moved or signed in. */
   refusal
   #world
   #client
-  /** The ids of all edits of this device. */
+  /** All edits of this device, each with its document and its account. */
   #made = []
   /** The edits that have been neither confirmed nor interrupted by a move, each with the disk to which it was sent. */
   #unconfirmed = []
@@ -48,11 +52,25 @@ export class Device {
     return this.#client.isSynced
   }
 
+  get documents() {
+    return [this.doc, ...this.#client.ownDocuments ?? []]
+  }
+
+  get hasAttachments() {
+    return this.#client.hasAttachments === true
+  }
+
+  /** The users who have made edits in copies of their own. */
+  get accounts() {
+    return [...new Set(this.#made.flatMap(({ account }) => account ?? []))]
+  }
+
   signIn(user) {
     return this.#use(async client => {
       await client.disconnect()
       this.refusal = undefined
-      await client.connect(this.#world.settings.tokenOf(user))
+      if (client.keepsUsersApart) this.account = user
+      await client.connect(this.#world.settings.tokenOf(user), user)
     })
   }
 
@@ -65,23 +83,24 @@ export class Device {
     })
   }
 
-  /** Makes one edit, and returns its id. */
-  edit(memo) {
+  /** Makes one edit, and returns its id. `place` is an index into `documents`, which depend on who is signed in by then. */
+  edit(memo, { place = 0, file } = {}) {
     return this.#use(async client => {
-      const id = this.#world.audit.newId(this.name)
+      const edit = { id: this.#world.audit.newId(this.name), doc: this.documents[place], account: this.account }
       if (client.confirmsOnlyLastEdit) [this.#made, this.#unconfirmed] = [[], []]
-      this.#made.push(id)
-      this.#unconfirmed.push({ id, disk: this.entrance.store.disk })
-      await client.edit(id, memo)
-      return id
+      this.#made.push(edit)
+      this.#unconfirmed.push({ ...edit, files: file ? [{ hash: hashOf(file), size: file.length }] : [], disk: this.entrance.store.disk })
+      await client.edit(edit.id, memo, { doc: edit.doc, file })
+      return edit.id
     })
   }
 
-  /** Asks the client whether its edits are saved, and records that they are. */
+  /** Asks the client whether the edits of the open account are saved, and records that they are. */
   isSaved() {
     return this.#use(async client => {
       if (!await client.isSaved()) return false
-      for (const { id, disk } of this.#unconfirmed.splice(0)) this.#world.audit.confirm(this.doc, [id], disk)
+      for (const { id, doc, files, disk } of this.#ofAccount(this.#unconfirmed)) this.#world.audit.confirm(doc, [id, ...files], disk)
+      this.#unconfirmed = this.#unconfirmed.filter(({ account }) => account !== this.account)
       return true
     })
   }
@@ -96,7 +115,7 @@ export class Device {
     for (const end = Date.now() + patienceMs; !await this.isSaved(); await sleep(5)) {
       if (Date.now() > end) return false
     }
-    this.#world.audit.confirm(this.doc, this.#made, this.entrance.store.disk)
+    for (const { id, doc } of this.#ofAccount(this.#made)) this.#world.audit.confirm(doc, [id], this.entrance.store.disk)
     await this.leave()
     return true
   }
@@ -106,9 +125,13 @@ export class Device {
     await this.#use(client => client.disconnect())
   }
 
-  /** The client's copy of the document, if it keeps one. */
-  read() {
-    return this.#use(client => client.read())
+  /** The client's copy of a document, if it keeps one. */
+  read(doc = this.doc) {
+    return this.#use(client => client.read(doc))
+  }
+
+  download(doc, file) {
+    return this.#use(client => client.download(doc, file))
   }
 
   startTyping(random) {
@@ -116,7 +139,7 @@ export class Device {
     typing.done = (async () => {
       while (typing.isOn) {
         const isEditing = this.#editsLeft-- > 0
-        if (isEditing) await this.edit(random.text(random.oneIn(150) ? LARGE : 8))
+        if (isEditing) await this.#editAtRandom(random)
         await sleep(random.below(500))
         if (this.#unconfirmed.length > 0) await this.isSaved()
         if (isEditing) edits(await this.read())
@@ -131,6 +154,15 @@ export class Device {
   async stopTyping() {
     if (this.#typing) this.#typing.isOn = false
     await this.#typing?.done
+  }
+
+  #editAtRandom(random) {
+    const file = this.hasAttachments && random.oneIn(4) ? random.text(random.oneIn(8) ? LARGE_FILE : 100) : undefined
+    return this.edit(random.text(random.oneIn(150) ? LARGE : 8), { place: random.below(this.documents.length), file })
+  }
+
+  #ofAccount(edits) {
+    return edits.filter(({ account }) => account === this.account)
   }
 
   /** Runs one action at a time, under the device's clock. */

@@ -1,6 +1,6 @@
 // What must hold once all faults have ended.
 import { until } from '../support/wait.mjs'
-import { edits } from './audit.mjs'
+import { edits, hashOf, ownerOf } from './audit.mjs'
 import { DURABLE } from './world.mjs'
 
 const POLL_MS = 250
@@ -21,14 +21,16 @@ async function eventually(world, description, complaints) {
 }
 
 /** With strict authors, a client may keep edits that the daemons refuse, provided that it has been told. */
-const devicesOf = ({ devices, settings }, doc) => devices.filter(device => device.doc === doc && device.kind !== 'http' && !(settings.isStrict && device.refusal))
+const isExcused = ({ settings }, device) => settings.isStrict && device.refusal !== undefined
+
+const devicesOf = (world, doc) => world.devices.filter(device => device.documents.includes(doc) && device.kind !== 'http' && !isExcused(world, device))
 
 /** Compares all copies of a document. Those of the daemons count only as far as they are on disk. */
 async function differences(world, doc, devices, lastMemo) {
   const { deployment, audit } = world
   const copies = await Promise.all([
     ...deployment.entrances.map(async entrance => [entrance.name, await deployment.read(entrance, doc, DURABLE)]),
-    ...devices.map(async device => [`${device.name}${device.refusal ? ` (told "${device.refusal}")` : ''}`, await device.read()]),
+    ...devices.map(async device => [`${device.name}${device.refusal ? ` (told "${device.refusal}")` : ''}`, await device.read(doc)]),
   ])
   const confirmed = new Set(audit.required(doc))
   const all = [...new Set([...confirmed, ...copies.flatMap(([, content]) => edits(content))])]
@@ -43,15 +45,47 @@ async function differences(world, doc, devices, lastMemo) {
   })
 }
 
+/** Downloads the confirmed files of a document from every entrance, and with the devices that can. */
+async function missingFiles({ deployment, audit }, doc, devices) {
+  const sources = [
+    ...deployment.entrances.map(entrance => [entrance.name, file => deployment.download(entrance, doc, file)]),
+    ...devices.filter(device => device.hasAttachments).map(device => [device.name, file => device.download(doc, file)]),
+  ]
+  const check = ([name, download], file) => download(file).then(
+    content => hashOf(content) === file.hash ? [] : [`${name} has other bytes for the file ${file.hash} of ${doc}`],
+    error => [`${name} lacks the confirmed file ${file.hash} of ${doc}: ${error.message}`],
+  )
+  return (await Promise.all(sources.flatMap(source => audit.requiredFiles(doc).map(file => check(source, file))))).flat()
+}
+
+/** Nobody but its owner edits a user's own document, or has a copy of it to relay. */
+async function wrongAuthors({ deployment, audit }, doc) {
+  if (ownerOf(doc) === undefined || audit.required(doc).length === 0) return []
+  const credits = await Promise.all(deployment.entrances.map(entrance => deployment.authors(entrance, doc).then(String, String)))
+  return deployment.entrances.flatMap(({ name }, index) => credits[index] === ownerOf(doc) ? [] : [`${name} credits ${doc} to "${credits[index]}"`])
+}
+
+/** What a user has left unsent on a device must still be there, and be sent when that user is back. */
+async function bringUsersBack(world, device) {
+  for (const user of device.accounts) {
+    if (user !== device.account) await device.signIn(user)
+    const complaints = async () => await device.isSaved() || isExcused(world, device) ? [] : [`${device.name} does not report that`]
+    await eventually(world, `the edits of ${user} are saved`, complaints)
+  }
+}
+
 export async function judge(world) {
   const { deployment, devices, audit, settings } = world
   const shared = Object.values(world.shared)
-  const documents = () => [...new Set([...shared, ...audit.documents])]
+  const documents = () => [...new Set([...shared, ...devices.flatMap(device => device.documents), ...audit.documents])]
   const compareAll = async compare => (await Promise.all(documents().map(compare))).flat()
 
   await Promise.all(devices.map(device => device.stopTyping()))
   world.tell('all faults have ended, and the users stop typing')
+  await Promise.all(devices.map(device => bringUsersBack(world, device)))
   await eventually(world, 'all copies are equal', () => compareAll(doc => differences(world, doc, devicesOf(world, doc))))
+  await eventually(world, 'every confirmed file can be read', () => compareAll(doc => missingFiles(world, doc, devicesOf(world, doc))))
+  if (settings.hasTokens) await eventually(world, 'edits are credited to their users', () => compareAll(doc => wrongAuthors(world, doc)))
 
   // A refused edit could still arrive, and would be concurrent with this one.
   if (!settings.isStrict) {
@@ -73,4 +107,5 @@ export async function judge(world) {
   await Promise.all([...deployment.sites.map(site => site.stop('SIGKILL')), ...devices.map(device => device.leave())])
   await Promise.all(deployment.sites.map(site => site.start()))
   await eventually(world, 'the stores alone supply every confirmed edit', () => compareAll(doc => differences(world, doc, [])))
+  await eventually(world, 'the stores alone supply every confirmed file', () => compareAll(doc => missingFiles(world, doc, [])))
 }

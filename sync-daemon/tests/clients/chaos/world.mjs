@@ -31,8 +31,7 @@ export class World {
   async start(form, random) {
     this.tell(`${form} starts with ${this.settings}`)
     this.deployment = await Deployment.start(this.#t, form, this.settings)
-    const kinds = Object.keys(CLIENTS)
-    for (const kind of [...kinds, 'automerge', random.pick(kinds)]) await this.addDevice(kind, random)
+    for (const kind of [...Object.keys(CLIENTS), 'automerge']) await this.addDevice(kind, random)
     await until('every daemon has the shared documents', async () => {
       const reads = this.deployment.entrances.flatMap(entrance => Object.values(this.shared).map(doc => this.deployment.read(entrance, doc)))
       return (await Promise.all(reads)).every(content => edits(content).length > 0)
@@ -77,16 +76,17 @@ export class World {
     return Device.start(this.#t, this, { name, kind, doc, entrance, isNew: true })
   }
 
-  /** Returns pairs of a document and edits that a store has on disk now. They are incomplete if its daemons do not answer. */
+  /** Returns pairs of a document and the edits and files that a store has on disk now. They are incomplete if its daemons do not answer. */
   async survey(store) {
     const entrances = this.deployment.entrances.filter(entrance => entrance.store === store)
     return Promise.all(this.audit.documents.map(async doc => {
+      const files = this.audit.requiredFiles(doc, store.disk)
       const contents = await Promise.all(entrances.map(entrance => this.deployment.read(entrance, doc, DURABLE)))
-      return [doc, contents.flatMap(edits)]
+      return [doc, [...contents.flatMap(edits), ...files]]
     }))
   }
 
-  /** Records that a store has lost everything but the edits of an earlier survey. The other stores must keep what they have. */
+  /** Records that a store has lost everything but what an earlier survey has found. The other stores must keep what they have. */
   async recordLoss(store, kept) {
     store.disk.isLost = true
     store.disk = new Disk()
