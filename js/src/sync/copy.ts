@@ -1,4 +1,3 @@
-import { fromBase64 } from '../base64.js'
 import { isEqual } from '../equal.js'
 import { joinSpans, spansOf } from '../generated/bindings.js'
 import type { Written } from '../storage/catalogue.js'
@@ -187,10 +186,8 @@ export class Copy {
   /** Handles a write of another copy. */
   noticeWrite({ added, removed, entry }: Written): void {
     if (added.length + removed.length === 0 || this.#isClosed) return
-    const replica = this.replica
-    const isKnown = entry?.epoch === replica.epoch && entry.deletion === replica.note.deletion && replica.has(entry.version ? fromBase64(entry.version) : noSpans())
     this.#persistence.markChanged()
-    if (isKnown) this.#persistence.checkLater()
+    if (entry !== undefined && this.replica.includes(entry)) this.#persistence.checkLater()
     else this.#persistence.save()
   }
 

@@ -190,7 +190,12 @@ export class LocalData {
   }
 
   #editsOf(name: string): number {
-    return this.copies.loaded(name)?.replica.unsynced ?? this.catalogue.entries.get(name)?.unsynced ?? 0
+    const opened = this.copies.opened(name)
+    if (opened !== undefined) return opened.replica.unsynced
+    // The connection's copy hears of acknowledgements before the store does, but of the last edits of a closed document after it.
+    const hosted = this.copies.loaded(name)?.replica
+    const entry = this.catalogue.entries.get(name)
+    return hosted !== undefined && (entry === undefined || hosted.includes(entry)) ? hosted.unsynced : (entry?.unsynced ?? 0)
   }
 
   async #load(): Promise<void> {

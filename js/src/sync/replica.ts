@@ -120,6 +120,11 @@ export class Replica {
     this.#outbox.free()
   }
 
+  /** Whether this replica has all the edits of the stored document that an entry describes. */
+  includes({ epoch, deletion, version }: Entry): boolean {
+    return epoch === this.#epoch && deletion === this.note.deletion && (version === undefined || this.has(fromBase64(version)))
+  }
+
   has(spans: Spans): boolean {
     return covers(this.version, spans)
   }
