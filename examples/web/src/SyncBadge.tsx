@@ -8,8 +8,7 @@ const LABELS = { offline: 'Offline', connecting: 'Connecting', syncing: 'Syncing
 export function SyncBadge({ notes }: { notes: Notes }) {
   const { state, unsynced, upload, error } = useStatus(notes)
   const refused = notes.unsent().filter((note) => note.error)
-  // Without a network, the request for a token fails too.
-  const problem = error?.code === 'token-failed' || error?.code === 'deleted' ? undefined : error
+  const problem = error?.code === 'deleted' ? undefined : error
   return (
     <>
       <span className={`badge ${state}`}>

@@ -9,6 +9,11 @@ export interface PageEvents {
   onOffline(): void
 }
 
+/** Whether the browser knows that it has no network. */
+export function isWithoutNetwork(): boolean {
+  return (globalThis as { navigator?: Partial<Navigator> }).navigator?.onLine === false
+}
+
 /** Listens to the life cycle of the page, until the signal aborts. A worker has only the network's events, and Node has none. */
 export function watchPage(events: PageEvents, signal: AbortSignal): void {
   const scope = globalThis as Partial<EventTarget> & { document?: Document }

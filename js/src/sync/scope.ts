@@ -11,6 +11,7 @@ import type { Links } from './links.js'
 import type { LocalData } from './local-data.js'
 import { Lock } from './lock.js'
 import { includes, type Interest, type Report } from './messages.js'
+import { isWithoutNetwork } from './page.js'
 import { isLoopback, withToken } from './server.js'
 import { messageOf, SyncError, type StatusError } from './status.js'
 import { MAX_SILENT_TICKS } from './tabs.js'
@@ -233,6 +234,8 @@ export class Scope implements Member {
       await acquire()
       this.#link = this.#links.join(this, this.target.servers, token)
     } catch (error) {
+      // A token function usually needs the network, and being offline is not an error.
+      if (error instanceof SyncError && error.code === 'token-failed' && isWithoutNetwork()) return { error: undefined, isOnPurpose: false }
       if (error instanceof SyncError) return { error: { code: error.code, message: error.message }, isOnPurpose: false }
       // A page with HTTPS may not use ws://, for example. The message can contain the URL.
       const server = this.#links.choose(this.target.servers)
