@@ -31,7 +31,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use crate::documents::Documents;
 pub use error::AttachmentError;
-use layout::FileCopy;
+use layout::{FileCopy, Origin};
 pub use layout::{FileHash, MAX_SIZE, PIECE_BYTES, is_media_type};
 pub use reader::Reader;
 
@@ -76,12 +76,14 @@ pub struct Attachment {
 pub struct Attachments {
     documents: Documents,
     doc: DocId,
+    /// The number of the only copy that is seen.
+    only: Option<u64>,
 }
 
 impl Documents {
     /// The files that are attached to a document, which need not exist yet.
     pub fn attachments(&self, doc: &DocId) -> Attachments {
-        Attachments { documents: self.clone(), doc: doc.clone() }
+        Attachments { documents: self.clone(), doc: doc.clone(), only: None }
     }
 }
 
@@ -156,6 +158,13 @@ impl Attachments {
         Ok(attachment)
     }
 
+    /// Hides all copies but the one that an HTTP client has given this number.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_copy(self, number: Option<u64>) -> Self {
+        Attachments { only: number, ..self }
+    }
+
     /// Starts to read an attachment that is here completely.
     #[doc(hidden)]
     pub async fn open(&self, hash: &FileHash) -> Result<(Attachment, Reader), AttachmentError> {
@@ -201,6 +210,11 @@ impl Attachments {
             }
             heads.pause().await;
         };
+        if self.only.is_some() && copies.is_empty() {
+            // The tombstone ends the wait of readers, and refuses an upload that is still on its way.
+            let copy = FileCopy::new(&self.prefix()?, *hash, 0, Origin::Upload, self.only)?;
+            return Ok(self.documents.delete_parts(copy.names().collect()).await?);
+        }
         if !copies.iter().any(FileCopy::is_live) {
             return Err(if copies.is_empty() { AttachmentError::NotFound } else { AttachmentError::Deleted });
         }

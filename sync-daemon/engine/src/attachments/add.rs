@@ -31,7 +31,7 @@ impl Attachments {
         {
             return self.describe(copy).await;
         }
-        let mut copy = FileCopy::new(&self.prefix()?, hash, size, Origin::Peer)?;
+        let mut copy = FileCopy::new(&self.prefix()?, hash, size, Origin::Peer, None)?;
         let mut unfinished = Unfinished(Some((self.documents.clone(), copy.clone())));
         self.write(&copy, file, media_type).await?;
         unfinished.0 = None;

@@ -146,17 +146,19 @@ pub(super) struct FileCopy {
 }
 
 impl FileCopy {
-    /// A copy with a new name, of which nothing is stored.
+    /// A copy of which nothing is stored. Without a `number`, it gets a new name.
     pub(super) fn new(
         prefix: &str,
         hash: FileHash,
         size: u64,
         origin: Origin,
+        number: Option<u64>,
     ) -> Result<Self, AttachmentError> {
         if size > MAX_SIZE {
             return Err(AttachmentError::TooLarge);
         }
-        let head = format!("{prefix}h/{hash}/{size}/{}{:016x}", origin.letter(), platform::new_number());
+        let number = number.unwrap_or_else(platform::new_number);
+        let head = format!("{prefix}h/{hash}/{size}/{}{number:016x}", origin.letter());
         head.parse().ok().and_then(|head| FileCopy::of_head(prefix, head, false)).ok_or(AttachmentError::Name)
     }
 
@@ -218,6 +220,10 @@ impl FileCopy {
         self.head.as_str().rsplit('/').next().is_some_and(|id| id.starts_with(origin.letter()))
     }
 
+    pub(super) fn has_number(&self, number: u64) -> bool {
+        self.head.as_str().ends_with(&format!("{number:016x}"))
+    }
+
     pub(super) fn is_live(&self) -> bool {
         !self.is_dead
     }
@@ -259,7 +265,8 @@ mod tests {
 
     #[test]
     fn a_copy_counts_its_pieces_up_to_the_first_gap_and_dies_with_any_tombstone() {
-        let mut copy = FileCopy::new("x", FileHash::of(b""), 3 * PIECE_BYTES + 1, Origin::Peer).unwrap();
+        let mut copy =
+            FileCopy::new("x", FileHash::of(b""), 3 * PIECE_BYTES + 1, Origin::Peer, None).unwrap();
         let mut add = |index, is_deleted| {
             copy.add_pieces(&[(copy.piece(index).unwrap(), is_deleted)].into());
             (copy.stored(), copy.is_complete())

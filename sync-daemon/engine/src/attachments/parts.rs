@@ -144,7 +144,8 @@ impl Attachments {
         let wanted = hash.map_or(prefix.clone(), |hash| layout::heads(&prefix, Some(hash)));
         let listed = self.documents.list_parts(&wanted).await?;
         let heads = listed.iter().map(|(name, is_dead)| FileCopy::of_head(&prefix, name.clone(), *is_dead));
-        let mut copies = Vec::from_iter(heads.flatten());
+        let is_selected = |copy: &FileCopy| self.only.is_none_or(|number| copy.has_number(number));
+        let mut copies = Vec::from_iter(heads.flatten().filter(is_selected));
         for copy in copies.iter_mut().filter(|copy| copy.is_live()) {
             match hash {
                 Some(_) => copy.add_pieces(&self.documents.list_parts(copy.pieces_prefix()).await?),

@@ -40,7 +40,7 @@ impl Upload {
         media_type: String,
         subject: Option<Arc<str>>,
     ) -> Result<Self, UploadError> {
-        let copy = FileCopy::new(&attachments.prefix()?, hash, size, Origin::Upload)?;
+        let copy = FileCopy::new(&attachments.prefix()?, hash, size, Origin::Upload, attachments.only)?;
         attachments.check_document().await?;
         let writer = Writer::new(attachments.documents.clone());
         let mut upload =
@@ -56,6 +56,9 @@ impl Upload {
     /// Switches to a complete copy, or else to the furthest one that uploads may continue, if there is one.
     async fn find_copy(&mut self) -> Result<(), AttachmentError> {
         let copies = self.attachments.copies(Some(&self.copy.hash())).await?;
+        if self.attachments.only.is_some() && copies.iter().any(|copy| !copy.is_live()) {
+            return Err(AttachmentError::Deleted);
+        }
         let is_usable = |copy: &&FileCopy| {
             copy.size() == self.copy.size() && (copy.is_complete() || copy.has_origin(Origin::Upload))
         };

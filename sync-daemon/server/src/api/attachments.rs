@@ -8,7 +8,7 @@ use crdt::sync::{DocId, Role};
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde_json::json;
-use sync_daemon_engine::attachments::{AttachmentError, FileHash};
+use sync_daemon_engine::attachments::{AttachmentError, Attachments, FileHash};
 use sync_daemon_engine::net::budget::Budget;
 
 use super::Auth::Token;
@@ -22,13 +22,14 @@ use super::{Request, Route, route};
 
 pub(super) const ALL: &str = "/v1/attachments/";
 pub(super) const ONE: &str = "/v1/attachment/";
+const COPY: &str = "copy";
 
 pub(super) const ROUTES: &[Route] = &[
     route(Get, Prefix(ALL), Token, |r| list(r).map(either).boxed()),
     route(Post, Prefix(ALL), Token, |r| upload::post(r).map(either).boxed()),
-    route(Get, Prefix(ONE), Token, |r| download::get(r).map(either).boxed()),
-    route(Put, Prefix(ONE), Token, |r| upload::put(r).map(either).boxed()),
-    route(Delete, Prefix(ONE), Token, |r| delete(r).map(either).boxed()),
+    route(Get, Prefix(ONE), Token, |r| download::get(r).map(either).boxed()).taking(&[COPY]),
+    route(Put, Prefix(ONE), Token, |r| upload::put(r).map(either).boxed()).taking(&[COPY]),
+    route(Delete, Prefix(ONE), Token, |r| delete(r).map(either).boxed()).taking(&[COPY]),
 ];
 
 static BUDGET: Budget = response::json_budget();
@@ -41,8 +42,19 @@ async fn list(request: Request) -> Handled {
 
 async fn delete(request: Request) -> Handled {
     let (hash, doc) = target(&request)?;
-    request.documents().attachments(&doc).delete(&hash).await.map_err(Problem::from)?;
+    selected(&request, &doc)?.delete(&hash).await.map_err(Problem::from)?;
     Ok(response::ok(response::JSON, json!({ "hash": hash, "deleted": true }).to_string()))
+}
+
+/// The attachments of a document, or the one copy that the request names.
+fn selected(request: &Request, doc: &DocId) -> Result<Attachments, Problem> {
+    let parse = |text: String| {
+        let number = u64::from_str_radix(&text, 16).ok().filter(|number| format!("{number:016x}") == text);
+        let detail = "`copy` must be 16 lower-case hexadecimal digits";
+        number.ok_or_else(|| Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", detail))
+    };
+    let number = request.query_all(COPY).next().map(parse).transpose()?;
+    Ok(request.documents().attachments(doc).only_copy(number))
 }
 
 /// The hash and the document in the path of a request.

@@ -151,3 +151,22 @@ async fn a_download_has_ranges_and_never_runs_as_a_page() {
         assert_eq!(names.map(|name| reply.header(name)), expected);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_with_an_id_is_deleted_alone_and_for_good() {
+    let (server, file) = (Server::start().await, TestFile::of(MIB + 5));
+    let at = server.address;
+    let [first, second, late] = [1, 2, 3].map(|number| format!("{DOC}?copy={number:016x}"));
+    let status = async |method, doc| file.request(at, method, doc, &[]).await.status;
+    file.put(at, &first, &[]).await.json_with(200);
+    assert_eq!(status("GET", &second).await, 404);
+    file.put(at, &second, &[]).await.json_with(200);
+    for doc in [&first, &late] {
+        assert_eq!([status("DELETE", doc).await, status("GET", doc).await], [200, 410]);
+        assert_eq!(file.ask(at, doc, &[]).await.summary(), "410 deleted");
+    }
+    file.arrives(at, &second).await;
+    file.arrives(at, DOC).await;
+    assert_eq!([status("DELETE", DOC).await, status("GET", &second).await], [200, 410]);
+    assert_eq!(file.request(at, "GET", "notes/a?copy=1", &[]).await.summary(), "400 invalid_parameter");
+}

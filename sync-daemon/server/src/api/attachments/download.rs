@@ -8,7 +8,7 @@ use sync_daemon_engine::attachments::{Attachment, AttachmentError, PIECE_BYTES, 
 use sync_daemon_engine::net::budget::Budget;
 use sync_daemon_store::throttle::warn_throttled;
 
-use super::{range, target};
+use super::{range, selected, target};
 use crate::api::Request;
 use crate::api::problem::Problem;
 use crate::api::response::{self, LimitHit, Response};
@@ -21,8 +21,7 @@ const RASTER_IMAGES: [&str; 6] = ["png", "jpeg", "gif", "webp", "avif", "bmp"];
 
 pub(super) async fn get(request: Request) -> Handled {
     let (hash, doc) = target(&request)?;
-    let (attachment, reader) =
-        request.documents().attachments(&doc).open(&hash).await.map_err(Problem::from)?;
+    let (attachment, reader) = selected(&request, &doc)?.open(&hash).await.map_err(Problem::from)?;
     let (size, etag) = (attachment.size, format!("\"{hash}\""));
     let text = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
     let is_cached = |tags: &str| tags.split(',').any(|tag| tag.trim().trim_start_matches("W/") == etag);

@@ -8,7 +8,7 @@ use sync_daemon_engine::attachments::upload::{Upload, UploadError};
 use sync_daemon_engine::attachments::{AttachmentError, FileHash, PIECE_BYTES, UNKNOWN_TYPE, is_media_type};
 use sync_daemon_store::platform;
 
-use super::{permitted_doc, range, target};
+use super::{permitted_doc, range, selected, target};
 use crate::api::Request;
 use crate::api::body::WRITES;
 use crate::api::problem::Problem;
@@ -92,9 +92,11 @@ async fn open(request: &Request, doc: &DocId, hash: FileHash, size: u64) -> Resu
         .quotas()
         .admit_edit(subject.as_ref(), doc)
         .map_err(|exceeded| over_quota(&exceeded))?;
-    Upload::open(request.documents().attachments(doc), (hash, size), media_type, subject)
-        .await
-        .map_err(refusal)
+    let opened = Upload::open(selected(request, doc)?, (hash, size), media_type, subject).await;
+    opened.map_err(|error| match error {
+        UploadError::Attachment(error) => Problem::from(error).into(),
+        error => refusal(error),
+    })
 }
 
 async fn finish(upload: Upload) -> Handled {
