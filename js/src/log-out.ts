@@ -4,10 +4,9 @@ import { checkFunction, checkOptions, checkString } from './check.js'
 import { init } from './init.js'
 import { accountsAt, exclusively, listAccounts, removeAccount, type Account } from './storage/accounts.js'
 import { explain, isTolerable, LOGGED_OUT, rethrow } from './storage/partition.js'
-import { decodeRecord } from './storage/record.js'
 import type { OldCopy, Store } from './storage/store.js'
-import { newReplica } from './sync/copies.js'
 import { Hub } from './sync/hub.js'
+import { countEdits } from './sync/moves.js'
 import { platform } from './sync/platform.js'
 import { addressOf } from './sync/server.js'
 import { parseServers, type SyncOptions } from './sync/sign-in.js'
@@ -44,18 +43,6 @@ async function withSelection<Result>({ server, user, directory }: LocalDataOptio
     return await work({ store, hubs, old })
   } finally {
     for (const hub of hubs) hub.release()
-  }
-}
-
-async function countEdits(old: OldCopy): Promise<number> {
-  const replica = newReplica()
-  try {
-    for (const bytes of (await old.read()).records.values()) replica.load(decodeRecord(bytes))
-    return replica.unsynced
-  } catch {
-    return 1 // What cannot be read may be unsent.
-  } finally {
-    replica.free()
   }
 }
 

@@ -1,4 +1,4 @@
-import { attach, checkAttachment, type Attachment } from './attachments/attachment.js'
+import { attach, checkAttachment, checkContent, deleteFile, newCopyId, type Attachment } from './attachments/attachment.js'
 import { Download, type DownloadProgress } from './attachments/download.js'
 import { checkFunction, checkOptions, checkString } from './check.js'
 import { Doc } from './doc.js'
@@ -32,6 +32,7 @@ export interface AttachmentOptions {
 export class SyncedDoc extends Doc {
   readonly name: string
   readonly #coordinator: Coordinator
+  readonly #attaching = new Set<Promise<unknown>>()
 
   private constructor(name: string, hub: Hub) {
     super()
@@ -114,7 +115,17 @@ export class SyncedDoc extends Doc {
   /** Stores a file on this device, and uploads it in the background. Keep the result in the document. */
   async attach(file: Blob | Uint8Array, options: { type?: string | undefined } = {}): Promise<Attachment> {
     const { type } = checkOptions(options, ['type'])
-    return this.#withData(({ files }) => attach(files, this.name, file, type === undefined ? undefined : checkString(type, 'type')))
+    const [blob, mediaType, copy] = [checkContent(file), type === undefined ? undefined : checkString(type, 'type'), newCopyId()]
+    const { tabs } = this.#coordinator.hub.data
+    tabs.state('attaching', this.name, copy, true)
+    const attaching = this.#withData(({ files }) => attach(files, this.name, copy, blob, mediaType))
+    this.#attaching.add(attaching)
+    try {
+      return await attaching
+    } finally {
+      this.#attaching.delete(attaching)
+      tabs.state('attaching', this.name, copy, undefined)
+    }
   }
 
   /** Reads an attached file, and downloads it first if need be. It waits while no daemon can deliver the file. */
@@ -132,15 +143,17 @@ export class SyncedDoc extends Doc {
   /** Deletes an attached file here and, in the background, on the daemon. The document is not changed. */
   async deleteAttachment(attachment: Attachment): Promise<void> {
     const file = { ...checkAttachment(attachment), name: this.name }
-    await this.#withData(({ files, account }) => (account.servers.length === 0 ? files.remove(file) : files.put(file, 'deletion')))
+    await this.#withData(({ files, account }) => deleteFile(files, file, account.servers.length > 0))
   }
 
   /**
-   * Stores the edits so far, without waiting for the daemon. What is unsent is sent in the background, or after the next start. It
+   * Stores the edits and files so far, without waiting for the daemon. What is unsent is sent in the background, or after the next start. It
    * rejects if edits are neither stored nor synced.
    */
   close(): Promise<void> {
-    return this.#coordinator.close()
+    const close = () => this.#coordinator.close()
+    // The pause lets the caller of `attach` write the reference into the document.
+    return this.#attaching.size === 0 ? close() : Promise.allSettled(this.#attaching).then(() => new Promise((resolve) => setTimeout(resolve))).then(close)
   }
 
   /**

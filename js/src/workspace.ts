@@ -11,6 +11,7 @@ import { LOAD_WIDTH } from './sync/copies.js'
 import type { Hub } from './sync/hub.js'
 import type { LocalData } from './sync/local-data.js'
 import type { Report } from './sync/messages.js'
+import { findStranded } from './sync/moves.js'
 import type { Scope, Target } from './sync/scope.js'
 import { checkSettings, moveOldCopies, signIn, SYNC_OPTIONS, type SyncOptions } from './sync/sign-in.js'
 import { StatusSource, type Reading } from './sync/status-source.js'
@@ -24,6 +25,7 @@ import { Rows, type IndexOptions } from './workspace/rows.js'
 const MAX_NAME_BYTES = 640
 const CLOSED: StatusError = { code: 'closed', message: 'the workspace is closed' }
 const DROPPED: StatusError = { code: 'edits-dropped', message: 'edits had no place in the copy that replaced the local one; open it to see them' }
+const STRANDED: StatusError = { code: 'unsent-edits', message: 'this directory of an earlier version has edits that are sent only when their document is opened by its name' }
 
 export interface WorkspaceOptions<Row> extends SyncOptions {
   /** What the names of its documents start with, such as `notes/ada/`. */
@@ -53,6 +55,7 @@ export class Workspace<Row = unknown> {
   /** The deleted documents that may still take room, and those that have dropped edits. */
   readonly #deleted = new Set<string>()
   readonly #dropped = new Set<string>()
+  #stranded: string[] = []
   #scope: Scope | undefined
   #hasSynced = false
   /** The write that records the first sync. */
@@ -100,6 +103,7 @@ export class Workspace<Row = unknown> {
     const doc = await SyncedDoc.start(name, this.#hub.retain(), this.#scope)
     this.#docs.add(doc)
     doc.signal.addEventListener('abort', () => this.#docs.delete(doc))
+    if (this.#stranded.length > 0) await this.#findStranded()
     if (this.#closing === undefined) return doc
     await doc.close()
     throw new SyncError(this.#endedBy ?? CLOSED)
@@ -107,18 +111,19 @@ export class Workspace<Row = unknown> {
 
   /** The documents that this device knows of, sorted by name. Deleted ones and those that were never edited are left out. */
   list(): Listed[] {
+    if (this.#isOthers) return []
     const { catalogue, copies, tabs } = this.#data
     const names = [...new Set([...catalogue.entries.keys(), ...tabs.names('open')])].filter((name) => name.startsWith(this.prefix))
     return names.sort().flatMap((name) => {
       const entry = copies.opened(name)?.replica.describe(name, 0) ?? catalogue.entries.get(name)
       const exists = entry !== undefined && entry.deletion === undefined && (entry.version !== undefined || entry.isForgotten)
-      return exists ? [{ name, isDownloaded: entry.isDownloaded === true, unsynced: entry.unsynced }] : []
+      return exists ? [{ name, isDownloaded: entry.isDownloaded === true, unsynced: entry.unsynced + this.#data.countFiles((other) => other === name) }] : []
     })
   }
 
   /** All of this user's local documents with changes that no daemon has, sorted by name. */
   unsent(): Unsent[] {
-    return this.#data.unsent()
+    return this.#isOthers ? [] : this.#data.unsent()
   }
 
   /** A live view of the rows of the index. */
@@ -194,6 +199,11 @@ export class Workspace<Row = unknown> {
     return this.#close(false)
   }
 
+  /** Whether the local data is no longer, or has never been, that of the app's user. */
+  get #isOthers(): boolean {
+    return this.#endedBy?.code === 'logged-out' || this.#scope?.target.token.isGuessWrong === true
+  }
+
   get #data(): LocalData {
     return this.#hub.data
   }
@@ -210,6 +220,7 @@ export class Workspace<Row = unknown> {
     if (exclusion !== undefined) throw new SyncError(exclusion)
 
     this.#hasSynced = target === undefined || synced.length > 0
+    if (synced.length > 0) await this.#findStranded()
     this.#scope = target && this.#hub.openScope(target, interest)
     this.#rows?.start()
     this.#subscriptions.push(
@@ -272,18 +283,25 @@ export class Workspace<Row = unknown> {
 
   #update(): void {
     if (this.#closing === undefined) {
-      if (!this.#hasSynced && this.#report().state === 'synced') this.#markSynced()
+      if (!this.#hasSynced && this.#report().state === 'synced') this.#marking ??= this.#markSynced()
       if (this.#deleted.size > 0 && !this.#isTidying) void this.#tidy()
     }
     this.#status.emit()
   }
 
-  #markSynced(): void {
+  async #markSynced(): Promise<void> {
+    const data = this.#data
+    // In Node, the daemon has only now told the names that the old directories may belong to.
+    await moveOldCopies(data, { name: this.prefix, isPrefix: true }).then(() => data.copies.refreshStale()).catch(() => undefined)
+    await this.#findStranded()
     this.#hasSynced = true
     this.#publishRows(new Set())
-    this.#marking = this.#data.partition.write([{ key: ['synced', this.prefix, 'once'], value: 'true' }]).catch(() => undefined)
-    // In Node, the daemon has only now told the names that the old directories may belong to.
-    moveOldCopies(this.#data, { name: this.prefix, isPrefix: true }).catch(() => undefined)
+    await data.partition.write([{ key: ['synced', this.prefix, 'once'], value: 'true' }]).catch(() => undefined)
+  }
+
+  async #findStranded(): Promise<void> {
+    this.#stranded = await findStranded(this.#data.store, this.prefix).catch(() => [])
+    this.#updateSoon()
   }
 
   async #tidy(): Promise<void> {
@@ -313,13 +331,14 @@ export class Workspace<Row = unknown> {
       ...Array.from(new Set(files.pending.map(({ name }) => name)), (name) => [name, this.#data.uploadError(name)] as const),
       ...Array.from(this.#dropped, (name) => [name, DROPPED] as const),
     ]
-    return found.flatMap(([name, error]) => (error && name.startsWith(this.prefix) ? [{ code: error.code, message: `${name}: ${error.message}` }] : []))
+    const named = [...found.filter(([name]) => name.startsWith(this.prefix)), ...this.#stranded.map((id) => [id, STRANDED] as const)]
+    return named.flatMap(([name, error]) => (error ? [{ code: error.code, message: `${name}: ${error.message}` }] : []))
   }
 
   #read(): Reading {
     const { state, error } = this.#report()
-    const unsynced = this.#data.countUnsent()
-    return { state, unsynced, upload: this.#data.upload(() => true), error: this.#endedBy ?? error ?? this.#problems()[0] }
+    const unsynced = this.#data.countUnsent() + this.#stranded.length
+    return { state: state === 'synced' && !this.#hasSynced ? 'syncing' : state, unsynced, upload: this.#data.upload(() => true), error: this.#endedBy ?? error ?? this.#problems()[0] }
   }
 
   #close(shouldLinger: boolean): Promise<void> {
@@ -328,7 +347,7 @@ export class Workspace<Row = unknown> {
       if (scope !== undefined && !shouldLinger) hub.closeScope(scope, false)
       const results = await Promise.allSettled(Array.from(this.#docs, (doc) => doc.close()))
       for (const unsubscribe of this.#subscriptions) unsubscribe()
-      this.#rows?.close(this.#endedBy?.code === 'logged-out')
+      this.#rows?.close(this.#isOthers)
       if (scope !== undefined) hub.closeScope(scope, true)
       this.#status.emit()
       await Promise.all([this.#rows?.save(), this.#marking, hub.data.copies.settle()])

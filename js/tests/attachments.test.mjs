@@ -1,7 +1,7 @@
 // Attachments in Node, with real files and real daemons.
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { listUnsent } from '@sync-daemon/crdt'
 import { Backend, bytesIn, eventually, filesIn, newDirectory, openDoc, openNotes, restarted, SYNCED, test, visit } from './support/devices.mjs'
 import { Daemon, daemonWithKeys, until } from './support/index.mjs'
@@ -40,7 +40,7 @@ test('a file that is attached offline survives a restart, and is uploaded and do
   wire.disconnect()
   const first = await openDoc(t, options)
   const photo = await first.attach(new Blob([bytes], { type: 'image/png' }))
-  assert.deepEqual(photo, referenceTo(bytes, 'image/png'))
+  assert.deepEqual(photo, { ...referenceTo(bytes, 'image/png'), copy: photo.copy })
   first.put('photo', photo)
   await eventually(() => first.status, { state: 'offline', unsynced: 2, upload: { size: bytes.length, sent: 0 } })
   await first.close()
@@ -74,7 +74,7 @@ test('files of all sizes around a piece travel between two daemons, also for a n
   const [sender, receiver] = [await openDoc(t, { name, server: first.url }), await openDoc(t, { name, server: second.url })]
   const contents = [0, 1, MIB - 1, MIB, MIB + 1, 2 * MIB].map(size => randomBytes(size))
   const references = await Promise.all(contents.map(bytes => sender.attach(bytes)))
-  assert.deepEqual(references, contents.map(bytes => referenceTo(bytes)))
+  assert.deepEqual(references, contents.map((bytes, at) => ({ ...referenceTo(bytes), copy: references[at].copy })))
   await sender.whenSynced()
   await Promise.all(references.map(reference => assertFile(receiver.attachment(reference), reference)))
   await eventually(() => [sender.status, receiver.status], [SYNCED, SYNCED])
@@ -137,9 +137,7 @@ test('deleting a file frees its room on all devices, and it can be attached agai
   const [bytes, otherOptions] = [randomBytes(2 * MIB), { server: daemon.url, directory: newDirectory(t) }]
   const [doc, other] = [await openDoc(t, options), await openDoc(t, otherOptions)]
   const file = await doc.attach(bytes)
-  assert.deepEqual(await doc.attach(bytes), file)
   await doc.whenSynced()
-  assert.ok(bytesIn(options.directory) < 3 * MIB, 'equal files are one attachment')
   await assertFile(other.attachment(file), file)
   await other.close()
 
@@ -156,9 +154,74 @@ test('deleting a file frees its room on all devices, and it can be attached agai
   await assert.rejects(reopened.attachment(file), { code: 'deleted' })
 
   // The quota has room for one copy only.
-  await doc.attach(bytes)
+  const again = await doc.attach(bytes)
   await doc.whenSynced()
-  await assertFile(reopened.attachment(file), file)
+  await assertFile(reopened.attachment(again), file)
+  await assertFile(doc.attachment(referenceTo(bytes)), file)
+})
+
+test('a deletion spares equal files that are attached before, after or at the same time', async t => {
+  const { daemon, wire, options } = await setUp(t)
+  const [doc, other, bytes] = [await openDoc(t, options), await openDoc(t, { server: daemon.url }), randomBytes(100)]
+  const [kept, deleted] = [[await doc.attach(bytes)], []]
+  for (let round = 0; round < 5; round++) {
+    const file = await doc.attach(bytes)
+    await doc.whenSynced()
+    await doc.deleteAttachment(file)
+    kept.push(await doc.attach(bytes))
+    deleted.push(file)
+  }
+  await doc.whenSynced()
+  wire.disconnect()
+  deleted.push(kept.pop(), await doc.attach(bytes))
+  for (const file of deleted.slice(-2)) await doc.deleteAttachment(file)
+  kept.push(await other.attach(bytes))
+  await other.whenSynced()
+  wire.connect()
+  await doc.whenSynced()
+
+  const reader = await openDoc(t, { server: daemon.url })
+  for (const file of kept) await assertFile(reader.attachment(file), file)
+  for (const file of deleted) await assert.rejects(reader.attachment(file), { code: 'deleted' })
+})
+
+test('the file of a closed document is sent again to a daemon that has lost it', async t => {
+  const { daemon, backend, options } = await setUp(t)
+  const notes = await openNotes(t, options)
+  const file = await visit(notes, 'notes/a', doc => doc.attach(randomBytes(MIB + 1)))
+  await notes.whenSynced()
+  await daemon.stop('SIGKILL')
+  await until('the workspace is offline', () => notes.status.state !== 'synced')
+  rmSync(daemon.dataDir, { recursive: true })
+  await daemon.start()
+  await notes.whenSynced()
+  assert.equal(await backend.fileStatus('notes/a', file), 200)
+})
+
+test('a running attach counts as unsent, takes its bytes at once, and outlasts its document', async t => {
+  const { backend, options } = await setUp(t)
+  const [doc, bytes] = [await openDoc(t, options), randomBytes(3 * MIB)]
+  const expected = referenceTo(bytes)
+  await doc.whenSynced()
+  const attaching = doc.attach(bytes).then(file => doc.put('file', file))
+  bytes.fill(0)
+  assert.deepEqual(doc.status, { state: 'syncing', unsynced: 1 })
+  await Promise.all([doc.close(), attaching])
+  await eventually(() => backend.fileStatus('notes/a', expected), 200)
+  await eventually(async () => (await backend.read('notes/a')).file?.hash, expected.hash)
+})
+
+test('a discarded upload is listed until then, and its readers do not wait for it', async t => {
+  const { daemon, options } = await setUp(t, '--quota', '* bytes=1MiB')
+  const notes = await openNotes(t, options)
+  const doc = await notes.open('notes/a')
+  doc.put('title', 'A')
+  await doc.whenSynced()
+  const file = await doc.attach(randomBytes(2 * MIB))
+  await assert.rejects(doc.whenSynced(), { code: 'edits-refused' })
+  assert.deepEqual(notes.list(), [{ name: 'notes/a', isDownloaded: true, unsynced: 1 }])
+  await doc.discard()
+  for (const reader of [doc, await openDoc(t, { server: daemon.url })]) await assert.rejects(reader.attachment(file), { code: 'deleted' })
 })
 
 test('the last of attach and delete counts, offline and in the middle of an upload', async t => {
@@ -281,12 +344,13 @@ test('damaged bytes are never returned or accepted, and are mended by downloadin
   }
   const [doc, bytes] = [await openDoc(t, options), randomBytes(MIB + 100)]
   wire.disconnect()
-  const file = await doc.attach(bytes)
+  const damaged = await doc.attach(bytes)
   damage()
   wire.connect()
   await assert.rejects(doc.whenSynced(), { code: 'attachment-damaged' })
-  assert.notEqual(await backend.fileStatus('notes/a', file), 200)
-  await doc.attach(bytes)
+  assert.notEqual(await backend.fileStatus('notes/a', damaged), 200)
+  await doc.deleteAttachment(damaged)
+  const file = await doc.attach(bytes)
   await eventually(() => doc.status, SYNCED)
 
   damage()

@@ -89,7 +89,7 @@ async function reloadOffline(page) {
   await page.context().setOffline(true)
   await page.reload()
   await badge(page, /^Offline/)
-  assert.deepEqual(await page.getByRole('alert').allTextContents(), [])
+  assert.doesNotMatch(String(await page.getByRole('alert').allTextContents()), /token/)
 }
 
 /** Clicks a button, answers the question that it asks, and returns that. */

@@ -129,8 +129,10 @@ test("a token that turns out to be another user's is not used", async t => {
   const late = new Promise(resolve => (answer = resolve))
   const notes = await openNotes(t, { ...device, directory, token: () => late })
   assert.deepEqual(namesOf(notes.list()), ['notes/a'])
+  const doc = await notes.open('notes/a')
   answer(bob.token)
   await assert.rejects(notes.whenSynced(), { code: 'wrong-user' })
+  await eventually(() => [notes.list(), notes.unsent(), titlesOf(notes), doc.toJSON()], [[], [], [], {}])
   await notes.close()
 
   const again = await openNotes(t, { ...device, directory, token: () => late })
@@ -272,13 +274,19 @@ test('copies of the first layout move to the first user who opens them, with the
   for (const [name, content] of Object.entries(OLD_CONTENTS)) assert.deepEqual(await backend.read(name), content)
 })
 
-test('a workspace moves the old copies whose names the daemon tells it', async t => {
+test('a workspace moves the old copies whose names the daemon tells it, and reports the others', async t => {
   const { backend, device, ada } = await setUp(t)
   cpSync(FIRST_LAYOUT, device.directory, { recursive: true })
   await backend.put('notes/a', { theirs: true })
-  await openNotes(t, ada)
+  const notes = await openNotes(t, ada)
   await eventually(() => backend.read('notes/a'), { ...OLD_CONTENTS['notes/a'], theirs: true })
   await eventually(() => existsSync(join(device.directory, oldDirectoryOf('notes/a'))), false)
+
+  await assert.rejects(notes.whenSynced(), { code: 'unsent-edits' })
+  assert.equal(notes.status.state, 'syncing')
+  for (const name of Object.keys(OLD_CONTENTS).filter(name => name.startsWith('notes/'))) await visit(notes, name, () => {})
+  await notes.whenSynced()
+  assert.deepEqual(notes.status, SYNCED)
 })
 
 test('a move that was cut short is finished, and loses or doubles nothing', async t => {

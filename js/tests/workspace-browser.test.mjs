@@ -367,6 +367,27 @@ test('useOpen keeps its document for a renewed token, and leaves it for another 
   await expectIn([tab], text, 'byAda,byBob,unsent|synced')
 })
 
+test('useWorkspace follows a token function of another user, and a new token after a logout', async t => {
+  const { sign, ada, bob, backend, profile } = await setUpUsers(t)
+  const tab = await newTab(profile)
+  const showWithFunction = ({ token, ...options }) =>
+    tab.evaluate(([options, token]) => render('Notes', { options: { ...options, token: async () => token }, name: 'notes/a' }), [options, token])
+  for (const [user, options] of Object.entries({ ada, bob })) {
+    await tab.evaluate(() => (globalThis.before = globalThis.doc))
+    await showWithFunction(options)
+    await tab.waitForFunction(() => globalThis.doc && globalThis.doc !== globalThis.before)
+    await tab.evaluate(title => (doc.put('title', title), doc.whenSynced()), user)
+  }
+  assert.deepEqual((await backend.authors('notes/a')).sort(), ['ada', 'bob'])
+
+  await show(tab, 'Notes', { options: ada })
+  await expectIn([tab], text, 'bob of 1')
+  await tab.evaluate(() => crdt.logOut())
+  await expectIn([tab], text, 'logged-out')
+  await show(tab, 'Notes', { options: { ...ada, token: sign({ sub: 'ada', write: ['*'], jti: 'again' }) } })
+  await expectIn([tab], text, 'bob of 1')
+})
+
 test("useWorkspace never shows the previous user's rows, and reports a logout", async t => {
   const { wire, ada, bob, profile } = await setUpUsers(t)
   const tab = await newTab(profile)

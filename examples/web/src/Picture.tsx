@@ -7,6 +7,9 @@ import { Node, NodeViewWrapper, ReactNodeViewRenderer, type Editor } from '@tipt
 
 const TYPES = ['image/png', 'image/jpeg', 'image/gif', 'image/webp', 'image/avif']
 
+/** Tiptap would otherwise parse an attribute that has only digits as a number. */
+const asText = (name: string) => ({ parseHTML: (element: HTMLElement) => element.getAttribute(name) })
+
 /** Stores the pictures among the files, and inserts them at the caret. Returns whether there are any. */
 function insertPictures(editor: Editor, doc: SyncedDoc | undefined, files: FileList | null | undefined): boolean {
   const pictures = [...(files ?? [])].filter(({ type }) => TYPES.includes(type))
@@ -21,7 +24,7 @@ export const Picture = Node.create<{ doc?: SyncedDoc }>({
   name: 'picture',
   group: 'block',
   draggable: true,
-  addAttributes: () => ({ hash: { parseHTML: (element) => element.getAttribute('hash') }, size: {}, type: {} }),
+  addAttributes: () => ({ hash: asText('hash'), copy: asText('copy'), size: {}, type: {} }),
   // A reference is valid only in its own note, so one that was copied from another is not pasted.
   parseHTML() {
     return [{ tag: 'figure[hash]', getAttrs: ({ dataset }) => dataset.note === this.options.doc?.name && null }]

@@ -3,7 +3,7 @@ import { NO_SERVER, SyncError } from '../sync/status.js'
 import { sleep } from '../tasks.js'
 import { hashOf, type Attachment } from './attachment.js'
 import { Refusal, request, Watchdog, type Access } from './http.js'
-import { PIECE_BYTES, type FileId, type LocalFiles } from './local.js'
+import { isDeleted, PIECE_BYTES, type FileId, type LocalFiles } from './local.js'
 
 const LONGEST_PAUSE_MS = 5000
 
@@ -36,7 +36,7 @@ export class Download {
 
   constructor(files: LocalFiles, file: Attachment & FileId, source: AccessSource | undefined, signal: AbortSignal, onProgress: (progress: DownloadProgress) => void) {
     this.#files = files
-    this.#file = file
+    this.#file = { ...file, copy: file.copy ?? files.matching(file).find((known) => !isDeleted(known))?.copy }
     this.#source = source
     this.#signal = signal
     this.#onProgress = onProgress
@@ -68,7 +68,8 @@ export class Download {
 
   #checkWanted(): void {
     this.#signal.throwIfAborted()
-    if (this.#files.get(this.#file)?.state === 'deletion') throw new SyncError(DELETED)
+    const known = this.#files.matching(this.#file)
+    if (known.length > 0 && known.every(isDeleted)) throw new SyncError(DELETED)
   }
 
   #take(piece: Uint8Array): Uint8Array {

@@ -73,8 +73,9 @@ export class Watchdog {
 }
 
 /** Rejects with a `Refusal`, or with another `SyncError` if there is no answer. */
-export async function request({ server, token }: Access, { name, hash }: FileId, options: RequestOptions): Promise<Response> {
+export async function request({ server, token }: Access, { name, hash, copy }: FileId, options: RequestOptions): Promise<Response> {
   const url = new URL(`v1/attachment/${hash}/${encodeURIComponent(name)}`, server.href.replace(/^ws/, 'http'))
+  if (copy !== undefined) url.searchParams.set('copy', copy)
   const headers = { accept: 'application/problem+json, */*', ...options.headers, ...(token !== '' && { authorization: `Bearer ${token}` }) }
   const send = (credentials: RequestCredentials) => fetch(url, { ...options, headers, credentials, cache: 'no-store' })
   let response

@@ -10,12 +10,15 @@ export const PIECE_BYTES = 1 << 20
 /** A file that has been partial for this long is from a tab that was closed, or was never asked for again. */
 const ABANDONED_AFTER_MS = 7 * 24 * 60 * 60 * 1000
 
-export type FileId = Pick<LocalFile, 'name' | 'hash'>
+export type FileId = Pick<LocalFile, 'name' | 'hash' | 'copy'>
 
-const fileKey = ({ name, hash }: FileId): Key => ['files', name, hash]
-const piecesKey = ({ name, hash }: FileId): Key => ['pieces', name, hash]
+/** It tells a file from the others of its document. */
+export const keyOf = ({ hash, copy }: FileId): string => hash + (copy ?? '')
+const fileKey = (id: FileId): Key => ['files', id.name, keyOf(id)]
+const piecesKey = (id: FileId): Key => ['pieces', id.name, keyOf(id)]
 
 export const isPending = ({ state }: LocalFile): boolean => state === 'upload' || state === 'deletion'
+export const isDeleted = ({ state }: Pick<LocalFile, 'state'>): boolean => state === 'deletion' || state === 'discarded'
 
 /** The attachments that this device has, or has to tell a daemon of. */
 export class LocalFiles {
@@ -24,6 +27,7 @@ export class LocalFiles {
   readonly #byName = new Map<string, Map<string, LocalFile>>()
   readonly #changes = new Listeners<string>()
   #pending: LocalFile[] | undefined
+  #sent: LocalFile[] | undefined
 
   constructor(partition: Partition, tabs: AccountTabs) {
     this.#partition = partition
@@ -42,12 +46,21 @@ export class LocalFiles {
     return (this.#pending ??= this.all.filter(isPending))
   }
 
+  get sent(): readonly LocalFile[] {
+    return (this.#sent ??= this.all.filter(({ state }) => state === 'sent'))
+  }
+
   of(name: string): LocalFile[] {
     return [...(this.#byName.get(name)?.values() ?? [])]
   }
 
-  get({ name, hash }: FileId): LocalFile | undefined {
-    return this.#byName.get(name)?.get(hash)
+  get(id: FileId): LocalFile | undefined {
+    return this.#byName.get(id.name)?.get(keyOf(id))
+  }
+
+  /** The local files that a reference stands for. One that names no copy stands for all with its hash. */
+  matching({ name, hash, copy }: FileId): LocalFile[] {
+    return this.of(name).filter((file) => file.hash === hash && (copy === undefined || file.copy === copy))
   }
 
   /** The listener is called with the name of the document. */
@@ -76,9 +89,9 @@ export class LocalFiles {
   }
 
   /** Sets the state of a file. A deletion also removes its bytes. */
-  async put({ name, hash, size, type }: Omit<LocalFile, 'state' | 'since'>, state: LocalFile['state']): Promise<void> {
-    const file = { name, hash, size, type, state, since: Date.now() }
-    const removal = state === 'deletion' ? [{ key: piecesKey(file), isTree: true }] : []
+  async put({ name, hash, copy, size, type }: Omit<LocalFile, 'state' | 'since'>, state: LocalFile['state']): Promise<void> {
+    const file = { name, hash, ...(copy !== undefined && { copy }), size, type, state, since: Date.now() }
+    const removal = isDeleted(file) ? [{ key: piecesKey(file), isTree: true }] : []
     // The room that the pieces have freed may be needed for the rest.
     if (removal.length > 0) await this.#partition.write(removal)
     await this.#partition.write([{ key: fileKey(file), value: JSON.stringify(file) }])
@@ -102,18 +115,19 @@ export class LocalFiles {
     await this.#partition.write([{ key: [...piecesKey(id), String(index)], value }])
   }
 
-  #announce({ name, hash }: FileId, file: LocalFile | undefined): void {
-    this.#tabs.send('file', { name, hash, file })
-    this.#record({ name, hash }, file)
+  #announce({ name, hash, copy }: FileId, file: LocalFile | undefined): void {
+    this.#tabs.send('file', { name, hash, copy, file })
+    this.#record({ name, hash, copy }, file)
   }
 
-  #record({ name, hash }: FileId, file: LocalFile | undefined): void {
+  #record(id: FileId, file: LocalFile | undefined): void {
+    const { name } = id
     const files = this.#byName.get(name) ?? new Map<string, LocalFile>()
-    if (file === undefined) files.delete(hash)
-    else files.set(hash, file)
+    if (file === undefined) files.delete(keyOf(id))
+    else files.set(keyOf(id), file)
     if (files.size === 0) this.#byName.delete(name)
     else this.#byName.set(name, files)
-    this.#pending = undefined
+    this.#pending = this.#sent = undefined
     this.#changes.emit(name)
   }
 }

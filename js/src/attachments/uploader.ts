@@ -5,9 +5,11 @@ import { messageOf, SyncError, type StatusError } from '../sync/status.js'
 import { coalesce, unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
 import { Refusal, request, Watchdog, type Access, type RequestOptions } from './http.js'
-import { isPending, PIECE_BYTES } from './local.js'
+import { isDeleted, isPending, keyOf, PIECE_BYTES } from './local.js'
 
-const DAMAGED: StatusError = { code: 'attachment-damaged', message: 'the local bytes of an attachment are incomplete; attach it again, or delete it' }
+/** For this long after its upload, a file is looked for on each connection, because a restore or a failover may lose it. */
+const WATCHED_FOR_MS = 7 * 24 * 60 * 60 * 1000
+const DAMAGED: StatusError = { code: 'attachment-damaged', message: 'the local bytes of an attachment are incomplete; delete it, and attach the file again' }
 
 /** Runs the work unless another tab or link does. Returns whether it has. */
 async function unlessTaken(name: string, work: () => Promise<void>): Promise<boolean> {
@@ -19,8 +21,8 @@ async function unlessTaken(name: string, work: () => Promise<void>): Promise<boo
 }
 
 /**
- * Brings the daemon of a link up to date with the local attachments, one file at a time. It also compares the stored files of the open
- * documents with the daemon, which may have deleted or lost some.
+ * Brings the daemon of a link up to date with the local attachments, one file at a time. It also compares recent uploads and the files
+ * of open documents with the daemon, which may have deleted or lost some.
  */
 export class Uploader {
   readonly #data: LocalData
@@ -55,6 +57,11 @@ export class Uploader {
     return this.#data.files.pending.some(({ name }) => this.#isResponsibleFor(name))
   }
 
+  /** Whether the daemon may lack a file that counts as sent. */
+  get isChecking(): boolean {
+    return this.#data.files.sent.some(this.#isDue.bind(this))
+  }
+
   stop(): void {
     this.#lifetime.abort()
     clearTimeout(this.#timer)
@@ -62,12 +69,16 @@ export class Uploader {
     for (const file of this.#reported) this.#report(file, undefined)
   }
 
+  #isDue(file: LocalFile): boolean {
+    return !this.#done.has(file) && !this.#postponed.has(file) && this.#isResponsibleFor(file.name)
+  }
+
   #next(): LocalFile | undefined {
     const { files, copies, account } = this.#data
-    const isDue = (file: LocalFile) => !this.#done.has(file) && !this.#postponed.has(file) && this.#isResponsibleFor(file.name)
-    const needsCheck = ({ name, state, since }: LocalFile) => state === 'stored' && (copies.isOpen(name) || since < (account.movedAt ?? 0))
+    const isDue = this.#isDue.bind(this)
+    const needsVisit = ({ name, state, since }: LocalFile) => state === 'discarded' || (state === 'stored' && (copies.isOpen(name) || since < (account.movedAt ?? 0)))
     // Small files do not wait for a large one that came earlier.
-    return files.pending.filter(isDue).sort((a, b) => a.size - b.size)[0] ?? files.all.find((file) => needsCheck(file) && isDue(file))
+    return files.sent.find(isDue) ?? files.pending.filter(isDue).sort((a, b) => a.size - b.size)[0] ?? files.all.find((file) => needsVisit(file) && isDue(file))
   }
 
   async #run(): Promise<void> {
@@ -95,29 +106,31 @@ export class Uploader {
   async #attempt(file: LocalFile): Promise<boolean> {
     const work = async () => {
       if (this.#data.files.get(file) !== file) return
-      await (file.state === 'deletion' ? this.#delete(file) : file.state === 'upload' ? this.#upload(file) : this.#check(file))
+      await (isDeleted(file) ? this.#delete(file) : file.state === 'upload' ? this.#upload(file) : this.#check(file))
       this.#report(file, undefined)
     }
     try {
-      return await unlessTaken(`${this.#data.location} file ${file.hash} ${file.name}`, work)
+      return await unlessTaken(`${this.#data.location} file ${keyOf(file)} ${file.name}`, work)
     } catch (cause) {
       // A file that is only checked is no change of this user's, so it is no error if the daemon does not take it.
       if (!isPending(file)) return cause instanceof Refusal && cause.status < 500
       const { code, message } = cause instanceof SyncError ? cause : { code: 'protocol' as const, message: messageOf(cause) }
+      // The daemon deletes a copy whose bytes do not have its hash, so another attempt cannot help.
+      if (code === 'attachment-damaged' && cause instanceof Refusal) this.#done.add(file)
       // An expired token also ends the link, and the next one brings a new token.
       this.#report(file, { sent: this.#progressOf(file)?.sent ?? 0, error: code === 'unauthorized' ? undefined : { code, message } })
       return false
     }
   }
 
-  #progressOf({ name, hash }: LocalFile): UploadProgress | undefined {
-    return this.#data.tabs.facts('upload', name).find(([id]) => id === hash)?.[1]
+  #progressOf(file: LocalFile): UploadProgress | undefined {
+    return this.#data.tabs.facts('upload', file.name).find(([id]) => id === keyOf(file))?.[1]
   }
 
   #report(file: LocalFile, progress: UploadProgress | undefined): void {
     if (progress === undefined ? !this.#reported.delete(file) : this.#lifetime.signal.aborted) return
     if (progress !== undefined) this.#reported.add(file)
-    this.#data.tabs.state('upload', file.name, file.hash, progress)
+    this.#data.tabs.state('upload', file.name, keyOf(file), progress)
   }
 
   async #send(file: LocalFile, options: RequestOptions): Promise<string> {
@@ -149,13 +162,15 @@ export class Uploader {
     const status = await this.#sendUnlessGone(file, 'HEAD')
     if (this.#data.files.get(file) !== file) return
     if (status === 410) await this.#data.files.remove(file)
-    else if (status === 404) await this.#upload(file)
-    else if (file.since < (this.#data.account.movedAt ?? 0)) await this.#markStored(file)
+    else if (status === 404) await (file.state === 'sent' ? this.#data.files.put(file, 'upload') : this.#upload(file))
+    else if (file.since < (file.state === 'sent' ? Date.now() - WATCHED_FOR_MS : (this.#data.account.movedAt ?? 0))) await this.#markDone(file, 'stored')
   }
 
-  async #markStored(file: LocalFile): Promise<void> {
-    await this.#data.files.put(file, 'stored')
-    this.#done.add(this.#data.files.get(file) ?? file)
+  async #markDone(file: LocalFile, state: 'sent' | 'stored'): Promise<void> {
+    await this.#data.files.put(file, state)
+    const marked = this.#data.files.get(file)
+    // The app may have deleted the file meanwhile.
+    if (marked?.state === state) this.#done.add(marked)
   }
 
   async #upload(file: LocalFile): Promise<void> {
@@ -178,6 +193,6 @@ export class Uploader {
       this.#backoff.reset()
       error = undefined
     }
-    if (files.get(file) === file) await this.#markStored(file)
+    if (files.get(file) === file) await this.#markDone(file, isPending(file) ? 'sent' : 'stored')
   }
 }

@@ -1,12 +1,13 @@
 // Keeps a document or a workspace open for as long as a component is mounted, and for the user that its token names.
 
-import { useEffect, useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react'
+import { useEffect, useInsertionEffect, useMemo, useRef, useState, useSyncExternalStore } from 'react'
 
 import type { SyncOptions } from '../sync/sign-in.js'
 import { SyncError, type Status } from '../sync/status.js'
 import { grantOf, subjectOf, TokenSource, type Token } from '../sync/token.js'
 import type { Unsubscribe } from '../types.js'
 import { constant, type Store } from './store.js'
+import { UserWatcher } from './user-watcher.js'
 
 interface Openable {
   onStatus(listener: (status: Status) => void): Unsubscribe
@@ -53,13 +54,13 @@ export class OpeningStore<Value extends Openable> implements Store<Opening<Value
     }
   }
 
-  /** Makes use of a token that allows something else. */
-  handleNewGrant(): void {
-    if (this.#opening.error !== undefined) this.#restart()
-    else this.#opening.value?.retry()
+  handleNewToken(allowsOther: boolean): void {
+    if (this.#opening.error !== undefined) this.restart()
+    else if (allowsOther) this.#opening.value?.retry()
   }
 
-  #restart(): void {
+  /** Closes what is open, and opens it again. */
+  restart(): void {
     if (this.#stop === undefined) return
     this.#stop()
     this.#start()
@@ -74,7 +75,7 @@ export class OpeningStore<Value extends Openable> implements Store<Opening<Value
       this.#onChange()
     }
     const watch = ({ error }: Status) => {
-      if (isWanted && error?.code === 'wrong-user' && this.#policy.followsUser) this.#restart()
+      if (isWanted && error?.code === 'wrong-user' && this.#policy.followsUser) this.restart()
       else if (error?.code === 'logged-out') settle({ value: undefined, error: new SyncError(error) })
     }
     // StrictMode unsubscribes at once and subscribes again. After waiting for that, only the second subscription opens.
@@ -121,22 +122,31 @@ export function useOpening<Options extends SyncOptions, Value extends Openable>(
     signedInAs.current = identity
   })
 
+  const [watcher] = useState(() => new UserWatcher())
   const store = useMemo(() => {
     if (options === undefined) return undefined
     const hasSignedOut = () => signedInAs.current !== identity
-    const ask = () => {
+    const ask = async () => {
       if (hasSignedOut()) throw new Error('the user has signed out')
-      return typeof latest.current.token === 'function' ? latest.current.token() : latest.current.token
+      const { token } = latest.current
+      const value = typeof token === 'function' ? await token() : token
+      watcher.record(token, value)
+      return value
     }
     const source = () => new TokenSource(ask, typeof latest.current.token === 'function' ? undefined : subjectOf(latest.current.token))
     return new OpeningStore(() => open(options, source()), { hasSignedOut, followsUser: options.user === undefined })
   }, [JSON.stringify(options && { ...options, token: identity })])
 
-  const grant = typeof token === 'string' ? grantOf(token.trim()) : undefined
-  const used = useRef({ store, grant })
+  const text = typeof token === 'string' ? token.trim() : undefined
+  const used = useRef({ store, text })
   useEffect(() => {
-    if (used.current.store === store && grant !== undefined && used.current.grant !== grant) store?.handleNewGrant()
-    used.current = { store, grant }
-  }, [store, grant])
+    const before = used.current.text
+    if (used.current.store === store && text !== undefined && text !== before) store?.handleNewToken(before === undefined || grantOf(before) !== grantOf(text))
+    used.current = { store, text }
+  }, [store, text])
+  useEffect(() => {
+    if (typeof token === 'function' && store !== undefined && options?.user === undefined) return watcher.check(token, store.restart.bind(store))
+    return undefined
+  }, [store, token])
   return useOpeningStore(store)
 }

@@ -47,7 +47,9 @@ export async function discardChanges(data: LocalData, name: string): Promise<voi
     else if (copy.replica.dropped) copy.addNote({ isDismissed: true })
     await copy.flush()
   })
-  for (const file of data.files.pending) if (file.name === name) await data.files.remove(file)
+  for (const file of data.files.pending) {
+    if (file.name === name) await (file.state === 'upload' ? data.files.put(file, 'discarded') : data.files.remove(file))
+  }
 }
 
 export async function forgetDocument(data: LocalData, name: string): Promise<void> {

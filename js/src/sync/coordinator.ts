@@ -21,7 +21,7 @@ const OFFLINE: Report = { state: 'offline', error: undefined }
 export function exclusionFrom(data: LocalData, target: Target | undefined): StatusError | undefined {
   // A user who signs in takes over the guest's data, which a tab without a token must then not write to.
   const isDisplacedGuest = target?.token.subject === null && data.account.user === undefined && !isGuest(data.account)
-  return data.ended ?? (isDisplacedGuest ? WRONG_USER : undefined)
+  return data.ended ?? (isDisplacedGuest || target?.token.isGuessWrong ? WRONG_USER : undefined)
 }
 
 /** Ties a document that the app has opened to the local data and to its connection, and works out its status. */
@@ -124,10 +124,7 @@ export class Coordinator {
       this.#lifetime.abort(new SyncError(this.#endedBy ?? CLOSED))
       if (scope !== undefined && !shouldLinger) hub.closeScope(scope, false)
       const closing = hub.data.copies.close(this.#copy)
-      if (this.#endedBy?.code === 'logged-out') {
-        this.#replica.clear()
-        this.#replica.announce()
-      }
+      if (this.#endedBy?.code === 'logged-out') this.#empty()
       this.#updateSoon()
       try {
         await closing
@@ -135,6 +132,7 @@ export class Coordinator {
         if (this.#replica.unsynced > 0) throw error
       } finally {
         this.#detach()
+        if (this.#endedBy === WRONG_USER && this.#scope?.target.token.isGuessWrong) this.#empty()
         if (scope !== undefined) hub.closeScope(scope, true)
         this.#replica.close()
         // A workspace saves the entries of many documents together.
@@ -143,6 +141,11 @@ export class Coordinator {
       }
     })
     return this.#closing
+  }
+
+  #empty(): void {
+    this.#replica.clear()
+    this.#replica.announce()
   }
 
   #createCopy(): Copy {
@@ -221,7 +224,7 @@ export class Coordinator {
     const [{ data }, { state, error }] = [this.#hub, this.#report()]
     const isClosed = this.#lifetime.signal.aborted
     const counts = (name: string) => name === this.#name || (this.#ownsScope && !isClosed && !data.copies.isOpen(name))
-    let unsynced = this.#replica.unsynced + data.files.pending.filter(({ name }) => counts(name)).length
+    let unsynced = this.#replica.unsynced + data.countFiles(counts)
     for (const name of data.catalogue.unsent) if (name !== this.#name && counts(name)) unsynced += data.catalogue.entries.get(name)?.unsynced ?? 0
     const { dropped } = this.#replica
     const own = this.#endedBy ?? (this.#hasEditAfterClose ? CLOSED : this.#copy.failure)

@@ -105,6 +105,11 @@ export class Link {
     return !this.#session?.hasHello || this.#session.hasErrands || this.#uploader?.hasWork === true
   }
 
+  /** Whether the daemon is yet to confirm that it still has the recent uploads. */
+  get isCheckingFiles(): boolean {
+    return this.#uploader?.isChecking === true
+  }
+
   /** Adds a member, or takes over its changed interest. */
   add(member: Member): void {
     const before = this.#members.get(member)

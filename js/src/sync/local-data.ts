@@ -1,4 +1,4 @@
-import { LocalFiles } from '../attachments/local.js'
+import { keyOf, LocalFiles } from '../attachments/local.js'
 import { init } from '../init.js'
 import { Listeners } from '../listeners.js'
 import { newReplicaId } from '../replica-id.js'
@@ -122,6 +122,11 @@ export class LocalData {
     this.#setAccount(account)
   }
 
+  /** Lets those who have opened this account look again whether it is theirs. */
+  reviewAccess(): void {
+    this.#accountChanges.emit(undefined)
+  }
+
   /** Throws unless a token with this subject is the account's. The first one makes a guest's account its own. */
   async admit(subject: string): Promise<void> {
     if (this.#account.subject === subject) return
@@ -151,20 +156,26 @@ export class LocalData {
 
   /** The documents with changes that no daemon has, sorted by name. */
   unsent(): Unsent[] {
-    const names = new Set([...this.catalogue.unsent, ...this.tabs.names('open'), ...this.files.pending.map(({ name }) => name)])
+    const names = new Set([...this.catalogue.unsent, ...this.tabs.names('open'), ...this.tabs.names('attaching'), ...this.files.pending.map(({ name }) => name)])
     return [...names].sort().flatMap((name) => this.unsentOf(name) ?? [])
   }
 
   /** How many edits and attachments wait in all documents. */
   countUnsent(): number {
-    let count = this.files.pending.length
+    let count = this.countFiles(() => true)
     for (const name of new Set([...this.catalogue.unsent, ...this.tabs.names('open')])) count += this.#editsOf(name)
     return count
   }
 
+  /** How many attachments of these documents are being stored, or wait for a daemon. */
+  countFiles(isIncluded: (name: string) => boolean): number {
+    const running = this.tabs.names('attaching').filter(isIncluded).flatMap((name) => this.tabs.facts('attaching', name).map(([copy]) => copy))
+    return running.length + this.files.pending.filter(({ name, copy = '' }) => isIncluded(name) && !running.includes(copy)).length
+  }
+
   unsentOf(name: string): Unsent | undefined {
     const edits = this.#editsOf(name)
-    const attachments = this.files.pending.filter((file) => file.name === name).length
+    const attachments = this.countFiles((other) => other === name)
     if (edits + attachments === 0) return undefined
     const error = this.tabs.facts('progress', name).find(([, progress]) => progress.error)?.[1].error ?? this.uploadError(name)
     return { name, edits, attachments, ...(error && { error }) }
@@ -182,9 +193,9 @@ export class LocalData {
     const files = this.files.pending.filter(({ name, state }) => state === 'upload' && isIncluded(name))
     if (files.length === 0) return undefined
     const total = { size: 0, sent: 0 }
-    for (const { name, hash, size } of files) {
-      total.size += size
-      total.sent += this.tabs.facts('upload', name).find(([id]) => id === hash)?.[1].sent ?? 0
+    for (const file of files) {
+      total.size += file.size
+      total.sent += this.tabs.facts('upload', file.name).find(([id]) => id === keyOf(file))?.[1].sent ?? 0
     }
     return total
   }

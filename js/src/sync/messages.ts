@@ -37,10 +37,14 @@ export interface Progress {
 export interface LocalFile {
   readonly name: string
   readonly hash: string
+  readonly copy?: string | undefined
   readonly size: number
   readonly type: string
-  /** A `partial` file is being attached or downloaded. The daemon is yet to get an `upload`, and to hear of a `deletion`. */
-  readonly state: 'partial' | 'upload' | 'stored' | 'deletion'
+  /**
+   * A `partial` file is being attached or downloaded. The daemon is yet to get an `upload`, and to hear of a `deletion`, or of an upload
+   * that was `discarded`. A file stays `sent` for as long as a restore or a failover is likely to lose it.
+   */
+  readonly state: 'partial' | 'upload' | 'sent' | 'stored' | 'deletion' | 'discarded'
   /** When it got that state. */
   readonly since: number
 }
@@ -79,14 +83,16 @@ interface Facts {
   progress: Progress
   /** A tab holds the lock of this name, and so syncs this interest. */
   lock: Report & { readonly interest: Interest }
-  /** The id is the hash of the file. */
+  /** The id is the key of the file. */
   upload: UploadProgress
+  /** A call of `attach` is running. */
+  attaching: true
 }
 
 interface Messages {
   edits: Edits
   written: Written
-  file: { readonly name: string; readonly hash: string; readonly file: LocalFile | undefined }
+  file: Pick<LocalFile, 'name' | 'hash' | 'copy'> & { readonly file: LocalFile | undefined }
   rows: { readonly prefix: string; readonly rows: readonly StoredRow[] }
   /** The account has a new owner or address. */
   account: Account

@@ -5,10 +5,10 @@
 import { PIECE_BYTES } from '../attachments/local.js'
 import { endAccount, removeAccount, type Account } from '../storage/accounts.js'
 import { recordsKey } from '../storage/catalogue.js'
-import { epochOf, latestEpoch } from '../storage/record.js'
-import type { OldCopy } from '../storage/store.js'
+import { decodeRecord, epochOf, latestEpoch } from '../storage/record.js'
+import type { OldCopy, Store } from '../storage/store.js'
 import { forEach } from '../tasks.js'
-import { LOAD_WIDTH } from './copies.js'
+import { LOAD_WIDTH, newReplica } from './copies.js'
 import { Hub } from './hub.js'
 import type { LocalData } from './local-data.js'
 import { includes, type Interest } from './messages.js'
@@ -20,6 +20,28 @@ async function addRecords(target: LocalData, name: string, records: Iterable<[st
   if (added.size === 0) return
   await target.partition.write(Array.from(added, ([key, value]) => ({ key: [...recordsKey(name), key], value })))
   target.copies.announce({ name, added: [...added.keys()], removed: [] })
+}
+
+/** How many edits of an old copy no daemon has. */
+export async function countEdits(old: OldCopy): Promise<number> {
+  const replica = newReplica()
+  try {
+    for (const bytes of (await old.read()).records.values()) replica.load(decodeRecord(bytes))
+    return replica.unsynced
+  } catch {
+    return 1 // What cannot be read may be unsent.
+  } finally {
+    replica.free()
+  }
+}
+
+/** The ids of the old copies with unsent edits whose names are unknown, but may start with a prefix. */
+export async function findStranded(store: Store, prefix: string): Promise<string[]> {
+  // Such an id is a rough form of the name's start, a hyphen and a hash.
+  const start = store.oldCopyId(prefix).replace(/-[^-]*$/, '')
+  const found = []
+  for (const [id, old] of await store.oldCopies()) if (old.name === undefined && id.startsWith(start) && (await countEdits(old)) > 0) found.push(id)
+  return found
 }
 
 export async function moveOldCopy(target: LocalData, name: string, old: OldCopy): Promise<void> {

@@ -178,7 +178,7 @@ export class Scope implements Member {
   #ownReport(): Report {
     const [interest, session] = [this.#interest, this.#link?.hasEnded === false ? this.#link.session : undefined]
     if (interest && session && session.raw.permission(interest.name, interest.isPrefix) >= Permission.Read) {
-      return { state: session.hasCaughtUp ? 'synced' : 'syncing', error: undefined }
+      return { state: session.hasCaughtUp && !this.#link?.isCheckingFiles ? 'synced' : 'syncing', error: undefined }
     }
     // Retries count as offline, so that a badge does not flicker.
     return { state: this.#hasFailed ? 'offline' : 'connecting', error: this.#error }
@@ -249,7 +249,15 @@ export class Scope implements Member {
   async #authorize(signal: AbortSignal): Promise<string> {
     const token = await this.target.token.get(signal)
     const subject = subjectOf(token)
-    if (subject !== null) await this.#data.admit(subject)
+    if (subject === null) return token
+    try {
+      await this.#data.admit(subject)
+    } catch (error) {
+      if (error instanceof SyncError && error.code === 'wrong-user') this.target.token.recordMatch(false)
+      this.#data.reviewAccess()
+      throw error
+    }
+    this.target.token.recordMatch(true)
     return token
   }
 

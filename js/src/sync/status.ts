@@ -59,7 +59,7 @@ export interface Unsent {
 /** The errors that waiting does not mend. */
 const REFUSALS: readonly SyncErrorCode[] = [
   'unauthorized', 'forbidden', 'read-only', 'edits-refused', 'clock-skew', 'deleted', 'wrong-kind',
-  'no-server', 'closed', 'wrong-user', 'logged-out', 'attachment-damaged',
+  'no-server', 'closed', 'wrong-user', 'logged-out', 'attachment-damaged', 'unsent-edits',
 ]
 
 export function isRefusal(error: StatusError | undefined): error is StatusError {

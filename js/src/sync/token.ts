@@ -41,6 +41,7 @@ export class TokenSource {
   readonly #token: Token | undefined
   /** The call that `peekSubject` has made. The first connection uses its result. */
   #early: Promise<string> | undefined
+  #guess: 'none' | 'open' | 'wrong' = 'none'
 
   /** `subject` is the user of a function's tokens, if that is known. */
   constructor(token: Token | undefined, subject?: string | null) {
@@ -56,7 +57,18 @@ export class TokenSource {
     const patience = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, TOKEN_PATIENCE_MS)))
     const token = await Promise.race([this.#early.catch(() => undefined), patience])
     clearTimeout(timer)
+    if (subjectOf(token) === null) this.#guess = 'open'
     return subjectOf(token) ?? undefined
+  }
+
+  /** Whether local data was opened without a token, and the first one has been another user's. */
+  get isGuessWrong(): boolean {
+    return this.#guess === 'wrong'
+  }
+
+  /** Records whether a token has named the user of the local data. */
+  recordMatch(isMatch: boolean): void {
+    if (this.#guess === 'open') this.#guess = isMatch ? 'none' : 'wrong'
   }
 
   /** Rejects with `token-failed`. */
