@@ -123,7 +123,7 @@ export class Workspace<Row = unknown> {
 
   /** All of this user's local documents with changes that no daemon has, sorted by name. */
   unsent(): Unsent[] {
-    return this.#isOthers ? [] : this.#data.unsent()
+    return this.#isOthers ? [] : [...this.#data.unsent(), ...this.#stranded.map((name) => ({ name, edits: 1, attachments: 0, error: STRANDED }))]
   }
 
   /** A live view of the rows of the index. */

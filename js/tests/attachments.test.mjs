@@ -1,9 +1,9 @@
 // Attachments in Node, with real files and real daemons.
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { listUnsent } from '@sync-daemon/crdt'
-import { Backend, bytesIn, eventually, filesIn, newDirectory, openDoc, openNotes, restarted, SYNCED, test, visit } from './support/devices.mjs'
+import { Backend, bytesIn, copyOf, eventually, filesIn, newDirectory, openDoc, openNotes, restarted, SYNCED, test, visit } from './support/devices.mjs'
 import { Daemon, daemonWithKeys, until } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
 
@@ -196,6 +196,29 @@ test('the file of a closed document is sent again to a daemon that has lost it',
   await daemon.start()
   await notes.whenSynced()
   assert.equal(await backend.fileStatus('notes/a', file), 200)
+})
+
+test('a restore undoes neither an upload nor a deletion, even after the clock was corrected', async t => {
+  const { daemon, backend, options } = await setUp(t)
+  const notes = await openNotes(t, options)
+  const restart = async whileStopped => {
+    await daemon.stop()
+    await until('the workspace is offline', () => notes.status.state !== 'synced')
+    const result = whileStopped()
+    await daemon.start()
+    await notes.whenSynced()
+    return result
+  }
+  const old = await visit(notes, 'notes/a', doc => doc.attach(randomBytes(10)))
+  await notes.whenSynced()
+  const backup = await restart(() => copyOf(t, daemon.dataDir))
+  const added = await visit(notes, 'notes/a', async doc => (await doc.deleteAttachment(old), doc.attach(randomBytes(10))))
+  await notes.whenSynced()
+  const now = Date.now
+  t.mock.method(Date, 'now', () => now() + 30 * 24 * 60 * 60 * 1000)
+  await restart(() => {})
+  await restart(() => cpSync(backup, daemon.dataDir, { recursive: true }))
+  await eventually(() => Promise.all([old, added].map(file => backend.fileStatus('notes/a', file))), [410, 200])
 })
 
 test('a running attach counts as unsent, takes its bytes at once, and outlasts its document', async t => {

@@ -371,7 +371,10 @@ test('useWorkspace follows a token function of another user, and a new token aft
   const { sign, ada, bob, backend, profile } = await setUpUsers(t)
   const tab = await newTab(profile)
   const showWithFunction = ({ token, ...options }) =>
-    tab.evaluate(([options, token]) => render('Notes', { options: { ...options, token: async () => token }, name: 'notes/a' }), [options, token])
+    tab.evaluate(([options, token]) => {
+      let calls = 0
+      render('Notes', { options: { ...options, token: () => (calls++ === 0 ? Promise.reject(new Error('not yet')) : token) }, name: 'notes/a' })
+    }, [options, token])
   for (const [user, options] of Object.entries({ ada, bob })) {
     await tab.evaluate(() => (globalThis.before = globalThis.doc))
     await showWithFunction(options)

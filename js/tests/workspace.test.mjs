@@ -468,6 +468,21 @@ test('previousServer moves documents, unsent edits and attachments to a new addr
   assert.deepEqual((await openNotes(t, { directory, server: wire.url })).list(), [])
 })
 
+test('an unsent edit that moves to an address where its document is forgotten is sent', async t => {
+  const [{ backend, options }, gone] = await Promise.all([setUp(t), Daemon.create(t)])
+  const previousServer = (await Wire.start(t, gone)).url
+  const before = await openNotes(t, { ...options, server: previousServer })
+  await setTitle(before, 'notes/a', 'unsent')
+  await before.close()
+  await backend.put('notes/a', { isDone: true })
+  const after = await openNotes(t, options)
+  await after.whenSynced()
+  await after.forget('notes/a')
+  await after.close()
+  await (await openNotes(t, { ...options, previousServer })).whenSynced()
+  assert.deepEqual(await backend.read('notes/a'), { title: 'unsent', isDone: true })
+})
+
 test('documents with tokens of their own sync side by side, also once they are closed', async t => {
   const { daemon, sign } = await daemonWithKeys(t)
   const [wire, backend, directory] = [await Wire.start(t, daemon), new Backend(daemon, sign({ read: ['*'] })), newDirectory(t)]

@@ -7,7 +7,7 @@ import type { Unsubscribe } from '../types.js'
 import { Refusal, request, Watchdog, type Access, type RequestOptions } from './http.js'
 import { isDeleted, isPending, keyOf, PIECE_BYTES } from './local.js'
 
-/** For this long after its upload, a file is looked for on each connection, because a restore or a failover may lose it. */
+/** For this long, each connection repeats an upload or a deletion if a restore or a failover has undone it. */
 const WATCHED_FOR_MS = 7 * 24 * 60 * 60 * 1000
 const DAMAGED: StatusError = { code: 'attachment-damaged', message: 'the local bytes of an attachment are incomplete; delete it, and attach the file again' }
 
@@ -76,7 +76,7 @@ export class Uploader {
   #next(): LocalFile | undefined {
     const { files, copies, account } = this.#data
     const isDue = this.#isDue.bind(this)
-    const needsVisit = ({ name, state, since }: LocalFile) => state === 'discarded' || (state === 'stored' && (copies.isOpen(name) || since < (account.movedAt ?? 0)))
+    const needsVisit = ({ name, state, since }: LocalFile) => state === 'deleted' || (state === 'stored' && (copies.isOpen(name) || since < (account.movedAt ?? 0)))
     // Small files do not wait for a large one that came earlier.
     return files.sent.find(isDue) ?? files.pending.filter(isDue).sort((a, b) => a.size - b.size)[0] ?? files.all.find((file) => needsVisit(file) && isDue(file))
   }
@@ -155,7 +155,12 @@ export class Uploader {
 
   async #delete(file: LocalFile): Promise<void> {
     await this.#sendUnlessGone(file, 'DELETE')
-    if (this.#data.files.get(file) === file) await this.#data.files.remove(file)
+    const { files } = this.#data
+    if (files.get(file) !== file) return
+    // A deletion by the hash alone is not repeated, since it would also hit later copies.
+    if (file.copy === undefined) await files.remove(file)
+    else if (isPending(file)) await this.#markDone(file, 'deleted')
+    else if (await this.#isWatchOver(file)) await files.remove(file)
   }
 
   async #check(file: LocalFile): Promise<void> {
@@ -163,11 +168,18 @@ export class Uploader {
     if (this.#data.files.get(file) !== file) return
     if (status === 410) await this.#data.files.remove(file)
     else if (status === 404) await (file.state === 'sent' ? this.#data.files.put(file, 'upload') : this.#upload(file))
-    else if (file.since < (file.state === 'sent' ? Date.now() - WATCHED_FOR_MS : (this.#data.account.movedAt ?? 0))) await this.#markDone(file, 'stored')
+    else if (file.state === 'sent' ? await this.#isWatchOver(file) : file.since < (this.#data.account.movedAt ?? 0)) await this.#markDone(file, 'stored')
   }
 
-  async #markDone(file: LocalFile, state: 'sent' | 'stored'): Promise<void> {
-    await this.#data.files.put(file, state)
+  /** Whether a file that the daemon has just confirmed needs no further look. */
+  async #isWatchOver(file: LocalFile): Promise<boolean> {
+    if (Date.now() - file.since < WATCHED_FOR_MS / 2) return false
+    if (!file.isInSecondHalf) await this.#markDone(file, file.state, true)
+    return file.isInSecondHalf === true
+  }
+
+  async #markDone(file: LocalFile, state: LocalFile['state'], isInSecondHalf = false): Promise<void> {
+    await this.#data.files.put(file, state, isInSecondHalf)
     const marked = this.#data.files.get(file)
     // The app may have deleted the file meanwhile.
     if (marked?.state === state) this.#done.add(marked)

@@ -133,7 +133,13 @@ export function useOpening<Options extends SyncOptions, Value extends Openable>(
       watcher.record(token, value)
       return value
     }
-    const source = () => new TokenSource(ask, typeof latest.current.token === 'function' ? undefined : subjectOf(latest.current.token))
+    let isFirst = true
+    const source = () => {
+      // After a change of user, the new one is known already, however slow the function is.
+      const subject = typeof latest.current.token !== 'function' ? subjectOf(latest.current.token) : isFirst ? undefined : watcher.subject
+      isFirst = false
+      return new TokenSource(ask, subject)
+    }
     return new OpeningStore(() => open(options, source()), { hasSignedOut, followsUser: options.user === undefined })
   }, [JSON.stringify(options && { ...options, token: identity })])
 

@@ -1,4 +1,5 @@
 import { subjectOf, type Token } from '../sync/token.js'
+import type { Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
 
 /** An inline function is a new one with each render, so it must not be called that often. */
@@ -15,8 +16,14 @@ export class UserWatcher {
     this.#last = { source, subject: subjectOf(typeof token === 'string' ? token : undefined) }
   }
 
-  /** Soon calls a function that has not supplied the last token. An opaque token names no user, so it is not worth the call. */
+  /** The user of the last token, unless there was none. */
+  get subject(): string | undefined {
+    return this.#last?.subject ?? undefined
+  }
+
+  /** Soon calls a function that has not supplied the last token, until it answers. An opaque token names no user, so it is not worth the call. */
   check(source: Exclude<Token, string>, onOtherUser: () => void): Unsubscribe {
+    let timer: Timer | undefined
     const ask = async () => {
       const last = this.#last
       if (!last?.subject || last.source === source) return
@@ -24,8 +31,11 @@ export class UserWatcher {
       this.record(source, await source())
       if (this.#last?.subject !== last.subject) this.#onOtherUser?.()
     }
+    const askSoon = () => {
+      if (this.#onOtherUser === onOtherUser) timer = setTimeout(() => void ask().catch(askSoon), Math.max(0, this.#askedAt + PAUSE_MS - performance.now()))
+    }
     this.#onOtherUser = onOtherUser
-    const timer = setTimeout(() => void ask().catch(() => undefined), Math.max(0, this.#askedAt + PAUSE_MS - performance.now()))
+    askSoon()
     return () => {
       clearTimeout(timer)
       this.#onOtherUser = undefined

@@ -48,7 +48,7 @@ export async function discardChanges(data: LocalData, name: string): Promise<voi
     await copy.flush()
   })
   for (const file of data.files.pending) {
-    if (file.name === name) await (file.state === 'upload' ? data.files.put(file, 'discarded') : data.files.remove(file))
+    if (file.name === name) await (file.state === 'upload' ? data.files.put(file, 'deleted') : data.files.remove(file))
   }
 }
 

@@ -41,10 +41,12 @@ export interface LocalFile {
   readonly size: number
   readonly type: string
   /**
-   * A `partial` file is being attached or downloaded. The daemon is yet to get an `upload`, and to hear of a `deletion`, or of an upload
-   * that was `discarded`. A file stays `sent` for as long as a restore or a failover is likely to lose it.
+   * A `partial` file is being attached or downloaded. The daemon is yet to get an `upload`, and to hear of a `deletion`. Afterwards these are
+   * `sent` and `deleted`, and are repeated for as long as a restore or a failover is likely to undo them.
    */
-  readonly state: 'partial' | 'upload' | 'sent' | 'stored' | 'deletion' | 'discarded'
+  readonly state: 'partial' | 'upload' | 'sent' | 'stored' | 'deletion' | 'deleted'
+  /** Whether the first half of that time is over. One correction of the clock cannot skip both. */
+  readonly isInSecondHalf?: true
   /** When it got that state. */
   readonly since: number
 }

@@ -77,8 +77,9 @@ export class Replica {
     return this.version.length === noSpans().length
   }
 
+  /** Edits that have moved here from elsewhere end that state, because they may be unsent. */
   get isForgotten(): boolean {
-    return this.#note.isForgotten === true && !this.#note.isWanted
+    return this.#note.isForgotten === true && !this.#note.isWanted && this.isEmpty
   }
 
   /** The edits that a rebase has left out, until the app dismisses them. */
