@@ -22,6 +22,8 @@ import type { Page } from './workspace/page.js'
 declare const bench: Page
 const { values } = parseArgs({ options: { documents: { type: 'string', default: '10000' }, alone: { type: 'boolean' } } })
 const COUNT = Number(values.documents)
+/** automerge-repo is stopped after this many times the duration of the workspace's first sync. */
+const PATIENCE = 5
 const folder = mkdtempSync(join(tmpdir(), 'workspace-bench-'))
 const sibling = (path: string) => fileURLToPath(new URL(path, import.meta.url))
 const print = (what: string, value: number) => {
@@ -102,22 +104,27 @@ async function measureWorkspace(): Promise<number> {
   return firstSync
 }
 
-async function measureAutomerge(): Promise<number> {
+async function measureAutomerge(limitMs: number): Promise<{ ms: number; count: number }> {
   const server = fork(sibling('workspace/automerge-server.js'), [String(COUNT)])
   process.on('exit', () => server.kill('SIGKILL'))
   const [{ urls, port }] = (await once(server, 'message')) as [{ urls: string[]; port: number }]
   const visit = await site('automerge-page')
-  const sync = ([url, all]: [string, string[]]) => (bench as unknown as AutomergePage).sync(url, all)
-  return visit((tab) => timed(tab.evaluate(sync, [`ws://127.0.0.1:${String(port)}`, urls] as [string, string[]])))
+  const options = { url: `ws://127.0.0.1:${String(port)}`, urls, limitMs }
+  return visit(async (tab) => {
+    const begun = performance.now()
+    const count = await tab.evaluate(({ url, urls, limitMs }) => (bench as unknown as AutomergePage).sync(url, urls, limitMs), options)
+    return { ms: performance.now() - begun, count }
+  })
 }
 
 try {
   console.log(header([`${COUNT.toLocaleString('en-US')} documents`, 'Result']))
   const ours = await measureWorkspace()
   if (!values.alone) {
-    const theirs = await measureAutomerge()
-    print('First sync of automerge-repo, ms', theirs)
-    print('Ratio of the first syncs', ours / theirs)
+    const { ms, count } = await measureAutomerge(PATIENCE * ours)
+    print('First sync of automerge-repo, ms', ms)
+    print('Documents that it had by then', count)
+    print(count < COUNT ? 'Ratio of the first syncs, at most' : 'Ratio of the first syncs', ours / ms)
   }
 } finally {
   rmSync(folder, { recursive: true, force: true, maxRetries: 5 })

@@ -8,8 +8,8 @@ import { initializeBase64Wasm, Repo, type AutomergeUrl } from '@automerge/autome
 import type { Note } from './notes.js'
 
 const page = {
-  /** Resolves with the number of documents, once all are stored. */
-  async sync(server: string, urls: string[]): Promise<number> {
+  /** Resolves with the number of documents, once all are stored or the time is up. */
+  async sync(server: string, urls: string[], limitMs: number): Promise<number> {
     await initializeBase64Wasm(automergeWasmBase64)
     const repo = new Repo({ network: [new WebSocketClientAdapter(server)], storage: new IndexedDBStorageAdapter() })
     const [queue, titles] = [[...urls], new Set<string>()]
@@ -17,8 +17,8 @@ const page = {
     const drain = async () => {
       for (let url; (url = queue.pop()) !== undefined; ) titles.add((await repo.find<Note>(url as AutomergeUrl)).doc().title)
     }
-    await Promise.all(Array.from({ length: 200 }, drain))
-    await repo.flush()
+    const stored = Promise.all(Array.from({ length: 200 }, drain)).then(() => repo.flush())
+    await Promise.race([stored, new Promise((resolve) => setTimeout(resolve, limitMs))])
     return titles.size
   },
 }
