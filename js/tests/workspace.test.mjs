@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { listUnsent, openWorkspace, UndoManager } from '@sync-daemon/crdt'
 import * as Y from 'yjs'
@@ -481,6 +482,20 @@ test('an unsent edit that moves to an address where its document is forgotten is
   await after.close()
   await (await openNotes(t, { ...options, previousServer })).whenSynced()
   assert.deepEqual(await backend.read('notes/a'), { title: 'unsent', isDone: true })
+})
+
+test('a new workspace is not synced before the daemon has an edit that was stored while it connected', async t => {
+  const daemon = await Daemon.start(t)
+  // The edit has to be stored at the same time as the connection's note that the document is downloaded.
+  const race = async (name, delayMs) => {
+    const notes = await openNotes(t, { server: daemon.url, directory: newDirectory(t), prefix: name })
+    await sleep(delayMs)
+    await setTitle(notes, name, 'last')
+    while (notes.status.state !== 'synced') await sleep(1)
+    assert.deepEqual(await new Backend(daemon).read(name), { title: 'last' })
+    await notes.close()
+  }
+  for (const round of range(40)) await Promise.all([0, round].map((delayMs, device) => race(`notes/${round}/${device}`, delayMs)))
 })
 
 test('documents with tokens of their own sync side by side, also once they are closed', async t => {

@@ -113,7 +113,11 @@ export class Catalogue {
     this.#applyKeys(written)
     // A tab that has not heard of a new epoch yet may still write in the old one.
     const isLatest = entry !== undefined && (entry.epoch >= (this.entries.get(name)?.epoch ?? '') || entry.basis === this.#basisOf(name))
-    if (isLatest) this.#entries.set(name, entry, isOwn)
+    if (isLatest) {
+      // A writer that has not read all records may not know the unsent edits in the others.
+      const hidden = entry.basis === this.#basisOf(name) ? 0 : (this.entries.get(name)?.unsynced ?? 0)
+      this.#entries.set(name, hidden > entry.unsynced ? { ...entry, unsynced: hidden } : entry, isOwn)
+    }
     this.#review(name)
   }
 

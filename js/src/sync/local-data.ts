@@ -206,7 +206,8 @@ export class LocalData {
     // The connection's copy hears of acknowledgements before the store does, but of the last edits of a closed document after it.
     const hosted = this.copies.loaded(name)?.replica
     const entry = this.catalogue.entries.get(name)
-    return hosted !== undefined && (entry === undefined || hosted.includes(entry)) ? hosted.unsynced : (entry?.unsynced ?? 0)
+    const isAhead = hosted !== undefined && entry !== undefined && hosted.includes(entry) && !this.catalogue.stale.has(name)
+    return Math.max(hosted?.unsynced ?? 0, isAhead ? 0 : (entry?.unsynced ?? 0))
   }
 
   async #load(): Promise<void> {
