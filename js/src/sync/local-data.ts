@@ -122,7 +122,7 @@ export class LocalData {
     this.#setAccount(account)
   }
 
-  /** Lets those who have opened this account look again whether it is theirs. */
+  /** Makes the open documents and workspaces check again whether their user owns this account. */
   reviewAccess(): void {
     this.#accountChanges.emit(undefined)
   }

@@ -45,7 +45,7 @@ export interface LocalFile {
    * `sent` and `deleted`, and are repeated for as long as a restore or a failover is likely to undo them.
    */
   readonly state: 'partial' | 'upload' | 'sent' | 'stored' | 'deletion' | 'deleted'
-  /** Whether the first half of that time is over. One correction of the clock cannot skip both. */
+  /** Whether the second half of that period has begun. The halves are timed separately, so one jump of the clock cannot end the period. */
   readonly isInSecondHalf?: true
   /** When it got that state. */
   readonly since: number

@@ -77,7 +77,7 @@ export class Replica {
     return this.version.length === noSpans().length
   }
 
-  /** Edits that have moved here from elsewhere end that state, because they may be unsent. */
+  /** A forgotten document that has received edits from another account is synced again, because those may be unsent. */
   get isForgotten(): boolean {
     return this.#note.isForgotten === true && !this.#note.isWanted && this.isEmpty
   }
