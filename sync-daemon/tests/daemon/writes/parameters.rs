@@ -33,7 +33,8 @@ async fn an_unknown_parameter_is_refused_and_changes_nothing() {
 
 /// The names of the query parameters that the OpenAPI document gives a route, if it has the route.
 fn described(document: &Value, method: &str, path: &str) -> Option<BTreeSet<String>> {
-    let item = document["paths"].get(path.replace('*', "{name}"))?;
+    let item =
+        ["{name}", "{hash}/{name}"].iter().find_map(|tail| document["paths"].get(path.replace('*', tail)))?;
     let operation = item.get(method.to_lowercase())?;
     let parameters =
         [item, operation].into_iter().filter_map(|it| it["parameters"].as_array()).flatten().map(
