@@ -42,6 +42,7 @@ pages! {
     formats: "docs/formats.md",
     guarantees: "docs/guarantees.md",
     http: "docs/http.md",
+    access: "docs/access.md",
     identity: "docs/identity.md",
     javascript: "docs/javascript.md",
     javascript_bindings: "docs/javascript-bindings.md",

@@ -94,7 +94,9 @@ pub use sync_daemon_engine::status::{
 };
 pub use sync_daemon_engine::store_handle::DroppedEdits;
 pub use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
-pub use sync_daemon_services::auth::{AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights};
+pub use sync_daemon_services::auth::{
+    AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights, SeparateRights,
+};
 pub use sync_daemon_services::decision::conditional::Condition;
 pub use sync_daemon_store::embedded::Compaction;
 pub use sync_daemon_store::error::{PeerError, StartError};

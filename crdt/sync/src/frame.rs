@@ -108,6 +108,9 @@ pub(crate) enum Frame {
     Refused { name: DocId, reason: String },
     /// Names the subject of the Presence frame that follows.
     Holder(String),
+    /// Says that the sender decides on permissions as the receiver asks for documents, and for which interest of the
+    /// receiver it has done so. The first one precedes Hello.
+    Decided(Interest),
 }
 
 /// A summary of all documents that both sides want.
@@ -165,6 +168,7 @@ impl Frame {
                 | Frame::DefineReplica(_)
                 | Frame::LongInterest(_)
                 | Frame::Holder(_)
+                | Frame::Decided(_)
         )
     }
 
@@ -323,6 +327,10 @@ impl Frame {
                 w.str(subject);
                 32
             }
+            Frame::Decided(interest) => {
+                write_interest(w, interest);
+                33
+            }
         }
     }
 
@@ -362,6 +370,7 @@ impl Frame {
             28..=30 => Frame::Version(VersionFrame::read(kind, r)?),
             31 => Frame::Refused { name: read_doc_id(r)?, reason: read_label(r)? },
             32 => Frame::Holder(r.str()?.to_owned()),
+            33 => Frame::Decided(read_interest(r)?),
             _ => return Ok(None),
         };
         body.end()?;
@@ -605,14 +614,14 @@ fn rest(r: &mut Reader<'_>) -> Result<Vec<u8>, DecodeError> {
     Ok(r.raw(n)?.to_vec())
 }
 
-/// The documents that a message names or asks for, up to the first fault.
-pub(crate) fn mentions(message: &[u8]) -> Interest {
+/// The documents that a message asks for and, if `with_defined`, those that it is about, up to the first fault.
+pub(crate) fn mentions(message: &[u8], with_defined: bool) -> Interest {
     let (mut r, mut mentioned) = (Reader::new(message, &[]), Interest::default());
     while r.remaining() > 0 {
         let interest = match Frame::read(&mut r) {
             Ok(Some(Frame::Hello(hello))) => hello.interest,
             Ok(Some(Frame::Interest(interest) | Frame::LongInterest(interest))) => interest,
-            Ok(Some(Frame::DefineDoc { name, .. })) => Interest::one(name),
+            Ok(Some(Frame::DefineDoc { name, .. })) if with_defined => Interest::one(name),
             Ok(_) => continue,
             Err(_) => break,
         };
@@ -645,6 +654,7 @@ mod tests {
         assert_eq!(hex(&Frame::Refused { name: "a".parse().unwrap(), reason: "b".into() }), "1f0401610162");
         let taken = Interest { prefixes: vec!["a/".into()], names: vec!["b".parse().unwrap()] };
         assert_eq!(hex(&Frame::Writable(taken)), "17070102612f010162");
+        assert_eq!(hex(&Frame::Decided(Interest::one("b".parse().unwrap()))), "210400010162");
         let (wanted, peer) = (vec![(3, 300)], Some(5));
         let asked = QueryFrame { doc: 2, asker: 4, number: 7, round: 1, reach: 3, peer, wanted };
         assert_eq!(hex(&Frame::Question(asked)), "120b020407010301050103ac02");

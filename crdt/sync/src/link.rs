@@ -9,6 +9,7 @@ pub(crate) mod anti_entropy;
 pub(crate) mod authors;
 pub(crate) mod broadcasts;
 pub(crate) mod charges;
+mod decisions;
 pub(crate) mod doc_index;
 pub(crate) mod gossip;
 pub(crate) mod handshake;
@@ -42,6 +43,7 @@ use crate::link::anti_entropy::sketch_exchange::SketchExchange;
 use crate::link::anti_entropy::survey::Survey;
 use crate::link::authors::LinkAuthors;
 use crate::link::broadcasts::{Broadcast, LinkBroadcasts};
+use crate::link::decisions::Decisions;
 use crate::link::gossip::announce::Announcements;
 use crate::link::gossip::atomic::MAX_ATOMIC_TRANSFER;
 use crate::link::gossip::requests::Requests;
@@ -72,6 +74,7 @@ pub(crate) struct Link {
     id: u64,
     pub(crate) handshake: Handshake,
     pub(crate) scope: Scope,
+    pub(crate) decisions: Decisions,
     gate: Option<Arc<dyn Gate>>,
     pub(crate) authors: LinkAuthors,
     pub(crate) withholding: LinkWithholding,

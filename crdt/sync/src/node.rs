@@ -99,6 +99,8 @@ pub struct Node<D> {
     broadcasts: Broadcasts,
     author_checks: AuthorChecks,
     withheld: Unreported,
+    /// Whether a Decided frame has arrived since the shell last asked.
+    has_new_decisions: bool,
     closed_traffic: TrafficByRole,
 
     /// Whether peers with the role of a client may only read.
@@ -134,6 +136,7 @@ impl<D: Document> Node<D> {
             broadcasts: Broadcasts::default(),
             author_checks: AuthorChecks::default(),
             withheld: VecDeque::new(),
+            has_new_decisions: false,
             refuses_client_writes: false,
 
             links_dirty: false,

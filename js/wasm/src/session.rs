@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crdt::sync::{Config, DocId, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role};
+use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role};
 use crdt::{Doc, Replicated};
 use wasm_bindgen::prelude::*;
 
@@ -126,6 +126,7 @@ impl RawSession {
             match node.peer_interest(LINK).zip(node.peer_writable(LINK)) {
                 None => return Ok(Permission::Unknown),
                 Some((_, writable)) if allows(writable) => return Ok(Permission::Write),
+                Some(_) if is_undecided(node, &wanted) => return Ok(Permission::Unknown),
                 Some((readable, _)) if allows(readable) => most = Permission::Read,
                 Some(_) => {}
             }
@@ -169,6 +170,10 @@ impl RawSession {
             self.outputs.extend(is_wanted.then_some(output));
         }
         for node in self.mux.nodes_mut() {
+            // New permissions call for the same steps as a greeting.
+            if node.poll_decisions() {
+                self.outputs.extend(node.links().map(|(link, peer, _)| Output::Hello { link, peer: peer.clone() }));
+            }
             while let Some((link, doc, why)) = node.poll_withholding() {
                 self.outputs.push(Output::Refused { link, doc, reason: why.reason });
             }
@@ -342,4 +347,13 @@ impl RawSession {
         let others = all.iter().filter(|(id, _)| *id != node.config().id);
         Ok(Packer::build(|out| out.entries(others.map(|(id, value)| (id.to_string(), &value[..])))))
     }
+}
+
+/// Whether a daemon that decides on request has yet to do so for one name or prefix.
+fn is_undecided<D: Document>(node: &Node<D>, wanted: &Interest) -> bool {
+    node.peer_decided(LINK).is_some_and(|decided| {
+        // A name may get more than the prefix that includes it.
+        let is_awaited = |name| node.config().interest.names.contains(name) && !decided.names.contains(name);
+        !decided.includes_all(wanted) || wanted.names.iter().any(is_awaited)
+    })
 }

@@ -1,10 +1,15 @@
 //! Access tokens, and the permissions that a connection has been granted.
 
+pub(crate) mod link;
+
 use std::fmt;
 use std::sync::Arc;
 
-use crdt::sync::{Access, Interest};
+use crdt::sync::{Access, DocId, Interest};
+use futures_util::future::BoxFuture;
 use sync_daemon_store::platform;
+
+use crate::wire::Refusal;
 
 /// An access token. Anyone who has it may do what it allows, so `Debug` does not show it.
 ///
@@ -39,10 +44,71 @@ pub trait Withdrawable: fmt::Debug + Send + Sync {
     fn is_withdrawn(&self) -> bool;
 }
 
+/// What a client may do with one document. Each level includes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum Level {
+    #[default]
+    None,
+    Read,
+    Edit,
+    Delete,
+}
+
+/// What a client may do with documents.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Permissions {
+    /// The documents that it may read and edit if it knows their names.
+    pub access: Access,
+    /// The documents whose names it may find out, if it may read them.
+    pub list: Interest,
+    /// The documents that it may delete, if it may edit them.
+    pub delete: Interest,
+}
+
+impl Permissions {
+    pub fn everything() -> Self {
+        Permissions {
+            access: Access::everything(),
+            list: Interest::everything(),
+            delete: Interest::everything(),
+        }
+    }
+
+    pub fn level(&self, doc: &DocId) -> Level {
+        if self.access.writes(doc) {
+            if self.delete.includes(doc) { Level::Delete } else { Level::Edit }
+        } else if self.access.reads(doc) {
+            Level::Read
+        } else {
+            Level::None
+        }
+    }
+
+    /// Adds the documents of `other`, but not its right to connect as a daemon.
+    pub fn add(&mut self, other: &Permissions) {
+        self.access.read = self.access.read.join(&other.access.read);
+        self.access.write = self.access.write.join(&other.access.write);
+        self.list = self.list.join(&other.list);
+        self.delete = self.delete.join(&other.delete);
+    }
+}
+
+/// Decides about single documents while a connection lasts. It is withdrawn when one of its answers no longer holds.
+pub trait Arbiter: Withdrawable {
+    /// Finds out what the client may do with a document, unless it has been granted something there already.
+    fn ask<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), Refusal>>;
+
+    /// The answer so far.
+    fn level(&self, doc: &DocId) -> Level;
+}
+
 /// The permissions of a connection, and what ends them. The default allows nothing.
 #[derive(Clone, Debug, Default)]
 pub struct Granted {
-    pub access: Access,
+    permissions: Permissions,
+    arbiter: Option<Arc<dyn Arbiter>>,
+    /// Whether the client may only read, whatever the arbiter says.
+    is_read_only: bool,
     /// The `sub` claim.
     subject: Option<Arc<str>>,
     is_admin: bool,
@@ -53,13 +119,75 @@ pub struct Granted {
 }
 
 impl Granted {
-    /// Access to documents for a user, until a time in milliseconds since 1970.
-    pub fn new(access: Access, subject: Option<Arc<str>>, expires_at: Option<u64>) -> Self {
-        Granted { access, subject, expires_at, ..Granted::default() }
+    /// Permissions for a user, until a time in milliseconds since 1970.
+    pub fn new(permissions: Permissions, subject: Option<Arc<str>>, expires_at: Option<u64>) -> Self {
+        Granted { permissions, subject, expires_at, ..Granted::default() }
     }
 
     pub fn everything() -> Self {
-        Granted::new(Access::everything(), None, None).with_rights(true, true)
+        Granted::new(Permissions::everything(), None, None).with_rights(true, true)
+    }
+
+    /// Adds the documents of `other`, and ends when that does at the latest.
+    pub fn with_documents_of(mut self, other: &Granted) -> Self {
+        self.permissions.add(&other.permissions);
+        self.expires_at = self.expires_at.into_iter().chain(other.expires_at).min();
+        self
+    }
+
+    pub fn with_arbiter(self, arbiter: Arc<dyn Arbiter>) -> Self {
+        Granted { arbiter: Some(arbiter), ..self }
+    }
+
+    /// Takes away every right to change documents.
+    pub fn only_reading(mut self) -> Self {
+        let access = &mut self.permissions.access;
+        access.read = access.readable();
+        access.write = Interest::default();
+        Granted { is_read_only: true, ..self }
+    }
+
+    /// The permissions that need no [decision](Self::decide).
+    pub fn permissions(&self) -> &Permissions {
+        &self.permissions
+    }
+
+    /// The documents that may be read and edited without a [decision](Self::decide), and whether the holder may be a daemon.
+    pub fn access(&self) -> &Access {
+        &self.permissions.access
+    }
+
+    /// The documents that listings and the change feed may show.
+    pub fn listable(&self) -> Interest {
+        self.access().readable().meet(&self.permissions.list)
+    }
+
+    /// Whether [`decide`](Self::decide) may grant more.
+    pub fn has_arbiter(&self) -> bool {
+        self.arbiter.is_some()
+    }
+
+    /// Asks the app's backend about a document, if it could allow more than reading. A connection that is about many
+    /// documents calls this before it looks at the [level](Self::level) of one.
+    pub async fn decide(&self, doc: &DocId) -> Result<(), Refusal> {
+        match &self.arbiter {
+            Some(arbiter) if !self.access().writes(doc) => arbiter.ask(doc).await,
+            _ => Ok(()),
+        }
+    }
+
+    pub fn level(&self, doc: &DocId) -> Level {
+        let decided = self.arbiter.as_ref().map_or(Level::None, |arbiter| arbiter.level(doc));
+        let level = self.permissions.level(doc).max(decided);
+        if self.is_read_only { level.min(Level::Read) } else { level }
+    }
+
+    pub fn reads(&self, doc: &DocId) -> bool {
+        self.level(doc) >= Level::Read
+    }
+
+    pub fn writes(&self, doc: &DocId) -> bool {
+        self.level(doc) >= Level::Edit
     }
 
     /// Adds the rights to operate the daemon and to read its metrics.
@@ -90,17 +218,35 @@ impl Granted {
 
     /// Whether the holder may see the daemon's status, which names documents, peers and clients.
     pub fn may_read_status(&self) -> bool {
-        self.is_admin || self.access.readable().includes_all(&Interest::everything())
+        self.is_admin || self.listable().includes_all(&Interest::everything())
     }
 
     pub fn may_read_metrics(&self) -> bool {
         self.reads_metrics || self.may_read_status()
     }
 
-    /// Whether the token has expired, it or its user has been revoked, or the key that signed it has been removed.
+    /// Whether the permissions have ended, because their time is up or they were [withdrawn](Self::is_withdrawn).
     pub fn has_expired(&self) -> bool {
-        self.expires_at.is_some_and(|at| at <= platform::wall_clock_ms())
-            || self.depends_on.iter().any(|condition| condition.is_withdrawn())
+        self.expires_at.is_some_and(|at| at <= platform::wall_clock_ms()) || self.is_withdrawn()
+    }
+
+    /// Whether the token or its user has been revoked, its key has been removed, or the app's backend has taken back an
+    /// answer. Unlike expiry, this also ends requests that are in progress.
+    pub fn is_withdrawn(&self) -> bool {
+        self.is_revoked() || self.has_withdrawn_answer()
+    }
+
+    /// Whether the only trouble is an answer of the backend that no longer holds. The same credentials may then work again.
+    pub fn needs_new_answer(&self) -> bool {
+        self.has_withdrawn_answer() && !self.is_revoked()
+    }
+
+    fn is_revoked(&self) -> bool {
+        self.depends_on.iter().any(|condition| condition.is_withdrawn())
+    }
+
+    fn has_withdrawn_answer(&self) -> bool {
+        self.arbiter.as_ref().is_some_and(|arbiter| arbiter.is_withdrawn())
     }
 }
 
@@ -108,4 +254,9 @@ impl Granted {
 pub fn fingerprint(text: &str) -> String {
     let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
     format!("sha256:{}", data_encoding::HEXLOWER.encode(hash.as_ref()))
+}
+
+/// 16 hexadecimal digits of the [`fingerprint`], for names in which a collision would do no harm.
+pub fn short_fingerprint(text: &str) -> String {
+    fingerprint(text).trim_start_matches("sha256:").chars().take(16).collect()
 }

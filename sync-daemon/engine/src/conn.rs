@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdt::sync::{Lane, LinkId};
+use crdt::sync::{Interest, Lane, LinkId};
 use futures_util::StreamExt;
 use sync_daemon_store::backoff::Backoff;
 use sync_daemon_store::lanes::LANES;
@@ -25,8 +25,9 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
+use crate::access::link::LinkAccess;
 use crate::lane::Lanes;
-use crate::lane::driver::Command;
+use crate::lane::driver::{Command, Node};
 use crate::net::admission::Ticket;
 use crate::net::budget::{Budget, Permit};
 use crate::wire::{Code, LOOK_EVERY, Refusal, SILENT_AT_MOST, Wire};
@@ -387,7 +388,7 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                     _ = self.look.tick() => None,
                 },
             };
-            if self.wire.granted.has_expired() {
+            if self.wire.has_expired() {
                 return Err(Err(Refusal::expired()));
             }
             // An incomplete message also shows that the peer is alive.
@@ -483,6 +484,8 @@ where
     // A lane learns of an accepted connection when the first message for it arrives.
     let mut open = [dialed; LANES];
     let mut queues = [const { None }; LANES];
+    let at_start = LinkAccess::at_start(wire.granted());
+    let mut growing = if at_start.can_grow() { vec![at_start; LANES] } else { Vec::new() };
     let mut incoming = Incoming::new(ws);
     loop {
         let mut bytes = match incoming.next().await {
@@ -501,6 +504,13 @@ where
             let up = Command::LinkUp { link, dialed, wire: Arc::clone(wire) };
             if lane.send(up).await.is_err() {
                 return Ok("stopped".to_owned());
+            }
+        }
+        if let Some(access) = growing.get_mut(number) {
+            let asked = Node::requests(&bytes);
+            if asked != Interest::default() && access.grow(wire.granted(), &asked).await? {
+                let wider = access.clone();
+                lanes.run(number, move |driver, _| driver.widen(link, wider)).await?;
             }
         }
         if !lanes.deliver(number, link, bytes, queue.get_or_insert_default()).await {

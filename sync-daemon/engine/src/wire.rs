@@ -153,7 +153,9 @@ pub struct Wire {
     /// For the side that must mask what it sends: a key, and the number of masks derived from it.
     masks: Option<(RandomState, AtomicU64)>,
     /// What the peer may do.
-    pub(crate) granted: Granted,
+    granted: Granted,
+    /// Whether its permissions have ended. That is final, because messages have been left out since.
+    has_expired: AtomicBool,
     identified: AtomicBool,
     disconnected: AtomicBool,
     leaving: AtomicBool,
@@ -213,6 +215,7 @@ impl Wire {
             masks,
             next_expiry: Mutex::new(granted.expires_at()),
             granted,
+            has_expired: AtomicBool::new(false),
             identified: AtomicBool::new(false),
             disconnected: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
@@ -326,6 +329,9 @@ impl Wire {
 
     /// Sends frames of a lane for which there is room. `scratch` is a buffer that callers reuse.
     pub(crate) fn send(&self, lane: usize, message: &[u8], scratch: &mut Vec<u8>) {
+        if self.has_expired() {
+            return self.close(CloseCode::Policy, Refusal::expired().reason());
+        }
         self.meter.sent(1, message);
         scratch.clear();
         self.frame(BINARY, &[message, &[lane as u8]], scratch);
@@ -341,8 +347,20 @@ impl Wire {
         self.send_each(&[], &[message]).await;
     }
 
-    /// The same for several messages, each prefixed with `front`.
+    /// The same for several messages, each prefixed with `front`. Nothing is sent once the permissions have ended, and the
+    /// reading side then ends the connection.
     pub async fn send_each(&self, front: &[u8], messages: &[impl AsRef<[u8]>]) {
+        if !self.has_expired() {
+            self.write_each(front, messages).await;
+        }
+    }
+
+    /// Sends the reason why the connection ends, whatever its permissions are.
+    pub async fn send_farewell(&self, message: &[u8]) {
+        self.write_each(&[], &[message]).await;
+    }
+
+    async fn write_each(&self, front: &[u8], messages: &[impl AsRef<[u8]>]) {
         messages.iter().for_each(|message| self.meter.sent(front.len(), message.as_ref()));
         let mut frames = Vec::new();
         messages.iter().for_each(|message| self.frame(BINARY, &[front, message.as_ref()], &mut frames));
@@ -469,9 +487,22 @@ impl Wire {
         .await
     }
 
-    /// What the peer may read and write.
-    pub fn access(&self) -> &Access {
-        &self.granted.access
+    /// What the peer may do.
+    pub fn granted(&self) -> &Granted {
+        &self.granted
+    }
+
+    /// Whether the permissions of the connection have ended.
+    pub(crate) fn has_expired(&self) -> bool {
+        if self.granted.has_expired() {
+            self.mark_expired();
+        }
+        self.has_expired.load(Ordering::Acquire)
+    }
+
+    /// Records that the connection's permissions have ended, or those of a token that the client has shown in a message.
+    pub fn mark_expired(&self) {
+        self.has_expired.store(true, Ordering::Release);
     }
 
     /// Whether the socket has accepted next to nothing for too long.
@@ -495,6 +526,6 @@ impl Wire {
 
     /// Whether the peer has neither identified itself nor been granted any access.
     pub fn is_unauthenticated(&self) -> bool {
-        !self.is_identified() && self.granted.access == Access::default()
+        !self.is_identified() && *self.granted.access() == Access::default() && !self.granted.has_arbiter()
     }
 }

@@ -38,6 +38,7 @@ mod peers;
 pub(crate) mod policy;
 mod problem;
 mod query;
+mod question;
 mod request;
 pub(crate) mod response;
 mod revocations;

@@ -47,8 +47,8 @@ impl Caller {
     }
 
     /// Records that the client's credentials are missing or not valid.
-    pub(crate) fn refused_token(&self, denied: Denied) {
-        self.refused(denied.cause(), &denied);
+    pub(crate) fn refused_token(&self, denied: &Denied) {
+        self.refused(denied.cause(), denied);
     }
 
     /// Records that the client's credentials are valid, but do not allow what it asked for.

@@ -75,15 +75,27 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds the configured address. Returns `None` if the peer does not listen.
-    pub async fn bind(settings: Settings) -> Result<Option<Self>, StartError> {
+    /// Checks the settings as [`bind`](Self::bind) does, without taking the address.
+    pub fn check(settings: &Settings) -> Result<(), StartError> {
+        Listener::prepare(settings).map(drop)
+    }
+
+    fn prepare(settings: &Settings) -> Result<(Option<Target>, Option<Arc<Identity>>), StartError> {
         let public_url = settings.public_url.as_deref().map(Target::parse).transpose()?;
         let tls = settings.tls.clone().map(Identity::load).transpose()?.map(Arc::new);
-        let Some(address) = settings.address else { return Ok(None) };
         let is_protected = settings.requires_tokens && tls.is_some();
-        if !(address.ip().is_loopback() || is_protected || settings.insecure) {
-            return Err(StartError::Exposed { address });
+        match settings.address {
+            Some(address) if !(address.ip().is_loopback() || is_protected || settings.insecure) => {
+                Err(StartError::Exposed { address })
+            }
+            _ => Ok((public_url, tls)),
         }
+    }
+
+    /// Binds the configured address. Returns `None` if the peer does not listen.
+    pub async fn bind(settings: Settings) -> Result<Option<Self>, StartError> {
+        let (public_url, tls) = Listener::prepare(&settings)?;
+        let Some(address) = settings.address else { return Ok(None) };
         let socket =
             platform::listen(address).await.map_err(|source| StartError::Listen { address, source })?;
         Ok(Some(Listener { socket, settings, tls, public_url }))

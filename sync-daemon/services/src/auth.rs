@@ -5,14 +5,18 @@
 //!
 //! | credentials | checked by | with |
 //! |---|---|---|
-//! | a JSON Web Token (RFC 7519) signed with a shared secret | `keys` | `key_file`, `grant` |
-//! | a token of an identity provider | `provider` | `key_cache`, `key_set`, `mapping` |
-//! | any other token, or cookies | `backend`, which asks the app | `endpoint` |
+//! | a JSON Web Token (RFC 7519) signed with a shared secret | `keys` | `key_file`, `grant`, `separate_rights` |
+//! | a token of an identity provider | `provider` | `key_cache`, `key_set`, `discovery`, `mapping`, `pattern` |
+//! | any other token, or cookies | `backend`, which asks the app | `endpoint`, `question`, `consultation` |
 //!
-//! [`revocations`] apply to all three.
+//! The backend can also be asked about signed tokens. [`revocations`] apply to all three.
 
 mod authenticator;
 mod backend;
+mod claims;
+mod consultation;
+mod denied;
+mod discovery;
 mod endpoint;
 mod grant;
 mod key_cache;
@@ -21,83 +25,36 @@ mod key_set;
 mod keys;
 mod mapping;
 mod options;
+mod pattern;
 mod provider;
+mod question;
 pub mod revocations;
 mod ring_backend;
+mod separate_rights;
 mod text_file;
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdt::sync::Access;
 use sync_daemon_engine::access::{Granted, Withdrawable};
-use sync_daemon_engine::wire::{Code, Refusal};
 use sync_daemon_store::error::StartError;
-use sync_daemon_store::{platform, reserved};
-use thiserror::Error;
+use sync_daemon_store::platform;
 
 pub use authenticator::Authenticator;
+use claims::Claims;
+pub use denied::Denied;
 pub use grant::{BadGrant, Grant, Rights};
 use key_set::PublicKey;
 use keys::KeyId;
 pub use keys::{BadKeys, Keys};
 pub use options::{AuthOptions, Jwks};
+pub use question::{Action, Question};
+pub use separate_rights::SeparateRights;
 pub use text_file::read_text;
 
 /// The maximum length of a token, in bytes. It must fit into the headers of a request.
 pub const MAX_TOKEN: usize = 8 << 10;
-
-/// Why an access token was rejected.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
-pub enum Denied {
-    #[error("an access token is required")]
-    NoToken,
-    #[error("the access token is not signed by any of this daemon's keys")]
-    Unknown,
-    #[error("the access token has expired")]
-    Expired,
-    #[error("the access token is not valid yet")]
-    Early,
-    #[error("the access token has invalid claims")]
-    Grant,
-    #[error("the access token has an exp or nbf claim that is not a number")]
-    Time,
-    #[error("the access token has an aud claim, but this daemon runs without --audience")]
-    NoAudience,
-    #[error("the access token's aud claim does not name this daemon's audience")]
-    OtherAudience,
-    #[error("the access token's iss claim does not name this daemon's issuer")]
-    OtherIssuer,
-    #[error("the access token or its user has been revoked")]
-    Revoked,
-    #[error("the app's backend has refused these credentials")]
-    Backend,
-    /// The identity provider or the app's backend did not answer. The client should try again.
-    #[error("the credentials cannot be checked at the moment; try again later")]
-    Unavailable,
-    /// The identity provider may have added the key since it was last asked, a moment ago. The client should try again.
-    #[error("the access token is not signed by a key that this daemon knows at the moment")]
-    UnknownKey,
-}
-
-impl Denied {
-    /// A short name for logs and metrics.
-    pub fn cause(self) -> &'static str {
-        match self {
-            Denied::NoToken => "no_token",
-            Denied::Unknown | Denied::UnknownKey => "bad_signature",
-            Denied::Expired => "expired",
-            Denied::Early => "not_yet_valid",
-            Denied::Grant | Denied::Time => "bad_claims",
-            Denied::NoAudience | Denied::OtherAudience => "audience",
-            Denied::OtherIssuer => "issuer",
-            Denied::Revoked => "revoked",
-            Denied::Backend => "backend",
-            Denied::Unavailable => "auth_unavailable",
-        }
-    }
-}
 
 /// The key that has signed a token.
 #[derive(Clone, Debug)]
@@ -116,36 +73,35 @@ impl Withdrawable for Signer {
     }
 }
 
-/// The permissions in claims that are authentic, if they are valid now.
-fn permissions(
-    grant: &Grant,
+/// A token whose signature and claims are valid.
+#[derive(Debug)]
+struct Verified {
+    granted: Granted,
+    claims: Claims,
+}
+
+/// What a token or an answer of the backend says about its holder.
+#[derive(Debug)]
+struct Statement {
+    grant: Grant,
+    separate: SeparateRights,
     rights: Rights,
-    leeway: Duration,
-    signer: Option<Signer>,
-) -> Result<Granted, Denied> {
-    let access = grant.access().map_err(|_| Denied::Grant)?;
-    let access =
-        Access { read: reserved::extend(&access.read), write: reserved::extend(&access.write), ..access };
+}
+
+/// The permissions in a statement that is authentic, if it is valid now.
+fn permissions(statement: &Statement, leeway: Duration, signer: Option<Signer>) -> Result<Granted, Denied> {
+    let Statement { grant, separate, rights } = statement;
+    let permissions = separate.with(grant, *rights).map_err(Denied::claims)?;
     let ms = |seconds: u64| seconds.saturating_mul(1_000);
     let leeway = leeway.as_millis() as u64;
     if grant.nbf.is_some_and(|from| ms(from).saturating_sub(leeway) > platform::wall_clock_ms()) {
         return Err(Denied::Early);
     }
     let expires_at = grant.exp.map(|exp| ms(exp).saturating_add(leeway));
-    let granted = Granted::new(access, grant.sub.as_deref().map(Into::into), expires_at);
+    let granted = Granted::new(permissions, grant.sub.as_deref().map(Into::into), expires_at);
     let granted =
         signer.into_iter().fold(granted.with_rights(rights.admin, rights.metrics), Granted::depending_on);
     if granted.has_expired() { Err(Denied::Expired) } else { Ok(granted) }
-}
-
-impl From<Denied> for Refusal {
-    fn from(denied: Denied) -> Self {
-        match denied {
-            Denied::Expired | Denied::Early => Code::Expired.because(denied),
-            Denied::Unavailable | Denied::UnknownKey => Code::Retry.because(denied),
-            _ => Code::Unauthorized.because(denied),
-        }
-    }
 }
 
 /// The error for a setting, named by its flag, that cannot be used.

@@ -23,7 +23,44 @@ use sync_daemon_services::webhook::Webhooks;
 use super::{Inner, Peer};
 use crate::{PeerConfig, PeerOptions, StartError};
 
+/// The parts of a peer that follow from its settings alone. Making them finds whatever is wrong with those, and changes
+/// nothing.
+struct Checked {
+    instruments: Arc<Instruments>,
+    metrics: Metrics,
+    launch: Launch,
+    decider: Choice,
+    authenticator: Authenticator,
+    webhooks: Webhooks,
+}
+
+impl Checked {
+    fn new(config: &PeerConfig, options: &PeerOptions) -> Result<Self, StartError> {
+        let instruments = Arc::new(Instruments::default());
+        let metrics = Metrics::new(Arc::clone(&instruments) as _);
+        let authority = config.credentials.authority.as_deref();
+        let data_dir = config.data_dir.as_deref();
+        let launch = Launch::new(engine_settings(config, options, metrics.clone()))?;
+        let decider = Choice::new(options.decider.as_ref(), options.has_shared_store(), launch.dialer())?;
+        let authenticator =
+            Authenticator::new(config.keys.clone(), &options.auth, authority, data_dir, &instruments)?;
+        let webhooks =
+            Webhooks::new(&options.webhooks, data_dir.is_some() || options.has_shared_store(), authority)?;
+        check_store(config, options)?;
+        Ok(Checked { instruments, metrics, launch, decider, authenticator, webhooks })
+    }
+}
+
 impl Peer {
+    /// Checks settings without starting a peer. This reads the files that they name, but opens no store and no socket.
+    ///
+    /// # Errors
+    /// The error that [`start_with`](Self::start_with) would have because of them.
+    pub fn check_settings(config: &PeerConfig, options: &PeerOptions) -> Result<(), StartError> {
+        let Checked { authenticator, .. } = Checked::new(config, options)?;
+        Listener::check(&server_settings(config, options, authenticator.is_required()))
+    }
+
     /// Starts a peer on the current Tokio runtime.
     ///
     /// The peer gets a new replica id at every start. Two edits therefore never have the same id, even after
@@ -40,17 +77,9 @@ impl Peer {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
-        // Whatever can be wrong with the settings is found before the store is opened.
-        let instruments = Arc::new(Instruments::default());
-        let metrics = Metrics::new(Arc::clone(&instruments) as _);
-        let authority = config.credentials.authority.as_deref();
+        let Checked { instruments, metrics, launch, decider, authenticator, webhooks } =
+            Checked::new(&config, &options)?;
         let data_dir = config.data_dir.as_deref();
-        let launch = Launch::new(engine_settings(&config, &options, metrics.clone()))?;
-        let decider = Choice::new(options.decider.as_ref(), options.has_shared_store(), launch.dialer())?;
-        let authenticator =
-            Authenticator::new(config.keys.clone(), &options.auth, authority, data_dir, &instruments)?;
-        let webhooks =
-            Webhooks::new(&options.webhooks, data_dir.is_some() || options.has_shared_store(), authority)?;
         let listener =
             Listener::bind(server_settings(&config, &options, authenticator.is_required())).await?;
         let backend = open_store(&launch, &config, &options, metrics).await?;
@@ -150,6 +179,28 @@ fn server_settings(
     }
 }
 
+/// Refuses settings that need another kind of store.
+fn check_store(config: &PeerConfig, options: &PeerOptions) -> Result<(), StartError> {
+    #[cfg(feature = "fleet")]
+    if options.store.is_some() || options.bus.is_some() {
+        let reason = if options.store.is_none() {
+            "a bus needs a PostgreSQL store"
+        } else if config.role != Role::Daemon {
+            "only a daemon can use a PostgreSQL store; an app connects to a daemon"
+        } else if config.data_dir.is_some() {
+            "a daemon has either a data directory or a PostgreSQL store"
+        } else {
+            return Ok(());
+        };
+        return Err(StartError::Fleet { reason: reason.to_owned() });
+    }
+    match config.data_dir {
+        None if !options.versions.intervals.is_empty() => Err(StartError::VersionsWithoutStore),
+        None if !options.retention.is_empty() => Err(StartError::RetentionWithoutStore),
+        _ => Ok(()),
+    }
+}
+
 #[cfg_attr(not(feature = "fleet"), allow(unused_variables))]
 async fn open_store(
     launch: &Launch,
@@ -158,29 +209,19 @@ async fn open_store(
     metrics: Metrics,
 ) -> Result<Backend, StartError> {
     #[cfg(feature = "fleet")]
-    if options.store.is_some() || options.bus.is_some() {
-        return join_fleet(config, options, metrics).await;
+    if let Some(url) = &options.store {
+        return join_fleet(url, config, options, metrics).await;
     }
-    match config.data_dir {
-        None if !options.versions.intervals.is_empty() => Err(StartError::VersionsWithoutStore),
-        None if !options.retention.is_empty() => Err(StartError::RetentionWithoutStore),
-        _ => launch.open_data_dir().await,
-    }
+    launch.open_data_dir().await
 }
 
 #[cfg(feature = "fleet")]
 async fn join_fleet(
+    url: &crate::fleet::StoreUrl,
     config: &PeerConfig,
     options: &PeerOptions,
     metrics: Metrics,
 ) -> Result<Backend, StartError> {
-    let refuse = |reason: &str| Err(StartError::Fleet { reason: reason.to_owned() });
-    let Some(url) = &options.store else { return refuse("a bus needs a PostgreSQL store") };
-    if config.role != Role::Daemon {
-        return refuse("only a daemon can use a PostgreSQL store; an app connects to a daemon");
-    } else if config.data_dir.is_some() {
-        return refuse("a daemon has either a data directory or a PostgreSQL store");
-    }
     let settings = sync_daemon_fleet::Settings {
         name: &config.name,
         url,

@@ -1,6 +1,6 @@
 // Identity providers, the app's backend and revocations, with real clients. Tokens are signed with Node's own cryptography.
 import assert from 'node:assert/strict'
-import { createHmac, generateKeyPairSync, sign } from 'node:crypto'
+import { constants, createHmac, generateKeyPairSync, sign } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -16,6 +16,7 @@ import { hocuspocus, Socket, synced, yWebsocket } from './support/yjs.mjs'
 
 const SECRET = 'the-signing-key-of-the-identity-tests-0123456789'
 const now = () => Math.floor(Date.now() / 1000)
+const LATER = now() + 3600
 const unsigned = (header, claims) => [header, claims].map(part => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
 
 function hs256(claims, secret = SECRET, header = {}) {
@@ -25,14 +26,15 @@ function hs256(claims, secret = SECRET, header = {}) {
 
 /** A key of a provider: its entry in the key set, and a function that signs tokens. */
 function providerKey(alg, kid = alg) {
-  const kinds = { RS256: ['rsa', { modulusLength: 2048 }], ES256: ['ec', { namedCurve: 'P-256' }], EdDSA: ['ed25519'] }
-  const { publicKey, privateKey } = generateKeyPairSync(...kinds[alg])
+  const kinds = { RS: ['rsa', { modulusLength: 2048 }], PS: ['rsa', { modulusLength: 2048 }], ES: ['ec', { namedCurve: `P-${alg.slice(2)}` }], Ed: ['ed25519'] }
+  const { publicKey, privateKey } = generateKeyPairSync(...kinds[alg.slice(0, 2)])
   return {
     publicKey,
     jwk: { ...publicKey.export({ format: 'jwk' }), kid },
     sign(claims, header = {}) {
-      const text = unsigned({ alg, kid, ...header }, claims)
-      const signature = sign(alg === 'EdDSA' ? null : 'sha256', Buffer.from(text), { key: privateKey, dsaEncoding: 'ieee-p1363' })
+      const text = unsigned({ alg, kid, ...header }, { exp: LATER, ...claims })
+      const padding = alg.startsWith('PS') ? { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST } : {}
+      const signature = sign(alg.startsWith('Ed') ? null : `sha${alg.slice(2)}`, Buffer.from(text), { key: privateKey, dsaEncoding: 'ieee-p1363', ...padding })
       return `${text}.${signature.toString('base64url')}`
     },
   }
@@ -90,7 +92,7 @@ async function connectAll(t, daemon, token) {
 
 describe('identity', { concurrency: true }, () => {
   test('tokens of a provider are checked', async t => {
-    const keys = ['RS256', 'ES256', 'EdDSA'].map(alg => providerKey(alg))
+    const keys = ['RS256', 'ES256', 'EdDSA', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES384', 'Ed25519'].map(alg => providerKey(alg))
     const [rsa, ec] = keys
     const encryption = providerKey('ES256', 'encryption')
     const padded = { ...rsa.jwk, kid: 'java', n: Buffer.concat([Buffer.of(0), Buffer.from(rsa.jwk.n, 'base64url')]).toString('base64url') }
@@ -112,16 +114,20 @@ describe('identity', { concurrency: true }, () => {
       [ec.sign({ ...good, exp: now() - 700 }), /expired/],
       [ec.sign({ ...good, nbf: now() + 700 }), /not valid yet/],
       [ec.sign({ ...good, exp: null }), /not a number/],
-      [ec.sign({ ...good, iss: 'https://id.example' }), /iss claim/],
-      [ec.sign({ ...good, iss: undefined }), /iss claim/],
-      [ec.sign({ ...good, aud: 'other' }), /aud claim/],
-      [ec.sign({ ...good, aud: undefined }), /aud claim/],
+      [ec.sign({ ...good, exp: undefined }), /no exp claim/],
+      [ec.sign({ ...good, iss: 'https://id.example' }), /iss claim is "https:\/\/id.example",/],
+      [ec.sign({ ...good, iss: undefined }), /iss claim is missing/],
+      [ec.sign({ ...good, aud: 'other' }), /aud claim is "other"/],
+      [ec.sign({ ...good, aud: undefined }), /aud claim is missing/],
+      [ec.sign(good, { typ: 'logout+jwt' }), /not an access token/],
+      [ec.sign(good, { typ: 'application/SecEvent+JWT' }), /not an access token/],
+      [ec.sign({ ...good, events: { 'http://schemas.openid.net/event/backchannel-logout': {} } }), /not an access token/],
+      [hs256({ read: ['a'] }, SECRET, { typ: 'logout+jwt' }), /not an access token/],
       [ec.sign({ ...good, read: [7] }), /invalid claims/],
       [ec.sign(good, { crit: ['x'], x: 1 }), /not signed/],
       [ec.sign(good, { kid: 'RS256' }), /not signed/],
-      [encryption.sign(good), /not signed/],
       [providerKey('ES256').sign(good), /not signed/],
-      [`${unsigned({ alg: 'none', kid: 'RS256' }, good)}.`, /not signed/],
+      [`${unsigned({ alg: 'none', kid: 'RS256' }, good)}.`, /alg is "none"/],
       [hs256(good, rsa.publicKey.export({ type: 'spki', format: 'pem' }), { kid: 'RS256' }), /not signed/],
       [hs256(good, 'secret', { kid: 'oct' }), /not signed/],
     ]) {
@@ -129,6 +135,7 @@ describe('identity', { concurrency: true }, () => {
       assert.equal(status, 401)
       assert.match(text, reason)
     }
+    await until('the key for encryption is refused for good', async () => await statusOf(daemon, encryption.sign(good)) === 401)
     for (const [sub, doc, status] of [
       ['auth0|7', 'notes/auth0|7/a', 404], ['ada', 'notes/adam/a', 421], ['ada', 'home/ada', 404], ['*', 'home/ada', 421],
       ['ada/x', 'notes/ada/x/a', 421], ['ada/x', 'notes/ada%2Fx/a', 404], ['ada%2Fx', 'notes/ada%2Fx/a', 421],
@@ -136,6 +143,44 @@ describe('identity', { concurrency: true }, () => {
     ]) assert.equal(await statusOf(daemon, ec.sign({ ...good, sub }), doc), status, `${sub} in ${doc}`)
     const boss = ec.sign({ ...good, admin: true, metrics: true, daemon: true })
     for (const path of ['/v1/revocations', '/metrics']) assert.equal((await get(daemon, path, boss)).status, 403)
+  })
+
+  test('issuers are found by their configuration, and their users are kept apart', async t => {
+    const [first, second] = await Promise.all([providerKey('ES256'), providerKey('ES256')].map(async key => {
+      const set = await serve(t, () => [200, keySet(key)])
+      const configuration = await serve(t, () => [200, { issuer: iss, jwks_uri: set.url }])
+      const iss = `${new URL(configuration.url).origin}/`
+      return { iss, configuration, sign: claims => key.sign({ iss, aud: 'web', azp: 'app', sub: 'ada', ...claims }) }
+    }))
+    const daemon = await Daemon.start(t, '--issuer', first.iss, '--issuer', second.iss, '--audience', 'web', '--audience', 'mobile',
+      '--require-claim', 'azp=app', '--require-claim', 'azp = cli', '--grant-write', 'home/{sub}')
+    const secondHome = `home/${second.iss.replaceAll('/', '%2F')}|ada`
+    for (const [token, doc, status] of [
+      [first.sign(), 'home/ada', 404], [first.sign({ aud: 'mobile', azp: 'cli' }), 'home/ada', 404], [first.sign(), secondHome, 421],
+      [second.sign(), secondHome, 404], [second.sign(), 'home/ada', 421],
+      [second.sign({ iss: first.iss }), 'home/ada', 401], [first.sign({ sub: `${second.iss}|ada` }), secondHome, 401],
+    ]) assert.equal(await statusOf(daemon, token, doc), status)
+    assert.match((await get(daemon, '/v1/doc/a', first.sign({ azp: 'other' }))).text, /azp claim is "other"/)
+    assert.match((await get(daemon, '/v1/doc/a', first.sign({ azp: undefined }))).text, /azp claim is missing/)
+
+    second.configuration.answer = () => [502, '']
+    await daemon.restart('SIGTERM')
+    assert.equal(await statusOf(daemon, second.sign(), secondHome), 404, 'the keys of each issuer are kept')
+    const misspelled = await Daemon.start(t, '--issuer', first.iss.slice(0, -1))
+    await until('the log has the right issuer', () => misspelled.log.includes(`${first.iss}\\"; --issuer must be exactly that`))
+  })
+
+  test('a token with a key that may be new gets a retry', async t => {
+    const [old, added] = [providerKey('ES256', 'old'), providerKey('ES256', 'added')]
+    const provider = await serve(t, () => [200, keySet(old)])
+    const daemon = await Daemon.start(t, '--jwks', provider.url, '--grant-read', '*')
+    await statusOf(daemon, old.sign({}, { kid: 'retired' }))
+    provider.answer = () => [200, keySet(old, added)]
+    const status = await until('the daemon has decided', async () => {
+      const status = await statusOf(daemon, added.sign({}))
+      return status !== 503 && status
+    }, 200)
+    assert.equal(status, 404)
   })
 
   test('--claims says where the claims are', async t => {

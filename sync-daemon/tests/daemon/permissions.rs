@@ -358,6 +358,7 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /v1/revocations", "", "", NOBODY),
     ("POST /v1/revocations", "", r#"{"user":"ada"}"#, NOBODY),
     ("POST /v1/revocations/undo", "", r#"{"user":"mallory"}"#, NOBODY),
+    ("POST /v1/recheck", "", r#"{"user":"ada"}"#, NOBODY),
     ("POST /sync/revocations", "", r#"{"digest":""}"#, NOBODY),
     ("POST /sync/network", "", "{}", NOBODY),
 ];
@@ -405,7 +406,7 @@ fn frame_types() -> Vec<(u8, Effect)> {
         7 | 8 => Effect::Writes,
         _ => Effect::Other,
     };
-    (0..=32).filter(|kind| *kind != 14).map(|kind| (kind, effect(kind))).collect()
+    (0..=33).filter(|kind| *kind != 14).map(|kind| (kind, effect(kind))).collect()
 }
 
 fn hello(replica: ReplicaId, is_daemon: bool) -> Vec<u8> {
@@ -420,31 +421,31 @@ fn frame_body(kind: u8, replica: ReplicaId) -> Vec<u8> {
     let (delta, name) = (doc.delta_since(&VersionVector::new()), encode(|w| w.str(TARGETS[0])));
     match kind {
         0 => hello(replica, true),
-        1 | 23 | 27 => vec![1, 0, 0], // Interest, Writable, LongInterest
+        1 | 23 | 27 | 33 => vec![1, 0, 0], // Interest, Writable, LongInterest, Decided
         2 => [&[Kind::DELETED.0][..], &name].concat(), // DefineDoc
-        3 | 22 => vec![9; 16],        // DefineReplica, AckAll
-        4 => vec![0; 18],             // Digest
-        5 | 9 => vec![2, 1, 0, 1],    // Have, Ack
-        6 => vec![2, 1, 1, 0],        // Want
+        3 | 22 => vec![9; 16],             // DefineReplica, AckAll
+        4 => vec![0; 18],                  // Digest
+        5 | 9 => vec![2, 1, 0, 1],         // Have, Ack
+        6 => vec![2, 1, 1, 0],             // Want
         7 => [&[2, 1, 0, 0, delta.events() as u8, 0][..], &delta.body].concat(), // Delta
         8 => [&[2, delta.encoded_len() as u8, 0][..], &delta.to_bytes()].concat(), // Fragment
-        10 | 11 | 16 => vec![1],      // Prune, Graft, Cursor
-        12 => vec![2, 0, 1, 1, b'!'], // Presence
-        13 => vec![1, 0, 0],          // Reconcile: the client has no documents
-        15 => vec![0, 3],             // RequestCells
-        17 => vec![0; 13],            // Cells
+        10 | 11 | 16 => vec![1],           // Prune, Graft, Cursor
+        12 => vec![2, 0, 1, 1, b'!'],      // Presence
+        13 => vec![1, 0, 0],               // Reconcile: the client has no documents
+        15 => vec![0, 3],                  // RequestCells
+        17 => vec![0; 13],                 // Cells
         18 => vec![2, 0, 1, 1, 2, 0, 1, 1, 1], // Question
-        19 => vec![1, 1, 0],          // Answer
-        20 => vec![],                 // ResetDictionary
+        19 => vec![1, 1, 0],               // Answer
+        20 => vec![],                      // ResetDictionary
         21 => vec![2, 100, 1, 0, 0, 0, 0], // Resume
-        24 => vec![2, 1, 0, 1, 1],    // Have, with ages
-        25 => vec![2, 0, 1, 1, 1, b'!'], // Presence, with an age
-        26 => vec![2, 0, 1, 1, b'!'], // Broadcast
+        24 => vec![2, 1, 0, 1, 1],         // Have, with ages
+        25 => vec![2, 0, 1, 1, 1, b'!'],   // Presence, with an age
+        26 => vec![2, 0, 1, 1, b'!'],      // Broadcast
         28 => [&[2, 0, 100][..], &[9; 16]].concat(), // Summary
-        29 => vec![2, 0, 0],          // Expand
+        29 => vec![2, 0, 0],               // Expand
         30 => [&[2, 0, 1][..], replica.as_bytes(), &[1]].concat(), // Page
         31 => [&name[..], &[1, b'!']].concat(), // Refused
-        32 => encode(|w| w.str("root")), // Holder
+        32 => encode(|w| w.str("root")),   // Holder
         _ => panic!("frame {kind} has no row"),
     }
 }

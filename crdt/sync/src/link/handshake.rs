@@ -123,7 +123,8 @@ impl Handshake {
 
     /// Checks that the handshake comes first, and only once.
     pub(crate) fn check_order(&self, frame: &Frame) -> Result<(), Fault> {
-        if self.peer.is_some() == matches!(frame, Frame::Hello(_) | Frame::LongInterest(_)) {
+        let is_opening = matches!(frame, Frame::Hello(_) | Frame::LongInterest(_));
+        if self.peer.is_some() == is_opening && !matches!(frame, Frame::Decided(_)) {
             return Err("a connection must start with exactly one Hello frame".into());
         }
         Ok(())
@@ -138,6 +139,7 @@ impl Handshake {
 impl Link {
     pub(crate) fn stage_hello(&mut self, config: &Config, has_sketch: bool, has_runs: bool) {
         self.handshake.hello_sent = true;
+        self.decisions.stage_start(&mut self.wire);
         let (interest, long) = split_long_names(self.scope.restrict(&config.interest));
         if long != Interest::default() {
             self.wire.stage(&Frame::LongInterest(long));
@@ -164,7 +166,9 @@ impl Link {
         check_hello(&hello, our_id)?;
         let capabilities = Capabilities(hello.optional);
         let is_legacy = !capabilities.contains(Capabilities::LONG_NAMES);
-        let theirs = self.scope.admit(hello.role, hello.interest, is_legacy)?;
+        let asked = self.scope.admit(hello.role, hello.interest, is_legacy)?;
+        self.decisions.confirm(&asked);
+        let theirs = self.scope.restrict(&asked);
         if hello.role == Role::Daemon && capabilities.contains(Capabilities::BROADCASTS) {
             self.broadcasts.enable();
         }

@@ -31,6 +31,10 @@ pub(crate) struct Scope {
     long_interest: Option<Box<Interest>>,
     /// The peer's permissions here; `None` means full access.
     access: Option<Box<Access>>,
+    /// The documents that the peer may delete, if it may write them; `None` means all.
+    deletable: Option<Box<Interest>>,
+    /// Whether the peer may only read, whatever permissions it is given.
+    is_follower: bool,
     /// The documents that the peer lets us write; `None` means all that it wants.
     writable: Option<Interest>,
     /// For a legacy peer, the documents that it wants but whose names are too long for it.
@@ -104,15 +108,24 @@ impl Scope {
     }
 
     /// Limits the peer's permissions.
-    pub(crate) fn limit(&mut self, access: Access) {
-        self.send_writable = access.write != access.readable();
+    pub(crate) fn limit(&mut self, mut access: Access) {
+        if self.is_follower {
+            access = Access { read: access.readable(), write: Interest::default(), ..access };
+        }
+        // A Writable frame that was sent holds until the next one.
+        self.send_writable = access.write != access.readable() || self.access.is_some();
         self.access = Some(Box::new(access));
+    }
+
+    pub(crate) fn limit_deletions(&mut self, deletable: Interest) {
+        self.deletable = Some(Box::new(deletable));
     }
 
     /// Leaves the peer only the permission to read.
     pub(crate) fn forbid_writes(&mut self) {
         let access = self.access.take().map_or_else(Access::everything, |access| *access);
-        self.limit(Access { read: access.readable(), write: Interest::default(), ..access });
+        self.is_follower = true;
+        self.limit(access);
     }
 
     /// Whether the peer lacks any permission. It may be granted more on a later link, so results of
@@ -129,6 +142,10 @@ impl Scope {
     /// Whether the peer may change a document.
     pub(crate) fn may_write(&self, doc: &DocId) -> bool {
         self.access.as_ref().is_none_or(|access| access.writes(doc))
+    }
+
+    pub(crate) fn may_edit_but_not_delete(&self, doc: &DocId) -> bool {
+        self.deletable.as_ref().is_some_and(|deletable| !deletable.includes(doc)) && self.may_write(doc)
     }
 
     /// Whether the peer is trusted to pass on what others have written.
@@ -152,7 +169,7 @@ impl Scope {
         self.accepted_names(self.access.as_deref().map_or_else(|| interest.clone(), readable))
     }
 
-    /// Checks the role and the interest in the peer's Hello, and returns the interest that applies.
+    /// Checks the role and the interest in the peer's Hello, and returns the whole interest.
     pub(super) fn admit(
         &mut self,
         role: Role,
@@ -169,7 +186,7 @@ impl Scope {
                 return Err("the peer's interest has too many names and prefixes".into());
             }
         }
-        Ok(self.restrict(&interest))
+        Ok(interest)
     }
 
     pub(crate) fn handle_long_interest(&mut self, interest: Interest) {

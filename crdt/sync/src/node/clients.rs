@@ -52,6 +52,37 @@ impl<D: Document> Node<D> {
         }
     }
 
+    /// Lets the peer on a link delete only these of the documents that it may write. It is told of a refused deletion.
+    pub fn limit_deletions(&mut self, link: LinkId, deletable: Interest) {
+        if let Some(link) = self.links.get_mut(&link) {
+            link.scope.limit_deletions(deletable);
+        }
+    }
+
+    /// Tells the peer on a new link that it may get more permissions when it asks for documents. Before the shell passes
+    /// on a message, it then looks at its [`requests`](Self::requests), and grants what it can with [`widen`](Self::widen).
+    pub fn decide_on_request(&mut self, link: LinkId) {
+        if let Some(link) = self.links.get_mut(&link) {
+            link.decisions.start();
+        }
+    }
+
+    /// The names and prefixes that a message subscribes to.
+    pub fn requests(message: &[u8]) -> Interest {
+        crate::frame::mentions(message, false)
+    }
+
+    /// Replaces the permissions of the peer on a link by wider ones, and tells it. They apply to the next interest that
+    /// it sends. What it may read must not have more than [`MAX_INTERESTS`](crate::MAX_INTERESTS) names and prefixes.
+    pub fn widen(&mut self, link: LinkId, access: Access) {
+        let Some(link) = self.links.get_mut(&link) else { return };
+        link.scope.limit(access);
+        if !link.handshake.has_work() {
+            link.scope.queue_interest();
+        }
+        self.mark_links_dirty();
+    }
+
     /// Lets clients only read, whatever their [`Access`] says. Daemons can still write. Call it before the first
     /// link is up.
     pub fn refuse_client_writes(&mut self) {

@@ -404,6 +404,14 @@ impl<D: Document> Node<D> {
     /// Whether to handle a frame about a document of this kind: the document is here with that kind, or is
     /// wanted. If the peer has deleted it, it is deleted here too. If it was deleted here, the peer is told.
     pub(super) fn admit_doc(&mut self, id: LinkId, doc: &DocId, kind: Kind) -> bool {
+        if kind == Kind::DELETED
+            && self.docs.kind(doc) != Some(Kind::DELETED)
+            && let Some(link) = self.links.get_mut(&id).filter(|link| link.scope.may_edit_but_not_delete(doc))
+        {
+            let reason = "the access token does not allow deleting the document";
+            link.refuse_and_tell(doc, &reason, self.config.role, &mut self.outputs);
+            return false;
+        }
         let here = match self.docs.get(doc) {
             None => return self.wants_new(doc, kind),
             Some(slot) if slot.kind() == kind => return true,
@@ -434,7 +442,7 @@ impl<D: Document> Node<D> {
 impl<D: Document> Node<D> {
     /// The documents that a message names or asks for. The part of a message after a fault is left out.
     pub fn mentions(message: &[u8]) -> Interest {
-        frame::mentions(message)
+        frame::mentions(message, true)
     }
 
     /// Records that the store has these events of a document, and offers them to the peers that want it. The node

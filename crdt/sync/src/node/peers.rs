@@ -41,6 +41,17 @@ impl<D: Document> Node<D> {
         self.peer_takes(link)
     }
 
+    /// If the peer on this link [decides on request](Self::decide_on_request), the interest of this node on which it has
+    /// decided. A document that is not in [`peer_interest`](Self::peer_interest) may yet be granted if it is not in this one.
+    pub fn peer_decided(&self, link: LinkId) -> Option<&Interest> {
+        self.links.get(&link)?.decisions.received()
+    }
+
+    /// Whether [`peer_decided`](Self::peer_decided) may have changed for some link since the last call.
+    pub fn poll_decisions(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_decisions)
+    }
+
     /// What the peer on this link has of a document: for a client what it has confirmed, for a daemon also
     /// what was sent to it.
     pub fn peer_version(&self, link: LinkId, doc: &DocId) -> Option<&VersionVector> {
@@ -88,9 +99,10 @@ impl<D: Document> Node<D> {
     /// Whether this node and the peer have been in sync on this link: at some time they had the same versions
     /// of everything that both want now. Until then, the peer may have documents that it has not mentioned.
     pub fn is_in_step(&self, link: LinkId) -> bool {
-        self.links
-            .get(&link)
-            .is_some_and(|link| link.docs.is_in_sync(&self.config.interest, link.scope.interest()))
+        let ours = &self.config.interest;
+        self.links.get(&link).is_some_and(|link| {
+            link.docs.is_in_sync(ours, link.scope.interest()) && !link.decisions.are_pending(ours)
+        })
     }
 
     /// Whether the peer is known to have events that this node wants but lacks: they are in flight, buffered

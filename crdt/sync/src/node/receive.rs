@@ -79,6 +79,10 @@ impl<D: Document> Node<D> {
             Frame::LongInterest(interest) => link.scope.handle_long_interest(interest),
             Frame::Interest(interest) => self.handle_interest(now, id, &interest),
             Frame::Writable(writable) => link.scope.handle_writable(writable),
+            Frame::Decided(ours) => {
+                link.decisions.handle_decided(ours);
+                self.has_new_decisions = true;
+            }
             Frame::Refused { name, reason } => {
                 link.handle_refused(name, &reason, docs, &mut self.withheld, outputs)
             }
@@ -192,6 +196,7 @@ impl<D: Document> Node<D> {
         let before = self.links.set_interest(id, theirs);
         self.docs.abandon_index(&before, || self.links.has_interest(&before));
         if let Some(link) = self.links.get_mut(&id) {
+            link.decisions.confirm(interest);
             link.handle_their_interest(&before, &self.docs, &self.config);
             self.presences.queue_all(now, link, &self.config);
         }

@@ -67,6 +67,7 @@ impl<D: Document> Node<D> {
             }
             Task::Interest => link.scope.stage_interest(&config.interest, &mut link.wire),
             Task::Writable => link.scope.stage_writable(&config.interest, &mut link.wire),
+            Task::Decided => link.decisions.stage(&mut link.wire),
             Task::Resume => link.transfers.stage_resume(&mut link.wire)?,
             Task::Digest => link.stage_digest(self.cursors.position(link), docs, config),
             Task::AckAll => link.acks.stage_ack_all(&mut link.wire),

@@ -104,7 +104,10 @@ async fn a_connection_ends_with_its_access_token() {
     let (read, write) = tokio::io::split(near);
     let pipe = Pipe::new(
         read,
-        Wire::accepted(Box::new(write), Granted::new(crdt::sync::Access::everything(), None, Some(1))),
+        Wire::accepted(
+            Box::new(write),
+            Granted::new(crate::access::Permissions::everything(), None, Some(1)),
+        ),
     );
     let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
     serve(ws, false, None, Lanes::new(vec![])).await;

@@ -94,7 +94,7 @@ const BURST: usize = 64;
 const BURST_TIME: Duration = Duration::from_millis(5);
 
 /// The sync node of a lane.
-type Node = crdt::sync::Node<AnyDoc>;
+pub(crate) type Node = crdt::sync::Node<AnyDoc>;
 
 /// A closure that runs in the driver.
 pub(crate) type Work = Box<dyn FnOnce(&mut Driver, Millis) + Send>;

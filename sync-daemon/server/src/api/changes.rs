@@ -30,6 +30,9 @@ pub(super) const ROUTES: &[Route] =
 static BUDGET: Budget = response::json_budget();
 
 async fn get(request: Request) -> Response {
+    if let Err(refusal) = super::listing::check_listable(&request) {
+        return *refusal;
+    }
     let is_stream = request.accepts(events::MEDIA_TYPE);
     let (mut query, wait) = match query(&request).await.and_then(|query| Ok((query, wait(&request)?))) {
         Ok(parameters) => parameters,

@@ -279,6 +279,17 @@ pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<R
     Ok(id)
 }
 
+/// The document in the path of a request, if the client may delete it and its versions.
+pub(super) fn deletable_doc(request: &Request) -> Result<DocId, Box<Response>> {
+    let doc = readable_doc(request, request.tail())?;
+    let reason = match request.access().writes(&doc) {
+        true if request.may_delete(&doc) => return Ok(doc),
+        true => "you may edit it but not delete it; that takes the right `sync_delete`",
+        false => "you may read it but not delete it",
+    };
+    Err(Box::new(request.forbid(StatusCode::FORBIDDEN, reason)))
+}
+
 pub(crate) fn gone() -> Response {
     problem(StatusCode::GONE, "deleted", "it was deleted")
 }

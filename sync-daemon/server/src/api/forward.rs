@@ -8,14 +8,15 @@ use crdt::sync::MAX_TRANSFER;
 use http_body_util::Full;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
+use sync_daemon_services::auth::Denied;
 use sync_daemon_services::lease::decider::Authority;
 use sync_daemon_services::lease::remote::{ROUTE as LEASE_ROUTE, Remote};
 
-use super::docs::{readable_doc, wait_time};
+use super::docs::{self, deletable_doc, readable_doc, wait_time};
 use super::problem::Problem;
 use super::response::{self, Response};
 use super::write::{Handled, either, writable_doc};
-use super::{Path, Request, Route, attachments, body, lease};
+use super::{Method, Path, Request, Route, attachments, body, lease, versions};
 
 /// Marks a request that has been forwarded. It is not forwarded again, which rules out loops.
 const FORWARDED: &str = "sync-forwarded";
@@ -36,6 +37,8 @@ const REQUEST_HEADERS: [&str; 8] = [
 const HOP_HEADERS: [&str; 3] = ["connection", "keep-alive", "transfer-encoding"];
 /// A request may take a second longer for each this many bytes of its body.
 const SLOWEST_BYTES_PER_SECOND: u64 = 100_000;
+/// How often the permissions of a client that waits for a lease are checked.
+const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// Runs the handler of a route, unless the request is strong and this daemon does not decide.
 pub(super) async fn handle(route: &Route, request: Request) -> Response {
@@ -71,6 +74,7 @@ fn is_strong(route: &Route, request: &Request) -> bool {
 fn authorize(route: &Route, request: &Request) -> Result<(), Box<Response>> {
     let name = match route.path {
         Path::Prefix(LEASE_ROUTE) => lease::authorize(request),
+        Path::Prefix(docs::ROUTE | versions::ONE) if route.method == Method::Delete => deletable_doc(request),
         _ if request.method().is_safe() => readable_doc(request, request.tail()),
         _ => writable_doc(request),
     };
@@ -96,8 +100,19 @@ async fn forward(mut request: Request, decider: Remote) -> Handled {
         .body(Full::from(body))
         .map_err(|error| Problem::general(StatusCode::BAD_REQUEST, &error.to_string()))?;
 
-    let mut response =
-        decider.without_token().send(onward, wait).await.map_err(|cause| unavailable(&cause))?;
+    // The decider may trust everyone who can reach it, so a wait for a lease has to be broken off here.
+    let (decider, is_lease) = (decider.without_token(), request.path_and_query().starts_with(LEASE_ROUTE));
+    let granted = request.granted().map_err(response::unauthorized)?.clone();
+    let withdrawn = async {
+        while !granted.is_withdrawn() {
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
+    };
+    let mut response = tokio::select! {
+        biased;
+        response = decider.send(onward, wait) => response.map_err(|cause| unavailable(&cause))?,
+        () = withdrawn, if is_lease => return Ok(response::unauthorized(Denied::Revoked)),
+    };
     for name in HOP_HEADERS {
         response.headers_mut().remove(name);
     }

@@ -66,7 +66,7 @@ pub(crate) async fn connect_y_websocket(request: Request) -> Response {
         return explain_room(&request).await;
     }
     let admitted = match request.granted() {
-        Ok(granted) => admit::room(request.documents(), request.caller(), &granted.access, request.tail())
+        Ok(granted) => admit::room(request.documents(), request.caller(), granted.access(), request.tail())
             .await
             .map(|doc| (doc, admit::permissions(request.documents(), granted.clone()))),
         Err(denied) => Err(denied.into()),

@@ -77,23 +77,24 @@ fn fence(request: &Request) -> Result<u64, Problem> {
 }
 
 async fn run(request: &Request, name: &DocId, operation: Operation<'_>) -> Handled {
-    Ok(
-        match request
-            .services()
-            .leases
-            .decide(name.as_str(), operation)
-            .await
-            .map_err(|error| Box::new(refusal(error)))?
-        {
-            Some(lease) => {
-                response::ok(response::JSON, serde_json::to_vec(&LeaseJson::from(lease)).unwrap_or_default())
-            }
-            None if matches!(operation, Operation::Get) => {
-                response::problem(StatusCode::NOT_FOUND, "not_found", "nobody holds this lease")
-            }
-            None => response::ok(response::JSON, r#"{"outcome":"released"}"#),
-        },
-    )
+    let leases = &request.services().leases;
+    let outcome = leases.decide(name.as_str(), operation, || request.check_not_withdrawn().is_err()).await;
+    if let (Err(refusal), Operation::Acquire { .. }, Ok(Some(lease))) =
+        (request.check_not_withdrawn(), operation, &outcome)
+    {
+        // The permissions were withdrawn during the last attempt. A failure leaves the lease to expire.
+        let _ = leases.decide(name.as_str(), Operation::Release { fence: lease.fence }, || false).await;
+        return Err(refusal);
+    }
+    Ok(match outcome.map_err(|error| Box::new(refusal(error)))? {
+        Some(lease) => {
+            response::ok(response::JSON, serde_json::to_vec(&LeaseJson::from(lease)).unwrap_or_default())
+        }
+        None if matches!(operation, Operation::Get) => {
+            response::problem(StatusCode::NOT_FOUND, "not_found", "nobody holds this lease")
+        }
+        None => response::ok(response::JSON, r#"{"outcome":"released"}"#),
+    })
 }
 
 fn refusal(error: LeaseError) -> Response {

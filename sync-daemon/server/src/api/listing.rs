@@ -1,6 +1,8 @@
 //! `GET /v1/docs` and `GET /v1/docs/NAME`: which documents there are, and their kinds, sizes and versions.
 
+use crdt::sync::Interest;
 use futures_util::FutureExt;
+use hyper::StatusCode;
 use serde::Serialize;
 use sync_daemon_engine::documents::listing::{DocInfo, DocQuery};
 use sync_daemon_engine::net::budget::Budget;
@@ -22,7 +24,7 @@ pub(super) const ROUTES: &[Route] = &[
 
 static BUDGET: Budget = response::json_budget();
 
-/// Returns one page of the documents that the client may read. The parameters are the fields of [`DocQuery`].
+/// Returns one page of the documents that the client may list. The parameters are the fields of [`DocQuery`].
 async fn list(request: Request) -> Response {
     let parameter = |name| request.query(name).unwrap_or_default();
     let mut query = DocQuery::starting_with(&parameter("prefix"));
@@ -34,11 +36,26 @@ async fn list(request: Request) -> Response {
             _ => return Problem::parameter("limit", "a whole number, at least 1").into(),
         },
     }
-    let readable = request.access().readable();
-    match request.documents().list_docs_within(&readable, &query).await {
+    if let Err(refusal) = check_listable(&request) {
+        return *refusal;
+    }
+    match request.documents().list_docs_within(&request.listable(), &query).await {
         Ok(page) => json(&page),
         Err(error) => response::unavailable(error),
     }
+}
+
+/// Refuses to show an empty list to a client that may open documents with the prefix, but only by their names.
+pub(super) fn check_listable(request: &Request) -> Result<(), Box<Response>> {
+    let Some(prefix) = request.query("prefix").filter(|prefix| !prefix.is_empty()) else { return Ok(()) };
+    let asked = Interest { prefixes: vec![prefix], names: Vec::new() };
+    let has_some = |docs: Interest| docs.meet(&asked) != Interest::default();
+    if has_some(request.access().readable()) && !has_some(request.listable()) {
+        let reason =
+            "you may open these documents by name but not list them; that takes the right `sync_list`";
+        return Err(Box::new(request.forbid(StatusCode::FORBIDDEN, reason)));
+    }
+    Ok(())
 }
 
 #[derive(Serialize)]

@@ -4,16 +4,16 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crdt::sync::Access;
+use crdt::sync::{Access, DocId, Interest};
 use hyper::{Method, StatusCode, header};
 use serde::de::DeserializeOwned;
-use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::access::{Granted, Level};
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::net::admission::Admission;
 use sync_daemon_engine::net::budget::Permit;
 use sync_daemon_engine::store_handle::StoreHandle;
 use sync_daemon_engine::wire::clients::Protocol;
-use sync_daemon_services::auth::Denied;
+use sync_daemon_services::auth::{Denied, Question};
 
 use super::body::RequestBody;
 use super::command::RecentCommands;
@@ -23,7 +23,7 @@ use super::query::{self, decode_percent};
 use super::response::{self, Response, text};
 use super::router::Context;
 use super::write::idempotency::IdempotencyKeys;
-use super::{Api, Auth, Route};
+use super::{Api, Auth, Route, question};
 use crate::caller::Caller;
 use crate::limits::ConnectionSlot;
 use crate::services::Services;
@@ -40,17 +40,25 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(super) async fn new(context: Context, http: axum::extract::Request, auth: Auth, tail: &str) -> Self {
+    pub(super) async fn new(
+        context: Context,
+        http: axum::extract::Request,
+        auth: Auth,
+        route: Option<&Route>,
+        tail: &str,
+    ) -> Self {
         let Context { api, caller, slot, .. } = context;
         let (authenticator, (head, body)) = (&api.services.authenticator, http.into_parts());
         let body = RequestBody::new(body, &head.headers);
         let http = hyper::Request::from_parts(head, body);
+        let tail = decode_percent(tail);
         let granted = if auth == Auth::Public && authenticator.is_required() {
             Err(Denied::NoToken)
         } else {
-            authenticator.check(access_token(&http).as_deref(), http.headers()).await
+            let question = route.map_or(Question::Identify, |route| question::of(route, &tail));
+            authenticator.check(access_token(&http).as_deref(), http.headers(), &question).await
         };
-        Request { api, http, caller, slot, tail: decode_percent(tail), granted }
+        Request { api, http, caller, slot, tail, granted }
     }
 
     pub(super) fn api(&self) -> &Api {
@@ -114,7 +122,8 @@ impl Request {
     /// Reads a body of at most `limit` bytes, which are charged to `permit`. Every error has a 4xx status.
     pub(super) async fn body(&mut self, limit: usize, permit: &mut Permit) -> Result<Vec<u8>, Box<Response>> {
         self.check_encoding()?;
-        self.http.body_mut().read(limit, permit, self.api.services.documents.metrics()).await
+        let body = self.http.body_mut().read(limit, permit, self.api.services.documents.metrics()).await?;
+        self.check_not_withdrawn().map(|()| body)
     }
 
     /// Reads the next `length` bytes of a body, or fewer at its end. They are charged to `permit`.
@@ -124,7 +133,9 @@ impl Request {
         permit: &mut Permit,
     ) -> Result<Vec<u8>, Box<Response>> {
         self.check_encoding()?;
-        self.http.body_mut().read_part(length, permit, self.api.services.documents.metrics()).await
+        let part =
+            self.http.body_mut().read_part(length, permit, self.api.services.documents.metrics()).await?;
+        self.check_not_withdrawn().map(|()| part)
     }
 
     /// The length of a body that has not been read, if the client has stated it.
@@ -178,12 +189,29 @@ impl Request {
 
     /// What the client's access token grants, or why the token was rejected.
     pub(crate) fn granted(&self) -> Result<&Granted, Denied> {
-        self.granted.as_ref().map_err(|denied| *denied)
+        self.granted.as_ref().map_err(Denied::clone)
     }
 
     /// The documents that the client may read and write. Without a valid token there are none.
     pub(crate) fn access(&self) -> Cow<'_, Access> {
-        self.granted().map_or_else(|_| Cow::default(), |granted| Cow::Borrowed(&granted.access))
+        self.granted().map_or_else(|_| Cow::default(), |granted| Cow::Borrowed(granted.access()))
+    }
+
+    /// The documents that listings may show to the client.
+    pub(super) fn listable(&self) -> Interest {
+        self.granted().map(Granted::listable).unwrap_or_default()
+    }
+
+    pub(super) fn may_delete(&self, doc: &DocId) -> bool {
+        self.granted().is_ok_and(|granted| granted.level(doc) == Level::Delete)
+    }
+
+    /// Refuses a request whose permissions were taken away while it waited.
+    pub(super) fn check_not_withdrawn(&self) -> Result<(), Box<Response>> {
+        if self.granted().is_ok_and(Granted::is_withdrawn) {
+            return Err(Box::new(response::unauthorized(Denied::Revoked)));
+        }
+        Ok(())
     }
 
     /// Whether the client may see the names of all documents.

@@ -90,7 +90,7 @@ pub(super) fn stopping() -> Response {
 }
 
 pub(crate) fn unauthorized(denied: Denied) -> Response {
-    if denied == Denied::Unavailable {
+    if denied.is_temporary() {
         return retry_after(1, &format!("{denied}\n"));
     }
     let mut response = text(StatusCode::UNAUTHORIZED, &format!("{denied}\n"));

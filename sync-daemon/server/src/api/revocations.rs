@@ -1,12 +1,15 @@
-//! The routes for revoked users and tokens: `/v1/revocations` for operators, and `/sync/revocations` for other daemons.
+//! The routes that take permissions away: `/v1/revocations` for operators, `/v1/recheck` for the app's backend, and
+//! `/sync/revocations` for other daemons.
 
-use crdt::sync::Interest;
+use crdt::sync::{DocId, Interest};
 use futures_util::FutureExt;
 use hyper::{StatusCode, header};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use sync_daemon_engine::net::budget::Budget;
-use sync_daemon_services::auth::revocations::{self, Entry, Rejected, Target, TokenFacts, exchange};
+use sync_daemon_services::auth::revocations::{
+    self, Entry, Rejected, Revocations, Target, TokenFacts, Withdrawal, exchange,
+};
 use sync_daemon_services::auth::{Denied, MAX_TOKEN};
 
 use super::Method::{Get, Post};
@@ -19,8 +22,12 @@ pub(super) const ROUTES: &[Route] = &[
     route(Get, Exact("/v1/revocations"), Auth::Admin, |r| list(r).boxed()),
     route(Post, Exact("/v1/revocations"), Auth::Admin, |r| change(r, Action::Revoke).boxed()),
     route(Post, Exact("/v1/revocations/undo"), Auth::Admin, |r| change(r, Action::Undo).boxed()),
+    route(Post, Exact("/v1/recheck"), Auth::Admin, |r| recheck(r).boxed()),
     route(Post, Exact(exchange::ROUTE), Auth::Token, |r| answer_poll(r).boxed()).taking_any(),
 ];
+
+const NO_AUTHENTICATION: &str =
+    "this daemon does not check tokens; use one that runs with --keys, --issuer, --jwks or --auth-url\n";
 
 static REQUESTS: Budget = Budget::new(4 * revocations::MAX_BYTES);
 static RESPONSES: Budget = response::json_budget();
@@ -76,9 +83,7 @@ async fn change(mut request: Request, action: Action) -> Response {
     };
     let authenticator = &request.services().authenticator;
     if !authenticator.is_required() {
-        let reason =
-            "this daemon does not check tokens; use one that runs with --keys, --jwks or --auth-url\n";
-        return text(StatusCode::CONFLICT, reason);
+        return text(StatusCode::CONFLICT, NO_AUTHENTICATION);
     }
     let (target, expires) = match named.resolve(authenticator.has_backend()) {
         Ok(resolved) => resolved,
@@ -104,8 +109,42 @@ async fn change(mut request: Request, action: Action) -> Response {
     };
     let by = operator.subject().map(AsRef::<str>::as_ref);
     tracing::info!(of = ?entry.target, by, address = %request.address(), "{done}");
+    save(revocations, json!({ "revocation": entry, "saved": revocations.is_durable() })).await
+}
+
+/// `POST /v1/recheck`: takes back the backend's answers about a user, about a document, or about the two together.
+async fn recheck(mut request: Request) -> Response {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Changed {
+        user: Option<String>,
+        document: Option<String>,
+    }
+    let Changed { user, document } = match request.json(2 * MAX_TOKEN, &mut REQUESTS.permit()).await {
+        Ok(changed) => changed,
+        Err(refusal) => return *refusal,
+    };
+    let authenticator = &request.services().authenticator;
+    if !authenticator.is_required() {
+        return text(StatusCode::CONFLICT, NO_AUTHENTICATION);
+    } else if user.as_deref() == Some("") || user.is_none() && document.is_none() {
+        return text(StatusCode::BAD_REQUEST, "give a user, a document or both, and neither of them empty\n");
+    }
+    let doc = match document.as_deref().map(str::parse::<DocId>).transpose() {
+        Ok(doc) => doc,
+        Err(error) => return response::problem(StatusCode::BAD_REQUEST, "invalid_name", error),
+    };
+    let revocations = authenticator.revocations();
+    revocations.refresh().await;
+    revocations.withdraw(&Withdrawal::new(user.as_deref(), doc));
+    tracing::debug!(user, document, "withdrew answers of the app's backend");
+    save(revocations, json!({ "saved": revocations.is_durable() })).await
+}
+
+/// Gives this answer once the list is on disk.
+async fn save(revocations: &Revocations, answer: Value) -> Response {
     match revocations.save().await {
-        Ok(()) => respond(&json!({ "revocation": entry, "saved": revocations.is_durable() })),
+        Ok(()) => respond(&answer),
         Err(error) => text(
             StatusCode::INTERNAL_SERVER_ERROR,
             &format!("the change is in force, but cannot be saved and may not survive a restart: {error}\n"),
@@ -117,14 +156,14 @@ async fn change(mut request: Request, action: Action) -> Response {
 /// some of them may not change it.
 async fn answer_poll(mut request: Request) -> Response {
     let granted = request.granted().cloned().unwrap_or_default();
-    if !granted.access.daemon || request.headers().contains_key(header::ORIGIN) {
+    if !granted.access().daemon || request.headers().contains_key(header::ORIGIN) {
         return request.forbid(StatusCode::FORBIDDEN, "this route is only for daemons");
     }
     let poll = match request.json(revocations::MAX_BYTES, &mut REQUESTS.permit()).await {
         Ok(poll) => poll,
         Err(refusal) => return *refusal,
     };
-    let may_change = granted.is_admin() || granted.access.write.includes_all(&Interest::everything());
+    let may_change = granted.is_admin() || granted.access().write.includes_all(&Interest::everything());
     let Services { authenticator, documents, sockets, .. } = request.services();
     let may_continue = || !granted.has_expired() && !documents.is_stopped() && !sockets.is_leaving();
     match exchange::answer(authenticator.revocations(), poll, may_change, may_continue).await {

@@ -23,7 +23,7 @@ use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin
 use super::policy::{self, Page};
 use super::problem::Form;
 use super::response::{self, LimitHit, Response, text};
-use super::{Api, Auth, Method, Path, Request, Route, docs, forward, health, no_route, routes, write};
+use super::{Api, Auth, Method, Path, Request, Route, docs, health, no_route, question, routes, write};
 use crate::caller::Caller;
 use crate::limits::ConnectionSlot;
 use crate::services::READ_ONLY;
@@ -221,13 +221,14 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
     let is_misrouted = tail.is_some() && was_rewritten(path, http.headers());
     let tail = tail.unwrap_or_default().to_owned();
 
-    let request = Request::new(context, http, auth, &tail).await;
+    let route = if let Match::Route(route) = matched { Some(route) } else { None };
+    let request = Request::new(context, http, auth, route, &tail).await;
     if let Err(denied) = request.granted()
         && !matches!(auth, Auth::Public | Auth::Optional)
     {
         // Browsers ask every server for paths such as `/favicon.ico`, which is not worth a warning.
         if needs_allowed_host || !matches!(matched, Match::Nothing) {
-            request.caller().refused_token(denied);
+            request.caller().refused_token(&denied);
         }
         if auth != Auth::Gateway {
             return response::unauthorized(denied);
@@ -257,7 +258,7 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
             Some(reason) => request.forbid(StatusCode::FORBIDDEN, reason),
             None => match request.check_parameters(route) {
                 Err(problem) => problem.into(),
-                Ok(()) => forward::handle(route, request).await,
+                Ok(()) => question::handle(route, request).await,
             },
         },
         Match::PathOnly(route) if request.method() == hyper::Method::OPTIONS => match route.path {

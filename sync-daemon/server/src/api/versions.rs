@@ -17,7 +17,7 @@ use sync_daemon_store::platform;
 use super::Auth::Token;
 use super::Method::{Delete, Get, Post};
 use super::Path::Prefix;
-use super::docs::{readable_doc, view, wants_native};
+use super::docs::{deletable_doc, readable_doc, view, wants_native};
 use super::etag::Preconditions;
 use super::problem::Problem;
 use super::response::{self, Response};
@@ -25,12 +25,13 @@ use super::write::{Edit, Handled, Write, either, over_quota, writable_doc};
 use super::{Request, Route, body, route};
 use crate::services::Services;
 
+pub(super) const ONE: &str = "/v1/version/";
+
 pub(super) const ROUTES: &[Route] = &[
     route(Get, Prefix("/v1/versions/"), Token, |r| list(r).map(either).boxed()).taking(&["after", "limit"]),
     route(Post, Prefix("/v1/versions/"), Token, |r| create(r).map(either).boxed()),
-    route(Get, Prefix("/v1/version/"), Token, |r| read(r).map(either).boxed())
-        .taking(&["id", "format", "view"]),
-    route(Delete, Prefix("/v1/version/"), Token, |r| delete(r).map(either).boxed()).taking(&["id"]),
+    route(Get, Prefix(ONE), Token, |r| read(r).map(either).boxed()).taking(&["id", "format", "view"]),
+    route(Delete, Prefix(ONE), Token, |r| delete(r).map(either).boxed()).taking(&["id"]),
     route(Get, Prefix("/v1/diff/"), Token, |r| diff(r).map(either).boxed()).taking(&["from", "to", "view"]),
     route(Post, Prefix("/v1/restore/"), Token, |r| restore(r).map(either).boxed())
         .taking(&["id", "disks", "wait", "lease", "fence"]),
@@ -104,7 +105,7 @@ async fn read(request: Request) -> Handled {
 }
 
 async fn delete(request: Request) -> Handled {
-    let (doc, id) = (writable_doc(&request)?, required(&request, "id")?);
+    let (doc, id) = (deletable_doc(&request)?, required(&request, "id")?);
     request.services().versions.delete(&doc, &id).await.map_err(Problem::from)?;
     let mut response = Response::default();
     *response.status_mut() = StatusCode::NO_CONTENT;

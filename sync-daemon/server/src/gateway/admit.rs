@@ -1,6 +1,6 @@
 //! What a client of a gateway may do here: whether it may write, and whether a Yjs client may open a room.
 
-use crdt::sync::{Access, BadDocId, DocId, Interest, Kind};
+use crdt::sync::{Access, BadDocId, DocId, Kind};
 use sync_daemon_engine::access::Granted;
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::wire::{Code, Refusal};
@@ -11,12 +11,8 @@ use crate::caller::Caller;
 pub(crate) const PREFIX: &str = "yjs/";
 
 /// The permissions that apply on this daemon. A read-only one lets every client only read.
-pub(crate) fn permissions(documents: &Documents, mut granted: Granted) -> Granted {
-    if documents.is_read_only() {
-        granted.access.read = granted.access.readable();
-        granted.access.write = Interest::default();
-    }
-    granted
+pub(crate) fn permissions(documents: &Documents, granted: Granted) -> Granted {
+    if documents.is_read_only() { granted.only_reading() } else { granted }
 }
 
 /// The document of a room, if a client with this access may open it here.

@@ -158,7 +158,7 @@ pub(crate) async fn serve<R>(
     client.rooms.leave(client.open.keys(), &client.inbox);
     client.set_peer_id(None);
     if let Err(refusal) = &end {
-        client.wire.send_whole(&repo::error(refusal.reason())).await;
+        client.wire.send_farewell(&repo::error(refusal.reason())).await;
     }
     super::close(incoming, "automerge-repo", end).await;
 }
@@ -288,7 +288,7 @@ impl Client {
             let long = message.len() >= OFFLOAD_BYTES;
             let report = Report::of(&message);
             let taken = match receive(&self.wire, session, message).await {
-                Ok(Event::Sync { doc }) if self.wire.access().reads(&doc) => {
+                Ok(Event::Sync { doc }) if self.wire.granted().reads(&doc) => {
                     let heard = due.entry(doc).or_default();
                     heard.long |= long;
                     heard.heads = report.map(|report| report.heads).unwrap_or_default();
@@ -307,7 +307,7 @@ impl Client {
     }
 
     fn identity(&self) -> Identity {
-        Identity { subject: self.wire.subject().cloned(), may_relay: self.wire.access().daemon }
+        Identity { subject: self.wire.subject().cloned(), may_relay: self.wire.granted().access().daemon }
     }
 
     fn set_peer_id(&mut self, id: Option<String>) {
@@ -349,7 +349,7 @@ impl Client {
                     self.tell_unsaved(session, &doc, "the access token does not allow the document").await;
                 }
             }
-            Event::Ephemeral(message) if self.wire.access().reads(&message.doc) => {
+            Event::Ephemeral(message) if self.wire.granted().reads(&message.doc) => {
                 self.publish(message).await?;
             }
             Event::OverLimit { reason, reply } => {
@@ -449,7 +449,7 @@ impl Client {
     async fn follow_up(&mut self, session: &Session, doc: &DocId) {
         let Some(open) = self.open.get_mut(doc) else { return };
         let own = Vec::from_iter(open.guard.own_id(self.wire.subject()));
-        open.own_ids.set(&self.documents, doc, &self.wire, self.wire.access().writes(doc), own).await;
+        open.own_ids.set(&self.documents, doc, &self.wire, self.wire.granted().writes(doc), own).await;
         if open.guard.is_waiting() && !std::mem::replace(&mut open.is_recheck_due, true) {
             let doc = doc.clone();
             self.wakes.push(Box::pin(tokio::time::sleep(RECHECK_EVERY).map(|()| Wake::Recheck(doc))));
@@ -520,7 +520,7 @@ impl Client {
         }
         let (answer, talk) = oneshot::channel();
         let (id, writer) =
-            (doc.clone(), self.wire.access().writes(doc).then(|| (allowance, self.identity())));
+            (doc.clone(), self.wire.granted().writes(doc).then(|| (allowance, self.identity())));
         let open = self.open.entry(doc.clone()).or_default();
         open.standing.report(heads);
         let state = (session, std::mem::take(&mut open.guard), std::mem::take(&mut open.standing));
@@ -582,27 +582,37 @@ impl Client {
     }
 }
 
-/// Lets a session process a message. A long one is decoded on another thread, since that may take seconds.
-async fn receive(wire: &Arc<Wire>, session: &mut Session, message: Bytes) -> Result<Event, Refusal> {
-    if message.len() < OFFLOAD_BYTES {
-        return session.receive(&message).map_err(|fault| Code::Invalid.because(fault));
-    }
-    let (mut taken, wire) = (std::mem::replace(session, Session::new("")), Arc::clone(wire));
-    let receive = move || {
-        let event = taken.receive(&message);
-        if let Ok(Event::Sync { doc }) = &event
-            && !wire.access().writes(doc)
-        {
-            // Nothing is kept of it; this happens here, not in the document's lane.
-            let _ = taken.news(doc, &AutomergeDoc::new(ReplicaId::MIN));
-        }
-        (taken, event)
+/// Lets a session process a message, and finds out what the client may do with the document that it is about.
+async fn receive(wire: &Wire, session: &mut Session, message: Bytes) -> Result<Event, Refusal> {
+    let is_long = message.len() >= OFFLOAD_BYTES;
+    let event = if is_long {
+        offloaded(session, move |session| session.receive(&message)).await?
+    } else {
+        session.receive(&message)
     };
-    let (taken, event) = platform::offload(receive)
-        .await
-        .ok_or_else(|| Code::Invalid.because("a message could not be decoded"))?;
+    let event = event.map_err(|fault| Code::Invalid.because(fault))?;
+    if let Event::Sync { doc } = &event {
+        wire.granted().decide(doc).await?;
+        if is_long && !wire.granted().writes(doc) {
+            // Nothing is kept of it; this happens here, not in the document's lane.
+            let doc = doc.clone();
+            offloaded(session, move |session| drop(session.news(&doc, &AutomergeDoc::new(ReplicaId::MIN))))
+                .await?;
+        }
+    }
+    Ok(event)
+}
+
+/// Works on a long message on another thread, since that may take seconds.
+async fn offloaded<R: Send + 'static>(
+    session: &mut Session,
+    work: impl FnOnce(&mut Session) -> R + Send + 'static,
+) -> Result<R, Refusal> {
+    let mut taken = std::mem::replace(session, Session::new(""));
+    let done = platform::offload(move || (work(&mut taken), taken)).await;
+    let (result, taken) = done.ok_or_else(|| Code::Invalid.because("a message could not be decoded"))?;
     *session = taken;
-    event.map_err(|fault| Code::Invalid.because(fault))
+    Ok(result)
 }
 
 /// The session for a new connection, with a storage id if the daemon has a working store.

@@ -18,7 +18,7 @@ use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::net::admission::Admission;
 use sync_daemon_engine::net::budget::Permit;
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
-use sync_daemon_services::auth::{Authenticator, Denied};
+use sync_daemon_services::auth::{Action, Authenticator, Denied, Question};
 use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
@@ -81,9 +81,10 @@ impl Login {
         self.headers.contains_key(header::COOKIE)
     }
 
-    async fn check(&self, token: &[u8]) -> Result<Granted, Denied> {
+    async fn check(&self, token: &[u8], room: Option<&str>) -> Result<Granted, Denied> {
         let token = String::from_utf8_lossy(token);
-        self.authenticator.check(Some(&token), &self.headers).await
+        let open = |room| Question::about(&format!("{}{room}", admit::PREFIX), Action::Open);
+        self.authenticator.check(Some(&token), &self.headers, &room.map_or(Question::Identify, open)).await
     }
 }
 
@@ -99,7 +100,7 @@ pub(crate) async fn serve<R>(
     R: AsyncRead + Send + Unpin,
 {
     let mut incoming = Incoming::new(ws);
-    let way = Way { wire, turn: Arc::default(), name: Vec::new() };
+    let way = Way { wire, turn: Arc::default(), name: Vec::new(), granted: None };
     let mut client = Client {
         way,
         documents,
@@ -187,11 +188,11 @@ impl Source for About {
     }
 
     fn may_write(&self, _: &Wire, doc: &DocId) -> bool {
-        self.granted.borrow().access.writes(doc)
+        self.granted.borrow().writes(doc)
     }
 
     fn may_relay(&self, _: &Wire) -> bool {
-        self.granted.borrow().access.daemon
+        self.granted.borrow().access().daemon
     }
 
     fn subject(&self, _: &Wire) -> Option<Arc<str>> {
@@ -292,7 +293,7 @@ impl Client {
         if self.way.wire.mark_identified() {
             self.way.wire.wait_for_admission(&self.admission).await;
         }
-        let may = if granted.access.writes(&doc) { READ_WRITE } else { "readonly" };
+        let may = if granted.writes(&doc) { READ_WRITE } else { "readonly" };
         way.send(&says(ADMITTED, may)).await;
         if let Some(open) = self.open.get(&name).filter(|open| !open.messages.is_closed()) {
             open.granted.send_replace(granted);
@@ -301,6 +302,7 @@ impl Client {
         let ((sender, messages), (grants, granted)) = (mpsc::channel(MAX_WAITING), watch::channel(granted));
         self.open.insert(name.clone(), Open { messages: sender, granted: grants });
         let (documents, rooms) = (self.documents.clone(), Arc::clone(&self.rooms));
+        let way = Way { granted: Some(granted.clone()), ..way };
         let mut about = About { messages, room: None, granted, look: every(LOOK_EVERY) };
         self.talks.spawn(async move {
             let end = yjs::converse(&mut about, way, &documents, &rooms, &doc).await;
@@ -313,13 +315,16 @@ impl Client {
     }
 
     async fn check(&self, name: &[u8], token: &[u8]) -> Result<(DocId, Granted), Refusal> {
-        let granted =
-            self.login.check(token).await.inspect_err(|denied| self.login.caller.refused_token(*denied))?;
         // After a zero byte, clients may number several sessions on one document.
         let room = name.split(|byte| *byte == 0).next().and_then(|room| std::str::from_utf8(room).ok());
+        let granted = self
+            .login
+            .check(token, room)
+            .await
+            .inspect_err(|denied| self.login.caller.refused_token(denied))?;
         let room = room.ok_or_else(|| Code::Invalid.because("the room name is not UTF-8"))?;
         let documents = self.documents.clone();
-        let doc = admit::room(&documents, &self.login.caller, &granted.access, room).await?;
+        let doc = admit::room(&documents, &self.login.caller, granted.access(), room).await?;
         if name.len() > MAX_NAME {
             return Err(Code::Invalid.because("the session id after the room name is too long"));
         } else if self.open.len() >= MAX_OPEN && !self.open.contains_key(name) {

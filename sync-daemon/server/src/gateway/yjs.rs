@@ -21,6 +21,7 @@ use crdt::{ApplyError, ReplicaId, Replicated, VersionVector};
 use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, StreamExt};
+use sync_daemon_engine::access::Granted;
 use sync_daemon_engine::authors::{Identity, refusal_reason, report_refusal};
 use sync_daemon_engine::conn::{End, Incoming, Pipe};
 use sync_daemon_engine::documents::Documents;
@@ -30,7 +31,7 @@ use sync_daemon_engine::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
 use tokio::io::AsyncRead;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{Mutex, Semaphore, broadcast, oneshot};
+use tokio::sync::{Mutex, Semaphore, broadcast, oneshot, watch};
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
@@ -69,7 +70,7 @@ pub(crate) async fn serve<R>(
     R: AsyncRead + Send + Unpin,
 {
     let mut incoming = Incoming::new(ws);
-    let way = Way { wire, turn: Arc::default(), name: Vec::new() };
+    let way = Way { wire, turn: Arc::default(), name: Vec::new(), granted: None };
     let end = converse(&mut incoming, way, &documents, &rooms, &doc).await;
     super::close(incoming, "y-websocket", end).await;
 }
@@ -102,12 +103,12 @@ pub(super) trait Source: Send {
 
     /// Whether the client may write to a document. By default, that depends on the token of its connection.
     fn may_write(&self, wire: &Wire, doc: &DocId) -> bool {
-        wire.access().writes(doc)
+        wire.granted().writes(doc)
     }
 
     /// Whether the client's token for this document lets it pass on the edits of others.
     fn may_relay(&self, wire: &Wire) -> bool {
-        wire.access().daemon
+        wire.granted().access().daemon
     }
 
     /// The subject of the client's token for this document.
@@ -139,6 +140,8 @@ pub(super) struct Way {
     /// The prefix of each message: the document's name if the connection is about several. Such clients are also told when each
     /// update is saved.
     pub(super) name: Vec<u8>,
+    /// The permissions for the document, if the client has shown a token for it alone.
+    pub(super) granted: Option<watch::Receiver<Granted>>,
 }
 
 impl Way {
@@ -148,6 +151,9 @@ impl Way {
 
     async fn send_each(&self, messages: &[impl AsRef<[u8]>]) {
         let _turn = self.turn.lock().await;
+        if self.granted.as_ref().is_some_and(|granted| granted.borrow().has_expired()) {
+            self.wire.mark_expired();
+        }
         self.wire.send_each(&self.name, messages).await;
     }
 

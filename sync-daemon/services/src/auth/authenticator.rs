@@ -6,19 +6,22 @@ use std::time::Duration;
 
 use crdt::sync::Role;
 use hyper::HeaderMap;
+use jsonwebtoken::Algorithm;
 use sync_daemon_engine::access::{Granted, Withdrawable};
 use sync_daemon_engine::peers::Peers;
 use sync_daemon_engine::tasks::Tasks;
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::storage::shared::SharedStore;
 
-use super::backend::{self, Backend};
+use super::backend::{self, Backend, Credentials};
+use super::claims::Jwt;
+use super::consultation::Consultation;
 use super::endpoint::Endpoint;
 use super::key_cache::KeyCache;
 use super::options::MAX_LEEWAY;
-use super::provider::Provider;
+use super::provider::Providers;
 use super::revocations::{self, Revocations};
-use super::{AuthOptions, Denied, Keys, invalid};
+use super::{AuthOptions, Denied, Keys, Question, Verified, invalid};
 use crate::metrics::Instruments;
 
 /// Checks the credentials of clients. Clones share their state.
@@ -28,8 +31,10 @@ pub struct Authenticator(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     keys: Option<Keys>,
-    provider: Option<Provider>,
-    backend: Option<Backend>,
+    providers: Option<Providers>,
+    backend: Option<Arc<Backend>>,
+    /// Whether the backend is asked about signed tokens too.
+    asks_about_signed: bool,
     leeway: Duration,
     revocations: Revocations,
 }
@@ -47,29 +52,44 @@ impl Authenticator {
         if leeway > MAX_LEEWAY {
             return Err(invalid("--clock-leeway", "it can be at most one hour"));
         }
-        let provider =
-            |jwks| Provider::new(KeyCache::new(jwks, authority, data_dir, metrics.clone())?, options);
+        let providers = Providers::new(options, authority, data_dir, metrics)?;
+        if options.ask_backend && (options.auth_url.is_none() || keys.is_none() && providers.is_none()) {
+            return Err(invalid(
+                "--ask-backend",
+                "it needs --auth-url, and one of --keys, --jwks and --issuer",
+            ));
+        }
         let endpoint = options.auth_url.as_deref().map(|url| Endpoint::new("--auth-url", url, authority));
+        let revocations = Revocations::open(data_dir)?;
+        let backend = endpoint.transpose()?.map(|endpoint| {
+            Arc::new(Backend::new(endpoint, leeway, Arc::clone(revocations.withdrawals()), metrics.clone()))
+        });
+        let asks_about_signed = options.ask_backend;
         Ok(Authenticator(Arc::new(Inner {
             keys,
-            provider: options.jwks.as_ref().map(provider).transpose()?,
-            backend: endpoint.transpose()?.map(|endpoint| Backend::new(endpoint, leeway, metrics.clone())),
+            providers,
+            backend,
+            asks_about_signed,
             leeway,
-            revocations: Revocations::open(data_dir)?,
+            revocations,
         })))
+    }
+
+    fn key_caches(&self) -> impl Iterator<Item = &Arc<KeyCache>> {
+        self.0.providers.iter().flat_map(Providers::caches)
     }
 
     /// Keeps the revocations and the copy of the provider's keys in a shared store, if there is one.
     pub async fn use_store(&self, store: Option<Arc<dyn SharedStore>>) -> Result<(), StartError> {
         let Some(store) = store else { return Ok(()) };
-        self.0.provider.iter().for_each(|provider| provider.cache().use_store(Arc::clone(&store)));
+        self.key_caches().for_each(|cache| cache.use_store(Arc::clone(&store)));
         self.0.revocations.use_store(store).await
     }
 
     /// Starts the tasks that keep the provider's keys and the revocations up to date until the peer stops.
     pub fn start(&self, tasks: &Tasks, peers: &Peers, role: Role) {
-        if let Some(provider) = &self.0.provider {
-            tasks.spawn(refresh_keys(Arc::clone(provider.cache())));
+        for cache in self.key_caches() {
+            tasks.spawn(refresh_keys(Arc::clone(cache)));
         }
         if role == Role::Daemon {
             tasks.spawn(revocations::exchange::run(
@@ -85,7 +105,7 @@ impl Authenticator {
 
     /// Whether clients have to authenticate.
     pub fn is_required(&self) -> bool {
-        self.0.keys.is_some() || self.0.provider.is_some() || self.has_backend()
+        self.0.keys.is_some() || self.0.providers.is_some() || self.has_backend()
     }
 
     /// Whether the app's backend is asked, so that cookies and tokens of any form may be valid.
@@ -102,14 +122,19 @@ impl Authenticator {
         if self.has_backend() { backend::forwarded(headers) } else { HeaderMap::new() }
     }
 
-    /// Returns the permissions of a client that shows this token and these request headers. This may wait for the identity
-    /// provider or the app's backend.
-    pub async fn check(&self, token: Option<&str>, headers: &HeaderMap) -> Result<Granted, Denied> {
+    /// Returns the permissions of a client that shows this token and these request headers. They cover at least
+    /// the question. This may wait for the identity provider or the app's backend.
+    pub async fn check(
+        &self,
+        token: Option<&str>,
+        headers: &HeaderMap,
+        question: &Question,
+    ) -> Result<Granted, Denied> {
         if !self.is_required() {
             return Ok(Granted::everything());
         }
         let token = token.filter(|token| !token.is_empty());
-        let granted = self.identify(token, headers).await?;
+        let granted = self.identify(token, headers, question).await?;
         let holder = self.0.revocations.holder(granted.subject().map(|subject| &**subject), token);
         if holder.is_withdrawn() {
             return Err(Denied::Revoked);
@@ -117,28 +142,47 @@ impl Authenticator {
         Ok(granted.depending_on(holder))
     }
 
-    /// A token that a known key has signed is decided here, even if it is refused. Everything else is up to the backend.
-    async fn identify(&self, token: Option<&str>, headers: &HeaderMap) -> Result<Granted, Denied> {
+    /// A token that a known key has signed is accepted or refused here. Everything else is up to the backend.
+    async fn identify(
+        &self,
+        token: Option<&str>,
+        headers: &HeaderMap,
+        question: &Question,
+    ) -> Result<Granted, Denied> {
         let verified = match token {
             Some(token) => self.verify(token).await,
             None => Err(Denied::NoToken),
         };
-        match (&self.0.backend, verified) {
-            (Some(backend), Err(Denied::NoToken | Denied::Unknown)) => backend.check(token, headers).await,
-            // The provider may yet turn out to have signed the token, so the client should try again.
-            (Some(backend), Err(denied @ (Denied::UnknownKey | Denied::Unavailable))) => {
-                backend.check(token, headers).await.map_err(|_| denied)
+        let Some(backend) = &self.0.backend else { return Ok(verified?.granted) };
+        let consult = async |signed: Option<&Verified>| {
+            let credentials = Credentials::new(token, headers, signed.map(|signed| &signed.claims))?;
+            Consultation::begin(backend, &credentials, signed.map(|signed| &signed.granted), question).await
+        };
+        match verified {
+            // The links between daemons must not depend on the backend.
+            Ok(signed) if self.0.asks_about_signed && !signed.granted.access().daemon => {
+                consult(Some(&signed)).await
             }
-            (_, verified) => verified,
+            Ok(signed) => Ok(signed.granted),
+            // A token of the wrong issuer is more likely a mistake in the settings than one of the backend's own.
+            Err(denied @ Denied::UnknownIssuer(_)) => consult(None)
+                .await
+                .map_err(|refusal| if refusal == Denied::Backend { denied } else { refusal }),
+            Err(denied) if denied.is_unsigned() => consult(None).await,
+            // The provider may yet turn out to have signed the token, so the client should try again.
+            Err(denied) if denied.is_temporary() => consult(None).await.map_err(|_| denied),
+            Err(denied) => Err(denied),
         }
     }
 
-    async fn verify(&self, token: &str) -> Result<Granted, Denied> {
-        let by_keys =
-            self.0.keys.as_ref().map_or(Err(Denied::Unknown), |keys| keys.verify(token, self.0.leeway));
-        match (by_keys, &self.0.provider) {
-            (Err(Denied::Unknown), Some(provider)) => provider.check(token).await,
-            (by_keys, _) => by_keys,
+    async fn verify(&self, token: &str) -> Result<Verified, Denied> {
+        let token = Jwt::parse(token).ok_or(Denied::Unknown)?;
+        match (&self.0.keys, &self.0.providers) {
+            (Some(keys), _) if token.algorithm() == Some(Algorithm::HS256) => {
+                keys.verify(&token, self.0.leeway)
+            }
+            (_, Some(providers)) => providers.check(&token).await,
+            (_, None) => Err(Denied::Unknown),
         }
     }
 }

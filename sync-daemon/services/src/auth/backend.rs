@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use hyper::StatusCode;
-use hyper::header::{self, HeaderMap, HeaderValue};
+use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
 use serde_json::Value;
 use sync_daemon_engine::access::{Granted, fingerprint};
@@ -14,18 +15,24 @@ use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
 
+use super::claims::Claims;
 use super::endpoint::{self, Endpoint};
-use super::{Denied, Grant, MAX_TOKEN, Rights};
+use super::revocations::Withdrawals;
+use super::{Denied, Grant, MAX_TOKEN, Question, Rights, SeparateRights, Statement};
 use crate::metrics::Instruments;
 
 /// How long a client waits for a decision, including its wait for a free call. Apps give up a connection after five seconds.
 const DECIDE_WITHIN: Duration = Duration::from_secs(4);
 /// The maximum number of calls in progress.
 const MAX_CALLS: usize = 64;
-/// How long a decision is used for further requests with the same credentials.
+/// How long a decision is used for further requests with the same credentials and question.
 const REMEMBER_FOR: Duration = Duration::from_secs(5);
 /// The maximum number of remembered decisions.
 const MAX_REMEMBERED: usize = 10_000;
+/// The header with the verified claims of a signed token.
+const CLAIMS: HeaderName = HeaderName::from_static("sync-claims");
+/// An answer must have one of these, so that a page which happens to be JSON is not taken for one.
+const PERMISSIONS: [&str; 6] = ["read", "write", "sync_open", "sync_edit", "sync_admin", "sync_metrics"];
 
 #[derive(Debug)]
 pub(super) struct Backend {
@@ -33,52 +40,114 @@ pub(super) struct Backend {
     leeway: Duration,
     calls: Semaphore,
     recent: Mutex<Recent>,
+    withdrawals: Arc<Withdrawals>,
     metrics: Arc<Instruments>,
 }
 
-/// A decision that was made or is being made. Concurrent requests with the same credentials wait for one call.
-type Decision = Arc<OnceCell<Result<Granted, Denied>>>;
+/// The headers by which the backend recognizes a client.
+#[derive(Clone)]
+pub(super) struct Credentials(HeaderMap);
 
-/// The decisions since a point in time, by a hash of the credentials. They are forgotten all at once.
-#[derive(Debug)]
-struct Recent {
-    since: Instant,
-    decisions: BTreeMap<String, Decision>,
-}
-
-impl Backend {
-    pub(super) fn new(endpoint: Endpoint, leeway: Duration, metrics: Arc<Instruments>) -> Self {
-        let recent = Mutex::new(Recent { since: Instant::now(), decisions: BTreeMap::new() });
-        Backend { endpoint, leeway, calls: Semaphore::new(MAX_CALLS), recent, metrics }
-    }
-
-    /// The backend's decision. It is not asked about a client that has neither a token nor cookies.
-    pub(super) async fn check(&self, token: Option<&str>, headers: &HeaderMap) -> Result<Granted, Denied> {
+impl Credentials {
+    /// The backend is not asked about a client that has neither a token nor cookies.
+    pub(super) fn new(
+        token: Option<&str>,
+        headers: &HeaderMap,
+        claims: Option<&Claims>,
+    ) -> Result<Self, Denied> {
         let mut credentials = forwarded(headers);
         if let Some(token) = token {
-            let bearer =
-                HeaderValue::try_from(format!("Bearer {token}")).ok().filter(|_| token.len() <= MAX_TOKEN);
+            let fits = token.len() <= MAX_TOKEN || claims.is_some();
+            let bearer = HeaderValue::try_from(format!("Bearer {token}")).ok().filter(|_| fits);
             credentials.insert(header::AUTHORIZATION, bearer.ok_or(Denied::Unknown)?);
         } else if !credentials.contains_key(header::COOKIE) {
             return Err(Denied::NoToken);
         }
-        let deadline = Instant::now() + DECIDE_WITHIN;
-        self.decision(&credentials).get_or_init(|| self.decide(credentials, deadline)).await.clone()
+        if let Some(claims) = claims {
+            credentials.insert(CLAIMS, HeaderValue::try_from(ascii_json(claims)).map_err(Denied::claims)?);
+        }
+        Ok(Credentials(credentials))
+    }
+}
+
+impl std::fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Credentials(…)")
+    }
+}
+
+/// What the backend has said.
+#[derive(Clone, Debug)]
+pub(super) enum Answer {
+    Allowed(Box<Granted>),
+    /// The status 401.
+    UnknownClient,
+    /// The status 403, which may be about the client or about what it wants.
+    Forbidden,
+}
+
+/// A decision that was made or is being made. Concurrent requests with the same credentials and question wait for one call.
+type Decision = Arc<OnceCell<Result<Answer, Denied>>>;
+
+/// The decisions since a point in time, by a hash of the request. They are forgotten all at once.
+#[derive(Debug)]
+struct Recent {
+    since: Instant,
+    /// How many withdrawals there had been by then.
+    withdrawals: u64,
+    decisions: BTreeMap<String, Decision>,
+}
+
+impl Recent {
+    fn new(withdrawals: u64) -> Self {
+        Recent { since: Instant::now(), withdrawals, decisions: BTreeMap::new() }
+    }
+}
+
+impl Backend {
+    pub(super) fn new(
+        endpoint: Endpoint,
+        leeway: Duration,
+        withdrawals: Arc<Withdrawals>,
+        metrics: Arc<Instruments>,
+    ) -> Self {
+        let recent = Mutex::new(Recent::new(withdrawals.count()));
+        Backend { endpoint, leeway, calls: Semaphore::new(MAX_CALLS), recent, withdrawals, metrics }
     }
 
-    fn decision(&self, credentials: &HeaderMap) -> Decision {
+    pub(super) fn withdrawals(&self) -> &Withdrawals {
+        &self.withdrawals
+    }
+
+    /// The backend's answer. It was asked for after all withdrawals that preceded this call.
+    pub(super) async fn answer(
+        &self,
+        credentials: &Credentials,
+        question: &Question,
+    ) -> Result<Answer, Denied> {
+        let mut request = credentials.0.clone();
+        question.add_to(&mut request);
+        let deadline = Instant::now() + DECIDE_WITHIN;
+        self.decision(&request).get_or_init(|| self.decide(request, deadline)).await.clone()
+    }
+
+    fn decision(&self, request: &HeaderMap) -> Decision {
         let lines =
-            credentials.iter().map(|(name, value)| format!("{name}: {}\n", value.as_bytes().escape_ascii()));
+            request.iter().map(|(name, value)| format!("{name}: {}\n", value.as_bytes().escape_ascii()));
         let key = fingerprint(&lines.collect::<String>());
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        if recent.since.elapsed() > REMEMBER_FOR || recent.decisions.len() >= MAX_REMEMBERED {
-            *recent = Recent { since: Instant::now(), decisions: BTreeMap::new() };
+        let withdrawals = self.withdrawals.count();
+        if recent.since.elapsed() > REMEMBER_FOR
+            || recent.decisions.len() >= MAX_REMEMBERED
+            || recent.withdrawals != withdrawals
+        {
+            *recent = Recent::new(withdrawals);
         }
         let decision = recent.decisions.entry(key).or_default();
         let is_stale = match decision.get() {
-            Some(Ok(granted)) => granted.has_expired(),
-            Some(Err(denied)) => *denied == Denied::Unavailable,
-            None => false,
+            Some(Ok(Answer::Allowed(granted))) => granted.has_expired(),
+            Some(Err(denied)) => denied.is_temporary(),
+            Some(Ok(_)) | None => false,
         };
         if is_stale {
             *decision = Decision::default();
@@ -86,10 +155,18 @@ impl Backend {
         Arc::clone(decision)
     }
 
-    async fn decide(&self, credentials: HeaderMap, deadline: Instant) -> Result<Granted, Denied> {
-        match self.ask(credentials, deadline).await {
-            Ok(Some((grant, rights))) => super::permissions(&grant, rights, self.leeway, None),
-            Ok(None) => Err(Denied::Backend),
+    async fn decide(&self, request: HeaderMap, deadline: Instant) -> Result<Answer, Denied> {
+        let statement = match self.ask(request, deadline).await {
+            Ok((StatusCode::OK, body)) => parse(&body),
+            Ok((StatusCode::UNAUTHORIZED, _)) => return Ok(Answer::UnknownClient),
+            Ok((StatusCode::FORBIDDEN, _)) => return Ok(Answer::Forbidden),
+            Ok((status, _)) => Err(endpoint::unexpected(status)),
+            Err(error) => Err(error),
+        };
+        match statement {
+            Ok(statement) => {
+                Ok(Answer::Allowed(Box::new(super::permissions(&statement, self.leeway, None)?)))
+            }
             Err(error) => {
                 self.metrics.identity_failed("auth_url");
                 warn_throttled!(url = %self.endpoint, error, "the app's backend gave no decision; refusing the client");
@@ -98,21 +175,12 @@ impl Backend {
         }
     }
 
-    /// Returns `None` if the backend says no.
-    async fn ask(
-        &self,
-        credentials: HeaderMap,
-        deadline: Instant,
-    ) -> Result<Option<(Grant, Rights)>, String> {
+    async fn ask(&self, request: HeaderMap, deadline: Instant) -> Result<(StatusCode, Bytes), String> {
         let Ok(_call) = tokio::time::timeout_at(deadline, self.calls.acquire()).await else {
             self.metrics.limit_hit("auth_calls");
             return Err(format!("{MAX_CALLS} calls are in progress already"));
         };
-        match self.endpoint.get(credentials, deadline.saturating_duration_since(Instant::now())).await? {
-            (StatusCode::OK, body) => parse(&body).map(Some),
-            (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, _) => Ok(None),
-            (status, _) => Err(endpoint::unexpected(status)),
-        }
+        self.endpoint.get(request, deadline.saturating_duration_since(Instant::now())).await
     }
 }
 
@@ -129,7 +197,7 @@ pub(super) fn forwarded(headers: &HeaderMap) -> HeaderMap {
 }
 
 /// Parses a positive answer. Errors do not quote it, because it may contain a user's data.
-fn parse(body: &[u8]) -> Result<(Grant, Rights), String> {
+fn parse(body: &[u8]) -> Result<Statement, String> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let answer = serde_json::from_slice(body).ok().filter(Value::is_object);
     let answer = answer.ok_or("the response is not a JSON object")?;
@@ -139,12 +207,24 @@ fn parse(body: &[u8]) -> Result<(Grant, Rights), String> {
     let grant = Grant::deserialize(&answer).map_err(
         |_| "in the response, `sub` must be a string, `read` and `write` lists of strings, and `daemon` a boolean",
     )?;
-    grant.access().map_err(|error| format!("the response is invalid: {error}"))?;
+    let separate = SeparateRights::deserialize(&answer).map_err(
+        |_| "in the response, `sync_open`, `sync_edit`, `sync_list` and `sync_delete` must be lists of strings",
+    )?;
     let rights = Rights::deserialize(&answer).unwrap_or_default();
-    if ["read", "write", "sync_admin", "sync_metrics"].iter().all(|name| answer.get(name).is_none()) {
+    separate.with(&grant, rights).map_err(|error| format!("the response is invalid: {error}"))?;
+    if PERMISSIONS.iter().all(|name| answer.get(name).is_none()) {
         return Err(
             "the response has neither `read` nor `write`; to refuse a client, answer 401 or 403".to_owned()
         );
     }
-    Ok((grant, rights))
+    Ok(Statement { grant, separate, rights })
+}
+
+/// The claims as JSON that any HTTP server passes on unchanged.
+fn ascii_json(claims: &Claims) -> String {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    serde_json::to_string(claims.all()).unwrap_or_default().encode_utf16().map(escape).collect()
 }

@@ -34,6 +34,11 @@ impl Endpoint {
         Ok(Endpoint { url, client })
     }
 
+    /// Another URL, with the same client.
+    pub(super) fn at(&self, url: &str) -> Result<Self, &'static str> {
+        Ok(Endpoint { url: WebUrl::parse(url)?, client: self.client.clone() })
+    }
+
     /// The whole URL.
     pub(super) fn url(&self) -> &Uri {
         self.url.uri()

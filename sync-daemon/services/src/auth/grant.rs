@@ -1,18 +1,15 @@
-//! [`Grant`]: the claims of an access token, and how they are validated and turned into permissions.
+//! [`Grant`] and [`Rights`]: the claims of an access token.
 //!
 //! Nothing here depends on how a token is signed.
 
-use crdt::sync::{Access, DocId, Interest};
+use crdt::sync::{DocId, Interest};
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use sync_daemon_store::platform;
 use thiserror::Error;
 
-use super::Denied;
-
-/// The maximum number of names and prefixes in a token.
-const MAX_NAMES: usize = 256;
+use super::SeparateRights;
 
 /// The claims of an access token: which documents its holder may read and write, and for how long.
 ///
@@ -88,43 +85,13 @@ fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> 
     Ok(Option::<f64>::deserialize(from)?.map(|seconds| seconds as u64))
 }
 
-/// The claims that decide whether a token is valid here, but are not part of a [`Grant`] or are stricter than there.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Validity {
-    #[serde(deserialize_with = "present")]
-    exp: Option<Value>,
-    #[serde(deserialize_with = "present")]
-    nbf: Option<Value>,
-    #[serde(deserialize_with = "present")]
-    aud: Option<Value>,
-}
-
-/// Tells a claim that is `null` from one that is missing. JavaScript writes `NaN` as `null`.
-fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(from).map(Some)
-}
-
-impl Validity {
-    fn check(&self, audience: Option<&str>) -> Result<(), Denied> {
-        if [&self.exp, &self.nbf].into_iter().flatten().any(|time| !time.is_number()) {
-            return Err(Denied::Time);
-        }
-        match (&self.aud, audience) {
-            (None, _) => Ok(()),
-            (Some(_), None) => Err(Denied::NoAudience),
-            (Some(Value::String(named)), Some(own)) if named == own => Ok(()),
-            (Some(Value::Array(named)), Some(own)) if named.iter().any(|named| named == own) => Ok(()),
-            (Some(_), Some(_)) => Err(Denied::OtherAudience),
-        }
-    }
-}
-
 /// The claims of a token that is being signed.
 #[derive(Serialize)]
 struct Claims<'a> {
     #[serde(flatten)]
     grant: &'a Grant,
+    #[serde(flatten)]
+    separate: &'a SeparateRights,
     #[serde(flatten)]
     rights: Rights,
     iat: u64,
@@ -134,28 +101,21 @@ struct Claims<'a> {
 }
 
 impl Grant {
-    /// Parses the claims of a token whose signature is valid, and checks that it is meant for `audience`.
-    pub(super) fn from_claims(json: &[u8], audience: Option<&str>) -> Result<Grant, Denied> {
-        serde_json::from_slice::<Validity>(json).map_err(|_| Denied::Grant)?.check(audience)?;
-        serde_json::from_slice(json).map_err(|_| Denied::Grant)
-    }
-
     /// The claims of a token with this grant, as JSON.
-    pub(super) fn to_claims(&self, rights: Rights, audience: Option<&str>) -> Vec<u8> {
+    pub(super) fn to_claims(
+        &self,
+        separate: &SeparateRights,
+        rights: Rights,
+        audience: Option<&str>,
+    ) -> Vec<u8> {
         let (iat, jti) =
             (platform::wall_clock_ms() / 1_000, HEXLOWER.encode(platform::new_identity().as_bytes()));
-        serde_json::to_vec(&Claims { grant: self, rights, iat, jti, aud: audience }).unwrap_or_default()
-    }
-
-    pub(super) fn access(&self) -> Result<Access, BadGrant> {
-        if self.read.len() + self.write.len() > MAX_NAMES {
-            return Err(BadGrant::TooMany);
-        }
-        Ok(Access { read: interest(&self.read)?, write: interest(&self.write)?, daemon: self.daemon })
+        serde_json::to_vec(&Claims { grant: self, separate, rights, iat, jti, aud: audience })
+            .unwrap_or_default()
     }
 }
 
-fn interest(named: &[String]) -> Result<Interest, BadGrant> {
+pub(super) fn interest(named: &[String]) -> Result<Interest, BadGrant> {
     let mut interest = Interest::default();
     for name in named {
         match name.strip_suffix('*').or_else(|| name.ends_with('/').then_some(name)) {
@@ -186,6 +146,9 @@ pub enum BadGrant {
     /// The grant has too many names.
     #[error("a token can have at most 256 names: use a common prefix followed by * instead")]
     TooMany,
+    /// The grants of an identity provider's user, or an answer of the app's backend, have too many names.
+    #[error("at most 4,096 names and prefixes can be granted at once: use a common prefix followed by *")]
+    TooManyInAll,
     /// The names are too long for a token.
     #[error("a token can have at most 8 KiB: use a common prefix followed by * instead of many names")]
     TooLong,

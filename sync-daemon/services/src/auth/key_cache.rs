@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hyper::{HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::access::fingerprint;
+use sync_daemon_engine::access::{fingerprint, short_fingerprint};
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::platform;
 use sync_daemon_store::storage::shared::SharedStore;
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::endpoint::{self, Endpoint};
 use super::key_set::{self, PublicKey};
-use super::{Jwks, invalid, read_text};
+use super::{Jwks, discovery, invalid, read_text};
 use crate::metrics::Instruments;
 
 /// How often a URL is fetched.
@@ -28,9 +28,10 @@ const FETCH_WITHIN: Duration = Duration::from_secs(4);
 /// How often a file is read, and the minimum time between two readings.
 const READ_EVERY: Duration = Duration::from_secs(2);
 const READ_AT_MOST_EVERY: Duration = Duration::from_millis(100);
-/// The file in the data directory, or the side record in a shared store, with the set that was fetched last.
+/// The file in the data directory, or the side record in a shared store, with the set that was last fetched from `--jwks`.
 const COPY_FILE: &str = "jwks-cache.json";
-const NO_USABLE_KEY: &str = "the set has no RS256 key of at least 2048 bits, no ES256 key and no Ed25519 key";
+const NO_USABLE_KEY: &str =
+    "the set has no RSA key of at least 2048 bits, and no P-256, P-384 or Ed25519 key";
 
 #[derive(Debug)]
 pub(super) struct KeyCache {
@@ -44,7 +45,14 @@ pub(super) struct KeyCache {
 #[derive(Debug)]
 enum Source {
     File(PathBuf),
-    Url { endpoint: Box<Endpoint>, copy: OnceLock<CopyPlace> },
+    Url {
+        /// The URL of the set or, with an issuer, of its OpenID configuration.
+        endpoint: Box<Endpoint>,
+        issuer: Option<String>,
+        /// The name of the copy in the data directory or the shared store.
+        copy_name: String,
+        copy: OnceLock<CopyPlace>,
+    },
 }
 
 /// Where the copy of a fetched set is kept.
@@ -71,7 +79,7 @@ pub(super) enum Reload {
     Failed,
 }
 
-/// The contents of [`COPY_FILE`].
+/// The contents of a copy.
 #[derive(Serialize, Deserialize)]
 struct SavedSet {
     /// A hash of the URL, so that another provider's keys are not used.
@@ -99,18 +107,32 @@ impl KeyCache {
                 (Source::File(path.clone()), keys, Some(text))
             }
             Jwks::Url(url) => {
-                let endpoint = Box::new(Endpoint::new("--jwks", url, authority)?);
-                let copy = data_dir.map(|dir| CopyPlace::File(dir.join(COPY_FILE)));
-                (
-                    Source::Url { endpoint, copy: copy.map_or_else(OnceLock::new, OnceLock::from) },
-                    Vec::new(),
-                    None,
-                )
+                (Source::url(Endpoint::new("--jwks", url, authority)?, None, data_dir), Vec::new(), None)
             }
         };
+        Ok(KeyCache::with(source, keys, text, metrics))
+    }
+
+    /// The keys that the OpenID configuration of an issuer points to. They are fetched later.
+    pub(super) fn of_issuer(
+        issuer: &str,
+        authority: Option<&Path>,
+        data_dir: Option<&Path>,
+        metrics: Arc<Instruments>,
+    ) -> Result<Arc<Self>, StartError> {
+        let source = Source::url(discovery::endpoint(issuer, authority)?, Some(issuer), data_dir);
+        Ok(KeyCache::with(source, Vec::new(), None, metrics))
+    }
+
+    fn with(
+        source: Source,
+        keys: Vec<PublicKey>,
+        text: Option<String>,
+        metrics: Arc<Instruments>,
+    ) -> Arc<Self> {
         let keys = RwLock::new(keys.into_iter().map(Arc::new).collect());
         let last = Arc::new(Mutex::new(LastLoad { text, ..LastLoad::default() }));
-        Ok(Arc::new(KeyCache { source, keys, last, metrics }))
+        Arc::new(KeyCache { source, keys, last, metrics })
     }
 
     pub(super) fn use_store(&self, store: Arc<dyn SharedStore>) {
@@ -199,25 +221,42 @@ impl KeyCache {
 }
 
 impl Source {
+    fn url(endpoint: Endpoint, issuer: Option<&str>, data_dir: Option<&Path>) -> Source {
+        let copy_name = issuer.map_or_else(
+            || COPY_FILE.to_owned(),
+            |issuer| format!("jwks-cache-{}.json", short_fingerprint(issuer)),
+        );
+        let copy = data_dir.map(|dir| CopyPlace::File(dir.join(&copy_name)));
+        Source::Url {
+            endpoint: Box::new(endpoint),
+            issuer: issuer.map(str::to_owned),
+            copy_name,
+            copy: copy.map_or_else(OnceLock::new, OnceLock::from),
+        }
+    }
+
     async fn read(&self) -> Result<String, String> {
+        let deadline = Instant::now() + FETCH_WITHIN;
         match self {
             Source::File(path) => read_file(path).await,
-            Source::Url { endpoint, .. } => match endpoint.get(HeaderMap::new(), FETCH_WITHIN).await? {
-                (StatusCode::OK, body) => Ok(String::from_utf8_lossy(&body).into_owned()),
-                (status, _) => Err(endpoint::unexpected(status)),
-            },
+            Source::Url { endpoint, issuer: None, .. } => fetch(endpoint, deadline).await,
+            Source::Url { endpoint, issuer: Some(issuer), .. } => {
+                let url = discovery::key_set_url(&fetch(endpoint, deadline).await?, issuer)?;
+                let key_set = endpoint.at(&url).map_err(|cause| format!("jwks_uri is invalid: {cause}"))?;
+                fetch(&key_set, deadline).await.map_err(|cause| format!("{key_set}: {cause}"))
+            }
         }
     }
 
     /// Keeps a fetched set for a restart during an outage of the provider.
     async fn save_copy(&self, set: String) {
-        let Source::Url { endpoint, copy } = self else { return };
+        let Source::Url { endpoint, copy_name, copy, .. } = self else { return };
         let saved = SavedSet { url: fingerprint(&endpoint.url().to_string()), set };
         let bytes = serde_json::to_vec(&saved).unwrap_or_default();
         let path = match copy.get() {
             Some(CopyPlace::File(path)) => path.clone(),
             Some(CopyPlace::Store(store)) => {
-                return store.side_queue(vec![SideWrite::Put(Space::Auth, COPY_FILE.into(), bytes)]);
+                return store.side_queue(vec![SideWrite::Put(Space::Auth, copy_name.as_str().into(), bytes)]);
             }
             None => return,
         };
@@ -229,10 +268,10 @@ impl Source {
     }
 
     async fn read_copy(&self) -> Option<String> {
-        let Source::Url { endpoint, copy } = self else { return None };
+        let Source::Url { endpoint, copy_name, copy, .. } = self else { return None };
         let bytes = match copy.get()? {
             CopyPlace::File(path) => read_file(path).await.ok()?.into_bytes(),
-            CopyPlace::Store(store) => store.side_get(Space::Auth, COPY_FILE.as_bytes()).await.ok()??,
+            CopyPlace::Store(store) => store.side_get(Space::Auth, copy_name.as_bytes()).await.ok()??,
         };
         let saved: SavedSet = serde_json::from_slice(&bytes).ok()?;
         (saved.url == fingerprint(&endpoint.url().to_string())).then_some(saved.set)
@@ -245,6 +284,13 @@ impl fmt::Display for Source {
             Source::File(path) => path.display().fmt(f),
             Source::Url { endpoint, .. } => endpoint.fmt(f),
         }
+    }
+}
+
+async fn fetch(endpoint: &Endpoint, deadline: Instant) -> Result<String, String> {
+    match endpoint.get(HeaderMap::new(), deadline.saturating_duration_since(Instant::now())).await? {
+        (StatusCode::OK, body) => Ok(String::from_utf8_lossy(&body).into_owned()),
+        (status, _) => Err(endpoint::unexpected(status)),
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, KeyOperations, PublicKeyUse};
-use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind, Header};
+use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::claims::{self, Jwt};
 use super::ring_backend::unpadded;
 
 /// The maximum number of usable keys in a set. A token without a `kid` is tried with each.
@@ -18,53 +19,57 @@ const MIN_RSA_BYTES: usize = 256;
 #[derive(Debug)]
 pub(super) struct PublicKey {
     id: Option<String>,
-    /// The only algorithm that the key is used with. It follows from the key, never from a token.
-    algorithm: Algorithm,
+    /// The algorithms that the key is used with. They follow from the key, never from a token.
+    algorithms: Vec<Algorithm>,
     parameters: AlgorithmParameters,
     key: DecodingKey,
     removed: AtomicBool,
 }
 
 impl PublicKey {
-    /// Returns `None` for a key that is not for RS256, ES256 or EdDSA signatures. A set may contain any others.
+    /// Returns `None` for a key that is not for signatures with a supported algorithm. A set may contain any others.
     fn new(jwk: &Value) -> Option<PublicKey> {
-        let jwk = Jwk::deserialize(jwk).ok()?;
-        let algorithm = match &jwk.algorithm {
-            AlgorithmParameters::RSA(_) => Algorithm::RS256,
-            AlgorithmParameters::EllipticCurve(key) if key.curve == EllipticCurve::P256 => Algorithm::ES256,
-            AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => Algorithm::EdDSA,
+        let mut jwk = jwk.as_object()?.clone();
+        let named = jwk.remove("alg").filter(|name| !name.is_null());
+        let jwk = Jwk::deserialize(&jwk).ok()?;
+        let mut algorithms = match &jwk.algorithm {
+            AlgorithmParameters::RSA(_) => AlgorithmFamily::Rsa.algorithms().to_vec(),
+            AlgorithmParameters::EllipticCurve(key) if key.curve == EllipticCurve::P256 => {
+                vec![Algorithm::ES256]
+            }
+            AlgorithmParameters::EllipticCurve(key) if key.curve == EllipticCurve::P384 => {
+                vec![Algorithm::ES384]
+            }
+            AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => {
+                vec![Algorithm::EdDSA]
+            }
             _ => return None,
         };
+        if let Some(named) = named {
+            algorithms.retain(|algorithm| named.as_str().and_then(claims::algorithm) == Some(*algorithm));
+        }
         let key = DecodingKey::from_jwk(&jwk).ok()?;
         let is_weak = matches!(key.kind(), DecodingKeyKind::RsaModulusExponent { n, .. } if unpadded(n).len() < MIN_RSA_BYTES);
         let Jwk { common, algorithm: parameters } = jwk;
         let is_usable = !is_weak
-            && common.key_algorithm.is_none_or(|named| named == KeyAlgorithm::from(algorithm))
+            && !algorithms.is_empty()
             && common.public_key_use.is_none_or(|purpose| purpose == PublicKeyUse::Signature)
             && common.key_operations.is_none_or(|operations| operations.contains(&KeyOperations::Verify));
-        is_usable.then(|| PublicKey { id: common.key_id, algorithm, parameters, key, removed: false.into() })
+        is_usable.then(|| PublicKey { id: common.key_id, algorithms, parameters, key, removed: false.into() })
     }
 
-    pub(super) fn algorithm(&self) -> Algorithm {
-        self.algorithm
+    pub(super) fn has_signed(&self, token: &Jwt<'_>) -> bool {
+        let may_be_meant =
+            token.header("kid").is_none_or(Value::is_null) || self.id.is_none() || self.is_named_by(token);
+        may_be_meant && self.algorithms.iter().any(|algorithm| token.is_signed_by(&self.key, *algorithm))
     }
 
-    pub(super) fn decoding_key(&self) -> &DecodingKey {
-        &self.key
-    }
-
-    /// Whether a token with this header may have been signed with this key.
-    pub(super) fn fits(&self, header: &Header) -> bool {
-        header.alg == self.algorithm
-            && (header.kid.is_none() || self.id.is_none() || self.is_named_by(header))
-    }
-
-    pub(super) fn is_named_by(&self, header: &Header) -> bool {
-        self.id.is_some() && self.id == header.kid
+    pub(super) fn is_named_by(&self, token: &Jwt<'_>) -> bool {
+        self.id.as_ref().is_some_and(|id| token.header("kid").is_some_and(|named| named == id))
     }
 
     pub(super) fn is_same_as(&self, other: &PublicKey) -> bool {
-        self.id == other.id && self.parameters == other.parameters
+        self.id == other.id && self.parameters == other.parameters && self.algorithms == other.algorithms
     }
 
     /// Ends the connections whose tokens this key has signed.

@@ -8,17 +8,21 @@ use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::{Algorithm, DecodingKey};
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
-use sync_daemon_engine::access::{AccessToken, Granted};
+use serde::Deserialize;
+use sync_daemon_engine::access::AccessToken;
 use thiserror::Error;
 
-use super::{BadGrant, Denied, Grant, MAX_TOKEN, Rights, Signer, key_file, ring_backend};
+use super::claims::Jwt;
+use super::{
+    BadGrant, Denied, Grant, MAX_TOKEN, Rights, SeparateRights, Signer, Statement, Verified, key_file,
+};
 
 /// The minimum length of a key, in bytes, which is that of the signature (RFC 7518, section 3.2).
 pub(super) const MIN_KEY_BYTES: usize = 32;
-/// The only signature algorithm that is accepted.
-const ALGORITHM: &str = "HS256";
+/// The header of the tokens that are signed here. No other algorithm is accepted.
+const HEADER: &[u8] = br#"{"alg":"HS256"}"#;
+/// The maximum number of names and prefixes in a token.
+const MAX_NAMES: usize = 256;
 
 /// Identifies a key without revealing it.
 pub(super) type KeyId = [u8; 32];
@@ -40,7 +44,7 @@ pub(super) type KeyId = [u8; 32];
 #[derive(Clone, Debug)]
 pub struct Keys {
     keys: Arc<RwLock<Vec<Key>>>,
-    audience: Option<Arc<str>>,
+    audiences: Arc<[String]>,
 }
 
 #[derive(Clone, Debug)]
@@ -90,16 +94,8 @@ impl FromStr for Keys {
             })
         };
         let keys = key_file::secrets(text)?.into_iter().map(key).collect::<Result<_, _>>()?;
-        Ok(Keys { keys: Arc::new(RwLock::new(keys)), audience: None })
+        Ok(Keys { keys: Arc::new(RwLock::new(keys)), audiences: Arc::default() })
     }
-}
-
-#[derive(Serialize, Deserialize)]
-struct Header {
-    alg: String,
-    /// Extensions that a reader must understand. None is supported.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    crit: Option<Value>,
 }
 
 impl Keys {
@@ -125,12 +121,18 @@ impl Keys {
     /// ```
     #[must_use]
     pub fn with_audience(self, audience: &str) -> Keys {
-        Keys { audience: Some(audience.into()), ..self }
+        self.with_audiences(&[audience])
+    }
+
+    /// Like [`with_audience`](Self::with_audience), for a service with several names. Signed tokens get the first.
+    #[must_use]
+    pub fn with_audiences(self, audiences: &[impl AsRef<str>]) -> Keys {
+        Keys { audiences: audiences.iter().map(|name| name.as_ref().to_owned()).collect(), ..self }
     }
 
     /// The audience that was set with [`with_audience`](Self::with_audience).
     pub fn audience(&self) -> Option<&str> {
-        self.audience.as_deref()
+        self.audiences.first().map(String::as_str)
     }
 
     /// Replaces these keys, wherever they are in use. Connections whose tokens none of the new keys has signed are closed. The
@@ -184,10 +186,24 @@ impl Keys {
     /// # Errors
     /// See [`BadGrant`].
     pub fn sign_with(&self, grant: &Grant, rights: Rights) -> Result<AccessToken, BadGrant> {
-        grant.access()?;
-        let header = Header { alg: ALGORITHM.to_owned(), crit: None };
-        let parts =
-            [serde_json::to_vec(&header).unwrap_or_default(), grant.to_claims(rights, self.audience())];
+        self.sign_with_separate(grant, rights, &SeparateRights::default())
+    }
+
+    /// Signs a token that also has [separate rights](SeparateRights) to documents.
+    ///
+    /// # Errors
+    /// See [`BadGrant`].
+    pub fn sign_with_separate(
+        &self,
+        grant: &Grant,
+        rights: Rights,
+        separate: &SeparateRights,
+    ) -> Result<AccessToken, BadGrant> {
+        if separate.count_with(grant) > MAX_NAMES {
+            return Err(BadGrant::TooMany);
+        }
+        separate.with(grant, rights)?;
+        let parts = [HEADER.to_vec(), grant.to_claims(separate, rights, self.audience())];
         let signed = parts.map(|json| BASE64URL_NOPAD.encode(&json)).join(".");
         let all = self.all();
         let Some(Key { key, .. }) = all.first() else { return Ok(AccessToken::from(&*signed)) };
@@ -196,39 +212,38 @@ impl Keys {
         if token.len() > MAX_TOKEN { Err(BadGrant::TooLong) } else { Ok(AccessToken::from(&*token)) }
     }
 
-    /// Verifies a token and returns what it allows. The signature is checked on its own, because `jsonwebtoken::decode` refuses
-    /// some tokens that have always been accepted here, such as those with a numeric `kid`.
-    pub(super) fn verify(&self, token: &str, leeway: Duration) -> Result<Granted, Denied> {
-        let decode = |part: &str| BASE64URL_NOPAD.decode(part.as_bytes()).ok();
-        let (signed, signature) = token.rsplit_once('.').ok_or(Denied::Unknown)?;
-        ring_backend::ensure_installed();
-        let has_signed = |key: &&Key| {
-            jsonwebtoken::crypto::verify(signature, signed.as_bytes(), &key.verifies, Algorithm::HS256)
-                .unwrap_or(false)
-        };
+    /// Verifies a token and returns what it allows.
+    pub(super) fn verify(&self, token: &Jwt<'_>, leeway: Duration) -> Result<Verified, Denied> {
+        let has_signed = |key: &&Key| token.is_signed_by(&key.verifies, Algorithm::HS256);
         let by = self.all().iter().find(has_signed).map(|key| key.id).ok_or(Denied::Unknown)?;
-        let (header, claims) = signed.split_once('.').ok_or(Denied::Unknown)?;
-        let header = decode(header).and_then(|json| serde_json::from_slice::<Header>(&json).ok());
-        if header.is_none_or(|header| header.alg != ALGORITHM || header.crit.is_some()) {
-            return Err(Denied::Unknown);
+        let claims = token.claims()?;
+        token.check_purpose(&claims)?;
+        claims.check_times()?;
+        claims.check_audience(&self.audiences)?;
+        let statement = Statement {
+            grant: Grant::deserialize(claims.all()).map_err(Denied::claims)?,
+            separate: SeparateRights::deserialize(claims.all()).map_err(Denied::claims)?,
+            rights: Rights::deserialize(claims.all()).unwrap_or_default(),
+        };
+        if statement.separate.count_with(&statement.grant) > MAX_NAMES {
+            return Err(Denied::claims(BadGrant::TooMany));
         }
-        let claims = decode(claims).ok_or(Denied::Grant)?;
-        let grant = Grant::from_claims(&claims, self.audience())?;
-        let rights = serde_json::from_slice(&claims).unwrap_or_default();
-        super::permissions(&grant, rights, leeway, Some(Signer::Shared(self.clone(), by)))
+        let granted = super::permissions(&statement, leeway, Some(Signer::Shared(self.clone(), by)))?;
+        Ok(Verified { granted, claims })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use crdt::sync::Access;
+    use sync_daemon_engine::access::Granted;
 
     use super::*;
     use sync_daemon_store::platform;
 
     impl Keys {
         fn check(&self, token: &str) -> Result<Granted, Denied> {
-            self.verify(token, Duration::ZERO)
+            Ok(self.verify(&Jwt::parse(token).ok_or(Denied::Unknown)?, Duration::ZERO)?.granted)
         }
     }
 
@@ -245,7 +260,7 @@ mod tests {
         // The example on jwt.io with its key. It has claims that a daemon does not know.
         let made = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJzdWIiOiIxMjM0NTY3ODkwIiwibmFtZSI6IkpvaG4gRG9lIiwiYWRtaW4iOnRydWUsImlhdCI6MTUxNjIzOTAyMn0.KMUFsIDTnFmyG3nMiGM6H9FNFUROf3wh7SmqJp-QV30";
         let keys: Keys = "a-string-secret-at-least-256-bits-long".parse().unwrap();
-        assert_eq!(keys.check(made).unwrap().access, Access::default(), "which allows nothing");
+        assert_eq!(keys.check(made).unwrap().access().clone(), Access::default(), "which allows nothing");
     }
 
     #[test]
@@ -262,7 +277,7 @@ mod tests {
         let keys: Keys = format!("{KEY}\n").parse().unwrap();
         let named = |names: &[&str]| names.iter().map(ToString::to_string).collect();
         let grant = Grant { read: named(&["menu", "news/"]), write: named(&["a*"]), ..Grant::default() };
-        let access = keys.check(&keys.sign(&grant).unwrap().to_string()).unwrap().access;
+        let access = keys.check(&keys.sign(&grant).unwrap().to_string()).unwrap().access().clone();
         let may = |name: &str| {
             let doc = name.parse().unwrap();
             (access.reads(&doc), access.writes(&doc))
@@ -271,7 +286,7 @@ mod tests {
         assert_eq!(["menu2", "news", "b"].map(may), [(false, false); 3]);
         assert!(!access.daemon);
         let all = Grant { write: named(&["*"]), daemon: true, ..Grant::default() };
-        let all = keys.check(&keys.sign(&all).unwrap().to_string()).unwrap().access;
+        let all = keys.check(&keys.sign(&all).unwrap().to_string()).unwrap().access().clone();
         assert!(all.daemon && all.writes(&"any".parse().unwrap()));
         let bad = Grant { read: named(&[""]), ..Grant::default() };
         assert!(matches!(keys.sign(&bad), Err(BadGrant::Name { .. })));
@@ -287,7 +302,7 @@ mod tests {
         assert_eq!(keys.check(&token(header, &format!("{{\"exp\":{now}}}"))).unwrap_err(), Denied::Expired);
         let early = format!("{{\"nbf\":{}}}", now + 60);
         assert_eq!(keys.check(&token(header, &early)).unwrap_err(), Denied::Early);
-        assert_eq!(keys.check(&token(header, r#"{"write":"*"}"#)).unwrap_err(), Denied::Grant);
+        assert!(matches!(keys.check(&token(header, r#"{"write":"*"}"#)), Err(Denied::Claims(_))));
         let unsigned = good.rsplit_once('.').unwrap().0;
         let none = token(r#"{"alg":"none"}"#, "{}");
         let critical = token(r#"{"alg":"HS256","crit":["b64"]}"#, "{}");
@@ -308,7 +323,9 @@ mod tests {
         for claim in ["exp", "nbf"] {
             for value in ["null", "\"99999999999\"", "false", "[]", "{}"] {
                 let token = token(r#"{"alg":"HS256"}"#, &format!("{{\"{claim}\":{value}}}"));
-                assert_eq!(keys.check(&token).unwrap_err(), Denied::Time, "{claim}: {value}");
+                let expected =
+                    format!("the access token's exp or nbf claim is {value}, which is not a number");
+                assert_eq!(keys.check(&token).unwrap_err().to_string(), expected);
             }
         }
     }
@@ -326,11 +343,15 @@ mod tests {
             named.sign(&Grant::default()).unwrap().to_string(),
         ] {
             assert!(named.check(&token).is_ok());
-            assert_eq!(plain.check(&token).unwrap_err(), Denied::NoAudience);
+            assert!(matches!(plain.check(&token), Err(Denied::NoAudience(_))));
         }
         for aud in [r#""mail""#, r#""Sync""#, r#""sync2""#, r#"["mail"]"#, "[]", "null", "7", r#"[["sync"]]"#]
         {
-            assert_eq!(named.check(&with(aud)).unwrap_err(), Denied::OtherAudience, "{aud}");
+            let refusal = named.check(&with(aud)).unwrap_err();
+            assert!(
+                matches!(&refusal, Denied::OtherAudience(named) if named.to_string() == aud),
+                "{refusal}"
+            );
         }
         assert!(named.check(&plain.sign(&Grant::default()).unwrap().to_string()).is_ok());
     }

@@ -4,56 +4,88 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use sync_daemon_store::error::StartError;
 
-use super::{AuthOptions, Denied, Grant, Rights, invalid};
-
-/// Stands for the token's subject in a pattern.
-const SUBJECT: &str = "{sub}";
+use super::claims::Claims;
+use super::pattern::Pattern;
+use super::{AuthOptions, Denied, Grant, Rights, SeparateRights, Statement, invalid};
 
 /// Where a provider's tokens have the daemon's claims, and what all its users are granted.
 #[derive(Debug)]
 pub(super) struct Mapping {
     location: Option<String>,
-    read: Vec<String>,
-    write: Vec<String>,
+    /// Each pattern, with the name of the right that it grants.
+    patterns: Vec<(&'static str, Pattern)>,
 }
 
 impl Mapping {
     pub(super) fn new(options: &AuthOptions) -> Result<Self, StartError> {
-        for (flag, patterns) in
-            [("--grant-read", &options.grant_read), ("--grant-write", &options.grant_write)]
-        {
-            for pattern in patterns {
-                check_pattern(pattern).map_err(|cause| invalid(flag, format!("{pattern:?}: {cause}")))?;
+        let SeparateRights { open, edit, list, delete } = &options.grant_separately;
+        let by_right = [
+            ("read", &options.grant_read),
+            ("write", &options.grant_write),
+            ("open", open),
+            ("edit", edit),
+            ("list", list),
+            ("delete", delete),
+        ];
+        let mut patterns: Vec<(_, Pattern)> = Vec::new();
+        for (right, texts) in by_right {
+            for text in texts {
+                let flag = format!("--grant-{right}");
+                let pattern: Pattern =
+                    text.parse().map_err(|cause| invalid(&flag, format!("{text:?}: {cause}")))?;
+                if let Some((one, other)) =
+                    patterns.iter().find_map(|(_, earlier)| pattern.rival_claims(earlier))
+                {
+                    tracing::warn!(
+                        pattern = text,
+                        "{flag} has {{{one}}} where another grant has {{{other}}}; equal values of the two share their documents"
+                    );
+                }
+                patterns.push((right, pattern));
             }
         }
-        let (read, write) = (options.grant_read.clone(), options.grant_write.clone());
-        Ok(Mapping { location: options.claims.clone(), read, write })
+        Ok(Mapping { location: options.claims.clone(), patterns })
     }
 
     /// What the verified claims of a token allow.
-    pub(super) fn apply(&self, claims: &Map<String, Value>) -> Result<(Grant, Rights), Denied> {
+    pub(super) fn apply(&self, claims: &Claims) -> Result<Statement, Denied> {
         let registered = ["sub", "exp", "nbf"].map(|name| Some((name.to_owned(), claims.get(name)?.clone())));
-        let mut own: Map<_, _> = registered.into_iter().flatten().collect();
-        for name in ["read", "write"] {
-            match self.find(claims, name) {
-                None | Some(Value::Null) => None,
-                // Keycloak writes an attribute with one value as a string.
-                Some(one @ Value::String(_)) => own.insert(name.to_owned(), Value::Array(vec![one.clone()])),
-                Some(list) => own.insert(name.to_owned(), list.clone()),
-            };
-        }
-        let mut grant = Grant::deserialize(Value::Object(own)).map_err(|_| Denied::Grant)?;
-        let subject = grant.sub.as_deref().filter(|subject| !subject.is_empty()).map(escape);
-        let expand = |pattern: &String| match &subject {
-            Some(subject) => Some(pattern.replace(SUBJECT, subject)),
-            None => (!pattern.contains(SUBJECT)).then(|| pattern.clone()),
-        };
-        grant.read.extend(self.read.iter().filter_map(expand));
-        grant.write.extend(self.write.iter().filter_map(expand));
+        let registered: Map<_, _> = registered.into_iter().flatten().collect();
         // Apps use claims such as `admin` for their own purposes, so these count only where the operator has said so.
-        let has = |name| self.location.is_some() && self.find(claims, name) == Some(&Value::Bool(true));
-        grant.daemon = has("daemon");
-        Ok((grant, Rights { admin: has("admin"), metrics: has("metrics") }))
+        let has = |name| self.location.is_some() && self.find(claims.all(), name) == Some(&Value::Bool(true));
+        let prefix = if self.location.is_some() { "" } else { "sync_" };
+        let separate = |right: &str| self.documents(claims, right, &format!("{prefix}{right}"));
+        Ok(Statement {
+            grant: Grant {
+                read: self.documents(claims, "read", "read")?,
+                write: self.documents(claims, "write", "write")?,
+                daemon: has("daemon"),
+                ..Grant::deserialize(&registered).map_err(Denied::claims)?
+            },
+            separate: SeparateRights {
+                open: separate("open")?,
+                edit: separate("edit")?,
+                list: separate("list")?,
+                delete: separate("delete")?,
+            },
+            rights: Rights { admin: has("admin"), metrics: has("metrics") },
+        })
+    }
+
+    /// The documents to which a token has a right, by a claim of its own or by a pattern.
+    fn documents(&self, claims: &Claims, right: &str, claim: &str) -> Result<Vec<String>, Denied> {
+        let mut docs = match self.find(claims.all(), claim) {
+            None | Some(Value::Null) => Vec::new(),
+            // An app may have a switch of its own with a name such as `edit`.
+            Some(Value::Bool(_)) if !matches!(right, "read" | "write") => Vec::new(),
+            // Keycloak writes an attribute with one value as a string.
+            Some(Value::String(one)) => vec![one.clone()],
+            Some(list) => Vec::deserialize(list)
+                .map_err(|_| Denied::claims(format!("{claim} is {list}, not a list of names")))?,
+        };
+        let patterns = self.patterns.iter().filter(|(granted, _)| *granted == right);
+        docs.extend(patterns.flat_map(|(_, pattern)| pattern.expand(claims)));
+        Ok(docs)
     }
 
     fn find<'a>(&self, claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
@@ -67,37 +99,4 @@ impl Mapping {
             }
         }
     }
-}
-
-/// Checks that a pattern is valid, and that it gives different users different documents if it has a subject.
-fn check_pattern(pattern: &str) -> Result<(), &'static str> {
-    let example = pattern.replace(SUBJECT, "x");
-    if example.contains(['{', '}']) {
-        return Err("the only placeholder is {sub}");
-    }
-    let grant = Grant { read: vec![example.clone()], ..Grant::default() };
-    if grant.access().is_err() || example.strip_suffix('*').unwrap_or(&example).contains('*') {
-        return Err("expected a document name, or a prefix followed by *");
-    }
-    match pattern.rsplit_once(SUBJECT) {
-        Some((_, rest)) if rest.ends_with('*') && !rest.contains('/') => {
-            Err("put a / between {sub} and *, or the user ada would get the documents of adam")
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Percent-encodes what would let a subject reach into the documents of another.
-fn escape(subject: &str) -> String {
-    let mut escaped = String::new();
-    for character in subject.chars() {
-        if matches!(character, '/' | '*' | '%') || character.is_control() {
-            let mut bytes = [0; 4];
-            escaped
-                .extend(character.encode_utf8(&mut bytes).bytes().map(percent_encoding::percent_encode_byte));
-        } else {
-            escaped.push(character);
-        }
-    }
-    escaped
 }

@@ -3,15 +3,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::SeparateRights;
+
 /// The longest [clock leeway](AuthOptions::clock_leeway).
 pub(super) const MAX_LEEWAY: Duration = Duration::from_secs(3_600);
 
 /// Settings for authentication besides `PeerConfig::keys`, with which they can be combined.
 ///
 /// ```
-/// use sync_daemon::{Jwks, PeerOptions};
+/// use sync_daemon::PeerOptions;
 /// let mut options = PeerOptions::default();
-/// options.auth.jwks = Some(Jwks::Url("https://id.example/.well-known/jwks.json".into()));
 /// options.auth.issuer = Some("https://id.example/".into());
 /// options.auth.audience = Some("sync".into());
 /// options.auth.grant_write.push("notes/{sub}/*".into());
@@ -21,23 +22,54 @@ pub(super) const MAX_LEEWAY: Duration = Duration::from_secs(3_600);
 pub struct AuthOptions {
     /// The public keys of an identity provider, whose tokens are then accepted.
     pub jwks: Option<Jwks>,
-    /// The value that the `iss` claim of the provider's tokens must have.
+    /// The value that the `iss` claim of the provider's tokens must have. Without [`jwks`](Self::jwks), the provider's keys are
+    /// found through its OpenID configuration.
     pub issuer: Option<String>,
+    /// Further issuers. With [`jwks`](Self::jwks), they are other names of the same provider. Without it, each has keys of its
+    /// own, and its user `SUB` is called `ISSUER|SUB` here.
+    pub more_issuers: Vec<String>,
     /// The name that the `aud` claim of the provider's tokens must contain. Without it, tokens with that claim are refused.
     /// [`Keys`](crate::auth::Keys) have their [own](crate::auth::Keys::with_audience).
     pub audience: Option<String>,
+    /// Further names of which the `aud` claim may contain one instead.
+    pub more_audiences: Vec<String>,
+    /// Claims that the provider's tokens must have: `CLAIM=VALUE`, or `CLAIM` for any value. Values of one claim are alternatives.
+    pub required_claims: Vec<String>,
     /// How long a token is accepted before its `nbf` and after its `exp`; at most one hour.
     pub clock_leeway: Duration,
     /// Where the provider's tokens have the claims `read`, `write`, `daemon`, `admin` and `metrics`: the name or the dotted path
     /// of an object, a prefix that ends in `/` or `:`, or `.` for the top level. By default only `read` and `write` count, at
     /// the top level.
     pub claims: Option<String>,
-    /// Documents that every user of the provider may read, as in a [`Grant`](crate::auth::Grant). `{sub}` stands for the user.
+    /// Documents that every user of the provider may read, as in a [`Grant`](crate::auth::Grant). A claim in braces, such as
+    /// `{sub}` or `{org.teams}`, stands for each of its values.
     pub grant_read: Vec<String>,
     /// Documents that every user of the provider may read and write, in the same form.
     pub grant_write: Vec<String>,
+    /// The separate rights that every user of the provider has, in the same form.
+    pub grant_separately: SeparateRights,
     /// The URL at which the app's backend decides about cookies, and about tokens that no key has signed.
     pub auth_url: Option<String>,
+    /// Whether the backend is also asked when a signed token does not allow something by itself.
+    pub ask_backend: bool,
+}
+
+impl AuthOptions {
+    /// Whether the tokens of an identity provider are accepted.
+    pub fn has_provider(&self) -> bool {
+        self.jwks.is_some() || !self.issuers().is_empty()
+    }
+
+    /// All issuers, each once.
+    pub(super) fn issuers(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for issuer in self.issuer.iter().chain(&self.more_issuers) {
+            if !all.contains(issuer) {
+                all.push(issuer.clone());
+            }
+        }
+        all
+    }
 }
 
 /// Where a JSON Web Key Set (RFC 7517) comes from. Changes to it take effect while the peer runs.

@@ -1,102 +1,178 @@
-//! [`Provider`]: verifies the tokens of an identity provider with its public keys.
+//! [`Providers`]: verifies the tokens of identity providers with their public keys.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{Algorithm, Header, Validation};
-use sync_daemon_engine::access::Granted;
+use jsonwebtoken::AlgorithmFamily;
+use serde_json::Value;
 use sync_daemon_store::error::StartError;
 
+use super::claims::{Claims, Jwt};
+use super::denied::Received;
 use super::key_cache::{KeyCache, Reload};
 use super::key_set::PublicKey;
 use super::mapping::Mapping;
-use super::{AuthOptions, Denied, Signer, ring_backend};
+use super::{AuthOptions, Denied, Signer, Verified, invalid};
+use crate::metrics::Instruments;
 
 #[derive(Debug)]
-pub(super) struct Provider {
-    cache: Arc<KeyCache>,
+pub(super) struct Providers {
+    all: Vec<Provider>,
+    audiences: Vec<String>,
+    required: Vec<Requirement>,
     mapping: Mapping,
-    /// The rules for the registered claims.
-    validation: Validation,
     leeway: Duration,
 }
 
-impl Provider {
-    pub(super) fn new(cache: Arc<KeyCache>, options: &AuthOptions) -> Result<Self, StartError> {
-        let mut validation = Validation::default();
-        validation.required_spec_claims.clear();
-        validation.validate_nbf = true;
-        // Rounded up to whole seconds. `Granted` applies the exact times, also while a connection lasts.
-        validation.leeway = options.clock_leeway.as_secs() + 1;
-        if let Some(issuer) = &options.issuer {
-            validation.set_issuer(&[issuer]);
-            validation.required_spec_claims.insert("iss".to_owned());
-        }
-        if let Some(audience) = &options.audience {
-            validation.set_audience(&[audience]);
-            validation.required_spec_claims.insert("aud".to_owned());
-        }
-        Ok(Provider { cache, mapping: Mapping::new(options)?, validation, leeway: options.clock_leeway })
-    }
+/// A key set, and the issuers whose tokens it signs.
+#[derive(Debug)]
+struct Provider {
+    cache: Arc<KeyCache>,
+    /// If there are none, `iss` is not checked.
+    issuers: Vec<String>,
+    /// What is put before its subjects, since two providers may use the same one for different people.
+    subject_prefix: Option<String>,
+}
 
-    pub(super) fn cache(&self) -> &Arc<KeyCache> {
-        &self.cache
-    }
+/// A claim that a token must have, with one of these values if there are any.
+#[derive(Debug)]
+struct Requirement {
+    claim: String,
+    values: Vec<String>,
+}
 
-    /// Verifies a token and returns what it allows. If its key is not known, the provider may have a new one.
-    pub(super) async fn check(&self, token: &str) -> Result<Granted, Denied> {
-        let header = jsonwebtoken::decode_header(token).map_err(|_| Denied::Unknown)?;
-        if !matches!(header.alg, Algorithm::RS256 | Algorithm::ES256 | Algorithm::EdDSA)
-            || header.crit.is_some()
-        {
-            return Err(Denied::Unknown);
+impl Providers {
+    /// Returns `None` if the options name no provider.
+    pub(super) fn new(
+        options: &AuthOptions,
+        authority: Option<&Path>,
+        data_dir: Option<&Path>,
+        metrics: &Arc<Instruments>,
+    ) -> Result<Option<Self>, StartError> {
+        let issuers = options.issuers();
+        let mut all = Vec::new();
+        if let Some(jwks) = &options.jwks {
+            let cache = KeyCache::new(jwks, authority, data_dir, metrics.clone())?;
+            all.push(Provider { cache, issuers, subject_prefix: None });
+        } else {
+            for issuer in issuers {
+                let cache = KeyCache::of_issuer(&issuer, authority, data_dir, metrics.clone())?;
+                let subject_prefix = (!all.is_empty()).then(|| format!("{issuer}|"));
+                all.push(Provider { cache, issuers: vec![issuer], subject_prefix });
+            }
         }
-        if let Some(result) = self.check_with_known_keys(token, &header) {
-            return result;
+        if all.is_empty() {
+            return Ok(None);
         }
-        let reload = self.cache.reload().await;
-        self.check_with_known_keys(token, &header).unwrap_or(Err(match reload {
-            Reload::Done => Denied::Unknown,
-            Reload::TooSoon => Denied::UnknownKey,
-            Reload::Failed => Denied::Unavailable,
+        Ok(Some(Providers {
+            all,
+            audiences: options.audience.iter().chain(&options.more_audiences).cloned().collect(),
+            required: requirements(&options.required_claims)?,
+            mapping: Mapping::new(options)?,
+            leeway: options.clock_leeway,
         }))
     }
 
-    /// Returns `None` if the token's key is not in the set.
-    fn check_with_known_keys(&self, token: &str, header: &Header) -> Option<Result<Granted, Denied>> {
-        let keys = self.cache.keys();
-        let mut results = keys.iter().filter(|key| key.fits(header)).map(|key| self.verify(token, key));
-        let is_named = || keys.iter().any(|key| key.is_named_by(header));
-        results
-            .find(|result| !matches!(result, Err(Denied::Unknown)))
-            .or_else(|| is_named().then_some(Err(Denied::Unknown)))
+    pub(super) fn caches(&self) -> impl Iterator<Item = &Arc<KeyCache>> {
+        self.all.iter().map(|provider| &provider.cache)
     }
 
-    fn verify(&self, token: &str, key: &Arc<PublicKey>) -> Result<Granted, Denied> {
-        ring_backend::ensure_installed();
-        let validation = Validation { algorithms: vec![key.algorithm()], ..self.validation.clone() };
-        let decoded = jsonwebtoken::decode(token, key.decoding_key(), &validation);
-        let claims = decoded.map_err(|error| self.explain(error.kind()))?.claims;
-        let (grant, rights) = self.mapping.apply(&claims)?;
-        super::permissions(&grant, rights, self.leeway, Some(Signer::Provider(Arc::clone(key))))
-    }
-
-    fn explain(&self, error: &ErrorKind) -> Denied {
-        let claim = match error {
-            ErrorKind::ExpiredSignature => return Denied::Expired,
-            ErrorKind::ImmatureSignature => return Denied::Early,
-            ErrorKind::Json(_) => return Denied::Grant,
-            ErrorKind::InvalidIssuer => "iss",
-            ErrorKind::InvalidAudience => "aud",
-            ErrorKind::MissingRequiredClaim(claim) | ErrorKind::InvalidClaimFormat(claim) => claim,
-            _ => return Denied::Unknown,
+    /// Verifies a token and returns what it allows.
+    pub(super) async fn check(&self, token: &Jwt<'_>) -> Result<Verified, Denied> {
+        if token.algorithm().is_none_or(|algorithm| algorithm.family() == AlgorithmFamily::Hmac) {
+            return Err(Denied::Algorithm(Received::of(token.header("alg"))));
+        }
+        let mut claims = token.claims().map_err(|_| Denied::Unknown)?;
+        let has_issued = |it: &&Provider| it.issuers.is_empty() || claims.names_any("iss", &it.issuers);
+        let Some(provider) = self.all.iter().find(has_issued) else {
+            let is_signed = self.all.iter().any(|provider| provider.known_signer(token).is_some());
+            let issuer = Received::of(claims.get("iss"));
+            return Err(if is_signed { Denied::OtherIssuer(issuer) } else { Denied::UnknownIssuer(issuer) });
         };
-        match claim {
-            "iss" => Denied::OtherIssuer,
-            "aud" if self.validation.aud.is_none() => Denied::NoAudience,
-            "aud" => Denied::OtherAudience,
-            _ => Denied::Time,
+        let key = provider.signer(token).await?;
+        token.check_purpose(&claims)?;
+        self.check_claims(&claims)?;
+        self.qualify_subject(provider, &mut claims)?;
+        let granted =
+            super::permissions(&self.mapping.apply(&claims)?, self.leeway, Some(Signer::Provider(key)))?;
+        Ok(Verified { granted, claims })
+    }
+
+    fn check_claims(&self, claims: &Claims) -> Result<(), Denied> {
+        claims.check_times()?;
+        claims.check_audience(&self.audiences)?;
+        if claims.get("aud").is_none() && !self.audiences.is_empty() {
+            return Err(Denied::OtherAudience(Received::of(None)));
+        } else if claims.get("exp").is_none() {
+            return Err(Denied::NoExpiry);
+        }
+        for Requirement { claim, values } in &self.required {
+            let found = claims.texts(claim);
+            if !found.iter().any(|text| values.is_empty() || values.contains(text)) {
+                let value = claims.get(claim).cloned().or_else(|| (!found.is_empty()).then(|| found.into()));
+                return Err(Denied::Required(claim.clone(), Received::of(value.as_ref())));
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the users of different providers apart.
+    fn qualify_subject(&self, provider: &Provider, claims: &mut Claims) -> Result<(), Denied> {
+        let Some(subject) = claims.get("sub").and_then(Value::as_str).filter(|subject| !subject.is_empty())
+        else {
+            return Ok(());
+        };
+        let mut prefixes = self.all.iter().filter_map(|other| other.subject_prefix.as_ref());
+        if let Some(prefix) = &provider.subject_prefix {
+            claims.set("sub", format!("{prefix}{subject}").into());
+        } else if prefixes.any(|prefix| subject.starts_with(prefix)) {
+            return Err(Denied::claims("its subject names a user of another issuer"));
+        }
+        Ok(())
+    }
+}
+
+impl Provider {
+    /// The key that has signed a token. If that is not known, the provider may have a new one.
+    async fn signer(&self, token: &Jwt<'_>) -> Result<Arc<PublicKey>, Denied> {
+        let is_named = || self.cache.keys().iter().any(|key| key.is_named_by(token));
+        if let Some(key) = self.known_signer(token) {
+            return Ok(key);
+        } else if is_named() {
+            return Err(Denied::Unknown);
+        }
+        let reload = self.cache.reload().await;
+        self.known_signer(token).ok_or_else(|| match reload {
+            Reload::TooSoon if !is_named() => Denied::UnknownKey(Received::of(token.header("kid"))),
+            Reload::Failed if !is_named() => Denied::Unavailable,
+            _ => Denied::Unknown,
+        })
+    }
+
+    fn known_signer(&self, token: &Jwt<'_>) -> Option<Arc<PublicKey>> {
+        self.cache.keys().iter().find(|key| key.has_signed(token)).cloned()
+    }
+}
+
+/// Parses `CLAIM=VALUE` and `CLAIM`. The values of one claim are alternatives.
+fn requirements(texts: &[String]) -> Result<Vec<Requirement>, StartError> {
+    let mut all: Vec<Requirement> = Vec::new();
+    for text in texts {
+        let (claim, value) =
+            text.split_once('=').map_or((text.as_str(), None), |(claim, value)| (claim, Some(value.trim())));
+        let claim = claim.trim();
+        if claim.is_empty() || value == Some("") {
+            return Err(invalid(
+                "--require-claim",
+                format!("{text:?}: expected CLAIM=VALUE, or CLAIM for any value"),
+            ));
+        }
+        let value = value.map(str::to_owned);
+        match all.iter_mut().find(|known| known.claim == claim) {
+            Some(known) => known.values.extend(value),
+            None => all.push(Requirement { claim: claim.to_owned(), values: Vec::from_iter(value) }),
         }
     }
+    Ok(all)
 }

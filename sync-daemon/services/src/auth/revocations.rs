@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `target` | names a user or a token |
 //! | `list` | the replicated data type |
+//! | `withdrawals` | the answers that the app's backend has taken back |
 //! | `exchange` | keeps the lists of linked daemons equal |
 //! | `shared` | keeps the list in the database of a fleet |
 
@@ -13,6 +14,7 @@ pub mod exchange;
 mod list;
 pub(crate) mod shared;
 mod target;
+mod withdrawals;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,6 +32,8 @@ use list::List;
 pub use list::{Entry, Rejected};
 use shared::SharedList;
 pub use target::{Target, TokenFacts};
+pub use withdrawals::Withdrawal;
+pub(super) use withdrawals::Withdrawals;
 
 /// The name of the file in the data directory.
 pub(crate) const FILE: &str = sync_daemon_store::embedded::REVOCATIONS;
@@ -52,6 +56,7 @@ struct Inner {
     /// The list that the file has. Locked while the file is written.
     saved: Mutex<Arc<List>>,
     shared: OnceLock<SharedList>,
+    withdrawals: Arc<Withdrawals>,
 }
 
 /// The contents of the file.
@@ -100,6 +105,7 @@ impl Revocations {
             dir,
             saved,
             shared: OnceLock::new(),
+            withdrawals: Arc::default(),
         })))
     }
 
@@ -141,6 +147,15 @@ impl Revocations {
         self.change(|list, now| list.undo(target, now))
     }
 
+    /// Takes back answers of the app's backend. The caller then [saves](Self::save).
+    pub fn withdraw(&self, withdrawal: &Withdrawal) {
+        self.change(|list, now| list.withdraw(withdrawal, now));
+    }
+
+    pub(super) fn withdrawals(&self) -> &Arc<Withdrawals> {
+        &self.0.withdrawals
+    }
+
     /// Merges the entries of another daemon.
     fn merge(&self, entries: Vec<Entry>) {
         let merged = self.change(|list, now| list.merge(entries, now));
@@ -159,6 +174,7 @@ impl Revocations {
         let mut new = List::clone(&old);
         let result = change(&mut new, platform::wall_clock_ms());
         if new.digest() != old.digest() {
+            self.0.withdrawals.add(new.withdrawals_since(&old));
             self.0.list.send_replace(Arc::new(new));
         }
         result

@@ -7,7 +7,10 @@ use jsonwebtoken::signature::{self, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 use ring::hmac;
 use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
+    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256,
+    RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256,
+    RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512, RsaParameters, RsaPublicKeyComponents,
+    UnparsedPublicKey,
 };
 
 static RING: CryptoProvider = CryptoProvider {
@@ -50,9 +53,12 @@ impl Verifier<Vec<u8>> for RingVerifier {
             (Algorithm::HS256, SecretOrDer(secret)) => {
                 hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, secret), message, signature)
             }
-            (Algorithm::RS256, RsaModulusExponent { n, e }) => {
+            (algorithm, RsaModulusExponent { n, e }) => {
                 let key = RsaPublicKeyComponents { n: unpadded(n), e: unpadded(e) };
-                key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
+                key.verify(rsa_parameters(algorithm).ok_or_else(signature::Error::new)?, message, signature)
+            }
+            (Algorithm::ES384, SecretOrDer(point)) => {
+                UnparsedPublicKey::new(&ECDSA_P384_SHA384_FIXED, point).verify(message, signature)
             }
             (Algorithm::ES256, SecretOrDer(point)) => {
                 UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point).verify(message, signature)
@@ -64,6 +70,18 @@ impl Verifier<Vec<u8>> for RingVerifier {
         };
         verified.map_err(|_| signature::Error::new())
     }
+}
+
+fn rsa_parameters(algorithm: Algorithm) -> Option<&'static RsaParameters> {
+    Some(match algorithm {
+        Algorithm::RS256 => &RSA_PKCS1_2048_8192_SHA256,
+        Algorithm::RS384 => &RSA_PKCS1_2048_8192_SHA384,
+        Algorithm::RS512 => &RSA_PKCS1_2048_8192_SHA512,
+        Algorithm::PS256 => &RSA_PSS_2048_8192_SHA256,
+        Algorithm::PS384 => &RSA_PSS_2048_8192_SHA384,
+        Algorithm::PS512 => &RSA_PSS_2048_8192_SHA512,
+        _ => return None,
+    })
 }
 
 /// Some Java libraries put a zero byte in front of a big number (RFC 7518, section 6.3.1.1), which `ring` refuses.

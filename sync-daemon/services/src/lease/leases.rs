@@ -45,9 +45,10 @@ impl Leases {
         self.0.choice.authority(self.0.role, &self.0.peers, &self.0.client)
     }
 
-    /// Runs an operation in this peer's store. A wait for a lease ends when the peer is about to stop.
-    pub async fn decide(&self, name: &str, operation: Operation<'_>) -> Outcome {
-        operation.decide(&self.0.store, name, || self.0.sockets.is_leaving()).await
+    /// Runs an operation in this peer's store. A wait for a lease ends when the peer is about to stop, or the caller
+    /// `gives_up`.
+    pub async fn decide(&self, name: &str, operation: Operation<'_>, gives_up: impl Fn() -> bool) -> Outcome {
+        operation.decide(&self.0.store, name, || self.0.sockets.is_leaving() || gives_up()).await
     }
 
     /// Acquires a lease, or extends it if the same holder has it. A lease is named and authorized like a document.
@@ -97,7 +98,7 @@ impl LeaseClient {
             ),
         };
         match leases.authority() {
-            Authority::Local => leases.decide(name, operation).await,
+            Authority::Local => leases.decide(name, operation, || false).await,
             Authority::Remote(remote) => remote.run(name, operation).await,
             Authority::Nobody(reason) => Err(LeaseError::NoDecider(reason.to_owned())),
         }

@@ -50,7 +50,7 @@ impl Operation<'_> {
         self,
         store: &StoreHandle,
         name: &str,
-        is_leaving: impl Fn() -> bool,
+        gives_up: impl Fn() -> bool,
     ) -> Outcome {
         self.check(name)?;
         let Operation::Acquire { wait, .. } = self else { return self.attempt(store, name).await };
@@ -59,9 +59,12 @@ impl Operation<'_> {
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         loop {
             match self.attempt(store, name).await {
-                Err(LeaseError::Held(held)) if started.elapsed() < wait && !is_leaving() => {
+                Err(LeaseError::Held(held)) if started.elapsed() < wait && !gives_up() => {
                     let left = wait.saturating_sub(started.elapsed()).min(held.remaining);
                     tokio::time::sleep(jitter(backoff.advance(), 0.5..1.0).min(left)).await;
+                    if gives_up() {
+                        return Err(LeaseError::Held(held));
+                    }
                 }
                 outcome => return outcome,
             }

@@ -75,6 +75,7 @@ impl Link {
     /// Whether the peer has announced all its documents, and each side has all that it accepts from the other.
     pub(crate) fn has_caught_up<D: Document>(&self, docs: &Docs<D>, ours: &Interest) -> bool {
         self.survey.is_complete
+            && !self.decisions.are_pending(ours)
             && self.docs.iter().all(|(doc, state)| {
                 let version = docs.version(doc);
                 let is_unsendable = || {

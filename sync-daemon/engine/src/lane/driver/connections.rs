@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crdt::sync::{DocId, Input, LinkId, Millis, PeerInfo, Role};
+use crdt::sync::{Access, DocId, Input, LinkId, Millis, PeerInfo, Role};
 
 use super::Node;
+use crate::access::link::LinkAccess;
 use crate::quota::{Exceeded, Quotas};
 use crate::wire::Wire;
 
 /// A lane's view of a connection.
 struct Connection {
     wire: Arc<Wire>,
+    access: LinkAccess,
     /// Whether this side opened it.
     dialed: bool,
     /// The name of the other peer, once it has introduced itself in this lane.
@@ -57,6 +59,18 @@ impl Connections {
         self.all.get(&link).map(|connection| &connection.wire)
     }
 
+    /// What the peer may read and write in this lane.
+    pub(super) fn access(&self, link: LinkId) -> Option<&Access> {
+        self.all.get(&link).map(|connection| connection.access.access())
+    }
+
+    pub(super) fn widen(&mut self, node: &mut Node, link: LinkId, access: LinkAccess) {
+        if let Some(connection) = self.all.get_mut(&link) {
+            access.widen(node, link);
+            connection.access = access;
+        }
+    }
+
     /// Whether this side has opened a connection; `None` if it is gone.
     pub(super) fn dialed(&self, link: LinkId) -> Option<bool> {
         self.all.get(&link).map(|connection| connection.dialed)
@@ -64,7 +78,8 @@ impl Connections {
 
     /// Adds a connection. The node hears of one that this peer has dialed only when it needs a link.
     pub(super) fn add(&mut self, now: Millis, node: &mut Node, link: LinkId, dialed: bool, wire: Arc<Wire>) {
-        self.all.insert(link, Connection { wire, dialed, name: None, messages: 0 });
+        let access = LinkAccess::at_start(wire.granted());
+        self.all.insert(link, Connection { wire, access, dialed, name: None, messages: 0 });
         self.unopened.insert(link);
         if !dialed {
             self.open(now, node, link);
@@ -76,9 +91,9 @@ impl Connections {
         if !self.unopened.remove(&link) {
             return;
         }
-        let Some(Connection { wire, dialed, .. }) = self.all.get(&link) else { return };
+        let Some(Connection { wire, access, dialed, .. }) = self.all.get(&link) else { return };
         node.handle(now, Input::LinkUp { link, dialed: *dialed });
-        node.limit(link, wire.access().clone());
+        access.limit(node, link);
         if let Some(subject) = wire.subject() {
             node.identify(link, Arc::clone(subject));
         }

@@ -176,7 +176,7 @@ impl IdTracker {
         };
         let linked = cx.node.linked_users(doc, replica).filter_map(|(link, user)| {
             let wire = cx.connections.wire(link)?;
-            with(user, wire, wire.access().writes(doc))
+            with(user, wire, wire.granted().writes(doc))
         });
         let others =
             self.gateway_uses.of(doc, replica).filter_map(|it| with(it.user.clone(), &it.wire, it.may_write));

@@ -8,6 +8,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use super::shared::Admission;
 use super::silence::Verdict;
 use super::{Driver, Node};
+use crate::access::link::LinkAccess;
 use crate::event::Event;
 
 impl Driver {
@@ -28,8 +29,8 @@ impl Driver {
             self.connections.transmit_now(now, &mut self.node, link);
         }
         if let Some(follower) = &mut self.follower {
-            let Some(wire) = self.connections.wire(link) else { return };
-            bytes = match self.holds.admit(follower, self.node.config(), wire.access(), link, bytes, queued) {
+            let Some(access) = self.connections.access(link) else { return };
+            bytes = match self.holds.admit(follower, self.node.config(), access, link, bytes, queued) {
                 Admission::Now(bytes) => bytes,
                 Admission::Later => return,
                 Admission::TooManyDocuments => {
@@ -42,6 +43,11 @@ impl Driver {
         }
         self.batch.hold_permit(inflight);
         self.node.handle(now, Input::Frame { link, bytes: bytes.into() });
+    }
+
+    /// Gives a link more permissions.
+    pub(crate) fn widen(&mut self, link: LinkId, access: LinkAccess) {
+        self.connections.widen(&mut self.node, link, access);
     }
 
     /// Transmits on the links that are ready and need not stay silent.

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crdt::sync::{DocId, ForgetError, Interest, Kind};
-use sync_daemon_store::platform;
+use crdt::sync::{DocId, ForgetError, Interest, Kind, Role};
+use sync_daemon_store::{platform, reserved};
 use tokio::sync::oneshot;
 
 use super::Driver;
@@ -35,6 +35,31 @@ impl Driver {
         if *count == 0 {
             self.local.held.remove(prefix);
             self.node.unsubscribe(&only(prefix));
+        }
+    }
+
+    /// Asks for the permission to send a part of an attachment, if a daemon grants that only on request.
+    pub(super) fn request_upload(&mut self, part: &DocId) {
+        let node = &self.node;
+        let lacks_permission = |link| {
+            node.peer_decided(link).is_some()
+                && node.peer_takes(link).is_some_and(|taken| !taken.includes(part))
+        };
+        if node.config().role == Role::Client
+            && node.links().any(|(link, ..)| lacks_permission(link))
+            && let Some(prefix) = reserved::owner(part).as_ref().and_then(reserved::prefix_of)
+        {
+            // A subscription within the attachments of a document asks for all of them. This one matches no part.
+            self.node.subscribe(only(&format!("{prefix}{}", reserved::MARK)));
+        }
+    }
+
+    /// Does so for all parts that no daemon has yet.
+    pub(super) fn request_uploads(&mut self) {
+        let parts =
+            self.node.versions().map(|(doc, ..)| doc).filter(|doc| reserved::is_reserved(doc.as_str()));
+        for part in Vec::from_iter(parts.filter(|part| !self.is_replicated(part)).cloned()) {
+            self.request_upload(&part);
         }
     }
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crdt::sync::{DocId, Interest, LinkId, Role};
 use crdt::{ReplicaId, VersionVector};
 use sync_daemon_store::error::PeerError;
-use sync_daemon_store::platform;
+use sync_daemon_store::{platform, reserved};
 
 use super::Node;
 use super::connections::Connections;
@@ -101,7 +101,11 @@ impl Membership {
         let carried = carried(node, written);
         let expected = if self.fails_over { 1 } else { self.configured_peers.max(1) };
         let all = node.config().role == Role::Client && carried.len() >= expected;
-        all && (!carried.iter().any(|interest| interest.includes(doc)) || is_incompatible(node, doc))
+        let is_refused = || {
+            !carried.iter().any(|interest| interest.includes(doc))
+                && !daemon_links(node).any(|link| is_undecided(node, link, doc))
+        };
+        all && (is_refused() || is_incompatible(node, doc))
     }
 
     /// The error for a stranded document, which says what the daemons carry instead.
@@ -129,6 +133,17 @@ pub(super) fn daemon_links(node: &Node) -> impl Iterator<Item = LinkId> {
 fn carried(node: &Node, written: bool) -> Vec<&Interest> {
     let carries = |link| if written { node.peer_takes(link) } else { node.peer_interest(link) };
     daemon_links(node).filter_map(carries).collect()
+}
+
+/// Whether a daemon that decides on request may yet grant a document.
+fn is_undecided(node: &Node, link: LinkId, doc: &DocId) -> bool {
+    let Some(decided) = node.peer_decided(link) else { return false };
+    // The permission for attachments is asked for as soon as it is needed.
+    if let Some(parts) = reserved::owner(doc).as_ref().and_then(reserved::prefix_of) {
+        return !decided.prefixes.iter().any(|prefix| prefix.starts_with(&parts));
+    }
+    let asked = &node.config().interest;
+    asked.names.contains(doc) && !decided.names.contains(doc) || asked.includes(doc) && !decided.includes(doc)
 }
 
 /// Whether there are linked daemons that carry a document, and all of them have it with another type.

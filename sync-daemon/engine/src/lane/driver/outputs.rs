@@ -33,6 +33,9 @@ impl Driver {
         while let Some((link, doc, why)) = self.node.poll_withholding() {
             self.report_refusal(link, doc, why.reason);
         }
+        if self.node.poll_decisions() {
+            self.waiters.mark_all_changed();
+        }
         while let Some(output) = self.node.poll_output() {
             match output {
                 Output::Ready { link } => self.connections.mark_ready(link),
@@ -97,6 +100,9 @@ impl Driver {
                 self.trimmer.mark_changed(&self.node, &doc);
                 self.large_values.mark_changed(&self.node, &doc);
                 if reserved::is_reserved(doc.as_str()) {
+                    if from.is_none() {
+                        self.request_upload(&doc);
+                    }
                     self.mark_unneeded(&doc);
                     self.suspects.iter().for_each(|suspects| suspects.add(&doc));
                 }
@@ -131,6 +137,9 @@ impl Driver {
     fn handle_hello(&mut self, link: LinkId, peer: PeerInfo) {
         let (ids, mut cx) = self.id_tracker();
         ids.protect(&mut cx, peer.id);
+        if self.node.peer_decided(link).is_some() {
+            self.request_uploads();
+        }
         match self.connections.identify(&self.node, link, &peer) {
             Ok(true) => {}
             Ok(false) => return,

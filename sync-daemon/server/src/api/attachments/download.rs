@@ -4,8 +4,10 @@ use axum::body::Body;
 use futures_util::{StreamExt, stream};
 use hyper::header::{self, HeaderName, HeaderValue};
 use hyper::{Method, StatusCode};
+use sync_daemon_engine::access::Granted;
 use sync_daemon_engine::attachments::{Attachment, AttachmentError, PIECE_BYTES, Reader};
 use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_services::auth::Denied;
 use sync_daemon_store::throttle::warn_throttled;
 
 use super::{range, selected, target};
@@ -39,7 +41,8 @@ pub(super) async fn get(request: Request) -> Handled {
     } else {
         let range = asked.clone().unwrap_or(0..size);
         if request.method() != Method::HEAD {
-            *response.body_mut() = stream_of(reader.within(range.clone()), size).await?;
+            let granted = request.granted().cloned().unwrap_or_default();
+            *response.body_mut() = stream_of(reader.within(range.clone()), size, granted).await?;
         }
         set(&mut response, header::CONTENT_LENGTH, (range.end - range.start).to_string());
         if asked.is_some() {
@@ -57,7 +60,7 @@ pub(super) async fn get(request: Request) -> Handled {
 }
 
 /// Reads the first piece at once, so that its failure is an error response. A later one breaks off the body.
-async fn stream_of(mut reader: Reader, size: u64) -> Result<Body, Box<Response>> {
+async fn stream_of(mut reader: Reader, size: u64, granted: Granted) -> Result<Body, Box<Response>> {
     let mut permit = BUDGET.permit();
     if !permit.resize(size.min(PIECE_BYTES) as usize) {
         let mut response = response::retry_after(1, "too many downloads are in progress; try again later\n");
@@ -69,6 +72,10 @@ async fn stream_of(mut reader: Reader, size: u64) -> Result<Body, Box<Response>>
         let next =
             reader.next().await.inspect_err(|error| warn_throttled!(%error, "a download was broken off"))?;
         Ok::<_, AttachmentError>(next.map(|bytes| (bytes, (reader, permit))))
+    });
+    let rest = rest.map(move |piece| match granted.is_withdrawn() {
+        true => Err(axum::BoxError::from(Denied::Revoked)),
+        false => Ok(piece?),
     });
     Ok(Body::from_stream(stream::iter(first.map(Ok)).chain(rest)))
 }

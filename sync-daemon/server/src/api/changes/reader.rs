@@ -18,7 +18,7 @@ pub(super) struct Reader {
     feed: Feed,
     draining: watch::Receiver<bool>,
     granted: Granted,
-    readable: Interest,
+    listable: Interest,
     /// The query for the next page.
     query: ChangeQuery,
 }
@@ -43,14 +43,14 @@ impl From<FeedError> for Stop {
 impl Reader {
     pub(super) fn new(request: Request, query: ChangeQuery) -> Self {
         let granted = request.granted().cloned().unwrap_or_default();
-        let readable = granted.access.readable();
+        let listable = granted.listable();
         let draining = request.api().draining();
-        Reader { feed: request.services().feed.clone(), draining, granted, readable, query }
+        Reader { feed: request.services().feed.clone(), draining, granted, listable, query }
     }
 
     /// Reads the next page, which may be empty.
     pub(super) async fn read(&mut self) -> Result<ChangePage, Stop> {
-        let page = self.feed.changes_within(&self.readable, &self.query).await?;
+        let page = self.feed.changes_within(&self.listable, &self.query).await?;
         // This comes after the read, so that nothing written after the token's end gets out.
         if self.granted.has_expired() {
             return Err(Stop::Expired);

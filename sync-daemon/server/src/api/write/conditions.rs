@@ -56,7 +56,7 @@ fn fence(request: &Request) -> Result<Option<(String, u64)>, Box<Response>> {
     let fence = fence.trim().parse();
     let fence =
         fence.map_err(|_| Problem::parameter("fence", "the fencing number that `lease` was granted with"))?;
-    if !request.access().writes(&name) {
+    if !request.granted().is_ok_and(|granted| granted.writes(&name)) {
         return Err(Box::new(
             request.forbid(StatusCode::FORBIDDEN, "the access token does not allow this lease"),
         ));

@@ -14,7 +14,7 @@ use super::concern::{self, Concern};
 use super::conditions::{Conditions, undecided};
 use super::task::confirm_refusal;
 use crate::api::Request;
-use crate::api::docs::{gone, not_found, readable_doc, wait_time};
+use crate::api::docs::{deletable_doc, gone, not_found, wait_time};
 use crate::api::etag::Preconditions;
 use crate::api::problem::Problem;
 use crate::api::response::{Response, text};
@@ -22,15 +22,16 @@ use crate::api::response::{Response, text};
 /// Deletes the document on every peer. With `?disks=`, the answer is that of other writes. Without it, the answer is a
 /// line of text, which comes once the deletion is on this daemon's disk, if it has one.
 pub(super) async fn delete(request: Request) -> Handled {
-    let (doc, documents) = (readable_doc(&request, request.tail())?, request.documents());
-    if !request.access().writes(&doc) {
-        return Ok(request.forbid(StatusCode::FORBIDDEN, "you may read it but not delete it"));
-    }
+    let (doc, documents) = (deletable_doc(&request)?, request.documents());
     let concern = request.query("disks").map(|_| Concern::parse(&request)).transpose()?;
     let conditions = Conditions::parse(&request)?;
     let wait = wait_time(request.query("wait").and_then(|wait| wait.trim().parse().ok()));
-    let deleting =
-        delete_if(conditions.decision(documents, &doc, false, wait), &doc, conditions.preconditions());
+    let deleting = delete_if(
+        conditions.decision(documents, &doc, false, wait),
+        &doc,
+        conditions.preconditions(),
+        &request,
+    );
     let version = if conditions.is_empty() {
         deleting.await?
     } else {
@@ -51,10 +52,12 @@ async fn delete_if(
     mut decision: Decision,
     doc: &DocId,
     preconditions: &Preconditions,
+    request: &Request,
 ) -> Result<VersionVector, Box<Response>> {
     let documents = decision.documents().clone();
     loop {
         decision.begin().await.map_err(Problem::from)?;
+        request.check_not_withdrawn()?;
         let (id, preconditions, guard) = (doc.clone(), preconditions.clone(), decision.guard().cloned());
         let delete = move |driver: &mut Driver, now| {
             (Basis::of(driver, &id), begin(driver, now, &id, &preconditions, guard))

@@ -160,7 +160,7 @@ impl Write {
     fn into_task(self, edit: Edit) -> Task {
         let decision = self.decision(edit.has_tests());
         let Write { documents, doc, granted, conditions, key, is_counted, .. } = self;
-        let identity = Identity { subject: granted.subject().cloned(), may_relay: granted.access.daemon };
+        let identity = Identity { subject: granted.subject().cloned(), may_relay: granted.access().daemon };
         let author = Author { identity, metrics: documents.metrics().clone() };
         let (key, preconditions) =
             (key.map(|key| key.with_body(edit.digest())), conditions.preconditions().clone());

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use sync_daemon_engine::access::fingerprint;
 use thiserror::Error;
 
-use super::Target;
+use super::withdrawals::MAX_KEPT;
+use super::{Target, Withdrawal};
 use crate::auth::options::MAX_LEEWAY;
 
 /// How many revocations may be in force before a daemon refuses to add one.
@@ -42,6 +43,10 @@ impl Entry {
     /// Of two entries for one target, the greater wins: the later one, and in a tie the one that refuses more.
     fn rank(&self) -> (u64, bool, u64) {
         (self.at_ms, self.revoked, self.exp.unwrap_or(u64::MAX))
+    }
+
+    fn withdrawal(&self) -> Option<Withdrawal> {
+        Withdrawal::of_target(&self.target).filter(|_| !self.revoked)
     }
 
     fn is_obsolete(&self, now_ms: u64) -> bool {
@@ -123,6 +128,31 @@ impl List {
         Ok(self.decide(Entry { revoked: false, ..entry.clone() }, now_ms))
     }
 
+    /// Records a withdrawal as the latest one, whatever the clocks of other daemons have said.
+    pub(super) fn withdraw(&mut self, withdrawal: &Withdrawal, now_ms: u64) {
+        let latest =
+            self.entries().filter(|entry| entry.withdrawal().is_some()).map(|entry| entry.at_ms).max();
+        let at_ms = latest.map_or(now_ms, |latest| now_ms.max(latest.saturating_add(1)));
+        // With a time of expiry in the past, a daemon of any release drops it before a revocation.
+        self.decide(Entry { target: withdrawal.target(), revoked: false, at_ms, exp: Some(0) }, now_ms);
+    }
+
+    /// The withdrawals that an earlier state of this list did not have.
+    pub(super) fn withdrawals_since(&self, earlier: &List) -> Vec<Withdrawal> {
+        let is_new = |entry: &&Entry| earlier.entries.get(&entry.target) != Some(entry);
+        self.entries().filter(is_new).filter_map(Entry::withdrawal).collect()
+    }
+
+    /// Keeps only the latest withdrawals, because every change sends the whole list to other daemons.
+    fn drop_old_withdrawals(&mut self) {
+        let withdrawals = self.entries().filter(|entry| entry.withdrawal().is_some());
+        let mut by_time = Vec::from_iter(withdrawals.map(|entry| (entry.at_ms, entry.target.clone())));
+        by_time.sort();
+        for (_, target) in by_time.iter().rev().skip(MAX_KEPT) {
+            self.entries.remove(target);
+        }
+    }
+
     /// Records a decision. It overrides the previous one, even if that came from a clock that is ahead.
     fn decide(&mut self, mut entry: Entry, now_ms: u64) -> Entry {
         if let Some(previous) = self.entries.get(&entry.target) {
@@ -146,6 +176,7 @@ impl List {
             self.entries.insert(winner.target.clone(), winner);
             merged.changed += 1;
         }
+        self.drop_old_withdrawals();
         if self.entries.len() > MAX_ENTRIES {
             let mut by_importance = Vec::from_iter(self.entries().cloned());
             by_importance.sort_by_key(|entry| Reverse(entry.importance(now_ms)));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Args;
 pub(super) use sync_daemon::read_text;
-use sync_daemon::{BadKeys, Grant, Keys, Rights, wall_clock_ms};
+use sync_daemon::{BadKeys, Grant, Keys, Rights, SeparateRights, wall_clock_ms};
 
 use crate::output::{errln, outln};
 
@@ -43,6 +43,18 @@ pub(crate) struct TokenArgs {
     /// Grant read and write access, with the same patterns as --read. Can be repeated
     #[arg(long, value_name = "PATTERN")]
     write: Vec<String>,
+    /// Grant reading by exact name only, without listing. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    open: Vec<String>,
+    /// Grant reading and editing by exact name only, without listing or deleting. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    edit: Vec<String>,
+    /// Grant listing of documents that the holder may read. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    list: Vec<String>,
+    /// Grant deleting of documents that the holder may edit. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
+    delete: Vec<String>,
     /// Allow the holder to connect as a daemon. Without --read or --write, this grants access to all
     /// documents
     #[arg(long)]
@@ -61,18 +73,25 @@ pub(crate) struct TokenArgs {
     #[arg(long = "sub", value_name = "NAME")]
     sub: Option<String>,
     /// Restrict the token to daemons that run with this --audience (the `aud` claim)
-    #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE")]
-    audience: Option<String>,
+    #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE", value_delimiter = ',')]
+    audience: Vec<String>,
 }
 
 pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
     let mut grant = Grant { sub: args.sub, read: args.read, write: args.write, ..Grant::default() };
     grant.daemon = args.daemon;
-    if grant.read.is_empty() && grant.write.is_empty() {
+    let mut separate = SeparateRights::default();
+    separate.open = args.open;
+    separate.edit = args.edit;
+    separate.list = args.list;
+    separate.delete = args.delete;
+    if [&grant.read, &grant.write, &separate.open, &separate.edit].iter().all(|docs| docs.is_empty()) {
         if args.daemon {
             grant.write = vec!["*".to_owned()];
         } else if !args.admin && !args.metrics {
-            bail!("the token would grant no access: pass --read, --write, --daemon, --admin or --metrics");
+            bail!(
+                "the token would grant no access: pass --read, --write, --open, --edit, --daemon, --admin or --metrics"
+            );
         }
     }
     let mut rights = Rights::default();
@@ -83,16 +102,14 @@ pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
             .with_context(|| format!("cannot create the key file {}", args.keys.display()))?;
         errln!("created the key file {}; start your daemons with --keys {0}", args.keys.display());
     }
-    outln!("{}", with_audience(read(&args.keys)?, args.audience.as_deref()).sign_with(&grant, rights)?)?;
+    let keys = read(&args.keys)?.with_audiences(&audiences(&args.audience));
+    outln!("{}", keys.sign_with_separate(&grant, rights, &separate)?)?;
     Ok(super::SUCCESS)
 }
 
-/// Sets the audience of `keys`. An empty one is ignored, because templates expand unset variables to that.
-pub(super) fn with_audience(keys: Keys, audience: Option<&str>) -> Keys {
-    match audience.map(str::trim) {
-        None | Some("") => keys,
-        Some(audience) => keys.with_audience(audience),
-    }
+/// The audiences that flags name. An empty one is ignored, because templates expand unset variables to that.
+pub(super) fn audiences(given: &[String]) -> Vec<String> {
+    given.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
 }
 
 /// Reads a key file.

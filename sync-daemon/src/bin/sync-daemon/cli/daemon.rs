@@ -44,7 +44,9 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         config.refuse_open_proxy()?;
     }
     if args.checks_config() {
+        Peer::check_settings(&config.peer, &config.options)?;
         http::check_certificates(&config.peer)?;
+        config.check_data_dir()?;
         if let Some(store) = &config.options.store {
             store.check(config.peer.credentials.authority.as_deref())?;
         }

@@ -11,21 +11,38 @@ use crate::input;
 
 #[derive(Debug, Args)]
 pub(super) struct AuthArgs {
-    /// Accept tokens of an identity provider (RS256, ES256, EdDSA), whose JSON Web Key Set is in this file
-    /// or at this URL. Changes to the set take effect without a restart
+    /// Accept tokens of the identity provider with this `iss` claim. Without --jwks, its keys are found through its
+    /// OpenID configuration. Can be repeated
+    #[arg(long, value_name = "URL", env = "SYNC_ISSUER", value_delimiter = ',')]
+    issuer: Vec<String>,
+    /// Accept tokens of an identity provider whose JSON Web Key Set is in this file or at this URL. Changes to the set
+    /// take effect without a restart
     #[arg(long, value_name = "FILE|URL", env = "SYNC_JWKS")]
     jwks: Option<String>,
-    /// Value that the `iss` claim of the provider's tokens must have
-    #[arg(long, value_name = "URL", env = "SYNC_ISSUER")]
-    issuer: Option<String>,
-    /// Let every user of the provider read a document, or a prefix followed by *. {sub} stands for the user.
-    /// Can be repeated
+    /// A claim that the provider's tokens must have, such as azp=web. Values for one claim are alternatives. Can be
+    /// repeated
+    #[arg(long, value_name = "CLAIM=VALUE", env = "SYNC_REQUIRE_CLAIM", value_delimiter = ',')]
+    require_claim: Vec<String>,
+    /// Let every user of the provider read a document, or a prefix followed by *. A claim in braces, such as {sub} or
+    /// {groups}, stands for each of its values. Can be repeated
     #[arg(long, value_name = "PATTERN", env = "SYNC_GRANT_READ", value_delimiter = ',')]
     grant_read: Vec<String>,
     /// Let every user of the provider read and write these documents, such as 'notes/{sub}/*'. Can be
     /// repeated
     #[arg(long, value_name = "PATTERN", env = "SYNC_GRANT_WRITE", value_delimiter = ',')]
     grant_write: Vec<String>,
+    /// Let every user of the provider read these documents by exact name only. Can be repeated
+    #[arg(long, value_name = "PATTERN", env = "SYNC_GRANT_OPEN", value_delimiter = ',')]
+    grant_open: Vec<String>,
+    /// Let every user of the provider read and edit these documents by exact name only. Can be repeated
+    #[arg(long, value_name = "PATTERN", env = "SYNC_GRANT_EDIT", value_delimiter = ',')]
+    grant_edit: Vec<String>,
+    /// Let every user of the provider list these documents, if the user may read them. Can be repeated
+    #[arg(long, value_name = "PATTERN", env = "SYNC_GRANT_LIST", value_delimiter = ',')]
+    grant_list: Vec<String>,
+    /// Let every user of the provider delete these documents, if the user may edit them. Can be repeated
+    #[arg(long, value_name = "PATTERN", env = "SYNC_GRANT_DELETE", value_delimiter = ',')]
+    grant_delete: Vec<String>,
     /// Where the provider's tokens have the claims read, write, daemon, admin and metrics: an object such as
     /// app_metadata.sync, a prefix that ends in / or :, or . for the top level [default: only read and write,
     /// at the top level]
@@ -39,40 +56,58 @@ pub(super) struct AuthArgs {
     /// while it does not answer
     #[arg(long, value_name = "URL", env = "SYNC_AUTH_URL")]
     auth_url: Option<String>,
+    /// Also ask --auth-url whenever a signed token does not allow something by itself, and tell it the token's claims
+    #[arg(long, env = "SYNC_ASK_BACKEND")]
+    ask_backend: bool,
 }
 
 impl AuthArgs {
     pub(super) fn has_provider(&self) -> bool {
-        self.jwks.as_ref().is_some_and(|jwks| !jwks.is_empty())
+        self.jwks.iter().chain(&self.issuer).any(|source| !source.is_empty())
     }
 
-    pub(super) fn apply(&self, audience: Option<&str>, options: &mut PeerOptions) -> anyhow::Result<()> {
+    pub(super) fn apply(&self, audiences: &[String], options: &mut PeerOptions) -> anyhow::Result<()> {
         // An empty value must not turn a check off without a word.
-        for (flag, value) in
-            [("--jwks", &self.jwks), ("--issuer", &self.issuer), ("--auth-url", &self.auth_url)]
-        {
-            ensure!(value.as_deref() != Some(""), "{flag} is empty");
+        for (flag, values) in [
+            ("--jwks", self.jwks.as_slice()),
+            ("--issuer", &self.issuer),
+            ("--auth-url", self.auth_url.as_slice()),
+        ] {
+            ensure!(values.iter().all(|value| !value.trim().is_empty()), "{flag} is empty");
+        }
+        for (flag, values) in [
+            ("--claims", self.claims.as_slice()),
+            ("--require-claim", &self.require_claim),
+            ("--grant-read", &self.grant_read),
+            ("--grant-write", &self.grant_write),
+            ("--grant-open", &self.grant_open),
+            ("--grant-edit", &self.grant_edit),
+            ("--grant-list", &self.grant_list),
+            ("--grant-delete", &self.grant_delete),
+        ] {
+            ensure!(
+                values.iter().all(String::is_empty) || self.has_provider(),
+                "{flag} needs --jwks or --issuer: it applies to an identity provider's tokens"
+            );
         }
         let auth = &mut options.auth;
         auth.jwks = self.jwks.as_deref().map(source).transpose()?;
-        auth.issuer.clone_from(&self.issuer);
-        auth.audience = audience.filter(|audience| !audience.is_empty()).map(str::to_owned);
+        let mut issuers = self.issuer.iter().map(|issuer| issuer.trim().to_owned());
+        auth.issuer = issuers.next();
+        auth.more_issuers = issuers.collect();
+        auth.audience = audiences.first().cloned();
+        auth.more_audiences = audiences.iter().skip(1).cloned().collect();
+        auth.required_claims.clone_from(&self.require_claim);
         auth.claims = self.claims.clone().filter(|claims| !claims.is_empty());
         auth.grant_read.clone_from(&self.grant_read);
         auth.grant_write.clone_from(&self.grant_write);
+        auth.grant_separately.open.clone_from(&self.grant_open);
+        auth.grant_separately.edit.clone_from(&self.grant_edit);
+        auth.grant_separately.list.clone_from(&self.grant_list);
+        auth.grant_separately.delete.clone_from(&self.grant_delete);
         auth.clock_leeway = self.clock_leeway.unwrap_or_default();
         auth.auth_url.clone_from(&self.auth_url);
-        for (flag, is_set) in [
-            ("--issuer", auth.issuer.is_some()),
-            ("--claims", auth.claims.is_some()),
-            ("--grant-read", !auth.grant_read.is_empty()),
-            ("--grant-write", !auth.grant_write.is_empty()),
-        ] {
-            ensure!(
-                !is_set || self.has_provider(),
-                "{flag} needs --jwks: it applies to an identity provider's tokens"
-            );
-        }
+        auth.ask_backend = self.ask_backend;
         Ok(())
     }
 }
@@ -93,7 +128,7 @@ fn leeway(text: &str) -> Result<Duration, String> {
 pub(super) fn describe(has_keys: bool, auth: &AuthOptions) -> Option<String> {
     let ways = [
         (has_keys, "create a TOKEN with `sync-daemon access-token`"),
-        (auth.jwks.is_some(), "get a TOKEN from the identity provider (--jwks)"),
+        (auth.has_provider(), "get a TOKEN from the identity provider"),
         (auth.auth_url.is_some(), "use a TOKEN or cookies that your backend accepts (--auth-url)"),
     ];
     let ways = Vec::from_iter(ways.into_iter().filter_map(|(applies, way)| applies.then_some(way)));

@@ -48,19 +48,30 @@ impl Config {
     pub(super) fn refuse_open_proxy(&self) -> anyhow::Result<()> {
         let Config { peer, options, .. } = self;
         let has_authentication =
-            peer.keys.is_some() || options.auth.jwks.is_some() || options.auth.auth_url.is_some();
+            peer.keys.is_some() || options.auth.has_provider() || options.auth.auth_url.is_some();
         if options.public_url.is_some() && !has_authentication && !peer.insecure {
             bail!(
-                "with --public-url, anyone could read and write all documents; add --keys, --jwks or --auth-url, or allow it with --insecure"
+                "with --public-url, anyone could read and write all documents; add --keys, --issuer, --jwks or --auth-url, or allow it with --insecure"
             );
         }
         Ok(())
+    }
+
+    /// Refuses a data directory that could not be created, because it or one of its parents is a file.
+    pub(super) fn check_data_dir(&self) -> anyhow::Result<()> {
+        let existing = self.peer.data_dir.iter().flat_map(|dir| dir.ancestors()).find(|path| path.exists());
+        match existing {
+            Some(path) if !path.is_dir() => {
+                bail!("cannot use --data-dir: {} is not a directory", path.display())
+            }
+            _ => Ok(()),
+        }
     }
 }
 
 /// An empty variable counts as unset, but a secret that failed to expand must not turn authentication off.
 fn refuse_empty_authentication(values: &Values) -> anyhow::Result<()> {
-    let ways = ["keys", "jwks", "auth-url"].into_iter().filter_map(|key| values.get(key));
+    let ways = ["keys", "jwks", "issuer", "auth-url"].into_iter().filter_map(|key| values.get(key));
     if ways.clone().any(|way| !way.items.is_empty()) {
         return Ok(());
     }
@@ -155,7 +166,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
         http::check_address(url).map_err(|error| values.invalid("public-url", error))?;
         options.public_url = Some(url.clone());
     }
-    settings.auth.apply(settings.audience.as_deref(), &mut options)?;
+    settings.auth.apply(&access::audiences(&settings.audience), &mut options)?;
     let stems = |list: &[String]| list.iter().map(|it| it.trim_end_matches('*').to_owned()).collect();
     options.allow_relay = stems(&settings.allow_relay);
     options.strict_authors = stems(&settings.strict_authors);
@@ -171,16 +182,16 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
 }
 
 fn keys(settings: &Settings, values: &Values) -> anyhow::Result<Option<Keys>> {
-    let audience = settings.audience.as_deref().filter(|audience| !audience.is_empty());
+    let audiences = access::audiences(&settings.audience);
     let Some(path) = &settings.keys else {
         ensure!(
-            audience.is_none() || settings.auth.has_provider(),
-            "--audience needs --keys or --jwks: without them, no `aud` claim is checked"
+            audiences.is_empty() || settings.auth.has_provider(),
+            "--audience needs --keys, --issuer or --jwks: without them, no `aud` claim is checked"
         );
         return Ok(None);
     };
     let keys = access::read(path).map_err(|error| values.invalid("keys", error))?;
-    Ok(Some(access::with_audience(keys, audience)))
+    Ok(Some(keys.with_audiences(&audiences)))
 }
 
 /// The daemon's own token. If it is given both directly and as a file, the stronger source decides.

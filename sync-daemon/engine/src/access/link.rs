@@ -1,0 +1,144 @@
+//! [`LinkAccess`]: the permissions of a link of the native protocol in one lane.
+//!
+//! A link lists whatever it may read: the peer can subscribe to any prefix of that. So a link starts with the documents that
+//! may be listed, and gets each of the others when the peer subscribes to its exact name.
+
+use crdt::sync::{Access, DocId, Document, Interest, LinkId, MAX_INTERESTS, Node};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use sync_daemon_store::reserved;
+
+use super::{Granted, Level};
+use crate::wire::{Code, Refusal};
+
+/// With more names and prefixes than this, a link starts with none and gets those that the peer asks for.
+const MAX_AT_START: usize = MAX_INTERESTS / 2;
+/// How many documents of one message are decided at a time.
+const AT_ONCE: usize = 16;
+
+#[derive(Clone, Debug)]
+pub(crate) struct LinkAccess {
+    access: Access,
+    /// `None` if the peer may delete whatever it may write.
+    deletable: Option<Interest>,
+    /// Whether the peer may get more by asking for it.
+    can_grow: bool,
+}
+
+impl LinkAccess {
+    pub(crate) fn at_start(granted: &Granted) -> Self {
+        let permissions = granted.permissions();
+        let whole = &permissions.access;
+        let lists_all = permissions.list.includes_all(&whole.readable());
+        let listed = if lists_all { whole.clone() } else { within(whole, &permissions.list) };
+        let fits = count(&listed) <= MAX_AT_START;
+        let deletes_all = permissions.delete.includes_all(&whole.write) && !granted.has_arbiter();
+        // Removing an attachment is an edit of its document.
+        let parts = Interest { prefixes: vec![reserved::MARK.into()], names: Vec::new() };
+        LinkAccess {
+            access: if fits { listed } else { Access { daemon: whole.daemon, ..Access::default() } },
+            deletable: (!deletes_all).then(|| permissions.delete.join(&parts)),
+            can_grow: granted.has_arbiter() || !lists_all || !fits,
+        }
+    }
+
+    pub(crate) fn access(&self) -> &Access {
+        &self.access
+    }
+
+    pub(crate) fn can_grow(&self) -> bool {
+        self.can_grow
+    }
+
+    /// Sets the permissions of a new link.
+    pub(crate) fn limit<D: Document>(&self, node: &mut Node<D>, link: LinkId) {
+        node.limit(link, self.access.clone());
+        self.limit_deletions(node, link);
+        if self.can_grow {
+            node.decide_on_request(link);
+        }
+    }
+
+    /// Sets the permissions of a link that had fewer.
+    pub(crate) fn widen<D: Document>(&self, node: &mut Node<D>, link: LinkId) {
+        node.widen(link, self.access.clone());
+        self.limit_deletions(node, link);
+    }
+
+    fn limit_deletions<D: Document>(&self, node: &mut Node<D>, link: LinkId) {
+        if let Some(deletable) = &self.deletable {
+            node.limit_deletions(link, deletable.clone());
+        }
+    }
+
+    /// Adds what the peer has asked for and may have. Returns whether anything was added.
+    pub(crate) async fn grow(&mut self, granted: &Granted, asked: &Interest) -> Result<bool, Refusal> {
+        let named = named_docs(asked);
+        let decisions = Vec::from_iter(named.iter().map(|(doc, _)| granted.decide(doc)));
+        stream::iter(decisions).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+
+        let prefixes = Interest { prefixes: asked.prefixes.clone(), names: Vec::new() };
+        let mut wanted = within(granted.access(), &prefixes.meet(&granted.permissions().list));
+        for (doc, reach) in named {
+            let level = granted.level(&doc);
+            let set = match level {
+                Level::None => continue,
+                Level::Read => &mut wanted.read,
+                Level::Edit | Level::Delete => &mut wanted.write,
+            };
+            set.prefixes.extend(reach.prefixes);
+            set.names.extend(reach.names);
+            if let Some(deletable) =
+                self.deletable.as_mut().filter(|it| level == Level::Delete && !it.includes(&doc))
+            {
+                deletable.names.push(doc);
+            }
+        }
+
+        let read = beyond(&wanted.read, &self.access.readable());
+        let write = beyond(&wanted.write, &self.access.write);
+        if read == Interest::default() && write == Interest::default() {
+            return Ok(false);
+        }
+        self.access.read = self.access.read.join(&read);
+        self.access.write = self.access.write.join(&write);
+        // Permissions are never taken from a link, since edits may be on their way. A new link starts afresh.
+        if count(&self.access) > MAX_INTERESTS {
+            return Err(Code::OverLimit.because(format_args!(
+                "the link is about more than {MAX_INTERESTS} separately granted names and prefixes; connect again with fewer"
+            )));
+        }
+        Ok(true)
+    }
+}
+
+/// The documents that an interest names, each with what it asks of them: the document itself, or its attachments.
+fn named_docs(asked: &Interest) -> Vec<(DocId, Interest)> {
+    let attachments = |name: &str| {
+        let doc: DocId = reserved::owner_name(name).parse().ok()?;
+        let prefix = reserved::prefix_of(&doc).filter(|prefix| name.starts_with(prefix))?;
+        Some((doc, Interest { prefixes: vec![prefix], names: Vec::new() }))
+    };
+    let names = asked.names.iter().filter_map(|doc| match reserved::is_reserved(doc.as_str()) {
+        true => attachments(doc.as_str()),
+        false => Some((doc.clone(), Interest::one(doc.clone()))),
+    });
+    names.chain(asked.prefixes.iter().filter_map(|prefix| attachments(prefix))).collect()
+}
+
+fn within(access: &Access, docs: &Interest) -> Access {
+    Access { read: access.read.meet(docs), write: access.write.meet(docs), daemon: access.daemon }
+}
+
+/// The names and prefixes of `docs` that `known` does not include.
+fn beyond(docs: &Interest, known: &Interest) -> Interest {
+    let is_new = |prefix: &&String| !known.prefixes.iter().any(|outer| prefix.starts_with(outer));
+    Interest {
+        prefixes: docs.prefixes.iter().filter(is_new).cloned().collect(),
+        names: docs.names.iter().filter(|name| !known.includes(name)).cloned().collect(),
+    }
+}
+
+fn count(access: &Access) -> usize {
+    let readable = access.readable();
+    readable.prefixes.len() + readable.names.len()
+}
