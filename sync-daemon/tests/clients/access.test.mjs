@@ -92,7 +92,7 @@ describe('own documents', { concurrency: true }, () => {
     await Promise.all(editors(t, daemon, 'ada/diary', ada).map(synced))
     const strangers = editors(t, daemon, 'ada/diary', bob)
     await until('the stranger is refused', () => strangers.every(client => client.refusal))
-    assert.match((await call(daemon, (await provider.signIn('ada')).id_token, 'GET /v1/docs')).text, /aud claim is "web"/)
+    assert.match((await call(daemon, (await provider.signIn('ada')).id_token, 'GET /v1/docs')).text, /aud claim is \W+web/)
   })
 
   test('automerge documents are edited by their URLs, and neither listed nor deleted', async t => {
@@ -131,6 +131,9 @@ describe('own documents', { concurrency: true }, () => {
     await workspace.delete('links/public/a')
     await assert.rejects(workspace.whenSynced(), /does not allow deleting/)
     assert.deepEqual(await content(daemon, 'links/public/a'), { n: 1 })
+    await workspace.discard('links/public/a')
+    await workspace.whenSynced()
+    await until('the document is back', () => workspace.list().some(doc => doc.name === 'links/public/a' && doc.isDownloaded))
   })
 })
 
@@ -167,7 +170,7 @@ describe('team documents', { concurrency: true }, () => {
       else assert.doesNotMatch((await call(daemon, bob, route)).text, /acme/, route)
     }
     assert.match((await call(daemon, amy, 'GET /v1/changes')).text, /teams\/acme\/plan/)
-    assert.deepEqual(await listed(daemon, ada), [name, `yjs/${name}`])
+    assert.deepEqual(await listed(daemon, ada), [name, `${name}2`, `yjs/${name}`])
   })
 
   test('every protocol serves the team and nobody else', async t => {

@@ -241,18 +241,31 @@ fn settings_that_cannot_work_are_refused_with_the_cause() {
     }
     for (flags, cause) in [
         ("--jwks missing", "cannot use --jwks: missing"),
-        ("--jwks secret", "no RS256 key"),
+        ("--jwks secret", "no RSA key"),
         ("--jwks openid", "https://id.example/certs"),
         ("--jwks pem", "expected a JSON Web Key Set"),
         ("--jwks ftp://localhost/keys", "starts with https://"),
         ("--auth-url localhost:3000/auth", "starts with https://"),
-        ("--issuer x", "--issuer needs --jwks"),
+        ("--issuer x", "it must be the provider's URL"),
+        ("--issuer http://127.0.0.1:1/.well-known/openid-configuration", "the value of the iss claim"),
+        ("--grant-edit a/*", "--grant-edit needs --jwks or --issuer"),
+        ("--jwks good --require-claim azp=", "expected CLAIM=VALUE"),
+        ("--jwks good --ask-backend", "it needs --auth-url"),
+        ("--webhook http://127.0.0.1:1/", "--webhook"),
+        ("--retention a/=1d", "retention"),
         ("--jwks good --clock-leeway 2h", "at most one hour"),
         ("--jwks good --grant-write notes/{sub}*", "the documents of adam"),
-        ("--jwks good --grant-write notes/{user}/*", "the only placeholder is {sub}"),
+        ("--jwks good --grant-write notes/{user/*", "the name of a claim in braces"),
         ("--jwks good --grant-read */{sub}", "a prefix followed by *"),
     ] {
         let args = Vec::from_iter("run --in-memory --listen 127.0.0.1:0".split(' ').chain(flags.split(' ')));
+        let error = run(dir.path(), &args).unwrap_err();
+        assert!(error.contains(cause), "{flags}: {error}");
+        let error = run(dir.path(), &[&args[..], &["--check-config"]].concat()).unwrap_err();
+        assert!(error.contains(cause), "{flags} --check-config: {error}");
+    }
+    for (flags, cause) in [("--in-memory --listen 0.0.0.0:0", "--insecure"), ("--data-dir good/data", "not a directory")] {
+        let args = Vec::from_iter("run --check-config".split(' ').chain(flags.split(' ')));
         let error = run(dir.path(), &args).unwrap_err();
         assert!(error.contains(cause), "{flags}: {error}");
     }

@@ -8,6 +8,7 @@ mod authors;
 mod automerge_repo;
 mod automerge_sync;
 mod backup;
+mod by_name;
 mod changes;
 mod cli;
 mod commands;
