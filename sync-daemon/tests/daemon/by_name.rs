@@ -2,7 +2,8 @@
 
 use std::io::Cursor;
 
-use crdt::sync::Interest;
+use crdt::doc::AnyDoc;
+use crdt::sync::{Document, Interest, Kind};
 use sync_daemon::{Credentials, Event, Grant, Peer, PeerConfig, PeerError, Rights, SeparateRights};
 
 use crate::support::{client, daemon, id, keys, only, start_in, url, within};
@@ -32,15 +33,21 @@ async fn an_app_gets_the_documents_that_it_names_and_no_others() {
     for n in 0..11 {
         let (doc, refused) = (id(&format!("links/{n}")), id(&format!("other/{n}")));
         app.subscribe(Interest::one(refused.clone())).await.unwrap();
-        assert!(matches!(within("the refusal", app.wait_synced(&refused)).await, Err(PeerError::NotCarried { .. })));
+        assert!(matches!(
+            within("the refusal", app.wait_synced(&refused)).await,
+            Err(PeerError::NotCarried { .. })
+        ));
         app.subscribe(Interest::one(doc.clone())).await.unwrap();
         within("the sync", app.wait_synced(&doc)).await.unwrap();
         assert_eq!(app.version(&doc).await.unwrap(), hub.version(&doc).await.unwrap());
         let written = app.transact(&doc, |tx| tx.put("seen", true)).await.unwrap();
-        within("the edit", hub.wait_for(&doc, &written.version)).await.unwrap();
+        within("the edit", app.wait_durable(&doc, &written.version)).await.unwrap();
     }
     let unnamed = id("links/11");
-    assert!(matches!(within("the refusal", app.wait_synced(&unnamed)).await, Err(PeerError::NotCarried { .. })));
+    assert!(matches!(
+        within("the refusal", app.wait_synced(&unnamed)).await,
+        Err(PeerError::NotCarried { .. })
+    ));
     assert!(app.version(&unnamed).await.unwrap().is_empty());
 }
 
@@ -48,7 +55,8 @@ async fn an_app_gets_the_documents_that_it_names_and_no_others() {
 async fn attachments_follow_their_document_which_cannot_be_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let (hub, doc) = (hub_in(&dir).await, id("links/0"));
-    let [writer, reader] = [app(&hub, Interest::one(doc.clone())).await, app(&hub, Interest::one(doc.clone())).await];
+    let [writer, reader] =
+        [app(&hub, Interest::one(doc.clone())).await, app(&hub, Interest::one(doc.clone())).await];
     within("the sync", writer.wait_synced(&doc)).await.unwrap();
     let file = writer.attachments(&doc).add(Cursor::new(b"map"), "text/plain").await.unwrap();
     assert_eq!(within("the file", reader.attachments(&doc).read(&file.hash)).await.unwrap(), b"map");
@@ -63,5 +71,5 @@ async fn attachments_follow_their_document_which_cannot_be_deleted() {
         }
     };
     assert!(within("the refusal", refusal).await.contains("does not allow deleting"));
-    assert!(!hub.is_deleted(&doc).await);
+    assert_eq!(hub.read_any(&doc, AnyDoc::kind).await.unwrap(), Some(Kind::DOC));
 }

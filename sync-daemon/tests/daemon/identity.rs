@@ -264,7 +264,9 @@ fn settings_that_cannot_work_are_refused_with_the_cause() {
         let error = run(dir.path(), &[&args[..], &["--check-config"]].concat()).unwrap_err();
         assert!(error.contains(cause), "{flags} --check-config: {error}");
     }
-    for (flags, cause) in [("--in-memory --listen 0.0.0.0:0", "--insecure"), ("--data-dir good/data", "not a directory")] {
+    for (flags, cause) in
+        [("--in-memory --listen 0.0.0.0:0", "--insecure"), ("--data-dir good/data", "not a directory")]
+    {
         let args = Vec::from_iter("run --check-config".split(' ').chain(flags.split(' ')));
         let error = run(dir.path(), &args).unwrap_err();
         assert!(error.contains(cause), "{flags}: {error}");
