@@ -89,6 +89,23 @@ published_crates() {
         | .packages[] | select(.publish != [] and (.manifest_path | startswith($prefix))) | .name'
 }
 
+# Moves to a new folder, and runs the built daemon or $SYNC_DAEMON there until the script ends. Sets $address and an admin's $token.
+start_daemon() {
+    daemon=$(realpath "${SYNC_DAEMON:-$built/sync-daemon}")
+    export no_proxy=127.0.0.1${no_proxy:+,$no_proxy}
+    unset "${!SYNC_@}" # a developer's own peers or webhooks must not reach this daemon
+    scratch=$(mktemp -d)
+    cd "$scratch"
+    token=$("$daemon" access-token --keys keys --admin --write '*' --sub operator)
+    "$daemon" run --listen 127.0.0.1:0 --data-dir data --keys keys --cluster-size 1 >daemon.log 2>&1 &
+    pid=$!
+    trap 'kill $pid 2>/dev/null || true; wait $pid || true; rm -rf "$scratch"' EXIT
+    until address=$(grep -o -m 1 '127\.0\.0\.1:[1-9][0-9]*' daemon.log); do
+        kill -0 $pid 2>/dev/null || fail "the daemon did not start: $(cat daemon.log)"
+        sleep 0.1
+    done
+}
+
 kit() {
     "$built/crdt-fuzz" "$@" --quiet # a failure prints its replay
 }

@@ -7,5 +7,5 @@
 //! crashes of either side.
 
 pub use sync_daemon_store::feed::{
-    BadCursor, Change, ChangeKind, ChangePage, ChangeQuery, Cursor, FeedError,
+    BadCursor, Change, ChangeKind, ChangePage, ChangeQuery, Cursor, Edited, FeedError,
 };

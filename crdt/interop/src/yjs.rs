@@ -31,10 +31,12 @@
 //! ```
 
 mod block;
+mod export;
 mod mask;
 mod message;
 mod redact;
 mod update;
+mod v2;
 mod view;
 
 use std::borrow::Cow;

@@ -26,7 +26,7 @@ use crate::{DocId, Document, Interest, LinkId, Millis, Role};
 pub use sender::Sender;
 pub use users::{IdUser, IdUsers};
 
-/// How many refusals wait for the shell; more are not reported.
+/// How many refusals, and how many deletions, wait for the shell; more are not reported.
 const MAX_UNREPORTED: usize = 1024;
 /// How many presences wait to be checked; others are checked when they are renewed.
 const MAX_UNCHECKED: usize = 256;
@@ -65,6 +65,8 @@ pub(crate) struct AuthorChecks {
     relayable: Interest,
     last_daemon_loss: Option<Millis>,
     unreported: VecDeque<Forgery>,
+    /// The documents that clients have deleted, with their subjects.
+    deleters: VecDeque<(DocId, Arc<str>)>,
     doubts: Doubts,
     /// Presences that wait for their documents to be loaded, or for the earlier user of their id to be gone.
     unchecked: BTreeMap<(DocId, LinkId), Update>,
@@ -100,6 +102,16 @@ impl AuthorChecks {
 
     pub(crate) fn next_forgery(&mut self) -> Option<Forgery> {
         self.unreported.pop_front()
+    }
+
+    pub(crate) fn record_deleter(&mut self, doc: &DocId, subject: Arc<str>) {
+        if self.deleters.len() < MAX_UNREPORTED {
+            self.deleters.push_back((doc.clone(), subject));
+        }
+    }
+
+    pub(crate) fn next_deleter(&mut self) -> Option<(DocId, Arc<str>)> {
+        self.deleters.pop_front()
     }
 
     pub(crate) fn last_daemon_loss(&self) -> Option<Millis> {

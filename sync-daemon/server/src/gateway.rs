@@ -13,6 +13,7 @@ pub(crate) mod automerge_repo;
 mod fanout;
 pub(crate) mod hocuspocus;
 mod own_ids;
+pub(crate) mod strays;
 pub(crate) mod yjs;
 
 use std::sync::Arc;
@@ -68,6 +69,9 @@ fn log_refusal(client: &str, refusal: &Refusal) {
             tracing::debug!(client, reason, "closed a client's connection; it may retry")
         }
         Code::Unauthorized => {} // `Caller` has logged it with the client's address
+        Code::Unsupported => {
+            warn_throttled!(reason, "refused a client with the wrong path or protocol version")
+        }
         Code::Invalid | Code::OverLimit | Code::NoRoom => {
             warn_throttled!(client, reason, "rejected a client's message that is invalid or exceeds a limit");
         }

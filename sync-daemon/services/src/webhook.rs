@@ -24,6 +24,7 @@ use crate::changes::Feed;
 use crate::http_client::web::{WebClient, WebUrl};
 use crate::jobs::Jobs;
 use crate::metrics::Instruments;
+use crate::versions::View;
 use delivery::Endpoint;
 use progress::Progress;
 pub use secret::Secret;
@@ -61,6 +62,8 @@ pub struct Webhook {
     pub max_delay: Duration,
     /// Whether requests contain the document as JSON, if that has at most 4 MiB.
     pub include_content: bool,
+    /// Which form that content has. The default is the plain one.
+    pub view: View,
     /// Whether a new webhook leaves out the documents that exist already, until they change.
     pub skip_existing: bool,
 }
@@ -83,6 +86,7 @@ impl Webhook {
             debounce: Duration::from_secs(1),
             max_delay: Duration::from_secs(10),
             include_content: false,
+            view: View::Plain,
             skip_existing: false,
         })
     }

@@ -369,12 +369,12 @@ impl Store {
     /// Queues an update to a document's outbox state. It reaches the disk with the next fsync, and causes
     /// none itself.
     pub async fn append_outbox(&self, doc: DocId, outbox: &OutboxState) {
-        self.append(Record { doc, kind: OUTBOX, delta: Arc::new(outbox.to_delta()) }).await;
+        self.append(Record { doc, kind: OUTBOX, delta: Arc::new(outbox.to_delta()), stamp: None }).await;
     }
 
     /// Queues the removal of a document, which leaves no tombstone.
     pub async fn forget(&self, doc: DocId) {
-        self.append(Record { doc, kind: RESET, delta: Arc::default() }).await;
+        self.append(Record { doc, kind: RESET, delta: Arc::default(), stamp: None }).await;
     }
 
     /// Quarantines a document whose stored content is unreadable, and stores it again from `whole`, its copy in memory. The

@@ -1,6 +1,7 @@
 //! The entries and pages of the change feed: which documents were created, changed or deleted, in the order in which
 //! that became durable.
 
+mod activity;
 mod cursor;
 
 use crdt::sync::DocId;
@@ -9,6 +10,7 @@ use thiserror::Error;
 
 use crate::version_token::Token as VersionToken;
 
+pub use activity::{Activity, Edited, Stamp};
 pub use cursor::{BadCursor, Cursor};
 
 /// Which changes `Peer::changes` returns. The default asks for the first hundred.
@@ -73,14 +75,25 @@ pub struct Change {
     /// under 1 KiB, but `Peer::changes` returns it with the whole [`version`](VersionToken::version).
     #[serde(with = "as_text")]
     pub version: VersionToken,
+    /// When the document was changed, and by whom since the reader's previous entry for it. A reader that is catching
+    /// up may be told of a writer again.
+    #[serde(flatten)]
+    pub edited: Edited,
     /// Where to continue after this change.
     pub cursor: Cursor,
 }
 
 impl Change {
     #[doc(hidden)]
-    pub fn new(doc: DocId, kind: &str, change: ChangeKind, version: VersionToken, cursor: Cursor) -> Self {
-        Change { doc, kind: kind.to_owned(), change, version, cursor }
+    pub fn new(
+        doc: DocId,
+        kind: &str,
+        change: ChangeKind,
+        version: VersionToken,
+        edited: Edited,
+        cursor: Cursor,
+    ) -> Self {
+        Change { doc, kind: kind.to_owned(), change, version, edited, cursor }
     }
 }
 

@@ -17,6 +17,7 @@ import { WebSocketServer } from 'ws'
 import { LeveldbPersistence } from 'y-leveldb'
 import * as Y from 'yjs'
 import { connectRepo, sameHeads } from './support/automerge.mjs'
+import { Backend } from './support/backend.mjs'
 import { defer } from './support/cleanup.mjs'
 import { Daemon, daemonWithKeys } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
@@ -230,17 +231,82 @@ test('a Yjs document that was saved with pending edits is imported as Yjs shows 
   for (const update of updates.toSpliced(1, 1)) Y.applyUpdate(carl, update)
   writeFileSync(join(dir, 'gap.yjs'), Y.encodeStateAsUpdate(carl))
   writeFileSync(join(dir, 'part.yjs'), updates[1])
-  writeFileSync(join(dir, 'v2.yjs'), Y.encodeStateAsUpdateV2(ann))
+  writeFileSync(join(dir, 'gap2.yjs'), Y.encodeStateAsUpdateV2(carl))
 
   const daemon = await Daemon.start(t)
   const { code, summary, rows } = await importing(daemon, dir)
-  assert.deepEqual([code, summary], [1, { incomplete: 1, failed: 2 }], JSON.stringify(rows))
+  assert.deepEqual([code, summary], [1, { incomplete: 2, failed: 1 }], JSON.stringify(rows))
   assert.match(rows['yjs/part'].reason, /not a whole document/)
-  assert.match(rows['yjs/v2'].reason, /convertUpdateFormatV2ToV1/)
   const reader = await synced(yWebsocket(t, daemon, 'gap'))
   assert.equal(reader.doc.getText('text').toString(), 'kept')
   yWebsocket(t, daemon, 'gap', { doc: bob })
   await until('a client has sent the rest', () => sameState(reader.doc, bob))
+})
+
+test('the export of a room with edits that wait for others is accepted, and the edits appear once those arrive', async t => {
+  const [dir, daemon, other] = [scratch(t), await Daemon.start(t), await Daemon.start(t)]
+  const [ann, bob] = [new Y.Doc(), new Y.Doc()]
+  ann.getText('text').insert(0, 'first')
+  Y.applyUpdate(bob, Y.encodeStateAsUpdate(ann))
+  bob.getText('text').insert(5, ' waits')
+  const [waiting, backend] = [Y.encodeStateAsUpdate(bob, Y.encodeStateVector(ann)), new Backend(daemon)]
+  const client = loadYjs(waiting)
+  client.getMap('meta').set('shown', true)
+  yWebsocket(t, daemon, 'page', { doc: client })
+  await until('the daemon has the room', () => daemon.read('yjs/page'))
+
+  const exported = await backend.download('yjs/page')
+  assert.equal((await backend.tryPost('yjs/copy', waiting)).body.code, 'missing_dependencies')
+  assert.equal((await backend.tryPost('yjs/copy', exported)).status, 201)
+  await daemon.command('export', 'yjs/', dir)
+  assert.deepEqual((await importing(daemon, dir)).summary, { unchanged: 2 })
+  assert.deepEqual((await importing(other, dir)).summary, { imported: 2 })
+
+  const [expected, loaded] = [{ meta: { shown: true }, text: 'first waits' }, loadYjs(exported)]
+  Y.applyUpdate(loaded, Y.encodeStateAsUpdate(ann))
+  assert.equal(`${loaded.getText('text')}`, expected.text)
+  await new Backend(other).post('yjs/copy', Y.encodeStateAsUpdate(ann))
+  assert.deepEqual(await other.read('yjs/copy'), expected)
+})
+
+/** A document with every kind of item, by two clients. */
+function variedYjs() {
+  const doc = new Y.Doc()
+  for (const [round, client] of [0, 2 ** 32 - 1].entries()) {
+    doc.clientID = client
+    const text = doc.getText('text')
+    text.insert(round, 'a😀 ü'.repeat(40), { link: { to: 'a"b', at: [1.5, -2, null], gone: undefined }, bold: true })
+    text.insertEmbed(3 + round, { image: `${round}.png` })
+    text.delete(10, 5)
+    doc.getXmlFragment('xml').insert(0, [element('p', { level: round }, 'one', element('p', {})), new Y.XmlHook('hook')])
+    doc.getArray('list').push([1, 2n ** 60n, 'two', { deep: [undefined] }, Uint8Array.of(0, 255), new Y.Doc(), new Y.Map([['gone', 1]])])
+    doc.getArray('list').delete(doc.getArray('list').length - 1)
+    doc.getMap('map').set('key', round)
+  }
+  return doc
+}
+
+test('the second encoding of Yjs and text dumps give the same documents as plain files', async t => {
+  const [dir, daemon, doc] = [scratch(t), await Daemon.start(t), variedYjs()]
+  const [v1, v2, board] = [Y.encodeStateAsUpdate(doc), Y.encodeStateAsUpdateV2(doc), Automerge.save(Automerge.from({ n: 1 }))].map(it => Buffer.from(it))
+  const wrapped = bytes => bytes.toString('base64').match(/.{1,76}/g)
+  const rooms = {
+    'v1.yjs': v1,
+    'v2.yjs': v2,
+    'hex.bin': `\\x${v1.toString('hex')}\n`,
+    'table.yjs.b64': ` encode \n--------\n ${wrapped(v2).join('+\n ')}\n(1 row)\n`,
+    'windows.base64': Buffer.from(`\ufeff${wrapped(v1).join('\r\n')}\r\n`, 'utf16le'),
+  }
+  const others = { 'board.hex': board.toString('hex'), 'cut.b64': v1.subarray(0, 99).toString('base64'), 'cut2.yjs': v2.subarray(0, -1) }
+  for (const [name, content] of Object.entries({ ...rooms, ...others })) writeFileSync(join(dir, name), content)
+
+  const { summary, rows } = await importing(daemon, dir)
+  assert.deepEqual(summary, { imported: 6, failed: 2 }, JSON.stringify(rows))
+  assert.match(rows['yjs/cut'].reason, /decoded from base64: not a valid Yjs update/)
+  assert.match(rows['yjs/cut2'].reason, /not a valid Yjs update of version 1 or 2/)
+  assert.deepEqual(await daemon.read(Object.keys(rows).find(isValidAutomergeUrl)), { n: 1 })
+  const download = file => new Backend(daemon).download(`yjs/${file.split('.')[0]}`)
+  for (const file of Object.keys(rooms)) assert.deepEqual(await download(file), await download('v1'), file)
 })
 
 test('an automerge file without an id gets one that clients open, and keeps it when it is edited', async t => {

@@ -104,7 +104,9 @@ describe('webhooks', { concurrency: true }, () => {
     await daemon.start(flags(url, '--webhook-secret', otherSecret, '--webhook-prefix', 'notes/,yjs/*', '--webhook-content'))
 
     const created = await endpoint.next('notes/"ü"', 'created')
-    assert.deepEqual(created.data, { doc: 'notes/"ü"', kind: 'doc', version: created.data.version, content: { title: 'old 🌍' } })
+    const { version, changed_ms } = created.data
+    const anonymous = { changed_ms, changed_by: [], changed_by_others: true }
+    assert.deepEqual(created.data, { doc: 'notes/"ü"', kind: 'doc', version, ...anonymous, content: { title: 'old 🌍' } })
     assert.equal(new Date(created.timestamp).toISOString(), created.timestamp.replace('Z', '.000Z'))
     assert.deepEqual([created.url, created.headers.authorization], ['/hook?code=query-secret', `Basic ${btoa('ada:pass word')}`])
     new Webhook(otherSecret).verify(created.body, created.headers)

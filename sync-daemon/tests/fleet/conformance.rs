@@ -37,6 +37,7 @@ on_both_stores! {
     listing::pages_have_every_readable_name_once,
     feed::the_feed_has_each_document_at_its_latest_change,
     feed::cursors_page_wait_and_belong_to_one_store,
+    feed::an_app_is_named_for_its_edits_and_its_deletion,
     records::versions_survive_a_restart_and_end_with_their_document,
     records::idempotency_keys_survive_a_restart,
     decisions::a_lease_has_one_holder_and_its_number_only_grows,

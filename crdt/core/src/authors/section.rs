@@ -76,6 +76,12 @@ impl Authors {
     pub fn remove_from(delta: Delta) -> Result<Delta, DecodeError> {
         into_plain(delta)
     }
+
+    /// The attributions in a delta.
+    #[doc(hidden)]
+    pub fn listed_in(delta: &Delta) -> Result<Attributed, DecodeError> {
+        decode(delta)
+    }
 }
 
 /// Like [`strip`], but in place.

@@ -15,10 +15,10 @@ const MAX_RUN: usize = 1024;
 /// How many arrays and objects a value may be nested in. Yjs decodes values recursively, and fails at a few thousand levels.
 const MAX_DEPTH: usize = 1000;
 
-const GAP: u8 = 10;
-const KEYED: u8 = 0x20;
-const HAS_RIGHT: u8 = 0x40;
-const HAS_ORIGIN: u8 = 0x80;
+pub(super) const GAP: u8 = 10;
+pub(super) const KEYED: u8 = 0x20;
+pub(super) const HAS_RIGHT: u8 = 0x40;
+pub(super) const HAS_ORIGIN: u8 = 0x80;
 
 /// The replica that a client of Yjs is.
 pub(super) fn replica(client: u64) -> ReplicaId {
@@ -637,7 +637,7 @@ fn array<const N: usize>(r: &mut Reader<'_>) -> Result<[u8; N], DecodeError> {
 }
 
 /// A whole number with its sign in the first byte.
-fn int(r: &mut Reader<'_>) -> Result<i64, DecodeError> {
+pub(super) fn int(r: &mut Reader<'_>) -> Result<i64, DecodeError> {
     let first = r.u8()?;
     let (mut n, mut byte) = (i64::from(first & 0x3f), first);
     for shift in (6..).step_by(7) {

@@ -95,7 +95,7 @@ impl Update {
         spans.filter(|span| span.after < span.to).collect()
     }
 
-    /// The bytes of an update.
+    /// The bytes of an update. An empty span among the deleted ones only lists its client.
     pub(super) fn write(written: &Blocks<'_>, deleted: impl Iterator<Item = Span>) -> Vec<u8> {
         let mut w = Writer::new();
         w.u64(written.len() as u64);
@@ -111,7 +111,8 @@ impl Update {
         w.u64(by_client().count() as u64);
         for spans in by_client() {
             w.u64(spans.first().and_then(|span| client(span.replica)).unwrap_or_default());
-            w.u64(spans.len() as u64);
+            let spans = spans.iter().filter(|span| span.after < span.to);
+            w.u64(spans.clone().count() as u64);
             for span in spans {
                 w.u64(span.after);
                 w.u64(span.len());

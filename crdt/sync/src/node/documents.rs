@@ -358,6 +358,12 @@ impl<D: Document> Node<D> {
         self.deleted.take(id)
     }
 
+    /// The next document that a client has deleted, and the subject of that client.
+    #[doc(hidden)]
+    pub fn poll_deleter(&mut self) -> Option<(DocId, Arc<str>)> {
+        self.author_checks.next_deleter()
+    }
+
     /// Puts a different document in the place of one, and drops what waited for the old one. Returns the old
     /// one if it was in memory.
     fn swap_doc(&mut self, id: &DocId, slot: DocSlot<D>) -> Option<D> {
@@ -416,6 +422,11 @@ impl<D: Document> Node<D> {
         }
         if kind != Kind::DELETED || !link.scope.may_write(doc) {
             return false;
+        }
+        if !D::IS_CLIENT_ONLY
+            && let Some(subject) = link.authors.subject().filter(|_| link.handshake.is_client())
+        {
+            self.author_checks.record_deleter(doc, Arc::clone(subject));
         }
         // An app must get what it wrote, perhaps offline and before its last start, so that is loaded from
         // disk first.

@@ -8,6 +8,7 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Interest, Kind, Node, Role};
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::Edited;
 use sync_daemon_store::reserved::{self, is_reserved};
 use sync_daemon_store::storage::{Selection, Stored, kind_name};
 
@@ -56,7 +57,7 @@ pub struct DocPage {
     pub next: Option<String>,
 }
 
-/// A document's name, kind, version and size.
+/// A document's name, kind, version, size and last change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DocInfo {
@@ -72,22 +73,36 @@ pub struct DocInfo {
     pub digest: String,
     /// The size of its deltas on this peer's disk; `None` if it is only in memory.
     pub bytes: Option<u64>,
+    /// When the last change on this peer's disk was made, and by whom.
+    #[serde(flatten)]
+    pub edited: Edited,
 }
 
 impl DocInfo {
-    fn new(doc: &DocId, kind: Kind, version: &VersionVector, durable: u64, bytes: Option<u64>) -> Self {
+    fn new(doc: &DocId, kind: Kind, version: &VersionVector, durable: u64) -> Self {
         let (name, kind) = (doc.to_string(), kind_name(kind).to_owned());
-        DocInfo { name, kind, events: version.total(), durable, digest: status::digest(version), bytes }
+        let (events, digest) = (version.total(), status::digest(version));
+        DocInfo { name, kind, events, durable, digest, bytes: None, edited: Edited::default() }
     }
 
-    fn stored(Stored { doc, kind, version, bytes }: Stored) -> Self {
-        DocInfo::new(&doc, kind, &version, version.total(), Some(bytes))
+    fn stored(Stored { doc, kind, version, bytes, activity }: Stored) -> Self {
+        DocInfo {
+            bytes: Some(bytes),
+            edited: activity.last(),
+            ..DocInfo::new(&doc, kind, &version, version.total())
+        }
+    }
+
+    /// Adds what only the store knows.
+    fn with_stored(self, stored: Option<&DocInfo>) -> Self {
+        let Some(DocInfo { bytes, edited, .. }) = stored else { return self };
+        DocInfo { bytes: *bytes, edited: edited.clone(), ..self }
     }
 
     fn in_node(node: &Node<AnyDoc>, doc: &DocId) -> Option<Self> {
         let version = node.version(doc).filter(|version| !version.is_empty())?;
         let durable = node.durable(doc).map_or(0, |durable| durable.meet(version).total());
-        Some(DocInfo::new(doc, node.kind(doc)?, version, durable, None))
+        Some(DocInfo::new(doc, node.kind(doc)?, version, durable))
     }
 }
 
@@ -130,8 +145,8 @@ impl Documents {
                 move |driver: &mut Driver| select_in_memory(&driver.node, has_store, &selection, limit + 1);
             for info in self.lanes().with_each(select).await?.into_iter().flatten() {
                 if last.as_ref().is_none_or(|last| info.name <= *last) {
-                    let bytes = docs.get(&info.name).and_then(|stored| stored.bytes);
-                    docs.insert(info.name.clone(), DocInfo { bytes, ..info });
+                    let stored = docs.get(&info.name);
+                    docs.insert(info.name.clone(), info.with_stored(stored));
                 }
             }
         }
@@ -161,8 +176,7 @@ impl Documents {
         let Some((info, version)) = self.with(doc, describe).await? else { return Ok(None) };
         let selection = Selection::new(Interest::one(doc.clone()), "", "");
         let (stored, _) = self.select_stored(Arc::new(selection), 1).await?;
-        let bytes = stored.get(doc.as_str()).and_then(|stored| stored.bytes);
-        Ok(Some((DocInfo { bytes, ..info }, version)))
+        Ok(Some((info.with_stored(stored.get(doc.as_str())), version)))
     }
 
     /// Lists the store, if there is one.

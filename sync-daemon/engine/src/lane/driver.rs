@@ -55,6 +55,7 @@ use offload::{Finished, Offloader};
 use repair::Repair;
 use shared::{Follower, LinkHolds};
 use silence::Silences;
+use stamps::Stamper;
 use trim::Trimmer;
 use write_ahead::WriteAhead;
 use write_batch::WriteBatch;
@@ -80,6 +81,7 @@ mod offload;
 mod outbox;
 mod repair;
 mod silence;
+mod stamps;
 mod trim;
 mod write_ahead;
 mod write_batch;
@@ -216,6 +218,7 @@ pub struct Driver {
     outbox: Outbox,
     offloader: Offloader,
     gathering: Gathering,
+    stamper: Stamper,
     batch: WriteBatch,
     write_ahead: WriteAhead,
     repair: Repair,
@@ -264,6 +267,7 @@ impl Driver {
             outbox: setup.outbox.saved_to(store.clone()),
             offloader: Offloader::new(commands.clone()),
             gathering: Gathering::default(),
+            stamper: Stamper::default(),
             batch: WriteBatch::default(),
             dropped_edits: setup.dropped_edits,
             write_ahead: WriteAhead::default(),

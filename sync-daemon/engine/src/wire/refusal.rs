@@ -30,6 +30,8 @@ pub enum Code {
     Deleted = 4410,
     /// A message or a document exceeds a limit.
     OverLimit = 4413,
+    /// The client speaks a protocol, or a version of one, that its path does not serve.
+    Unsupported = 4415,
     /// This daemon does not carry the document.
     NotCarried = 4421,
     /// The access token is not valid at this time; the app can get another one.

@@ -1,9 +1,11 @@
 //! Commits a batch of deltas and side records in one transaction.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crdt::VersionVector;
 use crdt::sync::{DocId, Kind};
+use serde_json::Value;
 use sync_daemon_store::lanes::lane;
 use sync_daemon_store::storage::shared::Predecessor;
 use sync_daemon_store::storage::{Guard, Space, Violation};
@@ -21,6 +23,8 @@ pub(crate) struct Entry {
     pub(crate) version: VersionVector,
     /// [Encoded](super::encode_deltas) deltas.
     pub(crate) deltas: Vec<u8>,
+    /// The subjects of their [stamps](sync_daemon_store::feed::Stamp).
+    pub(crate) writers: BTreeSet<Arc<str>>,
     pub(crate) guard: Option<Box<Guard>>,
     pub(crate) after: Predecessor,
 }
@@ -65,11 +69,13 @@ impl Database {
         let lease_keys =
             fences.clone().map(|fence| fence.map(|(name, _)| Space::Leases.key(name.as_bytes())));
         let known = entries.clone().map(|entry| entry.after.seq_in(epoch.generation()).map(u64::cast_signed));
+        let writers =
+            entries.clone().map(|entry| Value::from_iter(entry.writers.iter().map(|it| &**it)).to_string());
         let rows = self
             .run_in(
                 epoch,
                 "SELECT *, sync_horizon() FROM sync_commit(
-                    $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20)",
+                    $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21)",
                 &[
                     (&batch.writer.cast_signed(), Type::INT8),
                     (&batch.number.cast_signed(), Type::INT8),
@@ -91,6 +97,7 @@ impl Database {
                     (&epoch.id(), Type::INT8),
                     (&self.history.confirmed_batch(batch.writer), Type::INT8),
                     (&Vec::from_iter(known), Type::INT8_ARRAY),
+                    (&Vec::from_iter(writers), Type::TEXT_ARRAY),
                 ],
             )
             .await?;

@@ -7,6 +7,41 @@
 ALTER TABLE sync_documents DROP CONSTRAINT sync_documents_pkey, ADD PRIMARY KEY (name, seq);
 ALTER TABLE sync_writers DROP CONSTRAINT sync_writers_pkey, ADD PRIMARY KEY (id, batch);
 
+-- The time of a document's last change, in milliseconds since 1970, and its latest writers: each subject with the position
+-- in the change feed of its last change. The empty subject stands for those that are unknown or were dropped. Both columns
+-- are null for a document that a daemon of format 1, a restore or a repair has written.
+ALTER TABLE sync_documents ADD changed_ms bigint, ADD writers jsonb;
+CREATE OR REPLACE VIEW sync_heads AS
+SELECT d.name, d.lane, d.kind, d.seq, d.bytes, d.base_seq, d.base_bytes, d.base_version, d.created, d.changed,
+    d.base_version || coalesce(
+        (SELECT string_agg(x.version, '') FROM sync_deltas x WHERE x.name = d.name AND x.seq > d.base_seq), '') AS version,
+    d.changed_ms, d.writers
+FROM sync_documents d;
+
+-- Adds an array of subjects at the position `place` to the writers of a document whose last change is at `previous`.
+CREATE OR REPLACE FUNCTION sync_add_writers(writers jsonb, previous bigint, added jsonb, place bigint) RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    most CONSTANT integer := 32;
+    has_grown boolean := false;
+BEGIN
+    writers := coalesce(writers, CASE WHEN previous > 0 THEN jsonb_build_object('', previous) ELSE '{}' END);
+    FOR n IN 0..jsonb_array_length(added) - 1 LOOP
+        has_grown := has_grown OR NOT writers ? (added ->> n);
+        writers := writers || jsonb_build_object(added ->> n, place);
+    END LOOP;
+    -- An older transaction can commit later, which moves the document back in the feed, and its writers with it.
+    IF has_grown OR previous > place THEN
+        SELECT jsonb_object_agg(subject, latest) INTO writers FROM (
+            SELECT CASE WHEN recency <= most THEN key ELSE '' END, least(max(value::bigint), place)
+            FROM (SELECT *, row_number() OVER (ORDER BY key = '', value::bigint DESC) AS recency FROM jsonb_each_text(writers)) w
+            GROUP BY 1
+        ) kept (subject, latest);
+    END IF;
+    RETURN writers;
+END
+$$;
+
 -- The lock on a row puts the changes to its document in order. It also shows that a document exists whose row in
 -- `sync_documents` is missing.
 CREATE TABLE sync_names (name text COLLATE "C", lane smallint NOT NULL, kind smallint NOT NULL);
@@ -79,7 +114,8 @@ BEGIN
 END
 $$;
 
--- Commits one batch of a daemon. The arrays from `names` to `swap_news`, and `known_seqs`, have one entry for each document.
+-- Commits one batch of a daemon. The arrays from `names` to `swap_news`, `known_seqs` and `subjects` have one entry for each
+-- document. An entry of `subjects` is a JSON array of its writers.
 --
 -- The batch builds on the daemon's `confirmed_batch`, and each entry on the commit in `known_seqs`, as they are numbered in
 -- `epoch`. If the database lacks any of that, nothing is committed. A null there marks an entry from an earlier epoch,
@@ -94,7 +130,7 @@ CREATE OR REPLACE FUNCTION sync_commit(
     names text[], lanes smallint[], kinds smallint[], versions bytea[], bodies bytea[],
     seen_seqs bigint[], lease_keys bytea[], fences bigint[], swap_keys bytea[], swap_olds bytea[], swap_news bytea[],
     record_keys bytea[], record_values bytea[], epoch bigint, confirmed_batch bigint, known_seqs bigint[],
-    OUT results bigint[], OUT due text[])
+    subjects text[] DEFAULT NULL, OUT results bigint[], OUT due text[])
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan SET jit = off
 SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off SET enable_bitmapscan = off AS $$
@@ -102,6 +138,7 @@ DECLARE
     deleted CONSTANT smallint := 3;
     lacks_predecessors CONSTANT bigint := -5;
     first_position CONSTANT bigint := sync_position(pg_current_xact_id());
+    now_ms bigint;
     last_batch bigint;
     has_mended boolean := false;
 BEGIN
@@ -138,6 +175,7 @@ BEGIN
         PERFORM FROM sync_records WHERE key = ANY (lease_keys) ORDER BY key FOR SHARE;
     END IF;
 
+    now_ms := sync_now();
     LOOP
         WITH entry AS MATERIALIZED (
             SELECT e.*, CASE
@@ -153,8 +191,8 @@ BEGIN
                 WHEN e.swap_key IS NOT NULL
                     AND (SELECT r.value FROM sync_records r WHERE r.key = e.swap_key) IS DISTINCT FROM e.swap_old THEN -2
                 ELSE d.seq + 1 END AS outcome
-            FROM unnest(names, kinds, versions, bodies, known_seqs, seen_seqs, lease_keys, fences, swap_keys, swap_olds, swap_news)
-                WITH ORDINALITY e (name, kind, version, body, known, seen, lease_key, fence, swap_key, swap_old, swap_new, n)
+            FROM unnest(names, kinds, versions, bodies, known_seqs, seen_seqs, lease_keys, fences, swap_keys, swap_olds, swap_news, subjects)
+                WITH ORDINALITY e (name, kind, version, body, known, seen, lease_key, fence, swap_key, swap_old, swap_new, added, n)
             LEFT JOIN LATERAL (SELECT * FROM sync_documents WHERE name = e.name ORDER BY seq DESC LIMIT 1) d ON true
         ), accepted AS MATERIALIZED (
             SELECT * FROM entry WHERE outcome > 0 AND NOT EXISTS (SELECT FROM entry WHERE outcome = lacks_predecessors)
@@ -166,7 +204,11 @@ BEGIN
         ), advanced AS (
             UPDATE sync_documents d
             SET seq = e.outcome, kind = e.kind, bytes = d.bytes + length(e.body), changed = first_position + e.n,
-                created = CASE WHEN d.seq = 0 THEN first_position + e.n ELSE d.created END
+                created = CASE WHEN d.seq = 0 THEN first_position + e.n ELSE d.created END,
+                -- Later tombstones only add events to the version.
+                changed_ms = CASE WHEN d.kind = deleted AND d.seq > 0 THEN d.changed_ms ELSE now_ms END,
+                writers = CASE WHEN d.kind = deleted AND d.seq > 0 THEN d.writers
+                    ELSE sync_add_writers(d.writers, d.changed, coalesce(e.added, '[""]')::jsonb, first_position + e.n) END
             FROM accepted e WHERE d.name = e.name AND d.seq = e.outcome - 1
             -- Compaction costs as much as the whole document, so a large one waits for more rows.
             RETURNING d.name, d.seq - d.base_seq >= least(512 + d.base_bytes / 512, 8192)

@@ -1,10 +1,12 @@
 //! Reads, lists and compacts documents.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
+use sync_daemon_store::feed::Activity;
 use sync_daemon_store::storage::shared::{Page, Update, Want, apply_all};
 use sync_daemon_store::storage::{Selection, Stored};
 use tokio_postgres::Row;
@@ -20,6 +22,9 @@ const MAX_LOOKED_AT: usize = 20_000;
 
 /// The columns that [`head`] reads.
 pub(super) const HEAD: &str = "h.name, h.kind, h.seq, h.version";
+
+/// The columns that [`activity`] reads.
+pub(super) const ACTIVITY: &str = "h.changed, h.changed_ms, h.writers::text";
 
 /// The head of the document `w.name`. `commits.sql` explains the order.
 const HEAD_OF_NAME: &str =
@@ -286,7 +291,7 @@ impl Database {
         count: usize,
     ) -> Result<(Vec<Stored>, Option<String>), QueryError> {
         let statement = format!(
-            "SELECT {HEAD}, h.bytes FROM unnest($1, $2) r (first, last), LATERAL (
+            "SELECT {HEAD}, h.bytes, {ACTIVITY} FROM unnest($1, $2) r (first, last), LATERAL (
                 SELECT * FROM sync_heads WHERE name BETWEEN r.first AND r.last AND name > $3 ORDER BY name LIMIT $4
             ) h ORDER BY h.name LIMIT $4"
         );
@@ -306,7 +311,13 @@ impl Database {
                 let (doc, Update { kind, version, .. }) = head(row)?;
                 (after, looked_at) = (doc.to_string(), looked_at + 1);
                 if selection.has_text(&after) {
-                    docs.push(Stored { doc, kind, version, bytes: number(row, 4)? });
+                    docs.push(Stored {
+                        doc,
+                        kind,
+                        version,
+                        bytes: number(row, 4)?,
+                        activity: activity(row, 5)?,
+                    });
                 }
                 if docs.len() >= limit || looked_at >= MAX_LOOKED_AT {
                     return Ok((docs, Some(after)));
@@ -317,6 +328,19 @@ impl Database {
             }
         }
     }
+}
+
+/// Reads the columns of [`ACTIVITY`], which start at `first`.
+pub(super) fn activity(row: &Row, first: usize) -> Result<Activity, QueryError> {
+    let time_ms = row.try_get::<_, Option<i64>>(first + 1)?.map(i64::cast_unsigned);
+    let writers = row.try_get::<_, Option<&str>>(first + 2)?.and_then(|json| serde_json::from_str(json).ok());
+    let Some::<BTreeMap<String, u64>>(writers) = writers else {
+        return Ok(Activity::unknown(number(row, first)?));
+    };
+    Ok(Activity::new(
+        time_ms,
+        writers.into_iter().map(|(subject, position)| (position, subject.into())).collect(),
+    ))
 }
 
 /// The first and the last possible name in each part of a selection, in order.

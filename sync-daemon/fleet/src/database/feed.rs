@@ -13,7 +13,7 @@ use sync_daemon_store::version_token::Token as VersionToken;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use super::documents::{HEAD, has_name, head, number, ranges};
+use super::documents::{ACTIVITY, HEAD, activity, has_name, head, number, ranges};
 use super::standbys::HAS_STANDBYS;
 use super::{Database, Epoch, QueryError};
 
@@ -48,21 +48,29 @@ impl Database {
         limit: usize,
     ) -> Result<Option<ChangePage>, QueryError> {
         // The outer range lets the planner use the index of names for a small folder.
+        let in_scope = "name BETWEEN $2 AND $3
+            AND (SELECT bool_or(name BETWEEN r.first AND r.last) FROM unnest($4, $5) r (first, last))";
+        // A document whose last change is beyond the horizon hides its earlier ones, which the reader passes all the same.
+        let first_hidden = format!(
+            "SELECT min(p) FROM sync_documents d,
+                LATERAL (SELECT d.created UNION ALL SELECT value::bigint FROM jsonb_each_text(d.writers)) w (p)
+            WHERE changed >= (SELECT sync_horizon()) AND {in_scope} AND p > $9"
+        );
         let statement = format!(
-            "SELECT {HEAD}, h.created, h.changed, greatest(f.last, least($7, sync_horizon() - 1)),
+            "SELECT {HEAD}, h.created, ({first_hidden}), greatest(f.last, least($7, sync_horizon() - 1)),
                 (SELECT coalesce(last_position, sync_position(pg_snapshot_xmax(pg_current_snapshot())))
-                    FROM sync_epochs WHERE timeline = $8)
+                    FROM sync_epochs WHERE timeline = $8),
+                {ACTIVITY}
             FROM ({END}) f (last) LEFT JOIN (
                 SELECT * FROM sync_heads
-                WHERE changed > $1 AND changed < (SELECT sync_horizon()) AND name BETWEEN $2 AND $3
-                    AND (SELECT bool_or(name BETWEEN r.first AND r.last) FROM unnest($4, $5) r (first, last))
+                WHERE changed > $1 AND changed < (SELECT sync_horizon()) AND {in_scope}
                 ORDER BY changed LIMIT $6
             ) h ON true ORDER BY h.changed"
         );
         let (firsts, lasts) = ranges(&Selection::new(scope, "", ""));
         let (position, known_end, one_more) =
             (signed(cursor.position()), signed(known_end), limit as i64 + 1);
-        let timeline = cursor.timeline().cast_signed();
+        let (timeline, caught_up) = (cursor.timeline().cast_signed(), signed(cursor.caught_up()));
         let parameters = [
             (&position as _, Type::INT8),
             (&firsts.first() as _, Type::TEXT),
@@ -72,6 +80,7 @@ impl Database {
             (&one_more as _, Type::INT8),
             (&known_end as _, Type::INT8),
             (&timeline as _, Type::INT8),
+            (&caught_up as _, Type::INT8),
         ];
         let rows = self.query_in(epoch, &statement, &parameters).await?;
         let Some(first) = rows.first() else { return Ok(None) };
@@ -86,6 +95,8 @@ impl Database {
         let (mut changes, more) = (changes.collect::<Result<Vec<_>, _>>()?, rows.len() > limit);
         let after_last = changes.last().filter(|_| more).map(|change| change.cursor.clone());
         let cursor = after_last.unwrap_or_else(|| end.rewound(end.position(), cursor));
+        let cursor =
+            cursor.having_missed(first.try_get::<_, Option<i64>>(5)?.map_or(u64::MAX, i64::cast_unsigned));
         if let Some(last) = changes.last_mut() {
             last.cursor = cursor.clone();
         }
@@ -104,6 +115,6 @@ fn change(row: &Row, from: &Cursor, end: &Cursor) -> Result<Change, QueryError> 
         _ if number(row, 4)? > from.caught_up() => ChangeKind::Created,
         _ => ChangeKind::Changed,
     };
-    let cursor = end.rewound(number(row, 5)?, from);
-    Ok(Change::new(doc, kind_name(head.kind), change, VersionToken::short(head.version), cursor))
+    let (edited, cursor) = (activity(row, 8)?.since(from.caught_up()), end.rewound(number(row, 8)?, from));
+    Ok(Change::new(doc, kind_name(head.kind), change, VersionToken::short(head.version), edited, cursor))
 }

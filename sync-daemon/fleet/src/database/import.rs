@@ -55,7 +55,15 @@ impl Importer {
         let Snapshot { doc, kind, delta, .. } = snapshot;
         let version = delta.spans.iter().map(|span| (span.replica, span.to)).collect();
         let deltas = if kind == Kind::DELETED { Vec::new() } else { encode_deltas(&[Arc::new(delta)]) };
-        self.entries.push(Entry { doc, kind, version, deltas, guard: None, after: Default::default() });
+        self.entries.push(Entry {
+            doc,
+            kind,
+            version,
+            deltas,
+            writers: Default::default(),
+            guard: None,
+            after: Default::default(),
+        });
         self.write_if_full().await
     }
 

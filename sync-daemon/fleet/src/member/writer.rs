@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crdt::sync::DocId;
+use crdt::sync::{DocId, Kind};
 use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::feed::Stamp;
 use sync_daemon_store::lanes::lane;
 use sync_daemon_store::platform;
 use sync_daemon_store::storage::shared::{Predecessor, Report, Update};
@@ -75,14 +76,18 @@ impl Collected {
                     return Some(Task::Append(record, guard, after, permit));
                 }
                 let deltas = encode_deltas(&[record.delta]);
+                let writers = Stamp::writers_of(record.stamp.as_deref());
                 self.bytes += deltas.len();
                 if let Some(entry) = entry {
                     entry.version.merge(&version);
                     entry.deltas.extend(deltas);
+                    // Only the first tombstone is from the subject that has deleted the document.
+                    entry.writers.extend(writers.filter(|_| record.kind != Kind::DELETED));
                     entry.after = after;
                 } else {
                     self.places.insert(record.doc.clone(), entries.len());
-                    entries.push(Entry { doc: record.doc, kind: record.kind, version, deltas, guard, after });
+                    let (doc, kind, writers) = (record.doc, record.kind, writers.collect());
+                    entries.push(Entry { doc, kind, version, deltas, writers, guard, after });
                 }
                 self.permits.push(permit);
             }
@@ -147,6 +152,7 @@ pub(super) async fn commit_lost(
             kind: record.kind,
             version: record.version(),
             deltas: encode_deltas(std::slice::from_ref(&record.delta)),
+            writers: Stamp::writers_of(record.stamp.as_deref()).collect(),
             guard: None,
             after: Predecessor::new(generation, 0),
         };

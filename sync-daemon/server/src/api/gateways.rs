@@ -10,7 +10,7 @@ use tokio_tungstenite::WebSocketStream;
 
 use crate::api::response::{self, Response};
 use crate::api::{self, Request, docs};
-use crate::gateway::{MAX_MESSAGE, admit, automerge_repo, hocuspocus, refuse, yjs};
+use crate::gateway::{MAX_MESSAGE, admit, automerge_repo, hocuspocus, refuse, strays, yjs};
 use crate::services::Services;
 use crate::upgrade::Socket;
 
@@ -62,8 +62,10 @@ pub(crate) async fn connect_hocuspocus(request: Request) -> Response {
 
 /// `/yjs/ROOM`, for y-websocket. The room is the document `yjs/ROOM`.
 pub(crate) async fn connect_y_websocket(request: Request) -> Response {
-    if request.tail().is_empty() || !request.is_upgrade() {
+    if !request.is_upgrade() {
         return explain_room(&request).await;
+    } else if request.tail().is_empty() {
+        return refuse_unknown_path(request);
     }
     let admitted = match request.granted() {
         Ok(granted) => admit::room(request.documents(), request.caller(), &granted.access, request.tail())
@@ -84,6 +86,14 @@ pub(crate) async fn connect_y_websocket(request: Request) -> Response {
             refuse(Incoming::new(ws), refusal).await;
         }),
     }
+}
+
+/// A WebSocket upgrade for a path without an endpoint. It succeeds, so that the client can be told why it is refused.
+pub(crate) fn refuse_unknown_path(request: Request) -> Response {
+    request.upgrade(Granted::default(), |socket| async move {
+        let (ws, wire) = open(socket).await;
+        strays::refuse(Incoming::new(ws), wire).await;
+    })
 }
 
 /// Answers a request that cannot become a connection to a room, with an HTTP status that says why.

@@ -19,6 +19,10 @@ impl Gateways {
     }
 }
 
+pub(crate) fn refuse_unknown_path(request: Request) -> Response {
+    super::no_route(&request)
+}
+
 pub(crate) async fn refuse(_: Request) -> Response {
     let body =
         "this peer does not serve Yjs or Automerge clients: it was built without the `gateways` feature\n";

@@ -1,4 +1,7 @@
 //! `GET /v1/openapi.json`: the description of the API. `.ci/schemathesis` checks it against a running daemon.
+//!
+//! `.ci/generated-client` checks it with a real generator. That parses each response as its first media type, so bytes come
+//! before JSON, and it cannot choose between two types of request.
 
 use std::sync::LazyLock;
 

@@ -23,7 +23,9 @@ use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin
 use super::policy::{self, Page};
 use super::problem::Form;
 use super::response::{self, LimitHit, Response, text};
-use super::{Api, Auth, Method, Path, Request, Route, docs, forward, health, no_route, routes, write};
+use super::{
+    Api, Auth, Method, Path, Request, Route, docs, forward, gateways, health, no_route, routes, write,
+};
 use crate::caller::Caller;
 use crate::limits::ConnectionSlot;
 use crate::services::READ_ONLY;
@@ -209,15 +211,18 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
             "the daemon has too many connections; try again later\n",
         );
     }
+    let is_socket = upgrade::is_requested(http.headers());
+    // Native clients report a 404 themselves.
+    let is_stray = is_socket && !path.starts_with("/v1/") && !path.ends_with("/sync");
     let (auth, tail) = match matched {
         Match::Route(Route { auth, path: Path::Prefix(prefix), .. }) => (*auth, path.strip_prefix(prefix)),
         Match::Route(route) | Match::PathOnly(route) => (route.auth, None),
+        Match::Nothing if is_stray => (Auth::Public, None),
         // An unknown path requires a token too, so that anonymous clients learn nothing from a 404.
         Match::Nothing => (Auth::Token, None),
     };
     let needs_allowed_host =
         path.starts_with("/v1/") || matches!(auth, Auth::ReadAll | Auth::Metrics | Auth::Admin);
-    let is_socket = upgrade::is_requested(http.headers());
     let is_misrouted = tail.is_some() && was_rewritten(path, http.headers());
     let tail = tail.unwrap_or_default().to_owned();
 
@@ -265,6 +270,7 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
             _ => text(StatusCode::OK, ""),
         },
         Match::PathOnly(_) => text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"),
+        Match::Nothing if is_stray => gateways::refuse_unknown_path(request),
         Match::Nothing => no_route(&request),
     }
 }

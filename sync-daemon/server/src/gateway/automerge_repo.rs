@@ -44,6 +44,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::EncodedUpdate;
+use super::strays::{Greeting, Library};
 use super::{AT_ONCE, SEARCH, when_saved};
 use crate::gateway::own_ids::OwnIds;
 use crate::services::READ_ONLY;
@@ -151,14 +152,17 @@ pub(crate) async fn serve<R>(
         authors: BTreeMap::new(),
     };
     let mut incoming = Incoming::new(ws);
+    let mut greeting = Greeting::of(Library::AutomergeRepo);
     let end = match refusal {
         Some(refusal) => Err(refusal),
-        None => client.talk(&mut incoming).await,
+        None => client.talk(&mut incoming, &mut greeting).await,
     };
     client.rooms.leave(client.open.keys(), &client.inbox);
     client.set_peer_id(None);
-    if let Err(refusal) = &end {
-        client.wire.send_whole(&repo::error(refusal.reason())).await;
+    match &end {
+        Err(refusal) if refusal.code() == Code::Unsupported => greeting.explain(&client.wire).await,
+        Err(refusal) => client.wire.send_whole(&repo::error(refusal.reason())).await,
+        Ok(_) => {}
     }
     super::close(incoming, "automerge-repo", end).await;
 }
@@ -185,7 +189,7 @@ struct Client {
 }
 
 impl Client {
-    async fn talk<R>(&mut self, incoming: &mut Incoming<R>) -> End
+    async fn talk<R>(&mut self, incoming: &mut Incoming<R>, greeting: &mut Greeting) -> End
     where
         R: AsyncRead + Unpin,
     {
@@ -204,6 +208,7 @@ impl Client {
                     self.wire.send_whole(&message).await;
                 }
                 first = incoming.next(), if has_room => {
+                    first.iter().flatten().try_for_each(|message| greeting.check(message))?;
                     let (due, end) = self.hear_all(&mut session, first, incoming).await;
                     let has_asked = !due.is_empty();
                     session = self.sync(session, due, Some(incoming.take_permit())).await?;

@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval};
 use tokio_tungstenite::WebSocketStream;
 
+use super::strays::{Greeting, Library};
 use super::yjs::{self, Rooms, Source, Way};
 use super::{admit, every, log_refusal};
 use crate::caller::Caller;
@@ -111,7 +112,9 @@ pub(crate) async fn serve<R>(
         room: Arc::new(Semaphore::new(MAX_WAITING_BYTES)),
         talks: JoinSet::new(),
     };
-    let end = client.talk(&mut incoming).await;
+    let mut greeting = Greeting::of(Library::Hocuspocus);
+    let end = client.talk(&mut incoming, &mut greeting).await;
+    greeting.explain(&client.way.wire).await;
     client.open.clear(); // ends the talks
     super::close(incoming, CLIENT, end).await;
     while client.talks.join_next().await.is_some() {}
@@ -200,7 +203,11 @@ impl Source for About {
 }
 
 impl Client {
-    async fn talk<R: AsyncRead + Send + Unpin>(&mut self, incoming: &mut Incoming<R>) -> End {
+    async fn talk<R: AsyncRead + Send + Unpin>(
+        &mut self,
+        incoming: &mut Incoming<R>,
+        greeting: &mut Greeting,
+    ) -> End {
         let mut used = Instant::now();
         loop {
             if !self.open.is_empty() {
@@ -211,7 +218,10 @@ impl Client {
             tokio::select! {
                 frame = incoming.next() => match frame {
                     Ok(Some(frame)) if frame == PONG => {}
-                    Ok(Some(frame)) => self.hear(&frame, incoming.take_permit()).await?,
+                    Ok(Some(frame)) => {
+                        greeting.check(&frame)?;
+                        self.hear(&frame, incoming.take_permit()).await?;
+                    }
                     Ok(None) => {}
                     Err(end) => return end,
                 },

@@ -35,6 +35,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::{EncodedUpdate, FOR_ALL};
+use super::strays::{Greeting, Library};
 use super::{AT_ONCE, every, hocuspocus, when_saved};
 use crate::gateway::own_ids::OwnIds;
 use crate::services::READ_ONLY;
@@ -68,10 +69,11 @@ pub(crate) async fn serve<R>(
 ) where
     R: AsyncRead + Send + Unpin,
 {
-    let mut incoming = Incoming::new(ws);
-    let way = Way { wire, turn: Arc::default(), name: Vec::new() };
-    let end = converse(&mut incoming, way, &documents, &rooms, &doc).await;
-    super::close(incoming, "y-websocket", end).await;
+    let mut socket = Socket { incoming: Incoming::new(ws), greeting: Greeting::of(Library::YWebsocket) };
+    let way = Way { wire: Arc::clone(&wire), turn: Arc::default(), name: Vec::new() };
+    let end = converse(&mut socket, way, &documents, &rooms, &doc).await;
+    socket.greeting.explain(&wire).await;
+    super::close(socket.incoming, "y-websocket", end).await;
 }
 
 /// Exchanges messages between a client and a document until either side ends it.
@@ -120,13 +122,21 @@ pub(super) trait Source: Send {
     }
 }
 
-impl<R: AsyncRead + Send + Unpin> Source for Incoming<R> {
-    fn next(&mut self) -> impl Future<Output = Result<Option<Bytes>, End>> + Send {
-        Incoming::next(self)
+/// The connection of a y-websocket client.
+struct Socket<R> {
+    incoming: Incoming<R>,
+    greeting: Greeting,
+}
+
+impl<R: AsyncRead + Send + Unpin> Source for Socket<R> {
+    async fn next(&mut self) -> Result<Option<Bytes>, End> {
+        let message = self.incoming.next().await?;
+        message.iter().try_for_each(|message| self.greeting.check(message)).map_err(Err)?;
+        Ok(message)
     }
 
     fn mark_processed(&mut self) {
-        self.take_permit();
+        self.incoming.take_permit();
     }
 }
 

@@ -110,15 +110,12 @@ pub fn kind_for(name: &DocId) -> Kind {
 /// only the length of its deleted content, unless `keep_deleted` is set.
 #[cfg_attr(not(feature = "gateways"), allow(unused_variables))]
 pub fn encode(doc: &mut AnyDoc, keep_deleted: bool) -> Result<Vec<u8>, NativeError> {
-    let nothing = VersionVector::new();
     match doc {
         // The reader may be a program of an earlier release.
         AnyDoc::Doc(doc) => Ok(doc.save_compatible()),
-        AnyDoc::Typed(doc) => Ok(doc.delta_since(&nothing).to_bytes()),
+        AnyDoc::Typed(doc) => Ok(doc.delta_since(&VersionVector::new()).to_bytes()),
         #[cfg(feature = "gateways")]
-        AnyDoc::Yjs(doc) if keep_deleted => Ok(doc.update_since(&nothing)),
-        #[cfg(feature = "gateways")]
-        AnyDoc::Yjs(doc) => Ok(doc.live_update_since(&nothing)),
+        AnyDoc::Yjs(doc) => Ok(doc.export(keep_deleted)),
         #[cfg(feature = "gateways")]
         AnyDoc::Automerge(doc) => Ok(doc.save().unwrap_or_else(|_| doc.save_changes())),
         other => Err(NativeError::UnsupportedKind(other.kind())),

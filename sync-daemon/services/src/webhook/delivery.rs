@@ -21,6 +21,7 @@ use crate::builtin;
 use crate::http_client::read_body;
 use crate::http_client::web::{self, WebClient};
 use crate::metrics::webhooks::DeliveryResult;
+use crate::versions::View;
 
 /// How long an endpoint has to accept a request and begin its response.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -92,17 +93,22 @@ impl Endpoint {
         doc: &DocId,
         event: Event,
     ) -> Result<(), Error> {
+        let id = event.id(doc);
         if !self.webhook.include_content || event.is_deletion() {
-            return self.post(&event.id(doc), event.body(doc, None)).await;
+            return self.post(&id, event.body(doc, None)).await;
         }
-        let read = timeout(TIMEOUT, read_durable(documents, doc)).await;
+        let read = timeout(TIMEOUT, read_durable(documents, doc, self.webhook.view)).await;
         let read = read.unwrap_or_else(|_| Err("the store is too slow".to_owned()));
         let (version, content) = read.map_err(Error::Unreadable)?;
         let event = match content {
             Some(_) => event.with_version(version.to_string()),
             None => event.into_deletion(version.to_string()),
         };
-        self.post(&event.id(doc), event.body(doc, content)).await
+        // The content may be newer than the event. With just the id of that version, an endpoint would skip the next
+        // request, which names its writers.
+        let newer = event.id(doc);
+        let id = if newer == id { id } else { format!("{id}_{newer}") };
+        self.post(&id, event.body(doc, content)).await
     }
 
     async fn post(&self, id: &str, body: String) -> Result<(), Error> {
@@ -147,12 +153,16 @@ fn pause(value: &HeaderValue, now: SystemTime) -> Option<Millis> {
 ///
 /// The document may be ahead of the feed. This waits until it is on disk, so that an endpoint never has an edit that
 /// a crash takes from the daemon.
-async fn read_durable(documents: &Documents, doc: &DocId) -> Result<(VersionToken, Option<Content>), String> {
+async fn read_durable(
+    documents: &Documents,
+    doc: &DocId,
+    view: View,
+) -> Result<(VersionToken, Option<Content>), String> {
     // A member of a fleet can find a change in the feed before it hears of it on the bus.
     documents.refresh(doc).await.map_err(|error| error.to_string())?;
     let (id, (reply, answer)) = (doc.clone(), oneshot::channel());
     let start_reading = move |driver: &mut Driver, now| {
-        let read = |doc: &mut AnyDoc| (doc.version_with_heads(doc.version()), content(doc));
+        let read = move |doc: &mut AnyDoc| (doc.version_with_heads(doc.version()), content(doc, view));
         driver.read_in(now, &id, read, reply);
     };
     documents.with_doc(doc, start_reading).await.map_err(|error| error.to_string())?;
@@ -161,13 +171,13 @@ async fn read_durable(documents: &Documents, doc: &DocId) -> Result<(VersionToke
     Ok((VersionToken::short(version), content))
 }
 
-fn content(doc: &AnyDoc) -> Option<Content> {
+fn content(doc: &AnyDoc, view: View) -> Option<Content> {
     match doc {
         AnyDoc::Deleted(_) => None,
         AnyDoc::Typed(doc) => {
             Some(builtin::to_json(doc).ok().flatten().map_or(Content::UnknownType, Content::new))
         }
-        doc => Some(Content::new(doc.value().to_string())),
+        doc => Some(Content::new(view.value(doc).to_string())),
     }
 }
 

@@ -7,11 +7,13 @@ use data_encoding::HEXLOWER;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sync_daemon_store::feed::{Change, ChangeKind};
+use sync_daemon_store::feed::{Change, ChangeKind, Edited};
 use x509_cert::der::DateTime;
 
 /// The largest JSON of a document that a request contains. Serverless platforms accept little more.
 const MAX_CONTENT_BYTES: usize = 4 << 20;
+/// The most writers that a request names.
+const MAX_WRITERS: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum EventType {
@@ -31,6 +33,8 @@ pub(super) struct Event {
     version: String,
     /// When the change was read from the feed, in milliseconds since 1970.
     time: Millis,
+    #[serde(default)]
+    edited: Edited,
 }
 
 /// The content of a document, or the reason why a request does not have it.
@@ -50,7 +54,7 @@ impl Content {
 
 impl Event {
     pub(super) fn new(r#type: EventType, kind: &str, version: String, time: Millis) -> Self {
-        Event { r#type, kind: kind.to_owned(), version, time }
+        Event { r#type, kind: kind.to_owned(), version, time, edited: Edited::default() }
     }
 
     pub(super) fn of(change: &Change, time: Millis) -> Self {
@@ -59,7 +63,10 @@ impl Event {
             ChangeKind::Deleted => EventType::Deleted,
             _ => EventType::Changed,
         };
-        Event::new(r#type, &change.kind, change.version.to_string(), time)
+        Event {
+            edited: change.edited.clone(),
+            ..Event::new(r#type, &change.kind, change.version.to_string(), time)
+        }
     }
 
     #[cfg(test)]
@@ -72,7 +79,12 @@ impl Event {
     }
 
     /// One event for both. A document whose creation has not been delivered is still new to the endpoint.
-    pub(super) fn followed_by(self, newer: Event) -> Event {
+    pub(super) fn followed_by(self, mut newer: Event) -> Event {
+        let Edited { by, by_others, .. } = &mut newer.edited;
+        let earlier = Vec::from_iter(self.edited.by.into_iter().filter(|subject| !by.contains(subject)));
+        by.splice(..0, earlier);
+        let dropped = by.drain(..by.len().saturating_sub(MAX_WRITERS)).count();
+        *by_others |= self.edited.by_others || dropped > 0;
         Event { r#type: if newer.is_deletion() { newer.r#type } else { self.r#type }, ..newer }
     }
 
@@ -81,9 +93,10 @@ impl Event {
         Event { version, ..self }
     }
 
-    /// The event for a document that has been deleted since.
-    pub(super) fn into_deletion(self, version: String) -> Event {
-        Event::new(EventType::Deleted, "deleted", version, self.time)
+    /// The event for a document that has been deleted since. Only the next event says by whom.
+    pub(super) fn into_deletion(mut self, version: String) -> Event {
+        self.edited.by_others = true;
+        Event { edited: self.edited, ..Event::new(EventType::Deleted, "deleted", version, self.time) }
     }
 
     /// The `webhook-id`. It depends only on the state of the document, so it is the same in every attempt, after a
@@ -99,6 +112,8 @@ impl Event {
         let time =
             DateTime::from_unix_duration(Duration::from_millis(self.time)).unwrap_or(DateTime::INFINITY);
         let [doc, kind, version] = [doc.as_str(), &self.kind, &self.version].map(Value::from);
+        let edited = serde_json::to_string(&self.edited).unwrap_or_default();
+        let edited = edited.trim_matches(['{', '}']);
         // The content is JSON already, and may be nested too deeply to be parsed again.
         let (key, value) = match &content {
             None => ("", ""),
@@ -107,7 +122,7 @@ impl Event {
             Some(Content::UnknownType) => (r#","omitted":"#, r#""unknown_type""#),
         };
         format!(
-            r#"{{"type":{type},"timestamp":"{time}","data":{{"doc":{doc},"kind":{kind},"version":{version}{key}{value}}}}}"#
+            r#"{{"type":{type},"timestamp":"{time}","data":{{"doc":{doc},"kind":{kind},"version":{version},{edited}{key}{value}}}}}"#
         )
     }
 }
@@ -127,8 +142,29 @@ mod tests {
             serde_json::from_str(&event.body(&doc, Some(content))).unwrap()
         };
         assert_eq!(body(MAX_CONTENT_BYTES)["data"]["content"], 1);
-        let data = json!({"doc": "a\"b", "kind": "doc", "version": "v", "omitted": "too_large"});
+        let data = json!({"doc": "a\"b", "kind": "doc", "version": "v", "omitted": "too_large",
+            "changed_ms": null, "changed_by": [], "changed_by_others": true});
         let expected = json!({"type": "document.created", "timestamp": "1970-01-02T00:00:00Z", "data": data});
         assert_eq!(body(MAX_CONTENT_BYTES + 1), expected);
+    }
+
+    #[test]
+    fn joined_events_name_each_writer_once_and_say_when_there_are_too_many() {
+        let by = |subject: String| {
+            let mut event = Event::new(EventType::Changed, "doc", "v".into(), 0);
+            (event.edited.by, event.edited.by_others) = (vec![subject], false);
+            event
+        };
+        let few =
+            ["ada", "bob", "ada"].map(String::from).map(by).into_iter().reduce(Event::followed_by).unwrap();
+        assert_eq!((few.edited.by, few.edited.by_others), (vec!["bob".into(), "ada".into()], false));
+        let many = (0..=MAX_WRITERS).map(|n| by(n.to_string())).reduce(Event::followed_by).unwrap().edited;
+        assert_eq!((many.by.len(), &*many.by[0], many.by_others), (MAX_WRITERS, "1", true));
+    }
+
+    #[test]
+    fn a_failure_that_an_earlier_version_has_saved_has_unknown_writers() {
+        let saved = r#"{"type":"document.changed","kind":"doc","version":"v","time":5}"#;
+        assert!(serde_json::from_str::<Event>(saved).unwrap().edited.by_others);
     }
 }

@@ -233,7 +233,10 @@ mod tests {
         opened.store.append(record(&mut doc, 1)).await;
         let spans = vec![crdt::Span { replica: id(2), after: 0, to: 1 }];
         let delta = Arc::new(crdt::Delta { spans, ..crdt::Delta::default() });
-        opened.store.append(Record { kind: Kind::DELETED, delta, doc: "d".parse().unwrap() }).await;
+        opened
+            .store
+            .append(Record { kind: Kind::DELETED, delta, doc: "d".parse().unwrap(), stamp: None })
+            .await;
         committed(&opened.store).await;
         wait_for(&opened.store, &config, &"d".parse().unwrap(), Kind::DELETED).await;
         let version: VersionVector = [(id(2), 1)].into_iter().collect();

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 
 use super::Error;
 use super::state::lock;
-use crate::feed::{Cursor, FeedError};
+use crate::feed::{Activity, Cursor, FeedError};
 use crate::storage::Record;
 use tail::Tail;
 use timelines::Timelines;
@@ -36,6 +36,7 @@ struct Entry {
     /// The numbers of the document's first and latest change.
     created: u64,
     latest: u64,
+    activity: Activity,
 }
 
 /// What the feed keeps in memory.
@@ -77,6 +78,11 @@ impl Feed {
     /// Forgets the changes up to this number, once a checkpoint has committed them to the tables.
     pub(super) fn mark_checkpointed(&self, number: u64) {
         self.tail().trim(number);
+    }
+
+    /// What has happened to a document since the last checkpoint.
+    pub(super) fn recent_activity(&self, doc: &DocId) -> Option<Activity> {
+        self.tail().get(doc).map(|recent| recent.entry.activity.clone())
     }
 
     pub(crate) fn start(&self) -> Cursor {

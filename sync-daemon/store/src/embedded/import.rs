@@ -54,7 +54,7 @@ impl Importer<'_> {
         if !arrivals.is_empty() {
             self.marks.push((doc.to_string(), Marks(arrivals.into_iter().map(mark).collect())));
         }
-        self.push(Record { doc, kind, delta: Arc::new(delta) }, bytes)
+        self.push(Record { doc, kind, delta: Arc::new(delta), stamp: None }, bytes)
     }
 
     pub fn add_side_records(&mut self, writes: &[SideWrite]) -> Result<(), ImportError> {

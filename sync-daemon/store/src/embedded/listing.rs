@@ -5,9 +5,11 @@ use std::ops::Bound;
 
 use crdt::sync::DocId;
 
+use super::feed::rows::{self, Lookup};
 use super::memtable::Logged;
 use super::tables::{self, Found, INDEX, Row};
 use super::{Error, RESET, Store, reading};
+use crate::feed::Activity;
 use crate::lanes::LANES;
 use crate::storage::{Selection, Stored};
 
@@ -15,8 +17,8 @@ use crate::storage::{Selection, Stored};
 const MAX_LOOKED_AT: usize = 50_000;
 
 impl Stored {
-    fn from_row((doc, row): Found) -> Self {
-        Stored { doc, kind: row.kind, bytes: row.bytes(), version: row.version }
+    fn from_row((doc, row): Found, activity: Activity) -> Self {
+        Stored { doc, kind: row.kind, bytes: row.bytes(), version: row.version, activity }
     }
 
     /// Adds the deltas in the log, except for those that a checkpoint has just moved into the tables.
@@ -39,15 +41,23 @@ impl Store {
     ) -> Result<(Vec<Stored>, Option<String>), Error> {
         // The log is read first: what is moved into the tables meanwhile is then seen twice, and not missed.
         let of_lane = |lane| self.state.memtable().select(lane, |doc| selection.includes(doc));
-        let logged: Vec<(DocId, Logged)> = (0..LANES as u8).flat_map(of_lane).collect();
+        let with_activity = |(doc, logged)| (self.state.feed().recent_activity(&doc), doc, logged);
+        let logged: Vec<(_, DocId, Logged)> = (0..LANES as u8).flat_map(of_lane).map(with_activity).collect();
         let (rows, last) = reading(|| self.select_rows(selection, count))?;
         let mut docs: BTreeMap<DocId, Stored> =
-            rows.into_iter().map(|found| (found.0.clone(), Stored::from_row(found))).collect();
-        for (doc, logged) in logged {
-            let row = docs.remove(&doc).filter(|row| logged.continues(row.kind));
+            rows.into_iter().map(|stored| (stored.doc.clone(), stored)).collect();
+        for (recent, doc, logged) in logged {
+            let (row, recent) = (docs.remove(&doc), recent.unwrap_or_default());
+            let activity = match &row {
+                Some(row) => rows::continued(row.kind, row.activity.clone(), &recent),
+                None => recent,
+            };
+            let row = row.filter(|row| logged.continues(row.kind));
             if logged.kind != RESET && last.as_deref().is_none_or(|last| doc.as_str() <= last) {
-                let row = row.unwrap_or_else(|| Stored::from_row((doc.clone(), Row::new(0, logged.kind))));
-                docs.insert(doc, row.with(&logged));
+                let row = row.unwrap_or_else(|| {
+                    Stored::from_row((doc.clone(), Row::new(0, logged.kind)), Activity::default())
+                });
+                docs.insert(doc, Stored { activity, ..row.with(&logged) });
             }
         }
         Ok((docs.into_values().filter(|stored| !stored.version.is_empty()).collect(), last))
@@ -57,9 +67,9 @@ impl Store {
         &self,
         selection: &Selection,
         count: usize,
-    ) -> Result<(Vec<Found>, Option<String>), Error> {
+    ) -> Result<(Vec<Stored>, Option<String>), Error> {
         let tx = self.db.begin_read()?;
-        let index = INDEX.read(&tx)?;
+        let (index, feed) = (INDEX.read(&tx)?, Lookup::open(&tx)?);
         let (after, mut rows, mut looked_at) = (selection.after(), Vec::new(), 0);
         for (start, is_prefix) in selection.ranges() {
             let from = if after < start { Bound::Included(start) } else { Bound::Excluded(after) };
@@ -70,7 +80,9 @@ impl Store {
                     break;
                 }
                 if selection.has_text(name) {
-                    rows.push(tables::found(name, row.value())?);
+                    let found = tables::found(name, row.value())?;
+                    let activity = feed.activity(&found.1)?;
+                    rows.push(Stored::from_row(found, activity));
                 }
                 looked_at += 1;
                 if rows.len() >= count || looked_at >= MAX_LOOKED_AT {

@@ -37,7 +37,7 @@ impl Memtable {
         // records of one document.
         for run in records.chunk_by(|a, b| a.doc == b.doc) {
             let Some(mut shard) = run.first().map(|record| self.shard(&record.doc)) else { continue };
-            for Record { doc, kind, delta } in run.iter().filter(|record| record.is_for_document()) {
+            for Record { doc, kind, delta, .. } in run.iter().filter(|record| record.is_for_document()) {
                 let logged = shard.active.entry(doc.clone()).or_insert_with(|| Logged::empty(*kind));
                 if *kind == RESET {
                     logged.add(RESET, true, &[]);

@@ -40,7 +40,8 @@ pub(super) const WHOLE: Definition<u64, (u64, u64, u64)> = Definition::new("whol
 /// The names of all documents in the order in which peers compare them: by lane, and by [place](DocId::place).
 pub(super) const PLACES: Definition<(u8, u64, &str), ()> = Definition::new("places.checked");
 pub(super) const FORMAT: u64 = 11;
-/// The first format whose rows have checksums. Format 10 adds tables, and format 11 documents in blocks.
+/// The first format whose rows have checksums. Format 10 adds tables, and format 11 documents in blocks
+/// and the writers in the change feed.
 pub(super) const FIRST_CHECKED: u64 = 9;
 /// A smaller document loads quickly in any form.
 const BLOCKS_AFTER_BYTES: usize = 32 << 10;
@@ -389,7 +390,7 @@ pub(super) fn checkpoint<'a>(
             };
             if record.is_change() {
                 moved.last_change += 1;
-                entry.add(moved.last_change);
+                entry.add(moved.last_change, record.stamp.as_deref(), row.as_ref());
             }
             if row.as_ref().is_some_and(|row| row.kind == Kind::DELETED && record.kind != Kind::DELETED) {
                 continue; // a deletion is final

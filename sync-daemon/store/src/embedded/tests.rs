@@ -86,7 +86,7 @@ pub(super) fn noise(name: &str, bytes: usize) -> (Record, String) {
     let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(bytes).collect();
     doc.transact(0, |tx| tx.text("t").insert(0, &text));
     let delta = Arc::new(doc.delta_since(&VersionVector::new()));
-    (Record { doc: name.parse().unwrap(), kind: Kind::DOC, delta }, text)
+    (Record { doc: name.parse().unwrap(), kind: Kind::DOC, delta, stamp: None }, text)
 }
 
 fn new_halves() -> Halves {
@@ -109,7 +109,7 @@ pub(super) fn record(doc: &mut crdt::Doc, n: i64) -> Record {
     let before = doc.version().clone();
     doc.transact(0, |tx| tx.put("n", n));
     let delta = Arc::new(doc.delta_since(&before));
-    Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }
+    Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta, stamp: None }
 }
 
 /// While the disk was behind with one document, all lanes waited for it.
@@ -168,7 +168,10 @@ async fn a_document_may_have_any_number_of_writers() {
         let opened = Store::open(dir.path()).unwrap();
         let spans = (round * 40_000..(round + 1) * 40_000).map(event).collect();
         let delta = Arc::new(Delta { spans, ..Delta::default() });
-        opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DELETED, delta }).await;
+        opened
+            .store
+            .append(Record { doc: "d".parse().unwrap(), kind: Kind::DELETED, delta, stamp: None })
+            .await;
         opened.close().await;
     }
     let again = Store::open(dir.path()).unwrap();
@@ -186,7 +189,7 @@ async fn a_store_opens_after_a_kill_though_a_page_is_damaged() {
         let mut doc = crdt::Doc::new(id(1));
         doc.transact(0, |tx| tx.text("t").insert(0, text));
         let delta = Arc::new(doc.delta_since(&VersionVector::new()));
-        opened.store.append(Record { doc: name.parse().unwrap(), kind: Kind::DOC, delta }).await;
+        opened.store.append(Record { doc: name.parse().unwrap(), kind: Kind::DOC, delta, stamp: None }).await;
     }
     opened.close().await;
     // As a crash leaves it.
@@ -246,7 +249,7 @@ async fn a_large_document_is_put_in_blocks_once_it_has_been_read() {
     attributed.authors_mut().unwrap().attribute(doc.version().since(&everything).next().unwrap(), &author);
     let delta = Arc::new(attributed.delta_since(&everything));
     let opened = Store::open(dir.path()).unwrap();
-    opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
+    opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta, stamp: None }).await;
     opened.close().await;
 
     let opened = Store::open(dir.path()).unwrap();
@@ -280,7 +283,7 @@ async fn what_is_larger_than_the_log_is_kept() {
         let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(n).collect();
         doc.transact(0, |tx| tx.text("t").insert(0, &text));
         let delta = Arc::new(doc.delta_since(&before));
-        (Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }, doc.version().clone())
+        (Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta, stamp: None }, doc.version().clone())
     };
     let opened = Store::open(dir.path()).unwrap();
     let mut last = VersionVector::new();
@@ -463,7 +466,7 @@ async fn a_damaged_record_quarantines_its_document_alone() {
     assert_eq!(again.store.state.health().quarantined(), quarantined);
     assert_eq!(read(&again.store, "d").await.unwrap().0.version(), anew.version());
     let delta = Arc::new(a.delta_since(&VersionVector::new()));
-    again.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
+    again.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta, stamp: None }).await;
     again.close().await;
     let again = Store::open(dir.path()).unwrap();
     assert_eq!(again.store.state.health().quarantined(), Vec::<String>::new());
@@ -518,7 +521,7 @@ async fn a_damaged_page_costs_its_document_and_no_other() {
         doc.transact(0, |tx| tx.text("t").insert(0, &text));
         let delta = Arc::new(doc.delta_since(&VersionVector::new()));
         let opened = Store::open(dir.path()).unwrap();
-        opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
+        opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta, stamp: None }).await;
         let other = record(&mut crdt::Doc::new(id(1)), 1);
         opened.store.append(Record { doc: "other".parse().unwrap(), ..other }).await;
         opened.close().await;
@@ -532,7 +535,10 @@ async fn a_damaged_page_costs_its_document_and_no_other() {
             if deletes {
                 let spans = vec![crdt::Span { replica: id(2), after: 0, to: 1 }];
                 let delta = Arc::new(Delta { spans, ..Delta::default() });
-                opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DELETED, delta }).await;
+                opened
+                    .store
+                    .append(Record { doc: "d".parse().unwrap(), kind: Kind::DELETED, delta, stamp: None })
+                    .await;
             } else {
                 assert!(read(&opened.store, "d").await.is_none());
             }

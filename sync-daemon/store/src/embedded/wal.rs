@@ -19,9 +19,11 @@ pub(super) mod writer;
 use std::io;
 
 use crdt::Delta;
+use crdt::codec::{Reader, Writer};
 use crdt::sync::Kind;
 use redb::StorageBackend;
 
+use crate::feed::Stamp;
 use crate::storage::Record;
 
 /// The size of a half.
@@ -32,6 +34,8 @@ const HEADER: usize = 64;
 pub(super) const START: usize = 2 * HEADER;
 /// The size of a record's head: generation, two lengths and two checksums.
 const HEAD: usize = 24;
+/// Is added to the length of the name in a record that has a stamp. Those of format 10 and earlier have none.
+const STAMPED: u16 = 0x8000;
 
 /// Both files of a log.
 pub(super) type Halves = [Box<dyn StorageBackend>; 2];
@@ -200,10 +204,17 @@ impl WalFile {
     }
 }
 
-/// The content of a record: the length of the name in two bytes, the name, the kind, and the delta, which ends with its body.
+/// The content of a record: the length of the name in two bytes, the stamp if there is one, the name, the kind, and the delta,
+/// which ends with its body.
 pub(super) fn content(record: &Record) -> Vec<u8> {
     let name = record.doc.as_str().as_bytes();
-    [&(name.len() as u16).to_le_bytes(), name, &[record.kind.0], &record.delta.to_bytes()].concat()
+    let mut w = Writer::with_capacity(record.delta.body.len() + name.len() + 128);
+    w.raw(&(name.len() as u16 | record.stamp.as_ref().map_or(0, |_| STAMPED)).to_le_bytes());
+    record.stamp.iter().for_each(|stamp| stamp.write(&mut w));
+    for part in [name, &[record.kind.0], &record.delta.to_bytes()] {
+        w.raw(part);
+    }
+    w.into_body()
 }
 
 /// Appends the record that will stand at `offset` in the file. The *label* is the content without its last `body` bytes. It has
@@ -277,7 +288,9 @@ fn record_at(bytes: &[u8], generation: u64, at: usize) -> Option<(Record, bool, 
         return None;
     }
     let (len, rest) = content.split_first_chunk()?;
-    let record = parse(rest, usize::from(u16::from_le_bytes(*len)))?;
+    let (len, mut r) = (u16::from_le_bytes(*len), Reader::new(rest, &[]));
+    let stamp = if len & STAMPED == 0 { None } else { Some(Stamp::read(&mut r).ok()?.into()) };
+    let record = Record { stamp, ..parse(r.raw(r.remaining()).ok()?, usize::from(len & !STAMPED))? };
     Some((record, crc32fast::hash(body) == field(3)?, at + HEAD + content.len()))
 }
 
@@ -286,5 +299,5 @@ pub(super) fn parse(bytes: &[u8], name_len: usize) -> Option<Record> {
     let (name, rest) = bytes.split_at_checked(name_len)?;
     let (kind, delta) = rest.split_first()?;
     let doc = std::str::from_utf8(name).ok()?.parse().ok()?;
-    Some(Record { doc, kind: Kind(*kind), delta: Delta::from_bytes(delta).ok()?.into() })
+    Some(Record { doc, kind: Kind(*kind), delta: Delta::from_bytes(delta).ok()?.into(), stamp: None })
 }

@@ -17,7 +17,8 @@ pub struct Cursor {
     /// The end of the feed when the cursor was made. The reader has skipped entries because later ones had
     /// replaced them, so the cursor is valid only in a history that includes all changes up to this one.
     horizon: u64,
-    /// The position at which the reader last reached the end. Documents that are newer count as created.
+    /// The position at which the reader last reached the end. Documents that are newer count as created,
+    /// and the writers of later changes are reported.
     caught_up: u64,
     /// The id of the timeline that `horizon` belongs to.
     timeline: u64,
@@ -41,6 +42,12 @@ impl Cursor {
     pub fn rewound(&self, position: u64, earlier: &Cursor) -> Self {
         let caught_up = if position == self.horizon { position } else { earlier.caught_up };
         Cursor { position, caught_up, ..*self }
+    }
+
+    /// The same cursor, for a reader that has passed the change at `position` without being told of it.
+    #[doc(hidden)]
+    pub fn having_missed(self, position: u64) -> Self {
+        Cursor { caught_up: self.caught_up.min(position.saturating_sub(1)), ..self }
     }
 
     #[doc(hidden)]

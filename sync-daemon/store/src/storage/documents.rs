@@ -7,12 +7,16 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Interest, Kind};
 use crdt::{Delta, VersionVector};
 
+use crate::feed::{Activity, Stamp};
+
 /// A delta of a document, to be stored.
 #[derive(Clone, Debug)]
 pub struct Record {
     pub doc: DocId,
     pub kind: Kind,
     pub delta: Arc<Delta>,
+    /// Without one, the change feed reports an unknown writer.
+    pub stamp: Option<Arc<Stamp>>,
 }
 
 impl Record {
@@ -72,6 +76,7 @@ pub struct Stored {
     pub kind: Kind,
     pub version: VersionVector,
     pub bytes: u64,
+    pub activity: Activity,
 }
 
 pub fn kind_name(kind: Kind) -> &'static str {

@@ -4,9 +4,13 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use sync_daemon::feed::{ChangeKind, ChangeQuery};
+use sync_daemon::{Peer, PeerConfig};
 
 use super::store::Store;
-use crate::support::{PATIENCE, address, get, merge, send};
+use crate::support::{
+    PATIENCE, address, client, credentials, get, has, merge, note, put, send, url, within, writer,
+};
 
 /// Each change of a page, such as `created notes/a`.
 fn entries(page: &Value) -> Vec<String> {
@@ -111,4 +115,26 @@ pub(super) async fn cursors_page_wait_and_belong_to_one_store(store: Store) {
         "410 unknown_cursor"
     );
     tokio::join!(peer.shutdown(), other.shutdown());
+}
+
+pub(super) async fn an_app_is_named_for_its_edits_and_its_deletion(store: Store) {
+    let daemon = store.start_with_keys().await;
+    let app = async |subject| {
+        let config = PeerConfig { credentials: credentials(&writer(subject)), ..client(&[url(&daemon)]) };
+        Peer::start(config).await.unwrap()
+    };
+    let (ada, bob, mut query) = (app("ada").await, app("bob").await, ChangeQuery::default());
+    let mut next = async |wanted: ChangeKind| loop {
+        let page = daemon.changes(&query).await.unwrap();
+        query.cursor = Some(page.cursor.clone());
+        if let Some(change) = page.changes.into_iter().find(|change| change.change == wanted) {
+            return (change.edited.by.join(" "), change.edited.by_others);
+        }
+        within("a change", daemon.wait_for_changes(&page.cursor)).await.unwrap();
+    };
+    let version = put(&ada, "n", 1).await;
+    assert_eq!(next(ChangeKind::Created).await, ("ada".to_owned(), false));
+    has(&bob, &version).await;
+    bob.delete(&note()).await.unwrap();
+    assert_eq!(next(ChangeKind::Deleted).await, ("bob".to_owned(), false));
 }

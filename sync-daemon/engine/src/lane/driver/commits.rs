@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Input, Kind, Lent, Millis};
+use crdt::sync::{DocId, Document, Input, Kind, Lent, Millis};
 use crdt::{Delta, VersionVector};
 use sync_daemon_store::embedded::Store;
 use sync_daemon_store::error::PeerError;
@@ -95,9 +95,11 @@ impl Driver {
     async fn append(
         &mut self,
         storage: &dyn Storage,
-        record: Record,
+        mut record: Record,
         guard: Option<Box<Guard>>,
     ) -> Result<(), Violation> {
+        let doc = self.node.doc(&record.doc).or_else(|| self.write_ahead.doc(&record.doc));
+        self.stamper.stamp(&mut record, doc.and_then(Document::authors));
         let Some(follower) = &mut self.follower else { return storage.append(record, guard).await };
         follower.append(record, guard).await;
         Ok(())
@@ -139,6 +141,13 @@ impl Driver {
         self.node.handle(now, Input::Durable { doc: doc.clone(), version });
     }
 
+    /// Has the change feed name the subject for a deletion. Call this after a deletion, or just before [`delete_if`](Self::delete_if).
+    pub fn record_deleter(&mut self, doc: &DocId, subject: Option<Arc<str>>) {
+        if let Some(subject) = subject.filter(|_| self.has_store()) {
+            self.stamper.record_deleter(doc.clone(), subject);
+        }
+    }
+
     /// Deletes a document that is in memory and not empty, if the guard holds.
     pub fn delete_if(&mut self, now: Millis, doc: &DocId, guard: Guard, reply: Reply) {
         if !self.has_store() {
@@ -147,7 +156,10 @@ impl Driver {
         }
         match self.node.lend(doc) {
             Some(lent) => self.write_ahead(now, lent, Change::Deletion(Box::new(guard)), reply),
-            None => reply(Err(PeerError::Conflict)),
+            None => {
+                self.stamper.forget_deleter(doc);
+                reply(Err(PeerError::Conflict));
+            }
         }
     }
 
@@ -203,6 +215,7 @@ impl Driver {
             // The document comes back in a later turn. This may be the end of one, when work that resumes would no
             // longer reach the store.
             Outcome::GiveBack(lent, reply, violation) => {
+                self.stamper.forget_deleter(lent.id());
                 self.offloader.offload(lent, Box::new(move |_| refuse(reply, violation)));
             }
         }

@@ -30,6 +30,9 @@ impl Driver {
         while let Some(forgery) = self.node.poll_forgery() {
             authors::report_refusal(&self.metrics, &forgery.doc, forgery.replica, forgery.subject.as_deref());
         }
+        while let Some((doc, subject)) = self.node.poll_deleter() {
+            self.record_deleter(&doc, Some(subject));
+        }
         while let Some((link, doc, why)) = self.node.poll_withholding() {
             self.report_refusal(link, doc, why.reason);
         }

@@ -82,7 +82,7 @@ impl Repair {
                 (None | Some(Kind::DELETED), _) => {}
                 (Some(kind), Some(held)) => {
                     let delta = Arc::new(held.delta_since(&VersionVector::new()));
-                    store.rewrite(Record { doc, kind, delta }, &why).await;
+                    store.rewrite(Record { doc, kind, delta, stamp: None }, &why).await;
                 }
                 (Some(_), None) => drop(self.suspects.insert(doc, why)),
             }

@@ -165,6 +165,11 @@ impl WriteAhead {
         std::mem::take(&mut self.unsent)
     }
 
+    /// A document whose change waits.
+    pub(super) fn doc(&mut self, doc: &DocId) -> Option<&AnyDoc> {
+        Some(self.waiting.get_mut(doc)?.lent.doc_mut())
+    }
+
     /// The guard of a document's waiting change.
     pub(super) fn guard(&self, doc: &DocId) -> Option<&Guard> {
         match &self.waiting.get(doc)?.change {
@@ -178,7 +183,7 @@ impl WriteAhead {
         let Waiting { kind, deltas, with_predecessors, .. } = self.waiting.get(doc)?;
         let delta = with_predecessors.as_ref().or(deltas.first())?;
         let is_deleted = node.kind(doc) == Some(Kind::DELETED);
-        (!is_deleted).then(|| Record { doc: doc.clone(), kind: *kind, delta: Arc::clone(delta) })
+        (!is_deleted).then(|| Record { doc: doc.clone(), kind: *kind, delta: Arc::clone(delta), stamp: None })
     }
 
     /// Whether an edit without a guard waits for the store.

@@ -59,7 +59,7 @@ impl WriteBatch {
             }
             deltas = vec![Arc::new(held.delta_since(&before))];
         }
-        Some(deltas.into_iter().map(move |delta| Record { doc: doc.clone(), kind, delta }))
+        Some(deltas.into_iter().map(move |delta| Record { doc: doc.clone(), kind, delta, stamp: None }))
     }
 
     /// Drops the deltas, on a peer without a store.

@@ -14,15 +14,15 @@ const V2_COLUMNS: usize = 9;
 pub(super) fn apply(doc: &mut YjsDoc, update: &[u8], rules: &Rules) -> Result<(), NativeError> {
     let new = doc.new_events(update).map_err(|error| explain(update, error))?;
     let (attributed, before) = (rules.admit(doc.authors_mut(), &new)?, doc.version().clone());
-    if !doc.take_whole(update).map_err(|error| explain(update, error))? {
+    if !doc.take_whole_or_export(update).map_err(|error| explain(update, error))? {
         return Err(NativeError::MissingDependencies);
     }
     attribute_yjs_update(doc, &before, attributed, rules.subject());
     Ok(())
 }
 
-/// Fills an empty document. Unlike [`apply`], this accepts items whose neighbours are missing: a client may have
-/// left such items in a stored document, and Yjs ignores them until the neighbours arrive.
+/// Fills an empty document. Unlike [`apply`], this accepts items whose neighbours are missing from any source: a
+/// client may have left such items in a stored document, and Yjs ignores them until the neighbours arrive.
 pub(super) fn load(doc: &mut YjsDoc, update: &[u8]) -> Result<(), NativeError> {
     let is_whole = doc.take(update).map_err(|error| explain(update, error))?;
     if is_whole { Ok(()) } else { Err(NativeError::MissingDependencies) }

@@ -5,6 +5,7 @@
 
 mod automerge_id;
 mod collisions;
+mod dump;
 mod export;
 mod file_name;
 mod format;

@@ -241,7 +241,7 @@ mod tests {
             let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(bytes).collect();
             doc.transact(0, |tx| tx.text("t").insert(0, &text));
             let delta = Arc::new(doc.delta_since(&before));
-            let record = Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta };
+            let record = Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta, stamp: None };
             tables::put(&db, [&record].into_iter(), Generations::unused()).unwrap();
             doc.version().clone()
         };
@@ -284,7 +284,7 @@ mod tests {
             let mut doc = Doc::new(crdt::ReplicaId::from_u128(1));
             doc.transact(0, |tx| tx.text("t").insert(0, &"all but empty ".repeat(1_000)));
             let delta = Arc::new(doc.delta_since(&crdt::VersionVector::new()));
-            let record = Record { doc: name.parse().unwrap(), kind, delta };
+            let record = Record { doc: name.parse().unwrap(), kind, delta, stamp: None };
             tables::put(&db, [&record].into_iter(), Generations::unused()).unwrap();
         };
         write("deleted", Kind::DOC);

@@ -141,7 +141,7 @@ impl Query {
     }
 
     fn page(&self, entries: Vec<Entry>, position: u64, end: &Cursor) -> ChangePage {
-        let change = |Entry { doc, kind, version, created, latest }| Change {
+        let change = |Entry { doc, kind, version, created, latest, activity }| Change {
             doc,
             kind: kind_name(kind).to_owned(),
             change: match kind {
@@ -150,6 +150,7 @@ impl Query {
                 _ => ChangeKind::Changed,
             },
             version: VersionToken::short(version),
+            edited: activity.since(self.cursor.caught_up()),
             cursor: end.rewound(latest, &self.cursor),
         };
         let mut changes: Vec<Change> =

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use crdt::VersionVector;
 use crdt::sync::{DocId, Kind};
 
-use super::Entry;
 use super::timelines::Timelines;
+use super::{Entry, rows};
 use crate::embedded::RESET;
-use crate::feed::{Cursor, FeedError};
+use crate::feed::{Activity, Cursor, FeedError};
 use crate::storage::Record;
 
 /// The entries of the documents in both halves of the log.
@@ -41,7 +41,8 @@ pub(super) struct Recent {
 impl Recent {
     fn new(record: &Record, number: u64) -> Self {
         let (doc, version) = (record.doc.clone(), VersionVector::new());
-        let entry = Entry { doc, kind: record.kind, version, created: number, latest: number };
+        let activity = Activity::default();
+        let entry = Entry { doc, kind: record.kind, version, created: number, latest: number, activity };
         Recent { entry, is_complete: false, is_reset: false }
     }
 
@@ -51,6 +52,10 @@ impl Recent {
         entry.latest = number;
         if entry.kind == Kind::DELETED && record.kind != Kind::DELETED {
             return; // a deletion is final
+        }
+        // Later tombstones only add events to the version.
+        if entry.kind != Kind::DELETED || entry.created == number {
+            entry.activity.add(number, record.stamp.as_deref());
         }
         if entry.kind == RESET {
             entry.created = number;
@@ -70,6 +75,9 @@ impl Recent {
     /// Adds the document's entry in the tables, which is older.
     pub(super) fn completed(&self, stored: Option<Entry>) -> Self {
         let mut entry = self.entry.clone();
+        if let Some(Entry { kind, activity, .. }) = &stored {
+            entry.activity = rows::continued(*kind, activity.clone(), &entry.activity);
+        }
         match stored {
             Some(stored) if stored.kind == Kind::DELETED && entry.kind != Kind::DELETED => {
                 entry = Entry { latest: entry.latest, ..stored };
@@ -120,6 +128,10 @@ impl Tail {
     pub(super) fn after(&self, number: u64) -> Option<impl Iterator<Item = &Arc<Recent>>> {
         let entries = self.entries.range((Excluded(number), Unbounded));
         (self.checkpointed <= number).then(|| entries.map(|(_, recent)| recent))
+    }
+
+    pub(super) fn get(&self, doc: &DocId) -> Option<&Arc<Recent>> {
+        self.entries.get(self.latest.get(doc)?)
     }
 
     /// Whether a document has a change after this number.

@@ -34,7 +34,7 @@ impl Report {
     /// The record that quarantines a document with this report.
     pub(in crate::embedded) fn to_record(&self, doc: DocId) -> Record {
         let delta = Delta { body: self.why.clone().into_bytes(), ..without_content(&self.had) };
-        Record { doc, kind: RESET, delta: delta.into() }
+        Record { doc, kind: RESET, delta: delta.into(), stamp: None }
     }
 
     /// The reverse of [`to_record`](Self::to_record).

@@ -37,7 +37,7 @@ pub(in crate::embedded) fn to_record(writes: &[SideWrite]) -> Record {
             body.extend_from_slice(field.unwrap_or_default());
         }
     }
-    Record { doc: NAME.clone(), kind: SIDE, delta: Arc::new(Delta { body, ..Delta::default() }) }
+    Record { doc: NAME.clone(), kind: SIDE, delta: Arc::new(Delta { body, ..Delta::default() }), stamp: None }
 }
 
 /// The stored keys in a record's body, and their new values.

@@ -157,7 +157,12 @@ mod tests {
         let mut record = |n: i64| {
             let before = doc.version().clone();
             doc.transact(0, |tx| tx.put("n", n));
-            Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta: doc.delta_since(&before).into() }
+            Record {
+                doc: "d".parse().unwrap(),
+                kind: Kind::DOC,
+                delta: doc.delta_since(&before).into(),
+                stamp: None,
+            }
         };
         let (disk, [first, second]) = (Disk::default(), [1, 2].map(&mut record));
         table_of(&disk, &[], &[]).unwrap();

@@ -135,7 +135,12 @@ impl Live {
             let mut outbox = OutboxState::default();
             outbox.mark_replicated(&before);
             outbox.record_edit(Dot::new(author, doc.version().get(author)));
-            self.held.push(Record { doc: id.clone(), kind: OUTBOX, delta: Arc::new(outbox.to_delta()) });
+            self.held.push(Record {
+                doc: id.clone(),
+                kind: OUTBOX,
+                delta: Arc::new(outbox.to_delta()),
+                stamp: None,
+            });
         }
         if self.rng.u8(0..8) == 0 {
             let records = batch(&id, self.ledger.keyed.len());
@@ -144,7 +149,7 @@ impl Live {
             self.writer.state.side_queue(&writes);
             self.held.extend(self.writer.state.side().take_queued());
         }
-        self.held.push(Record { doc: id, kind: Kind::DOC, delta });
+        self.held.push(Record { doc: id, kind: Kind::DOC, delta, stamp: None });
     }
 
     /// Deletes a document, as a node does.
@@ -158,7 +163,7 @@ impl Live {
         doc.apply(&delta).unwrap();
         self.ledger.written.entry(id.clone()).or_default().merge(&version);
         self.ledger.deletions.insert(id.clone(), deletion);
-        self.held.push(Record { doc: id, kind: Kind::DELETED, delta });
+        self.held.push(Record { doc: id, kind: Kind::DELETED, delta, stamp: None });
     }
 
     fn edit_some(&mut self) {

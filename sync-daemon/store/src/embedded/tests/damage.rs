@@ -42,13 +42,16 @@ impl Sample {
                 let before = doc.version().clone();
                 doc.transact(0, |tx| tx.put(&format!("{place}{round}"), &*format!("{place}-{n}-{round};")));
                 let (doc, delta) = (name.parse().unwrap(), doc.delta_since(&before).into());
-                store.append(Record { doc, kind: Kind::DOC, delta }).await;
+                store.append(Record { doc, kind: Kind::DOC, delta, stamp: None }).await;
             }
         };
         let opened = Store::open(dir.path()).unwrap();
         write(&opened.store, 0..30, "tables").await;
         let delta = tables::without_content(&[(id(1), 1)].into_iter().collect()).into();
-        opened.store.append(Record { doc: "gone".parse().unwrap(), kind: Kind::DELETED, delta }).await;
+        opened
+            .store
+            .append(Record { doc: "gone".parse().unwrap(), kind: Kind::DELETED, delta, stamp: None })
+            .await;
         opened.close().await;
         let opened = Store::open(dir.path()).unwrap();
         write(&opened.store, 20..35, "log").await;
@@ -304,7 +307,7 @@ async fn a_database_that_is_older_than_its_log_is_reported() {
     // This start moves the log into the tables, and a record then overwrites it.
     let opened = Store::open(dir.path()).unwrap();
     let delta = sample.docs["docs/0"].delta_since(&VersionVector::new()).into();
-    opened.store.append(Record { doc: "docs/0".parse().unwrap(), kind: Kind::DOC, delta }).await;
+    opened.store.append(Record { doc: "docs/0".parse().unwrap(), kind: Kind::DOC, delta, stamp: None }).await;
     opened.close().await;
     std::fs::write(dir.path().join(TABLES), &sample.files[0]).unwrap();
     let (wrong, reports) = sample.outcome(dir.path(), Options::default()).await;

@@ -10,7 +10,7 @@ use crate::embedded::feed::read::Query;
 use crate::embedded::testing::follower::Follower;
 use crate::embedded::testing::sim_disk::Disk;
 use crate::embedded::*;
-use crate::feed::{ChangeKind, FeedError};
+use crate::feed::{ChangeKind, FeedError, Stamp};
 
 /// Reads to the end of the feed.
 fn catch_up(reader: &mut Follower, store: &Stepped) -> Vec<(String, ChangeKind, u64)> {
@@ -29,7 +29,8 @@ fn catch_up(reader: &mut Follower, store: &Stepped) -> Vec<(String, ChangeKind, 
 /// A record with an author's first events, and no content. The feed does not look at content.
 fn record(name: &str, kind: Kind, author: u128, events: u64) -> Record {
     let delta = tables::without_content(&[(id(author), events)].into_iter().collect()).into();
-    Record { doc: name.parse().unwrap(), kind, delta }
+    let stamp = Stamp::new(1 + events, [Some(format!("user{author}").into())]);
+    Record { doc: name.parse().unwrap(), kind, delta, stamp: Some(stamp.into()) }
 }
 
 #[test]
@@ -67,6 +68,36 @@ fn the_tail_and_the_tables_tell_the_same_story() {
     for mut reader in [eager, slow] {
         catch_up(&mut reader, &store);
         assert!(stored.iter().all(|(doc, version)| reader.seen.get(doc) == Some(version)));
+    }
+}
+
+#[test]
+fn a_reader_that_is_catching_up_gets_the_writers_of_the_changes_that_it_has_passed() {
+    for checkpoint_after in 0..6 {
+        let (mut store, mut reader) = (Stepped::open(&Disk::default()), Follower::default());
+        let records = [
+            ("d", Kind::DOC),
+            ("other", Kind::DOC),
+            ("d", Kind::DELETED),
+            ("d", Kind::DELETED),
+            ("d", Kind::DOC),
+        ];
+        for (n, (name, kind)) in (1..).zip(records) {
+            store.append(record(name, kind, n.into(), n));
+            if n == checkpoint_after {
+                store.checkpoint();
+            }
+        }
+        let mut changes = Vec::new();
+        while changes.len() < 2 {
+            changes.extend(reader.read(&store.checkpointer, 1).unwrap().changes);
+        }
+        // Nothing counts after the first tombstone.
+        let edited = &changes[1].edited;
+        assert_eq!(
+            (edited.by.join(" "), edited.by_others, edited.at_ms),
+            ("user1 user3".into(), false, Some(4))
+        );
     }
 }
 

@@ -75,7 +75,12 @@ impl Stepped {
         let doc: DocId = name.to_string().parse().unwrap();
         let mut version = self.written[&doc].clone();
         version.advance(ReplicaId::from_u128(2), 1);
-        self.append(Record { doc, kind: Kind::DELETED, delta: Arc::new(tables::without_content(&version)) });
+        self.append(Record {
+            doc,
+            kind: Kind::DELETED,
+            delta: Arc::new(tables::without_content(&version)),
+            stamp: None,
+        });
     }
 
     pub(super) fn request(&mut self) -> oneshot::Receiver<Result<Reclaimed, ReclaimError>> {

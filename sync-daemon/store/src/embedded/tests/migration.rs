@@ -297,7 +297,10 @@ async fn what_earlier_versions_took_is_still_read() {
     let names = ["yjs", "automerge", "doc"];
     for ((name, doc), delta) in names.iter().zip(&docs).zip([yjs, automerge, whole]) {
         let delta = Arc::new(delta);
-        opened.store.append(Record { doc: name.parse().unwrap(), kind: doc.kind(), delta }).await;
+        opened
+            .store
+            .append(Record { doc: name.parse().unwrap(), kind: doc.kind(), delta, stamp: None })
+            .await;
     }
     opened.close().await;
     let again = Store::open(dir.path()).unwrap();

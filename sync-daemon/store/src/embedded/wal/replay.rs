@@ -217,7 +217,7 @@ fn readable_again(db: &Database) -> Result<Vec<Record>, Error> {
         {
             tracing::info!(name, "a document in quarantine can be read again");
             let delta = Arc::new(parts.doc.delta_since(&VersionVector::new()));
-            records.push(Record { doc, kind: row.kind, delta });
+            records.push(Record { doc, kind: row.kind, delta, stamp: None });
         }
     }
     Ok(records)

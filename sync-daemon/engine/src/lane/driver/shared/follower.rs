@@ -262,7 +262,7 @@ impl Follower {
         }
         let delta = Arc::new(content.delta_since(base));
         if has_lost {
-            self.lost.push(Record { doc: doc.clone(), kind, delta: Arc::clone(&delta) });
+            self.lost.push(Record { doc: doc.clone(), kind, delta: Arc::clone(&delta), stamp: None });
         }
         batch.replace(doc.clone(), kind, delta);
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use clap::Args;
 use sync_daemon::PeerOptions;
+use sync_daemon::versions::View;
 use sync_daemon::webhook::{BadWebhook, Secret, Webhook};
 
 use super::args::{pause, prefix};
@@ -34,6 +35,9 @@ pub(super) struct WebhookArgs {
     /// Include the document as JSON in each request, if it has at most 4 MiB
     #[arg(long)]
     webhook_content: bool,
+    /// Like --webhook-content, but include the rich view of the document, which has its formatting
+    #[arg(long)]
+    webhook_rich: bool,
     /// Report a document once it has not changed for this long
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = pause)]
     webhook_debounce: Duration,
@@ -59,7 +63,8 @@ impl WebhookArgs {
             webhook.secrets.clone_from(&secrets);
             webhook.prefixes.clone_from(&self.webhook_prefix);
             (webhook.debounce, webhook.max_delay) = (self.webhook_debounce, max_delay);
-            webhook.include_content = self.webhook_content;
+            webhook.include_content = self.webhook_content || self.webhook_rich;
+            webhook.view = if self.webhook_rich { View::Rich } else { View::Plain };
             webhook.skip_existing = self.webhook_skip_existing;
         }
         Ok(())

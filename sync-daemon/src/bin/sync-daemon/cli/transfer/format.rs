@@ -6,10 +6,10 @@ use crdt::sync::Kind;
 pub(super) const AUTOMERGE_MAGIC: &[u8] = &[0x85, 0x6f, 0x4a, 0x83];
 /// The first bytes of what `Doc::save` writes.
 const DOC_MAGIC: &[u8] = b"CRDT";
-/// How many bytes of a file [`Format::of_content`] needs.
-pub(super) const MAGIC_BYTES: usize = 4;
 /// Extensions that say only that a file is binary.
 const BINARY_EXTENSIONS: [&str; 2] = ["bin", "update"];
+/// Extensions that say only that it is a [dump](super::dump). They may follow another, as in `page.yjs.b64`.
+const DUMP_EXTENSIONS: [&str; 3] = ["b64", "base64", "hex"];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Format {
@@ -74,4 +74,9 @@ impl Format {
 pub(super) fn is_known_extension(extension: &str) -> bool {
     Format::of_extension(extension).is_some()
         || BINARY_EXTENSIONS.iter().any(|known| known.eq_ignore_ascii_case(extension))
+        || is_dump_extension(extension)
+}
+
+pub(super) fn is_dump_extension(extension: &str) -> bool {
+    DUMP_EXTENSIONS.iter().any(|known| known.eq_ignore_ascii_case(extension))
 }

@@ -63,6 +63,8 @@ pub(super) struct Document {
     pub(super) name: Name,
     pub(super) format: Format,
     pub(super) parts: Vec<Part>,
+    /// The text encoding from which it was decoded, for messages.
+    pub(super) encoding: Option<&'static str>,
 }
 
 /// One file of a document. Only automerge-repo has several.
@@ -173,7 +175,12 @@ impl Entry {
 
 impl Document {
     fn whole(name: Name, format: Format, bytes: Vec<u8>) -> Document {
-        Document { name, format, parts: vec![Part { label: String::new(), bytes: Ok(bytes) }] }
+        Document {
+            name,
+            format,
+            parts: vec![Part { label: String::new(), bytes: Ok(bytes) }],
+            encoding: None,
+        }
     }
 }
 

@@ -45,7 +45,14 @@ fn check_limit(bytes: u64, limit: u64) -> anyhow::Result<()> {
 
 /// Validates a document. `options` says which values of a JSON file become texts and counters.
 pub(super) fn validate(document: Document, options: &JsonOptions) -> anyhow::Result<Upload> {
-    let Document { name, format, parts } = document;
+    let encoding = document.encoding;
+    let validated = validate_decoded(document, options);
+    let Some(encoding) = encoding else { return validated };
+    validated.with_context(|| format!("decoded from {encoding}"))
+}
+
+fn validate_decoded(document: Document, options: &JsonOptions) -> anyhow::Result<Upload> {
+    let Document { name, format, parts, .. } = document;
     let (name, Readable { body, damage }) = match (format, name) {
         (_, Name::WithoutId(name)) => {
             let (readable, first_change) = automerge::read(parts)?;

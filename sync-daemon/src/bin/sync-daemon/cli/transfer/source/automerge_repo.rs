@@ -122,7 +122,12 @@ fn read_document(dir: &Path) -> anyhow::Result<Document> {
             parts = read_parts(dir)?;
         }
     }
-    Ok(Document { name: Name::Known(url(dir).unwrap_or_else(as_stored)), format: Format::Automerge, parts })
+    Ok(Document {
+        name: Name::Known(url(dir).unwrap_or_else(as_stored)),
+        format: Format::Automerge,
+        parts,
+        encoding: None,
+    })
 }
 
 fn read_parts(dir: &Path) -> anyhow::Result<Vec<Part>> {

@@ -1,16 +1,17 @@
 //! Reads a folder in which each file is a document, or a single file.
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
+use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
 
 use anyhow::Context;
 
 use super::{Content, Document, Entry, Visit, automerge_repo, check_file, hocuspocus, is_hidden, read_file};
+use crate::cli::transfer::dump;
 use crate::cli::transfer::file_name::{NAME_EXTENSION, Name, is_hashed};
-use crate::cli::transfer::format::{Format, MAGIC_BYTES, is_known_extension};
+use crate::cli::transfer::format::{Format, is_dump_extension, is_known_extension};
 
 /// What a walk has found at a path.
 enum Found {
@@ -135,16 +136,26 @@ fn is_name_file(path: &Path) -> bool {
 }
 
 fn read_document(path: &Path, relative: &Path, format: Option<Format>) -> anyhow::Result<Document> {
-    let bytes = if format == Some(Format::Json) { read_text(path)?.into_bytes() } else { read_file(path)? };
+    let (bytes, encoding) = match format {
+        Some(Format::Json) => (read_text(path)?.into_bytes(), None),
+        _ => read_binary(path)?,
+    };
     let format = format.unwrap_or_else(|| Format::of_content(&bytes));
-    Ok(Document::whole(read_name(path, relative, format)?, format, bytes))
+    Ok(Document { encoding, ..Document::whole(read_name(path, relative, format)?, format, bytes) })
+}
+
+/// The content of a file in a native format, and the encoding that it was in if the file is a dump.
+fn read_binary(path: &Path) -> anyhow::Result<(Vec<u8>, Option<&'static str>)> {
+    match read_text(path) {
+        Ok(text) if dump::is_text(&text) => {
+            dump::decode(&text).map(|(bytes, encoding)| (bytes, Some(encoding)))
+        }
+        _ => Ok((read_file(path)?, None)),
+    }
 }
 
 fn detect_format(path: &Path) -> anyhow::Result<Format> {
-    check_file(path)?;
-    let mut start = Vec::new();
-    File::open(path)?.take(MAGIC_BYTES as u64).read_to_end(&mut start)?;
-    Ok(Format::of_content(&start))
+    Ok(Format::of_content(&read_binary(path)?.0))
 }
 
 fn read_name(path: &Path, relative: &Path, format: Format) -> anyhow::Result<Name> {
@@ -164,9 +175,14 @@ fn read_text(path: &Path) -> anyhow::Result<String> {
     Ok(sync_daemon::read_text(path)?)
 }
 
-/// The path with slashes, and without its extension if that is a known one.
+/// The path with slashes, and without the extensions that are known.
 fn stem(relative: &Path) -> Option<String> {
     let path = relative.iter().map(OsStr::to_str).collect::<Option<Vec<_>>>()?.join("/");
-    let known = path.rsplit_once('.').filter(|(_, extension)| is_known_extension(extension));
-    Some(known.map_or(&*path, |(stem, _)| stem).to_owned())
+    let without = |path: &str, is_known: fn(&str) -> bool| {
+        path.rsplit_once('.')
+            .filter(|(_, extension)| is_known(extension))
+            .map_or(path, |(stem, _)| stem)
+            .to_owned()
+    };
+    Some(without(&without(&path, is_dump_extension), is_known_extension))
 }
