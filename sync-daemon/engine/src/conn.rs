@@ -17,6 +17,7 @@ use crdt::sync::{Lane, LinkId};
 use futures_util::StreamExt;
 use sync_daemon_store::backoff::Backoff;
 use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, Take};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -494,7 +495,9 @@ where
         let (Some(lane), Some(open), Some(queue)) =
             (lanes.get(number), open.get_mut(number), queues.get_mut(number))
         else {
-            return Err("a message has no lane number, or an invalid one".to_owned().into());
+            let reason = "a message has no valid lane number; Yjs and automerge-repo clients have other paths than /sync";
+            warn_throttled!(reason, "refused a peer that does not speak the native protocol");
+            return Err(reason.to_owned().into());
         };
         bytes.truncate(bytes.len() - 1);
         if !std::mem::replace(open, true) {

@@ -279,7 +279,7 @@ function variedYjs() {
     text.insertEmbed(3 + round, { image: `${round}.png` })
     text.delete(10, 5)
     doc.getXmlFragment('xml').insert(0, [element('p', { level: round }, 'one', element('p', {})), new Y.XmlHook('hook')])
-    doc.getArray('list').push([1, 2n ** 60n, 'two', { deep: [undefined] }, Uint8Array.of(0, 255), new Y.Doc(), new Y.Map([['gone', 1]])])
+    doc.getArray('list').push([1, 'two', { deep: [undefined, 2n ** 60n] }, Uint8Array.of(0, 255), new Y.Doc(), new Y.Map([['gone', 1]])])
     doc.getArray('list').delete(doc.getArray('list').length - 1)
     doc.getMap('map').set('key', round)
   }

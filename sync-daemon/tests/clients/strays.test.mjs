@@ -68,4 +68,10 @@ describe('stray clients', { concurrency: true }, () => {
     await logs(daemon, `${LOGGED}must connect to /sync`)
     await other.stop('SIGKILL')
   })
+
+  test('a client of another library is told that /sync is not its path', async t => {
+    const daemon = await Daemon.start(t)
+    assert.match((await greet(daemon, '/sync', cbor.encode({ type: 'join', senderId: 'a' }))).reason, /other paths than \/sync/)
+    await logs(daemon, 'WARN.*does not speak the native protocol')
+  })
 })

@@ -58,7 +58,8 @@ async fn the_feed_lists_each_document_once_at_its_latest_change() {
     let (version, cursor) = (version.to_string(), page.cursor.to_string());
     assert_eq!(
         json["changes"][1],
-        json!({"doc": "notes/a", "kind": "doc", "change": "created", "version": version, "cursor": cursor})
+        json!({"doc": "notes/a", "kind": "doc", "change": "created", "version": version, "cursor": cursor,
+            "changed_ms": page.changes[1].edited.at_ms.unwrap(), "changed_by": [], "changed_by_others": true})
     );
     assert_eq!(serde_json::from_value::<ChangePage>(json).unwrap(), page);
 

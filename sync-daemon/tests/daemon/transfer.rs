@@ -330,12 +330,13 @@ async fn each_bad_file_is_named_and_the_rest_is_imported() {
     let scratch = Scratch::new();
     let peer = scratch.start("data").await;
     let saved = automerge_file();
-    let bad: [(&str, &[u8], &str); 10] = [
+    let bad: [(&str, &[u8], &str); 11] = [
         ("empty.yjs", b"", "it is empty"),
         ("cut.yjs", &YJS_UPDATE[..9], "not a valid Yjs update"),
-        ("text.crdt", b"hello", "not a valid Doc"),
+        ("other.crdt", b"\x01\x02", "not a valid Doc"),
+        ("text.crdt", b"hello", "neither base64 nor hex"),
         ("cut.automerge", &saved[..saved.len() - 1], "it is cut short"),
-        ("text.automerge", b"hello", "not in Automerge's format"),
+        ("text.automerge", b"aGVsbG8=", "not in Automerge's format"),
         ("comma.json", b"{\n\"a\": 1,}", "line 2"),
         ("list.json", b"[1]", "object"),
         ("latin1.json", b"{\"a\": \"\xfc\"}", "not UTF-8"),
@@ -349,7 +350,7 @@ async fn each_bad_file_is_named_and_the_rest_is_imported() {
 
     for (flags, good) in [(&["--dry-run"][..], "1 valid"), (&[], "1 imported")] {
         let text = scratch.run(&url(&peer), &[&["import", "in"], flags].concat(), 1).await;
-        assert_says(&text, &[&format!("12 documents: {good}, 1 incomplete, 10 failed"), "incomplete: 4NMN"]);
+        assert_says(&text, &[&format!("13 documents: {good}, 1 incomplete, 11 failed"), "incomplete: 4NMN"]);
         assert!(!text.contains('\x1b'), "{text}");
         for (file, _, cause) in bad {
             let line = text.lines().find(|line| line.starts_with(&format!("failed: {file}")));

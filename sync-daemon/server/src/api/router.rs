@@ -212,8 +212,9 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         );
     }
     let is_socket = upgrade::is_requested(http.headers());
-    // Native clients report a 404 themselves.
+    // Native clients report a 404 themselves. The console is no endpoint for sockets.
     let is_stray = is_socket && !path.starts_with("/v1/") && !path.ends_with("/sync");
+    let matched = if is_stray && path == "/" { Match::Nothing } else { matched };
     let (auth, tail) = match matched {
         Match::Route(Route { auth, path: Path::Prefix(prefix), .. }) => (*auth, path.strip_prefix(prefix)),
         Match::Route(route) | Match::PathOnly(route) => (route.auth, None),

@@ -68,7 +68,9 @@ impl Library {
             }
             Library::Hocuspocus => "wrong path: the Hocuspocus provider must connect to /hocuspocus",
             Library::AutomergeRepo => "wrong path: automerge-repo must connect to /automerge-repo",
-            Library::Native => "wrong path: daemons and their own clients must connect to /sync",
+            Library::Native => {
+                "wrong path: daemons and their own clients must connect to /sync; check the URL"
+            }
         }
     }
 
