@@ -57,6 +57,8 @@ export class Session {
   readonly #reported = new Set<string>()
   readonly #uninquired = new Set<string>()
   #dirty = new Set<string>()
+  /** The documents within a prefix that are also subscribed to by name, since the daemon decides on each when it is asked. */
+  readonly #requested = new Set<string>()
   #sweepTimer: Timer | undefined
   #hasHello = false
   #hasCaughtUp = false
@@ -238,7 +240,7 @@ export class Session {
     if (event.type === 'hello') {
       // Each lane has a greeting of its own.
       this.#hasHello = true
-      for (const name of [...this.#uninquired]) this.#mark(name)
+      for (const name of [...this.#uninquired, ...this.#requested]) this.#mark(name)
       return
     }
     const { type, name } = event
@@ -269,6 +271,9 @@ export class Session {
     const { catalogue, copies, tabs } = this.#data
     const isWanted = this.#wants(name)
     const isOpen = isWanted && copies.isOpen(name) && this.#learned.get(name) !== 'forgotten'
+    // This comes first, because a name that has been asked for has no permission until the daemon has answered.
+    const isInUse = isOpen || (isWanted && this.#unsyncedOf(name) > 0)
+    if (toggle(this.#requested, name, isInUse && this.raw.mayGrantMore(name) && this.#hasRoomToRequest(name))) this.#subscribe(name)
     const permission = this.raw.permission(name, false)
     // Only the loaded document can tell whether its one edit is initial content, which a reader need not send.
     const mayBeInitial = permission === Permission.Read && this.#unsyncedOf(name) === 1 && !this.#problems.has(name)
@@ -313,8 +318,12 @@ export class Session {
   #subscribe(name: string): void {
     const interests = [...this.#interests].filter((interest) => includes(interest, name))
     const isErrand = this.#errands.has(name) && (this.#subscribed.has(name) || this.#subscribed.size < this.#interests.size + MAX_ERRANDS)
-    const isWanted = isErrand || interests.some(({ isPrefix }) => !isPrefix)
+    const isWanted = isErrand || this.#requested.has(name) || interests.some(({ isPrefix }) => !isPrefix)
     if (toggle(this.#subscribed, name, isWanted)) this.raw.subscribe(name, false, isWanted)
+  }
+
+  #hasRoomToRequest(name: string): boolean {
+    return this.#requested.has(name) || this.#requested.size < MAX_ERRANDS
   }
 
   #takeNextErrand(): void {

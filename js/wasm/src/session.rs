@@ -128,10 +128,22 @@ impl RawSession {
                 Some((_, writable)) if allows(writable) => return Ok(Permission::Write),
                 Some(_) if is_undecided(node, &wanted) => return Ok(Permission::Unknown),
                 Some((readable, _)) if allows(readable) => most = Permission::Read,
+                // Documents may be shared later, so an empty prefix is no error.
+                Some(_) if is_prefix && node.peer_decided(LINK).is_some() => most = Permission::Read,
                 Some(_) => {}
             }
         }
         Ok(most)
+    }
+
+    /// Whether the daemon may allow more for a document if the client subscribes to its name.
+    #[wasm_bindgen(js_name = mayGrantMore)]
+    pub fn may_grant_more(&self, name: &str) -> Result<bool> {
+        let wanted = parse_interest(name, false)?;
+        Ok(wanted.names.iter().any(|name| {
+            let node = self.mux.node(name);
+            node.peer_decided(LINK).is_some() && node.peer_writable(LINK).is_some_and(|writable| !writable.includes(name))
+        }))
     }
 
     /// Whether all that the daemon had within the prefixes has arrived, apart from what is refused.
@@ -352,8 +364,9 @@ impl RawSession {
 /// Whether a daemon that decides on request has yet to do so for one name or prefix.
 fn is_undecided<D: Document>(node: &Node<D>, wanted: &Interest) -> bool {
     node.peer_decided(LINK).is_some_and(|decided| {
-        // A name may get more than the prefix that includes it.
-        let is_awaited = |name| node.config().interest.names.contains(name) && !decided.names.contains(name);
-        !decided.includes_all(wanted) || wanted.names.iter().any(is_awaited)
+        // A name may get more than the prefix that includes it, and is refused only when it has been asked for.
+        let is_readable = |name| node.peer_interest(LINK).is_some_and(|readable| readable.includes(name));
+        let is_awaited = |name| !decided.names.contains(name) && (node.config().interest.names.contains(name) || !is_readable(name));
+        wanted.prefixes.iter().any(|prefix| !decided.prefixes.contains(prefix)) || wanted.names.iter().any(is_awaited)
     })
 }

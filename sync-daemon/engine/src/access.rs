@@ -7,9 +7,13 @@ use std::sync::Arc;
 
 use crdt::sync::{Access, DocId, Interest};
 use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use sync_daemon_store::platform;
 
 use crate::wire::Refusal;
+
+/// How many documents of one connection the app's backend is asked about at a time.
+const QUESTIONS_AT_ONCE: usize = 32;
 
 /// An access token. Anyone who has it may do what it allows, so `Debug` does not show it.
 ///
@@ -100,6 +104,9 @@ pub trait Arbiter: Withdrawable {
 
     /// The answer so far.
     fn level(&self, doc: &DocId) -> Level;
+
+    /// Whether the question about a document has got no answer.
+    fn has_failed(&self, doc: &DocId) -> bool;
 }
 
 /// The permissions of a connection, and what ends them. The default allows nothing.
@@ -167,13 +174,19 @@ impl Granted {
         self.arbiter.is_some()
     }
 
-    /// Asks the app's backend about a document, if it could allow more than reading. A connection that is about many
-    /// documents calls this before it looks at the [level](Self::level) of one.
-    pub async fn decide(&self, doc: &DocId) -> Result<(), Refusal> {
-        match &self.arbiter {
-            Some(arbiter) if !self.access().writes(doc) => arbiter.ask(doc).await,
-            _ => Ok(()),
-        }
+    /// Asks the app's backend about those of these documents for which it could allow more. A connection that is about
+    /// many documents calls this before it looks at the [level](Self::level) of one.
+    pub async fn decide<'a>(&self, docs: impl IntoIterator<Item = &'a DocId>) -> Result<(), Refusal> {
+        let Some(arbiter) = &self.arbiter else { return Ok(()) };
+        let open = docs.into_iter().filter(|doc| !self.access().writes(doc));
+        let questions = Vec::from_iter(open.map(|doc| arbiter.ask(doc)));
+        stream::iter(questions).buffer_unordered(QUESTIONS_AT_ONCE).try_collect().await
+    }
+
+    /// Whether the client may not read a document only because the backend has failed to answer. The permissions end as
+    /// soon as it does answer.
+    pub fn is_undecided(&self, doc: &DocId) -> bool {
+        self.arbiter.as_ref().is_some_and(|arbiter| arbiter.has_failed(doc)) && !self.reads(doc)
     }
 
     pub fn level(&self, doc: &DocId) -> Level {

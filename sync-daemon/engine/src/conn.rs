@@ -13,11 +13,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdt::sync::{Interest, Lane, LinkId};
+use crdt::sync::LinkId;
 use futures_util::StreamExt;
 use sync_daemon_store::backoff::Backoff;
-use sync_daemon_store::lanes::LANES;
-use sync_daemon_store::throttle::warn_throttled;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, Take};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -26,16 +24,17 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use crate::access::link::LinkAccess;
 use crate::lane::Lanes;
-use crate::lane::driver::{Command, Node};
+use crate::lane::driver::Command;
 use crate::net::admission::Ticket;
 use crate::net::budget::{Budget, Permit};
 use crate::wire::{Code, LOOK_EVERY, Refusal, SILENT_AT_MOST, Wire};
 use frame_tracker::Frames;
+use reading::read;
 use spool::Spool;
 
 mod frame_tracker;
+mod reading;
 mod spool;
 #[cfg(test)]
 mod tests;
@@ -467,57 +466,6 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 Message::Pong(payload) => self.wire.meter().handle_pong(&payload),
                 Message::Ping(_) | Message::Frame(_) => {}
             }
-        }
-    }
-}
-
-/// Passes incoming messages to their lanes until the connection ends.
-async fn read<R>(
-    ws: WebSocketStream<Pipe<R>>,
-    link: LinkId,
-    dialed: bool,
-    wire: &Arc<Wire>,
-    lanes: &Lanes,
-) -> End
-where
-    R: AsyncRead + Unpin,
-{
-    // A lane learns of an accepted connection when the first message for it arrives.
-    let mut open = [dialed; LANES];
-    let mut queues = [const { None }; LANES];
-    let at_start = LinkAccess::at_start(wire.granted());
-    let mut growing = if at_start.can_grow() { vec![at_start; LANES] } else { Vec::new() };
-    let mut incoming = Incoming::new(ws);
-    loop {
-        let mut bytes = match incoming.next().await {
-            Ok(Some(bytes)) => bytes,
-            Ok(None) => continue,
-            Err(end) => return end,
-        };
-        let number = Lane::split(&bytes).map_or(LANES, |(number, _)| number.into());
-        let (Some(lane), Some(open), Some(queue)) =
-            (lanes.get(number), open.get_mut(number), queues.get_mut(number))
-        else {
-            let reason = "a message has no valid lane number; Yjs and automerge-repo clients have other paths than /sync";
-            warn_throttled!(reason, "refused a peer that does not speak the native protocol");
-            return Err(reason.to_owned().into());
-        };
-        bytes.truncate(bytes.len() - 1);
-        if !std::mem::replace(open, true) {
-            let up = Command::LinkUp { link, dialed, wire: Arc::clone(wire) };
-            if lane.send(up).await.is_err() {
-                return Ok("stopped".to_owned());
-            }
-        }
-        if let Some(access) = growing.get_mut(number) {
-            let asked = Node::requests(&bytes);
-            if asked != Interest::default() && access.grow(wire.granted(), &asked).await? {
-                let wider = access.clone();
-                lanes.run(number, move |driver, _| driver.widen(link, wider)).await?;
-            }
-        }
-        if !lanes.deliver(number, link, bytes, queue.get_or_insert_default()).await {
-            return Ok("stopped".to_owned());
         }
     }
 }

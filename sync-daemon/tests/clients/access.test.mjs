@@ -7,7 +7,9 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Repo } from '@automerge/automerge-repo'
+import { HocuspocusProviderWebsocket } from '@hocuspocus/provider'
 import jwt from 'jsonwebtoken'
 import * as Y from 'yjs'
 import { open, openWorkspace } from '../../../js/dist/node.js'
@@ -16,7 +18,7 @@ import { defer } from './support/cleanup.mjs'
 import { Daemon } from './support/daemon.mjs'
 import { openIdProvider } from './support/openid.mjs'
 import { until } from './support/wait.mjs'
-import { hocuspocus, saved, synced, yWebsocket } from './support/yjs.mjs'
+import { hocuspocus, saved, Socket, synced, yWebsocket } from './support/yjs.mjs'
 
 const MANUAL = readFileSync(new URL('../../../docs/access.md', import.meta.url), 'utf8')
 const KEY = 'the-signing-key-of-the-access-tests-0123456789'
@@ -65,6 +67,18 @@ function editors(t, daemon, room, token) {
   return [plain, multiplexed]
 }
 
+/** Opens Hocuspocus rooms on one socket. */
+function roomsOnOneSocket(t, daemon, token) {
+  const websocketProvider = new HocuspocusProviderWebsocket({ url: `${daemon.url}/hocuspocus`, WebSocketPolyfill: Socket, delay: 100, minDelay: 100, maxDelay: 200 })
+  defer(t, () => websocketProvider.destroy())
+  return room => {
+    const client = hocuspocus(t, daemon, room, { websocketProvider, token })
+    client.provider.on('authenticationFailed', ({ reason }) => { client.refusal = reason })
+    client.provider.attach()
+    return client
+  }
+}
+
 async function repoOf(t, daemon, token) {
   const adapter = new Adapter(`${daemon.url}/automerge-repo?access_token=${token}`)
   const repo = new Repo({ network: [adapter] })
@@ -89,8 +103,8 @@ describe('own documents', { concurrency: true }, () => {
     const { daemon, provider, ada, bob } = await follow(t, 'Own documents')
     assert.equal(await status(daemon, ada, 'PUT /v1/doc/notes/ada/a', { n: 1 }), 201)
     assert.equal(await status(daemon, bob, 'GET /v1/doc/notes/ada/a'), 421)
-    await Promise.all(editors(t, daemon, 'ada/diary', ada).map(synced))
-    const strangers = editors(t, daemon, 'ada/diary', bob)
+    await Promise.all(editors(t, daemon, 'notes/ada/diary', ada).map(synced))
+    const strangers = editors(t, daemon, 'notes/ada/diary', bob)
     await until('the stranger is refused', () => strangers.every(client => client.refusal))
     assert.match((await call(daemon, (await provider.signIn('ada')).id_token, 'GET /v1/docs')).text, /aud claim is \W+web/)
   })
@@ -196,6 +210,20 @@ describe('team documents', { concurrency: true }, () => {
     await assert.rejects((await repoOf(t, daemon, bob)).find(board.url), /unavailable/)
   })
 
+  test('a Hocuspocus room is closed when a new token does not allow it', async t => {
+    const { daemon, ada, amy } = await follow(t, 'Team documents')
+    let token = ada
+    const client = await synced(roomsOnOneSocket(t, daemon, () => token)('teams/chess/plan'))
+    token = amy
+    await client.provider.sendToken()
+    await until('the token is refused', () => client.refusal)
+    client.doc.getText('t').insert(0, 'late')
+    const member = await synced(hocuspocus(t, daemon, 'teams/chess/plan', { token: ada }))
+    member.doc.getText('t').insert(0, SECRET)
+    await saved(member)
+    assert.deepEqual([textOf(client), await content(daemon, 'yjs/teams/chess/plan')], ['late', { t: SECRET }])
+  })
+
   test('a user in hundreds of teams syncs one of them', async t => {
     const { daemon, max } = await follow(t, 'Team documents')
     assert.equal(await status(daemon, max, 'PUT /v1/doc/teams/g399/a', { n: 1 }), 201)
@@ -231,21 +259,29 @@ describe('team documents', { concurrency: true }, () => {
 })
 
 /** The app of the third recipe, with a table of shares in memory. */
-async function sharingApp(t) {
+async function sharingApp(t, more = []) {
   const rows = []
   const db = { sharesOf: (user, document) => rows.filter(row => row.user === user && (document ?? row.document) === row.document) }
   const server = createServer()
   await once(server.listen(0, '127.0.0.1'), 'listening')
   defer(t, () => server.close().closeAllConnections())
-  const site = await follow(t, 'Individually shared documents', { backendUrl: `http://127.0.0.1:${server.address().port}/sync-auth` })
+  const site = await follow(t, 'Individually shared documents', { more, backendUrl: `http://127.0.0.1:${server.address().port}/sync-auth` })
   const code = `${block('Individually shared documents', 'js')}; return { syncAuth, shareChanged }`
   const app = new Function('db', 'DAEMON', 'ADMIN_TOKEN', code)(db, `http://127.0.0.1:${site.daemon.port}`, ADMIN)
-  server.on('request', app.syncAuth)
+  const backend = { mostAtOnce: 0, fails: () => false, delayMs: 0 }
+  let inProgress = 0
+  server.on('request', async (request, response) => {
+    backend.mostAtOnce = Math.max(backend.mostAtOnce, ++inProgress)
+    await sleep(backend.delayMs)
+    inProgress--
+    if (backend.fails(request.headers['sync-document'])) response.writeHead(500).end()
+    else await app.syncAuth(request, response)
+  })
   const share = async (user, document, role) => {
     rows.splice(0, rows.length, ...rows.filter(row => row.user !== user || row.document !== document), ...role ? [{ user, document, role }] : [])
     await app.shareChanged(user, document)
   }
-  return { ...site, rows, share }
+  return { ...site, rows, share, backend }
 }
 
 describe('individually shared documents', { concurrency: true }, () => {
@@ -276,6 +312,71 @@ describe('individually shared documents', { concurrency: true }, () => {
       doc.put('n', n)
       await doc.whenSynced()
     }
+  })
+
+  test('a workspace starts empty, creates a document, and finds those that are shared later', async t => {
+    const { daemon, rows, share, ada } = await sharingApp(t)
+    const workspace = await device(t, daemon, ada).workspace('pages/')
+    await workspace.whenSynced()
+    rows.push({ user: 'ada', document: 'pages/new', role: 'owner' })
+    const doc = await workspace.open('pages/new')
+    doc.put('n', 1)
+    await doc.whenSynced()
+    await assert.rejects((await workspace.open('pages/other')).whenSynced(), { code: 'forbidden' })
+
+    await call(daemon, ADMIN, 'PUT /v1/doc/pages/1998', { n: 1 })
+    for (let n = 0; n < 1998; n++) rows.push({ user: 'ada', document: `pages/${n}`, role: 'editor' })
+    await share('ada', 'pages/1998', 'viewer')
+    await until('the shared document arrives', () => workspace.list().some(doc => doc.name === 'pages/1998' && doc.isDownloaded))
+  })
+
+  test('a refused room opens when it is shared, and closes when its folder is rechecked', async t => {
+    const { daemon, rows, share, ada } = await sharingApp(t, ['--grant-write', 'yjs/own'])
+    const [own, room] = ['own', 'f/a'].map(roomsOnOneSocket(t, daemon, ada))
+    room.doc.getText('t').insert(0, 'waiting')
+    await until('the room is refused', () => own.provider.synced && room.refusal)
+    await share('ada', 'yjs/f/a', 'editor')
+    await saved(room)
+    rows.length = 0
+    room.refusal = undefined
+    assert.equal(await status(daemon, ADMIN, 'POST /v1/recheck', { document: 'yjs/f/*' }), 200)
+    await until('the room is refused again', () => room.refusal)
+  })
+
+  test('the documents of one connection are decided together', async t => {
+    const { daemon, rows, backend, ada } = await sharingApp(t)
+    const operator = await repoOf(t, daemon, ADMIN)
+    const [names, urls] = [n => `${n}`, () => operator.create({ n: 1 }).url].map(name => Array.from({ length: 20 }, (_, n) => name(n)))
+    for (const document of [...names, ...names.map(name => `yjs/${name}`), ...urls]) rows.push({ user: 'ada', document, role: 'editor' })
+    await until('the documents are stored', async () => (await listed(daemon, ADMIN)).length === urls.length)
+    backend.delayMs = 200
+    const [repo, laptop, room] = [await repoOf(t, daemon, ada), device(t, daemon, ada), roomsOnOneSocket(t, daemon, ada)]
+    // The listing would otherwise grant the native documents in one answer.
+    backend.fails = document => document === undefined
+    for (const opening of [
+      () => names.map(name => synced(room(name))), () => urls.map(url => repo.find(url)), () => names.map(async name => (await laptop.open(name)).whenSynced()),
+    ]) {
+      backend.mostAtOnce = 0
+      await Promise.all(opening())
+      assert.ok(backend.mostAtOnce > 1, `${opening}`)
+    }
+  })
+
+  test('while the backend fails, what the token allows goes on, and the rest waits without a refusal', async t => {
+    const { daemon, rows, backend, ada } = await sharingApp(t, ['--grant-write', 'own/*', '--grant-write', 'yjs/own', '--grant-read', 'yjs/news'])
+    for (const document of ['shared', 'yjs/shared']) rows.push({ user: 'ada', document, role: 'editor' })
+    backend.fails = () => true
+    const [sharedRoom, ownRoom, news] = ['shared', 'own', 'news'].map(roomsOnOneSocket(t, daemon, ada))
+    const laptop = device(t, daemon, ada)
+    const [sharedDoc, ownDoc] = [await laptop.open('shared'), await laptop.open('own/a')]
+    for (const room of [sharedRoom, ownRoom]) room.doc.getText('t').insert(0, 'typed')
+    for (const doc of [sharedDoc, ownDoc]) doc.put('n', 1)
+    const sharedSync = sharedDoc.whenSynced()
+    await Promise.all([saved(ownRoom), synced(news), ownDoc.whenSynced()])
+    assert.deepEqual([await status(daemon, ada, 'GET /v1/docs'), await status(daemon, ada, 'GET /v1/doc/own/a')], [503, 200])
+    backend.fails = () => false
+    await Promise.all([saved(sharedRoom), sharedSync])
+    assert.equal(sharedRoom.refusal, undefined)
   })
 
   test('a withdrawn share ends at once and on other daemons, and spares the other documents', async t => {

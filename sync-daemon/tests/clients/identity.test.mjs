@@ -278,6 +278,15 @@ describe('identity', { concurrency: true }, () => {
     assert.equal((await get(daemon, '/v1/doc/yjs/room', undefined, { cookie: 'session=bob' })).status, 401)
   })
 
+  test('an answer for a prefix is used for its other documents, but not for other actions', async t => {
+    const backend = await serve(t, headers => headers['sync-action'] === 'delete' ? [403, ''] : [200, { sub: 'ada', [headers['sync-action'] === 'identify' ? 'read' : 'write']: ['a/*'] }])
+    const daemon = await Daemon.start(t, '--auth-url', backend.url)
+    for (let n = 0; n < 20; n++) assert.equal(await statusOf(daemon, 'ada', `a/é${n}`), 404)
+    assert.ok(backend.requests.length < 10)
+    assert.deepEqual([backend.requests[0]['sync-action'], backend.requests[0]['sync-document']], ['read', 'a/%C3%A90'])
+    assert.equal((await fetch(`http://127.0.0.1:${daemon.port}/v1/doc/a/1`, { method: 'DELETE', headers: { authorization: 'Bearer ada' } })).status, 403)
+  })
+
   test('without a decision from the backend, clients are refused and try again', async t => {
     const answers = {
       silent: undefined, error: [500, { write: ['*'] }], redirect: [302, ''], page: [200, '<html>'], empty: [200, ''], list: [200, []],

@@ -4,14 +4,16 @@
 //! opened by name, since the daemon must not list them. Such a daemon follows each of the client's interests with a Decided
 //! frame. Until that has arrived, a document that is missing from the daemon's interest has not been refused.
 
-use crate::Interest;
 use crate::frame::Frame;
 use crate::link::Wire;
+use crate::{DocId, Interest};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Decisions {
     /// Whether this side decides on request.
     is_deciding: bool,
+    /// The names that this side cannot decide on for now.
+    undecided: Vec<DocId>,
     /// The interest of the peer that is still to be confirmed.
     to_send: Option<Box<Interest>>,
     /// Our interest as the peer has last confirmed it, if it decides on request.
@@ -21,6 +23,10 @@ pub(crate) struct Decisions {
 impl Decisions {
     pub(crate) fn start(&mut self) {
         self.is_deciding = true;
+    }
+
+    pub(crate) fn set_undecided(&mut self, names: Vec<DocId>) {
+        self.undecided = names;
     }
 
     /// Announces that this side decides on request. This precedes Hello, so that the peer cannot misread that.
@@ -33,7 +39,9 @@ impl Decisions {
     /// Schedules the confirmation of an interest of the peer. The shell has set the permissions before it passed that on.
     pub(crate) fn confirm(&mut self, theirs: &Interest) {
         if self.is_deciding {
-            self.to_send = Some(Box::new(theirs.clone()));
+            let mut decided = theirs.clone();
+            decided.names.retain(|name| !self.undecided.contains(name));
+            self.to_send = Some(Box::new(decided));
         }
     }
 

@@ -3,8 +3,7 @@
 //! A link lists whatever it may read: the peer can subscribe to any prefix of that. So a link starts with the documents that
 //! may be listed, and gets each of the others when the peer subscribes to its exact name.
 
-use crdt::sync::{Access, DocId, Document, Interest, LinkId, MAX_INTERESTS, Node};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use crdt::sync::{Access, DocId, Document, Interest, Lane, LinkId, MAX_INTERESTS, Node};
 use sync_daemon_store::reserved;
 
 use super::{Granted, Level};
@@ -12,14 +11,13 @@ use crate::wire::{Code, Refusal};
 
 /// With more names and prefixes than this, a link starts with none and gets those that the peer asks for.
 const MAX_AT_START: usize = MAX_INTERESTS / 2;
-/// How many documents of one message are decided at a time.
-const AT_ONCE: usize = 16;
-
 #[derive(Clone, Debug)]
 pub(crate) struct LinkAccess {
     access: Access,
     /// `None` if the peer may delete whatever it may write.
     deletable: Option<Interest>,
+    /// The names in the peer's latest interest about which the app's backend has failed to answer.
+    undecided: Vec<DocId>,
     /// Whether the peer may get more by asking for it.
     can_grow: bool,
 }
@@ -37,6 +35,7 @@ impl LinkAccess {
         LinkAccess {
             access: if fits { listed } else { Access { daemon: whole.daemon, ..Access::default() } },
             deletable: (!deletes_all).then(|| permissions.delete.join(&parts)),
+            undecided: Vec::new(),
             can_grow: granted.has_arbiter() || !lists_all || !fits,
         }
     }
@@ -60,7 +59,7 @@ impl LinkAccess {
 
     /// Sets the permissions of a link that had fewer.
     pub(crate) fn widen<D: Document>(&self, node: &mut Node<D>, link: LinkId) {
-        node.widen(link, self.access.clone());
+        node.widen(link, self.access.clone(), self.undecided.clone());
         self.limit_deletions(node, link);
     }
 
@@ -70,15 +69,21 @@ impl LinkAccess {
         }
     }
 
-    /// Adds what the peer has asked for and may have. Returns whether anything was added.
-    pub(crate) async fn grow(&mut self, granted: &Granted, asked: &Interest) -> Result<bool, Refusal> {
-        let named = named_docs(asked);
-        let decisions = Vec::from_iter(named.iter().map(|(doc, _)| granted.decide(doc)));
-        stream::iter(decisions).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-
+    /// Adds what the peer has asked for in a lane and may have. Returns whether anything has changed.
+    pub(crate) async fn grow(
+        &mut self,
+        granted: &Granted,
+        lane: Lane,
+        asked: &Interest,
+    ) -> Result<bool, Refusal> {
+        granted.decide(&Vec::from_iter(docs_in(asked))).await?;
         let prefixes = Interest { prefixes: asked.prefixes.clone(), names: Vec::new() };
         let mut wanted = within(granted.access(), &prefixes.meet(&granted.permissions().list));
-        for (doc, reach) in named {
+        wanted.read = lane.part(&wanted.read);
+        wanted.write = lane.part(&wanted.write);
+        let undecided = Vec::from_iter(asked.names.iter().filter(|doc| granted.is_undecided(doc)).cloned());
+        let has_other_undecided = std::mem::replace(&mut self.undecided, undecided) != self.undecided;
+        for (doc, reach) in named_docs(asked) {
             let level = granted.level(&doc);
             let set = match level {
                 Level::None => continue,
@@ -97,7 +102,7 @@ impl LinkAccess {
         let read = beyond(&wanted.read, &self.access.readable());
         let write = beyond(&wanted.write, &self.access.write);
         if read == Interest::default() && write == Interest::default() {
-            return Ok(false);
+            return Ok(has_other_undecided);
         }
         self.access.read = self.access.read.join(&read);
         self.access.write = self.access.write.join(&write);
@@ -109,6 +114,11 @@ impl LinkAccess {
         }
         Ok(true)
     }
+}
+
+/// The documents that have to be [decided](Granted::decide) for an interest.
+pub(crate) fn docs_in(asked: &Interest) -> impl Iterator<Item = DocId> {
+    named_docs(asked).into_iter().map(|(doc, _)| doc)
 }
 
 /// The documents that an interest names, each with what it asks of them: the document itself, or its attachments.

@@ -10,7 +10,8 @@ use super::{Auth, Method, Path, Request, Route, attachments, docs, forward, vers
 /// The question about a request for this route. `tail` is the part of its path after the route's prefix.
 pub(super) fn of(route: &Route, tail: &str) -> Question {
     let prefix = match route.path {
-        Path::Exact("/v1/docs" | "/v1/changes") | Path::Endpoint("/sync") => return Question::List,
+        Path::Exact("/v1/docs" | "/v1/changes") => return Question::List,
+        Path::Endpoint("/sync") => return Question::Link,
         Path::Prefix("/v1/docs/") if tail.is_empty() => return Question::List,
         Path::Prefix("/yjs/") => return Question::about(&format!("yjs/{tail}"), Action::Open),
         Path::Prefix(prefix) if route.auth == Auth::Token => prefix,
@@ -32,7 +33,7 @@ pub(super) async fn handle(route: &Route, request: Request) -> Response {
     // A fenced write needs the permission to write a second name.
     if let Some(lease) =
         request.query("lease").and_then(|name| name.parse().ok()).filter(|_| !request.is_upgrade())
-        && granted.decide(&lease).await.is_err()
+        && (granted.decide([&lease]).await.is_err() || granted.is_undecided(&lease))
     {
         return response::unauthorized(Denied::Unavailable);
     }

@@ -1,7 +1,7 @@
 //! The routes that take permissions away: `/v1/revocations` for operators, `/v1/recheck` for the app's backend, and
 //! `/sync/revocations` for other daemons.
 
-use crdt::sync::{DocId, Interest};
+use crdt::sync::Interest;
 use futures_util::FutureExt;
 use hyper::{StatusCode, header};
 use serde::{Deserialize, Serialize};
@@ -130,13 +130,13 @@ async fn recheck(mut request: Request) -> Response {
     } else if user.as_deref() == Some("") || user.is_none() && document.is_none() {
         return text(StatusCode::BAD_REQUEST, "give a user, a document or both, and neither of them empty\n");
     }
-    let doc = match document.as_deref().map(str::parse::<DocId>).transpose() {
-        Ok(doc) => doc,
+    let withdrawal = match Withdrawal::new(user.as_deref(), document.as_deref()) {
+        Ok(withdrawal) => withdrawal,
         Err(error) => return response::problem(StatusCode::BAD_REQUEST, "invalid_name", error),
     };
     let revocations = authenticator.revocations();
     revocations.refresh().await;
-    revocations.withdraw(&Withdrawal::new(user.as_deref(), doc));
+    revocations.withdraw(&withdrawal);
     tracing::debug!(user, document, "withdrew answers of the app's backend");
     save(revocations, json!({ "saved": revocations.is_durable() })).await
 }

@@ -89,6 +89,8 @@ type Waiting = FuturesOrdered<Pin<Box<dyn Future<Output = (Vec<u8>, bool)> + Sen
 struct Heard {
     /// Whether there was a long message.
     long: bool,
+    /// Whether a message has said what the client's copy has.
+    has_report: bool,
     /// The latest heads of the client's copy, if it has reported any.
     heads: Vec<ChangeHash>,
 }
@@ -210,6 +212,7 @@ impl Client {
                 first = incoming.next(), if has_room => {
                     first.iter().flatten().try_for_each(|message| greeting.check(message))?;
                     let (due, end) = self.hear_all(&mut session, first, incoming).await;
+                    let due = self.permitted(&mut session, due).await?;
                     let has_asked = !due.is_empty();
                     session = self.sync(session, due, Some(incoming.take_permit())).await?;
                     if has_asked {
@@ -293,9 +296,10 @@ impl Client {
             let long = message.len() >= OFFLOAD_BYTES;
             let report = Report::of(&message);
             let taken = match receive(&self.wire, session, message).await {
-                Ok(Event::Sync { doc }) if self.wire.granted().reads(&doc) => {
+                Ok(Event::Sync { doc }) => {
                     let heard = due.entry(doc).or_default();
                     heard.long |= long;
+                    heard.has_report |= report.is_some();
                     heard.heads = report.map(|report| report.heads).unwrap_or_default();
                     Ok(())
                 }
@@ -309,6 +313,31 @@ impl Client {
             next = if size < AT_ONCE { incoming.next().now_or_never() } else { None };
         }
         (due, None)
+    }
+
+    /// Those of these documents that the client may read. The app's backend is asked about them together.
+    async fn permitted(
+        &mut self,
+        session: &mut Session,
+        due: BTreeMap<DocId, Heard>,
+    ) -> Result<BTreeMap<DocId, Heard>, Refusal> {
+        let wire = Arc::clone(&self.wire);
+        wire.granted().decide(due.keys()).await?;
+        let (permitted, refused): (_, BTreeMap<_, _>) =
+            due.into_iter().partition(|(doc, _)| wire.granted().reads(doc));
+        for (doc, heard) in refused {
+            // Without a decision the client is told nothing. It is made to reconnect once there is one.
+            let is_refused = !wire.granted().is_undecided(&doc);
+            // The answer is that for a document which is not here, and nothing is kept of what was said about it.
+            if is_refused {
+                self.miss(session, &doc).await;
+            }
+            session.give_up(&doc);
+            if is_refused && heard.has_report {
+                self.tell_unsaved(session, &doc, "the access token does not allow the document").await;
+            }
+        }
+        Ok(permitted)
     }
 
     fn identity(&self) -> Identity {
@@ -345,14 +374,6 @@ impl Client {
             Event::Joined { peer, reply } => {
                 self.set_peer_id(Some(peer));
                 self.wire.send_whole(&reply).await;
-            }
-            // The client may not read it: answer as if it were not here, and keep nothing more that is said about it.
-            Event::Sync { doc } => {
-                self.miss(session, &doc).await;
-                session.give_up(&doc);
-                if report.is_some() {
-                    self.tell_unsaved(session, &doc, "the access token does not allow the document").await;
-                }
             }
             Event::Ephemeral(message) if self.wire.granted().reads(&message.doc) => {
                 self.publish(message).await?;
@@ -510,7 +531,7 @@ impl Client {
         &mut self,
         session: Session,
         doc: &DocId,
-        Heard { long, heads }: Heard,
+        Heard { long, heads, .. }: Heard,
     ) -> Result<(Session, Outcome), Refusal> {
         let documents = self.documents.clone();
         let allowance = self.wire.allowance(documents.quotas());
@@ -587,7 +608,7 @@ impl Client {
     }
 }
 
-/// Lets a session process a message, and finds out what the client may do with the document that it is about.
+/// Lets a session process a message.
 async fn receive(wire: &Wire, session: &mut Session, message: Bytes) -> Result<Event, Refusal> {
     let is_long = message.len() >= OFFLOAD_BYTES;
     let event = if is_long {
@@ -596,9 +617,9 @@ async fn receive(wire: &Wire, session: &mut Session, message: Bytes) -> Result<E
         session.receive(&message)
     };
     let event = event.map_err(|fault| Code::Invalid.because(fault))?;
-    if let Event::Sync { doc } = &event {
-        wire.granted().decide(doc).await?;
-        if is_long && !wire.granted().writes(doc) {
+    if is_long && let Event::Sync { doc } = &event {
+        wire.granted().decide([doc]).await?;
+        if !wire.granted().writes(doc) {
             // Nothing is kept of it; this happens here, not in the document's lane.
             let doc = doc.clone();
             offloaded(session, move |session| drop(session.news(&doc, &AutomergeDoc::new(ReplicaId::MIN))))

@@ -3,6 +3,8 @@
 //! The messages are those of y-websocket (`yjs.rs`), prefixed with the document's name. The client first shows an access token,
 //! and it is told when its changes are on disk.
 
+mod admissions;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +13,12 @@ use bytes::Bytes;
 use crdt::codec::Writer;
 use crdt::sync::DocId;
 use crdt::yjs::Hocuspocus;
-use hyper::{HeaderMap, header};
 use sync_daemon_engine::access::Granted;
 use sync_daemon_engine::conn::{End, Incoming, Pipe};
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::net::admission::Admission;
 use sync_daemon_engine::net::budget::Permit;
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
-use sync_daemon_services::auth::{Action, Authenticator, Denied, Question};
 use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
@@ -27,8 +27,9 @@ use tokio_tungstenite::WebSocketStream;
 
 use super::strays::{Greeting, Library};
 use super::yjs::{self, Rooms, Source, Way};
-use super::{admit, every, log_refusal};
-use crate::caller::Caller;
+use super::{every, log_refusal};
+pub(crate) use admissions::Login;
+use admissions::{Admissions, Checked, Frame};
 
 /// The name of the library, for the log.
 const CLIENT: &str = "Hocuspocus";
@@ -50,44 +51,10 @@ const MAX_WAITING: usize = 16;
 const MAX_WAITING_BYTES: usize = 1 << 20;
 /// How long a connection may have no document open: it takes up a slot, which a client without a token should not keep.
 const UNUSED: Duration = Duration::from_secs(60);
-/// The longest name that a client may use for a document: the document's, a zero byte, and what follows it.
-const MAX_NAME: usize = 2 * DocId::MAX_BYTES;
 /// A longer name than this makes a message invalid; up to here, only the document is refused.
 const MAX_ANSWERED_NAME: usize = 64 << 10;
 /// How many documents a connection may have open.
 const MAX_OPEN: usize = 16_384;
-
-/// Checks the tokens that a client shows after its upgrade request.
-pub(crate) struct Login {
-    authenticator: Authenticator,
-    /// The cookies and the origin of that request, if the app's backend decides.
-    headers: HeaderMap,
-    caller: Caller,
-}
-
-impl Login {
-    pub(crate) fn new(authenticator: &Authenticator, headers: &HeaderMap, caller: Caller) -> Self {
-        Login {
-            authenticator: authenticator.clone(),
-            headers: authenticator.relevant_headers(headers),
-            caller,
-        }
-    }
-
-    pub(crate) fn is_required(&self) -> bool {
-        self.authenticator.is_required()
-    }
-
-    fn has_cookies(&self) -> bool {
-        self.headers.contains_key(header::COOKIE)
-    }
-
-    async fn check(&self, token: &[u8], room: Option<&str>) -> Result<Granted, Denied> {
-        let token = String::from_utf8_lossy(token);
-        let open = |room| Question::about(&format!("{}{room}", admit::PREFIX), Action::Open);
-        self.authenticator.check(Some(&token), &self.headers, &room.map_or(Question::Identify, open)).await
-    }
-}
 
 /// Serves a connection until either side ends it.
 pub(crate) async fn serve<R>(
@@ -104,9 +71,9 @@ pub(crate) async fn serve<R>(
     let way = Way { wire, turn: Arc::default(), name: Vec::new(), granted: None };
     let mut client = Client {
         way,
+        admissions: Admissions::new(login, documents.clone()),
         documents,
         rooms,
-        login,
         sends_tokens: false,
         admission,
         open: BTreeMap::new(),
@@ -125,7 +92,7 @@ struct Client {
     way: Way,
     documents: Documents,
     rooms: Arc<Rooms>,
-    login: Login,
+    admissions: Admissions,
     /// Whether the client has sent a token, which may have been empty.
     sends_tokens: bool,
     admission: Admission,
@@ -217,15 +184,23 @@ impl Client {
                 return Ok("the client has no document open".to_owned());
             }
             tokio::select! {
-                frame = incoming.next() => match frame {
+                frame = incoming.next(), if self.admissions.has_room() => match frame {
                     Ok(Some(frame)) if frame == PONG => {}
                     Ok(Some(frame)) => {
                         greeting.check(&frame)?;
-                        self.hear(&frame, incoming.take_permit()).await?;
+                        self.hear((frame, incoming.take_permit())).await?;
                     }
-                    Ok(None) => {}
-                    Err(end) => return end,
+                    Ok(None) => self.admissions.check_refusals()?,
+                    Err(end) => {
+                        // Edits may wait behind a token.
+                        while self.admissions.is_checking() {
+                            let checked = self.admissions.next(true).await?;
+                            self.conclude(checked).await?;
+                        }
+                        return end;
+                    }
                 },
+                checked = self.admissions.next(!self.open.is_empty()) => self.conclude(checked?).await?,
                 Some(Ok((name, end, ends_all))) = self.talks.join_next() => {
                     // The client may have opened the document again meanwhile.
                     if self.open.get(&name).is_none_or(|open| !open.messages.is_closed()) {
@@ -256,24 +231,29 @@ impl Client {
         self.way_to(name).send(&says(DENIED, refusal.reason())).await;
     }
 
-    async fn hear(&mut self, frame: &Bytes, permit: Permit) -> Result<(), Refusal> {
-        let (name, said) = Hocuspocus::read(frame).map_err(|error| Code::Invalid.because(error))?;
+    async fn hear(&mut self, (frame, permit): Frame) -> Result<(), Refusal> {
+        let (name, said) = Hocuspocus::read(&frame).map_err(|error| Code::Invalid.because(error))?;
         if name.len() > MAX_ANSWERED_NAME {
             return Err(Code::Invalid.because("the document name is too long"));
         }
+        // Older providers without a token skip the authentication.
+        let needs_no_token =
+            self.admissions.may_need_no_token(self.sends_tokens) && !self.open.contains_key(name);
         match said {
+            _ if self.admissions.is_pending(name) => self.admissions.hold(name, (frame.clone(), permit)),
             Hocuspocus::Token(token) => {
                 self.sends_tokens = true;
-                self.admit(name.to_vec(), token).await?;
+                self.admissions.start(name, token);
             }
-            Hocuspocus::Close => drop(self.open.remove(name)),
+            Hocuspocus::Close => {
+                self.open.remove(name);
+                self.admissions.forget(name);
+            }
+            Hocuspocus::Messages(messages) if needs_no_token && messages.starts_with(ASK) => {
+                self.admissions.start(name, &[]);
+                self.admissions.hold(name, (frame.clone(), permit));
+            }
             Hocuspocus::Messages(messages) => {
-                // Older providers without a token skip the authentication.
-                let needs_no_token =
-                    !self.login.is_required() || self.login.has_cookies() && !self.sends_tokens;
-                if needs_no_token && messages.starts_with(ASK) && !self.open.contains_key(name) {
-                    self.admit(name.to_vec(), &[]).await?;
-                }
                 if let Some(open) = self.open.get(name) {
                     let bytes = messages.len().min(MAX_WAITING_BYTES) as u32;
                     if let Ok(room) = Arc::clone(&self.room).acquire_many_owned(bytes).await {
@@ -287,17 +267,40 @@ impl Client {
         Ok(())
     }
 
-    /// Opens a document for a client that shows a token, if the token allows it.
-    async fn admit(&mut self, name: Vec<u8>, token: &[u8]) -> Result<(), Refusal> {
-        let way = self.way_to(&name);
-        let (doc, granted) = match self.check(&name, token).await {
-            Ok(admitted) => admitted,
-            Err(refusal) if matches!(refusal.code(), Code::Stopping | Code::Retry) => return Err(refusal),
-            Err(refusal) => {
-                self.deny(&name, &refusal).await;
-                return Ok(());
+    /// Answers a token, and handles the messages that have waited for that.
+    async fn conclude(&mut self, Checked { name, outcome, mut held }: Checked) -> Result<(), Refusal> {
+        let outcome = outcome.and_then(|admitted| {
+            if self.open.len() >= MAX_OPEN && !self.open.contains_key(&name) {
+                return Err(Code::OverLimit
+                    .because(format!("a connection can have at most {MAX_OPEN} documents open")));
             }
-        };
+            Ok(admitted)
+        });
+        match outcome {
+            Ok((doc, granted)) => self.admit(name.clone(), doc, granted).await,
+            Err(refusal) if refusal.code() == Code::Stopping => return Err(refusal),
+            // The provider would not ask again after a denial. It does when the connection has been closed.
+            Err(refusal) if refusal.code() == Code::Retry => {}
+            Err(refusal) => {
+                // The latest token counts, also if an earlier one has opened the document.
+                self.open.remove(&name);
+                self.deny(&name, &refusal).await;
+            }
+        }
+        if !self.open.contains_key(&name) {
+            let is_token =
+                |(frame, _): &Frame| matches!(Hocuspocus::read(frame), Ok((_, Hocuspocus::Token(_))));
+            held.drain(..held.iter().position(is_token).unwrap_or(held.len()));
+        }
+        for frame in held {
+            self.hear(frame).await?;
+        }
+        Ok(())
+    }
+
+    /// Opens a document, or gives an open one the permissions of a new token.
+    async fn admit(&mut self, name: Vec<u8>, doc: DocId, granted: Granted) {
+        let way = self.way_to(&name);
         self.way.wire.meter().set_subject(granted.subject());
         self.way.wire.add_token(&granted);
         if self.way.wire.mark_identified() {
@@ -307,7 +310,7 @@ impl Client {
         way.send(&says(ADMITTED, may)).await;
         if let Some(open) = self.open.get(&name).filter(|open| !open.messages.is_closed()) {
             open.granted.send_replace(granted);
-            return Ok(());
+            return;
         }
         let ((sender, messages), (grants, granted)) = (mpsc::channel(MAX_WAITING), watch::channel(granted));
         self.open.insert(name.clone(), Open { messages: sender, granted: grants });
@@ -321,27 +324,6 @@ impl Client {
             let ends_all = !goes_on || about.granted.borrow().has_expired();
             (name, end, ends_all)
         });
-        Ok(())
-    }
-
-    async fn check(&self, name: &[u8], token: &[u8]) -> Result<(DocId, Granted), Refusal> {
-        // After a zero byte, clients may number several sessions on one document.
-        let room = name.split(|byte| *byte == 0).next().and_then(|room| std::str::from_utf8(room).ok());
-        let granted = self
-            .login
-            .check(token, room)
-            .await
-            .inspect_err(|denied| self.login.caller.refused_token(denied))?;
-        let room = room.ok_or_else(|| Code::Invalid.because("the room name is not UTF-8"))?;
-        let documents = self.documents.clone();
-        let doc = admit::room(&documents, &self.login.caller, granted.access(), room).await?;
-        if name.len() > MAX_NAME {
-            return Err(Code::Invalid.because("the session id after the room name is too long"));
-        } else if self.open.len() >= MAX_OPEN && !self.open.contains_key(name) {
-            let reason = format!("a connection can have at most {MAX_OPEN} documents open");
-            return Err(Code::OverLimit.because(reason));
-        }
-        Ok((doc, admit::permissions(&documents, granted)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! [`Backend`]: asks the app's backend what a client with a token or cookies may do.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use sync_daemon_engine::access::{Granted, fingerprint};
 use sync_daemon_engine::metrics::Recorder;
+use sync_daemon_store::reserved;
 use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
@@ -79,7 +80,7 @@ impl std::fmt::Debug for Credentials {
 /// What the backend has said.
 #[derive(Clone, Debug)]
 pub(super) enum Answer {
-    Allowed(Box<Granted>),
+    Allowed(Arc<Granted>),
     /// The status 401.
     UnknownClient,
     /// The status 403, which may be about the client or about what it wants.
@@ -96,11 +97,26 @@ struct Recent {
     /// How many withdrawals there had been by then.
     withdrawals: u64,
     decisions: BTreeMap<String, Decision>,
+    /// The latest answers that were for more than one document, by a hash of the credentials and the action.
+    wide: BTreeMap<String, Arc<Granted>>,
 }
 
 impl Recent {
     fn new(withdrawals: u64) -> Self {
-        Recent { since: Instant::now(), withdrawals, decisions: BTreeMap::new() }
+        Recent { since: Instant::now(), withdrawals, decisions: BTreeMap::new(), wide: BTreeMap::new() }
+    }
+
+    fn decision(&mut self, key: String) -> Decision {
+        let decision = self.decisions.entry(key).or_default();
+        let is_stale = match decision.get() {
+            Some(Ok(Answer::Allowed(granted))) => granted.has_expired(),
+            Some(Err(denied)) => denied.is_temporary(),
+            Some(Ok(_)) | None => false,
+        };
+        if is_stale {
+            *decision = Decision::default();
+        }
+        Arc::clone(decision)
     }
 }
 
@@ -126,15 +142,37 @@ impl Backend {
         question: &Question,
     ) -> Result<Answer, Denied> {
         let mut request = credentials.0.clone();
-        question.add_to(&mut request);
+        question.add_action_to(&mut request);
+        let client_and_action = key_of(&request);
+        question.add_document_to(&mut request);
+        let (decision, withdrawals) = {
+            let mut recent = self.recent();
+            // A backend that ignores the document gives the same answer for all that a client opens.
+            let wide = recent.wide.get(&client_and_action).filter(|_| question.doc().is_some());
+            if let Some(granted) =
+                wide.filter(|granted| question.is_settled_by(granted) && !granted.has_expired())
+            {
+                return Ok(Answer::Allowed(Arc::clone(granted)));
+            }
+            (recent.decision(key_of(&request)), recent.withdrawals)
+        };
         let deadline = Instant::now() + DECIDE_WITHIN;
-        self.decision(&request).get_or_init(|| self.decide(request, deadline)).await.clone()
+        let decide = async || {
+            let answer = self.decide(request, deadline).await?;
+            let mut recent = self.recent();
+            if let Answer::Allowed(granted) = &answer
+                && recent.withdrawals == withdrawals
+                && is_wide(granted)
+            {
+                recent.wide.insert(client_and_action, Arc::clone(granted));
+            }
+            Ok(answer)
+        };
+        decision.get_or_init(decide).await.clone()
     }
 
-    fn decision(&self, request: &HeaderMap) -> Decision {
-        let lines =
-            request.iter().map(|(name, value)| format!("{name}: {}\n", value.as_bytes().escape_ascii()));
-        let key = fingerprint(&lines.collect::<String>());
+    /// The decisions that may still be used.
+    fn recent(&self) -> MutexGuard<'_, Recent> {
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         let withdrawals = self.withdrawals.count();
         if recent.since.elapsed() > REMEMBER_FOR
@@ -143,16 +181,7 @@ impl Backend {
         {
             *recent = Recent::new(withdrawals);
         }
-        let decision = recent.decisions.entry(key).or_default();
-        let is_stale = match decision.get() {
-            Some(Ok(Answer::Allowed(granted))) => granted.has_expired(),
-            Some(Err(denied)) => denied.is_temporary(),
-            Some(Ok(_)) | None => false,
-        };
-        if is_stale {
-            *decision = Decision::default();
-        }
-        Arc::clone(decision)
+        recent
     }
 
     async fn decide(&self, request: HeaderMap, deadline: Instant) -> Result<Answer, Denied> {
@@ -165,7 +194,7 @@ impl Backend {
         };
         match statement {
             Ok(statement) => {
-                Ok(Answer::Allowed(Box::new(super::permissions(&statement, self.leeway, None)?)))
+                Ok(Answer::Allowed(Arc::new(super::permissions(&statement, self.leeway, None)?)))
             }
             Err(error) => {
                 self.metrics.identity_failed("auth_url");
@@ -182,6 +211,17 @@ impl Backend {
         };
         self.endpoint.get(request, deadline.saturating_duration_since(Instant::now())).await
     }
+}
+
+fn key_of(request: &HeaderMap) -> String {
+    let lines = request.iter().map(|(name, value)| format!("{name}: {}\n", value.as_bytes().escape_ascii()));
+    fingerprint(&lines.collect::<String>())
+}
+
+/// Whether an answer is about several documents. A bare `*` does not count, since it may be meant as a plain yes.
+fn is_wide(granted: &Granted) -> bool {
+    let docs = reserved::strip(&granted.access().readable());
+    !docs.prefixes.iter().any(String::is_empty) && (!docs.prefixes.is_empty() || docs.names.len() > 1)
 }
 
 /// Copies the headers of a client's request that the backend gets. The copies do not keep the request's buffer alive.

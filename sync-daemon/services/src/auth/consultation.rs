@@ -1,40 +1,53 @@
 //! [`Consultation`]: the backend's answers about one connection or request, and whether they still hold.
+//!
+//! A question that gets no answer does not end a connection, whose other documents go on. It is repeated in the background,
+//! and the client is made to reconnect once there is an answer.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
 
 use crdt::sync::{DocId, Interest};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use sync_daemon_engine::access::{Arbiter, Granted, Level, Withdrawable};
 use sync_daemon_engine::wire::{Code, Refusal};
+use sync_daemon_store::backoff::jitter;
 use sync_daemon_store::platform;
 
 use super::backend::{Answer, Backend, Credentials};
+use super::revocations::Withdrawal;
 use super::{Action, Denied, Question};
 
 /// How many documents one connection may ask about.
 const MAX_DOCS: usize = 20_000;
 /// How often a new client's question is asked if its answer is withdrawn while it is on its way.
 const MAX_ATTEMPTS: usize = 3;
+/// The longest pause before a question without an answer is repeated.
+const REPEAT_WITHIN: Duration = Duration::from_secs(6);
 
 #[derive(Debug)]
 pub(super) struct Consultation {
+    this: Weak<Consultation>,
     backend: Arc<Backend>,
     credentials: Credentials,
     subject: Option<Arc<str>>,
     /// What the first answer lets the client read, unless that answer was about one document.
     general: Interest,
+    /// Whether the first answer lists the user's documents, to which any other one may be added.
+    is_listing: bool,
     state: Mutex<State>,
 }
 
 #[derive(Debug)]
 struct State {
-    /// Every document that the backend was asked about.
-    docs: BTreeMap<DocId, Level>,
+    /// Every document that the backend was asked about, with the answer; `None` if it has failed to give one.
+    docs: BTreeMap<DocId, Option<Level>>,
+    /// The questions to repeat.
+    unanswered: Vec<Question>,
     /// When the first of the later answers expires, in milliseconds since 1970.
     expires_at: Option<u64>,
-    /// How many withdrawals are known not to concern these answers; `None` once one has.
+    /// How many withdrawals are known not to concern these answers; `None` once the answers are out of date.
     passed: Option<u64>,
 }
 
@@ -48,17 +61,27 @@ impl Consultation {
     ) -> Result<Granted, Denied> {
         for _ in 0..MAX_ATTEMPTS {
             let passed = Some(backend.withdrawals().count());
-            let (granted, general) = first_answer(backend, credentials, signed, question).await?;
-            let docs = question.doc().map(|doc| (doc.clone(), Level::None)).into_iter().collect();
-            let consultation = Consultation {
+            let answered = first_answer(backend, credentials, signed, question).await;
+            let has_failed = answered.is_err();
+            let (granted, general) = answered.or_else(|denied| {
+                let enough = signed.filter(|signed| denied.is_temporary() && question.can_wait(signed));
+                enough.map(|signed| (signed.clone(), Interest::default())).ok_or(denied)
+            })?;
+            let docs = question.doc().map(|doc| (doc.clone(), Some(Level::None))).into_iter().collect();
+            let consultation = Arc::new_cyclic(|this| Consultation {
+                this: this.clone(),
                 backend: Arc::clone(backend),
                 credentials: credentials.clone(),
                 subject: granted.subject().cloned(),
                 general,
-                state: Mutex::new(State { docs, expires_at: None, passed }),
-            };
+                is_listing: matches!(question, Question::List | Question::Link),
+                state: Mutex::new(State { docs, unanswered: Vec::new(), expires_at: None, passed }),
+            });
+            if has_failed {
+                consultation.repeat_later(question.clone());
+            }
             if !consultation.is_withdrawn() {
-                return Ok(granted.with_arbiter(Arc::new(consultation)));
+                return Ok(granted.with_arbiter(consultation));
             }
         }
         Err(Denied::Unavailable)
@@ -77,17 +100,56 @@ impl Consultation {
                 );
             }
             // The entry comes first, so that a withdrawal during the call is seen to concern this connection.
-            if *state.docs.entry(doc.clone()).or_default() > Level::None {
+            if *state.docs.entry(doc.clone()).or_insert(Some(Level::None)) != Some(Level::None) {
                 return Ok(());
             }
         }
         let question = Question::About(doc.clone(), Action::Open);
-        if let Answer::Allowed(granted) = self.backend.answer(&self.credentials, &question).await? {
-            let mut state = self.state();
-            state.docs.insert(doc.clone(), granted.level(doc));
-            state.expires_at = state.expires_at.into_iter().chain(granted.expires_at()).min();
+        match self.backend.answer(&self.credentials, &question).await {
+            Ok(Answer::Allowed(granted)) => {
+                let mut state = self.state();
+                state.docs.insert(doc.clone(), Some(granted.level(doc)));
+                state.expires_at = state.expires_at.into_iter().chain(granted.expires_at()).min();
+            }
+            Ok(Answer::UnknownClient | Answer::Forbidden) => {}
+            Err(denied) if denied.is_temporary() => {
+                self.state().docs.insert(doc.clone(), None);
+                self.repeat_later(question);
+            }
+            Err(denied) => return Err(denied.into()),
         }
         Ok(())
+    }
+
+    fn repeat_later(&self, question: Question) {
+        let mut state = self.state();
+        if state.unanswered.is_empty() {
+            tokio::spawn(repeat(self.this.clone()));
+        }
+        state.unanswered.push(question);
+    }
+
+    fn is_concerned_by(&self, withdrawal: &Withdrawal, docs: &BTreeMap<DocId, Option<Level>>) -> bool {
+        let Some(changed) = withdrawal.docs() else { return true };
+        let was_asked = changed.names.iter().any(|doc| docs.contains_key(doc))
+            || !changed.prefixes.is_empty() && docs.keys().any(|doc| changed.includes(doc));
+        was_asked
+            || self.general.meet(changed) != Interest::default()
+            || self.is_listing && withdrawal.names_user()
+    }
+}
+
+/// Asks the unanswered questions of a connection in turn, until one gets an answer or the connection ends.
+async fn repeat(consultation: Weak<Consultation>) {
+    for turn in 0.. {
+        tokio::time::sleep(jitter(REPEAT_WITHIN, 0.5..1.0)).await;
+        let Some(consultation) = consultation.upgrade() else { return };
+        let question = consultation.state().unanswered.iter().cycle().nth(turn % MAX_DOCS).cloned();
+        let Some(question) = question else { return };
+        if consultation.backend.answer(&consultation.credentials, &question).await.is_ok() {
+            consultation.state().passed = None;
+            return;
+        }
     }
 }
 
@@ -114,7 +176,7 @@ async fn first_answer(
     let general = if question.doc().is_some() { Interest::default() } else { allowed.access().readable() };
     let granted = match signed {
         Some(signed) => signed.clone().with_documents_of(&allowed),
-        None => *allowed,
+        None => Arc::unwrap_or_clone(allowed),
     };
     Ok((granted, general))
 }
@@ -122,7 +184,7 @@ async fn first_answer(
 impl Withdrawable for Consultation {
     fn is_withdrawn(&self) -> bool {
         let state = &mut *self.state();
-        let concerns = |doc: &DocId| state.docs.contains_key(doc) || self.general.includes(doc);
+        let concerns = |withdrawal: &Withdrawal| self.is_concerned_by(withdrawal, &state.docs);
         let withdrawals = self.backend.withdrawals();
         let passed =
             state.passed.and_then(|passed| withdrawals.pass(passed, self.subject.as_deref(), concerns));
@@ -137,6 +199,10 @@ impl Arbiter for Consultation {
     }
 
     fn level(&self, doc: &DocId) -> Level {
-        self.state().docs.get(doc).copied().unwrap_or_default()
+        self.state().docs.get(doc).copied().flatten().unwrap_or_default()
+    }
+
+    fn has_failed(&self, doc: &DocId) -> bool {
+        self.state().docs.get(doc) == Some(&None)
     }
 }

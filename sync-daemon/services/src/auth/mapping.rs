@@ -84,8 +84,13 @@ impl Mapping {
                 .map_err(|_| Denied::claims(format!("{claim} is {list}, not a list of names")))?,
         };
         let patterns = self.patterns.iter().filter(|(granted, _)| *granted == right);
-        docs.extend(patterns.flat_map(|(_, pattern)| pattern.expand(claims)));
+        docs.extend(patterns.flat_map(|(_, pattern)| pattern.expand(claims, &self.taken_values(pattern))));
         Ok(docs)
+    }
+
+    /// The values that a pattern must not give a folder, because other patterns divide that folder.
+    fn taken_values(&self, pattern: &Pattern) -> Vec<(String, String)> {
+        self.patterns.iter().filter_map(|(_, other)| pattern.value_taken_by(other)).collect()
     }
 
     fn find<'a>(&self, claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {

@@ -58,14 +58,15 @@ impl FromStr for Pattern {
 
 impl Pattern {
     /// The names and prefixes for a token: one for each combination of values, and none if it lacks a claim. It stops at
-    /// a number that is more than can be granted.
-    pub(super) fn expand(&self, claims: &Claims) -> Vec<String> {
+    /// a number that is more than can be granted. Values that are `taken` for a claim are left out.
+    pub(super) fn expand(&self, claims: &Claims, taken: &[(String, String)]) -> Vec<String> {
         let names = Vec::from_iter(BTreeSet::from_iter(self.rest.iter().map(|(claim, _)| claim.as_str())));
         let mut combinations = vec![Vec::new()];
         for name in &names {
-            let values = BTreeSet::from_iter(
-                claims.texts(name).iter().filter(|text| !text.is_empty()).map(|text| escape(text)),
-            );
+            let mut values = BTreeSet::from_iter(claims.texts(name).iter().map(|text| escape(text)));
+            values.retain(|value| {
+                !value.is_empty() && !taken.iter().any(|(claim, text)| claim == name && text == value)
+            });
             let extended = combinations.iter().flat_map(|before| {
                 values.iter().map(|value| [&before[..], std::slice::from_ref(value)].concat())
             });
@@ -78,6 +79,19 @@ impl Pattern {
         };
         // A value that is too long for a name must not cost its user the other documents.
         combinations.iter().map(fill).filter(|name| is_valid(name)).collect()
+    }
+
+    /// The claim of this pattern, and its value, that would give a folder which another pattern divides among others. The
+    /// user `teams` must not get all of `docs/teams/{groups}/*` from `docs/{sub}/*`.
+    pub(super) fn value_taken_by(&self, other: &Pattern) -> Option<(String, String)> {
+        let ours = std::iter::once(&self.start).chain(self.rest.iter().map(|(_, after)| after));
+        let theirs = std::iter::once(&other.start).chain(other.rest.iter().map(|(_, after)| after));
+        let (at, (before, text)) = ours.zip(theirs).enumerate().find(|(_, (ours, theirs))| ours != theirs)?;
+        let ((claim, after), _divided_by) = self.rest.get(at).zip(other.rest.get(at))?;
+        let (value, _) = text.strip_prefix(before)?.split_once('/')?;
+        let is_folder = matches!(after.as_str(), "/" | "/*")
+            || text.strip_prefix(before)?.strip_prefix(value) == Some(after);
+        is_folder.then(|| (claim.clone(), value.to_owned()))
     }
 
     /// The two claims that name the same place in this pattern and another, so that their values share documents.
@@ -118,7 +132,7 @@ mod tests {
     use super::*;
 
     fn expand(pattern: &str, claims: Value) -> Vec<String> {
-        pattern.parse::<Pattern>().unwrap().expand(&claims.into())
+        pattern.parse::<Pattern>().unwrap().expand(&claims.into(), &[])
     }
 
     #[test]
@@ -148,6 +162,25 @@ mod tests {
             expand("teams/{groups}", json!({"sub": "ada", "groups": groups})),
             ["teams/%2A", "teams/a%252Fb", "teams/a%2Fb", "teams/{sub}"]
         );
+    }
+
+    #[test]
+    fn a_value_cannot_name_the_folder_of_another_pattern() {
+        for (ours, other, taken) in [
+            ("d/{sub}/*", "d/teams/{groups}/*", Some("sub=teams")),
+            ("{org}/{sub}/*", "{org}/teams/all/{groups}/", Some("sub=teams")),
+            ("d/{sub}/{org}/*", "d/teams/{groups}/*", Some("sub=teams")),
+            ("d/teams/{groups}/*", "d/{sub}/*", None),
+            ("d/{groups}/*", "d/acme/public/*", None),
+            ("d/{sub}/*", "e/teams/{groups}/*", None),
+        ] {
+            let found = ours.parse::<Pattern>().unwrap().value_taken_by(&other.parse().unwrap());
+            assert_eq!(
+                found.map(|(claim, value)| format!("{claim}={value}")).as_deref(),
+                taken,
+                "{ours} {other}"
+            );
+        }
     }
 
     #[test]

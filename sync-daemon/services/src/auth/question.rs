@@ -25,8 +25,10 @@ pub enum Action {
 pub enum Question {
     /// Who the client is, and what it may do in general.
     Identify,
-    /// Which documents it may see in listings, in the change feed and through subscriptions to a prefix.
+    /// Which documents it may see in listings and in the change feed.
     List,
+    /// The same for a link of the native protocol, which can subscribe to prefixes.
+    Link,
     About(DocId, Action),
 }
 
@@ -44,23 +46,36 @@ impl Question {
     pub(super) fn is_settled_by(&self, granted: &Granted) -> bool {
         match self {
             Question::Identify => true,
-            Question::List => granted.listable().includes_all(&Interest::everything()),
+            Question::List | Question::Link => granted.listable().includes_all(&Interest::everything()),
             Question::About(doc, Action::Read) => granted.reads(doc),
             Question::About(doc, Action::Open | Action::Write) => granted.writes(doc),
             Question::About(doc, Action::Delete) => granted.level(doc) == Level::Delete,
         }
     }
 
-    pub(super) fn add_to(&self, headers: &mut HeaderMap) {
+    /// Whether a connection can begin with what a signed token allows while the backend does not answer. An HTTP request
+    /// cannot, since its answer would be incomplete for good.
+    pub(super) fn can_wait(&self, granted: &Granted) -> bool {
+        match self {
+            Question::Link => true,
+            Question::About(doc, Action::Open) => granted.reads(doc),
+            _ => false,
+        }
+    }
+
+    pub(super) fn add_action_to(&self, headers: &mut HeaderMap) {
         let action = match self {
             Question::Identify => "identify",
-            Question::List => "list",
+            Question::List | Question::Link => "list",
             Question::About(_, Action::Open) => "open",
             Question::About(_, Action::Read) => "read",
             Question::About(_, Action::Write) => "write",
             Question::About(_, Action::Delete) => "delete",
         };
         headers.insert(ACTION, HeaderValue::from_static(action));
+    }
+
+    pub(super) fn add_document_to(&self, headers: &mut HeaderMap) {
         let name = self.doc().map(|doc| utf8_percent_encode(doc.as_str(), ENCODED).to_string());
         headers.extend(name.and_then(|name| HeaderValue::try_from(name).ok()).map(|name| (DOCUMENT, name)));
     }

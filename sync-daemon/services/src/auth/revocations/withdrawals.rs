@@ -7,10 +7,12 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock};
 
-use crdt::sync::DocId;
+use crdt::sync::Interest;
 use sync_daemon_engine::access::short_fingerprint;
 
 use super::Target;
+use crate::auth::BadGrant;
+use crate::auth::grant::interest;
 
 /// How many withdrawals are kept, here and in the list. Whoever has missed more asks about everything again.
 pub(super) const MAX_KEPT: usize = 1_000;
@@ -19,33 +21,44 @@ const PREFIX: &str = "withdrawn:";
 /// The longest name of a document that fits into that id, in bytes.
 const MAX_DOC_BYTES: usize = 220;
 
-/// The answers about a user, about a document, or about the two together. The default stands for all answers.
+/// The answers about a user, about documents, or about the two together. The default stands for all answers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Withdrawal {
     /// A hash of the subject.
     user: Option<String>,
-    doc: Option<DocId>,
+    /// A name or a prefix as grants have them, and what it stands for.
+    docs: Option<(String, Interest)>,
 }
 
 impl Withdrawal {
     /// A name that is too long stands for all documents, which costs only some more questions.
-    pub fn new(user: Option<&str>, doc: Option<DocId>) -> Self {
-        Withdrawal {
-            user: user.map(short_fingerprint),
-            doc: doc.filter(|doc| doc.as_str().len() <= MAX_DOC_BYTES),
-        }
+    pub fn new(user: Option<&str>, docs: Option<&str>) -> Result<Self, BadGrant> {
+        let docs = docs.map(parse).transpose()?.filter(|(name, _)| name.len() <= MAX_DOC_BYTES);
+        Ok(Withdrawal { user: user.map(short_fingerprint), docs })
+    }
+
+    pub(in crate::auth) fn names_user(&self) -> bool {
+        self.user.is_some()
+    }
+
+    pub(in crate::auth) fn docs(&self) -> Option<&Interest> {
+        self.docs.as_ref().map(|(_, docs)| docs)
     }
 
     pub(super) fn target(&self) -> Target {
         let user = self.user.as_deref().unwrap_or_default();
-        Target::TokenId(format!("{PREFIX}{user}:{}", self.doc.as_ref().map_or("", DocId::as_str)))
+        Target::TokenId(format!("{PREFIX}{user}:{}", self.docs.as_ref().map_or("", |(name, _)| name)))
     }
 
     pub(super) fn of_target(target: &Target) -> Option<Self> {
         let Target::TokenId(id) = target else { return None };
-        let (user, doc) = id.strip_prefix(PREFIX)?.split_once(':')?;
-        Some(Withdrawal { user: (!user.is_empty()).then(|| user.to_owned()), doc: doc.parse().ok() })
+        let (user, docs) = id.strip_prefix(PREFIX)?.split_once(':')?;
+        Some(Withdrawal { user: (!user.is_empty()).then(|| user.to_owned()), docs: parse(docs).ok() })
     }
+}
+
+fn parse(name: &str) -> Result<(String, Interest), BadGrant> {
+    Ok((name.to_owned(), interest(&[name.to_owned()])?))
 }
 
 /// The latest withdrawals, in the order in which this daemon has learned of them.
@@ -73,13 +86,14 @@ impl Withdrawals {
         latest.drain(..excess);
     }
 
-    /// Checks the withdrawals after the first `passed` against the answers about a user, which concern some documents.
+    /// Checks the withdrawals after the first `passed` against the answers about a user. `concerns` says whether
+    /// the documents of one are among those of the answers.
     /// Returns how many there have been, or `None` if one of them applies.
     pub(in crate::auth) fn pass(
         &self,
         passed: u64,
         subject: Option<&str>,
-        concerns: impl Fn(&DocId) -> bool,
+        concerns: impl Fn(&Withdrawal) -> bool,
     ) -> Option<u64> {
         if self.count() == passed {
             return Some(passed);
@@ -90,8 +104,7 @@ impl Withdrawals {
         // An answer that names no user may be about anyone.
         let user = subject.map(short_fingerprint);
         let applies = |withdrawal: &Withdrawal| {
-            (withdrawal.user.is_none() || user.is_none() || withdrawal.user == user)
-                && withdrawal.doc.as_ref().is_none_or(&concerns)
+            (withdrawal.user.is_none() || user.is_none() || withdrawal.user == user) && concerns(withdrawal)
         };
         (!latest.range(first..).any(applies)).then_some(count)
     }
