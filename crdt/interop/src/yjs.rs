@@ -52,6 +52,8 @@ use block::{Block, IdFormat};
 pub use mask::Masked;
 pub use message::{Awareness, Hocuspocus, Message};
 use update::{Blocks, Update};
+#[doc(hidden)]
+pub use view::edit;
 
 const FORMAT: u8 = 1;
 

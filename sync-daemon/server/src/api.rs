@@ -115,6 +115,7 @@ const ROUTES: &[Route] = &[
         "consistency",
         "durable",
         "format",
+        "path",
         "view",
         "wait",
     ]),

@@ -106,7 +106,7 @@ pub enum CommandError {
 /// How the documents of a library that [`check_name`] names can be edited.
 fn ways_to_edit(library: &str) -> &'static str {
     match library {
-        "Yjs" => "use a Yjs client, or POST a Yjs update to /v1/doc/NAME",
+        "Yjs" => "use `put --file`, a Yjs client, or PUT, PATCH or POST /v1/doc/NAME",
         _ => "use `put --file`, an Automerge client, or PUT, PATCH or POST /v1/doc/NAME",
     }
 }

@@ -5,3 +5,5 @@ mod automerge;
 pub mod json;
 pub mod native;
 pub mod restore;
+#[cfg(feature = "gateways")]
+mod yjs;

@@ -146,7 +146,7 @@ pub enum View {
     #[default]
     Plain,
     /// With formatting. A formatted text is a list of runs, each a string or `{"insert", "attributes"}`. One with
-    /// blocks is the JSON of a ProseMirror document, and a Yjs XML fragment is a list with one string for each block.
+    /// blocks is the JSON of a ProseMirror document, and so is Yjs XML. A Yjs text is a Quill delta.
     Rich,
 }
 

@@ -95,7 +95,7 @@ pub(super) struct Block {
     /// What it was put into, where it had no neighbour that says so.
     pub(super) place: Option<Box<Place>>,
     /// Whether it stands under a key.
-    keyed: bool,
+    pub(super) keyed: bool,
     pub(super) content: Content,
 }
 
@@ -650,4 +650,15 @@ fn int(r: &mut Reader<'_>) -> Result<i64, DecodeError> {
         n |= i64::from(byte & 0x7f) << shift;
     }
     Ok(if first & 0x40 == 0 { n } else { -n })
+}
+
+/// Encodes a whole number as a value of Yjs. The first byte after the tag has room for the sign and six bits.
+pub(super) fn integer(number: i64) -> Vec<u8> {
+    let (low, high) = (number.unsigned_abs() as u8 & 0x3f, number.unsigned_abs() >> 6);
+    let mut w = Writer::new();
+    w.raw(&[125, low | u8::from(number < 0) << 6 | u8::from(high > 0) << 7]);
+    if high > 0 {
+        w.u64(high);
+    }
+    w.into_body()
 }

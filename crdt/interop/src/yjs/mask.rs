@@ -17,8 +17,6 @@ use super::view::View;
 /// The class of a type, as an item encodes it.
 const ARRAY: u8 = 0;
 const XML_ELEMENT: u8 = 3;
-/// The tag of an integer value.
-const INTEGER: u8 = 125;
 
 const NOT_A_PLACEHOLDER: ApplyError = ApplyError::Refused("the update has content that is not a placeholder");
 
@@ -218,7 +216,10 @@ impl Placeholders {
         let masked = match block.content {
             Content::Nothing | Content::Deleted | Content::Text(_) => return self.nest(block),
             Content::Whole(Kind::Type, _) => Content::Whole(Kind::Type, element_named(numbers.start)),
-            _ => Content::Values(Kind::Any, Values::of(numbers.clone().map(integer))),
+            _ => Content::Values(
+                Kind::Any,
+                Values::of(numbers.clone().map(|number| block::integer(number as i64))),
+            ),
         };
         self.contents.push((numbers.start, std::mem::replace(&mut block.content, masked)));
         self.count = numbers.end;
@@ -263,17 +264,6 @@ fn element_named(number: u64) -> Box<[u8]> {
     w.u8(XML_ELEMENT);
     w.str(&number.to_string());
     w.into_body().into()
-}
-
-/// A number as a value of Yjs, whose first byte has room for six bits.
-fn integer(number: u64) -> Vec<u8> {
-    let (low, high) = (number as u8 & 0x3f, number >> 6);
-    let mut w = Writer::new();
-    w.raw(&[INTEGER, if high > 0 { low | 0x80 } else { low }]);
-    if high > 0 {
-        w.u64(high);
-    }
-    w.into_body()
 }
 
 /// The placeholders in some content; `None` if it is of a kind that is not masked.

@@ -5,6 +5,7 @@
 //! in Yjs 13.
 
 mod compare;
+pub mod edit;
 mod rich;
 mod show;
 mod tree;
@@ -230,20 +231,22 @@ impl<'a> View<'a> {
         lists.filter_map(|(key, list)| Some(((*key)?, self.pieces(Some(*list)).last()?)))
     }
 
-    pub(super) fn value(&self) -> Value {
-        self.value_with(|_| ())
+    /// The root types, with their names.
+    fn root_names(&self) -> impl Iterator<Item = (&'a str, &'a Parent)> {
+        self.names.keys().filter_map(|within| match within {
+            Parent::Root(name) => Some((name.as_str(), *within)),
+            Parent::Item(_) => None,
+        })
     }
 
-    /// Shows each root type after `prepare` has changed it.
-    fn value_with(&self, prepare: fn(&mut tree::Node<'_>)) -> Value {
-        let (mut roots, mut builder) = (BTreeMap::new(), tree::Builder::new(self));
-        for within in self.names.keys() {
-            if let Parent::Root(name) = within {
-                let mut root = builder.root(within);
-                prepare(&mut root);
-                roots.insert(name.clone(), show::value(root));
-            }
-        }
-        Value::Map(roots)
+    pub(super) fn value(&self) -> Value {
+        self.value_with(show::value)
+    }
+
+    fn value_with(&self, show: fn(tree::Node<'_>) -> Value) -> Value {
+        let mut builder = tree::Builder::new(self);
+        Value::Map(
+            self.root_names().map(|(name, root)| (name.to_owned(), show(builder.root(root)))).collect(),
+        )
     }
 }

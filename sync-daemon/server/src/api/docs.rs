@@ -37,6 +37,8 @@ static BUDGET: Budget = response::json_budget();
 /// Returns the document: 404 if it does not exist here, 410 if it was deleted, and 406 if only an app can convert
 /// its type to JSON.
 ///
+/// With `?path=POINTER`, returns only that part of the JSON.
+///
 /// With `?covers=TOKEN`, first waits until the document includes the version in the [`Token`]. With `?durable=true`,
 /// waits until what it has read is on disk. With `?consistency=linearizable`, reads the latest durable state. Answers
 /// 503 if one of these takes over `?wait=SECONDS`.
@@ -45,6 +47,7 @@ pub(super) async fn get(request: Request) -> Handled {
     let read = Read {
         is_native: wants_native(&request)?,
         view: view(&request)?,
+        path: path(&request)?,
         keep_deleted: request.services().keep_deleted.applies_to(&doc),
         preconditions: Preconditions::parse(request.headers()),
         doc: doc.clone(),
@@ -89,6 +92,8 @@ struct Read {
     doc: DocId,
     is_native: bool,
     view: View,
+    /// The JSON pointer of the part to return, which is empty for the whole document.
+    path: String,
     /// Whether the native form of a Yjs document includes deleted content.
     keep_deleted: bool,
     preconditions: Preconditions,
@@ -174,7 +179,7 @@ impl Read {
             let bytes = native::encode(doc, self.keep_deleted).map_err(Problem::from)?;
             response::charged(response::BINARY, bytes, &BUDGET)
         } else {
-            response::json(to_json(doc, self.view)?, &BUDGET)
+            response::json(to_json(doc, self.view, &self.path)?, &BUDGET)
         };
         if response.status().is_success() {
             etag.add_to(response.headers_mut());
@@ -183,13 +188,41 @@ impl Read {
     }
 }
 
-fn to_json(doc: &mut AnyDoc, view: View) -> Result<String, Box<Response>> {
-    match doc {
-        AnyDoc::Typed(doc) => match builtin::to_json(doc) {
-            Ok(json) => json.ok_or_else(|| Box::new(not_found())),
-            Err(error) => Err(Box::new(problem(StatusCode::NOT_ACCEPTABLE, "no_json_form", error))),
-        },
-        doc => Ok(view.value(doc).to_string()),
+fn to_json(doc: &mut AnyDoc, view: View, path: &str) -> Result<String, Box<Response>> {
+    // A `Doc` can read one part without loading the others.
+    let is_direct = view == View::Plain && !path.is_empty();
+    let part = if let AnyDoc::Typed(doc) = doc {
+        let json = builtin::to_json(doc)
+            .map_err(|error| problem(StatusCode::NOT_ACCEPTABLE, "no_json_form", error))?;
+        let json = json.ok_or_else(not_found)?;
+        if path.is_empty() {
+            return Ok(json);
+        }
+        serde_json::from_str::<serde_json::Value>(&json)
+            .ok()
+            .and_then(|json| json.pointer(path).map(ToString::to_string))
+    } else if let Some(part) = doc.as_doc().filter(|_| is_direct).and_then(|doc| doc.get(path)) {
+        Some(part.to_string())
+    } else {
+        view.value(doc).pointer(path).map(ToString::to_string)
+    };
+    let missing =
+        || problem(StatusCode::NOT_FOUND, "path_not_found", format!("the document has no value at {path:?}"));
+    Ok(part.ok_or_else(missing)?)
+}
+
+/// The JSON pointer in `?path=`.
+fn path(request: &Request) -> Result<String, Problem> {
+    let path = request.query("path").unwrap_or_default();
+    let has_valid_escapes = path.split('~').skip(1).all(|rest| rest.starts_with(['0', '1']));
+    if path.is_empty() {
+        Ok(path)
+    } else if !path.starts_with('/') || !has_valid_escapes {
+        Err(Problem::parameter("path", "a JSON pointer that starts with a slash, such as /cards/0"))
+    } else if wants_native(request)? {
+        Err(Problem::parameter("path", "left out for the native form, which has no parts"))
+    } else {
+        Ok(path)
     }
 }
 

@@ -29,6 +29,7 @@ use hyper::header::HeaderValue;
 use sync_daemon_services::command::MAX_REQUEST_BYTES;
 use sync_daemon_services::content::json::{JsonEdit, JsonError, JsonOptions};
 use sync_daemon_services::content::native::kind_for;
+use sync_daemon_services::versions::View;
 use sync_daemon_store::storage::kind_name;
 
 use super::Auth::Token;
@@ -41,10 +42,11 @@ pub(super) use edit::Edit;
 pub(super) use pipeline::{Write, over_quota, writable_doc};
 
 pub(super) const ROUTES: &[Route] = &[
-    route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed())
-        .taking(&["kind", "text", "counter", "set", "key", "disks", "wait", "lease", "fence", "strings"]),
+    route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed()).taking(&[
+        "kind", "text", "counter", "set", "key", "disks", "wait", "lease", "fence", "strings", "view",
+    ]),
     route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed())
-        .taking(&["text", "counter", "set", "key", "disks", "wait", "lease", "fence", "strings"]),
+        .taking(&["text", "counter", "set", "key", "disks", "wait", "lease", "fence", "strings", "view"]),
     route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
         .taking(&["kind", "disks", "wait", "lease", "fence"]),
     route(Put, Prefix("/v1/initial/"), Token, |r| put_initial(r).map(either).boxed())
@@ -118,7 +120,7 @@ async fn post(mut request: Request) -> Handled {
 }
 
 async fn write_json(mut request: Request, write: Write, parse: Parse, creates: Option<Kind>) -> Handled {
-    let (options, mut permit) = (json_options(&request)?, body::WRITES.permit());
+    let (options, mut permit) = (json_options(&request)?.for_document(write.doc()), body::WRITES.permit());
     let text = request.body(MAX_REQUEST_BYTES, &mut permit).await?;
     let is_keyed = write.has_key();
     let build = move || {
@@ -129,7 +131,7 @@ async fn write_json(mut request: Request, write: Write, parse: Parse, creates: O
     Ok(write.run(edit.creating(creates).holding(permit)).await?.respond())
 }
 
-/// Reads `?text=`, `?counter=`, `?set=`, `?key=` and `?strings=`.
+/// Reads `?text=`, `?counter=`, `?set=`, `?key=`, `?strings=` and `?view=`.
 fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     let mut options = JsonOptions::default();
     type Rule = fn(JsonOptions, &str) -> JsonOptions;
@@ -161,6 +163,9 @@ fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
         None => {}
         Some("plain") => options = options.plain_strings(),
         Some(_) => return Err(Problem::parameter("strings", "plain")),
+    }
+    if docs::view(request)? == View::Rich {
+        options = options.rich();
     }
     options.check()?;
     Ok(options)

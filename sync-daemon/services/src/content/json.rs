@@ -13,6 +13,7 @@
 //! | `convert.rs` | JSON to a document's values and back |
 //! | `options.rs` | which new values become texts, counters and sets, and the keys of lists |
 //! | `target.rs`, `automerge.rs` | the edits of a `Doc` and of an automerge document |
+//! | `yjs.rs` | the edits of a Yjs document, which are made from its whole rich view |
 
 #[cfg(feature = "gateways")]
 mod automerge;
@@ -26,6 +27,8 @@ mod parse;
 mod patch;
 mod pieces;
 mod target;
+#[cfg(feature = "gateways")]
+mod yjs;
 
 use crdt::Replicated;
 use crdt::doc::AnyDoc;
@@ -152,20 +155,20 @@ pub fn write_if(
         (_, JsonEdit::Initial(_)) => unsupported(
             "only a Doc takes initial content; create other documents at /v1/doc/NAME with `If-None-Match: *`",
         ),
+        #[cfg(feature = "gateways")]
+        (AnyDoc::Yjs(_), _) => yjs::write(doc, edit, options, admit),
+        _ if options.is_rich() => unsupported("only a Yjs document can be written in its rich view"),
         (AnyDoc::Doc(doc), _) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx))),
         #[cfg(feature = "gateways")]
         (AnyDoc::Automerge(doc), _) => {
             super::automerge::transact(doc, now, |doc| apply(&mut automerge::AutomergeTarget::new(doc, now)))
         }
-        #[cfg(feature = "gateways")]
-        (AnyDoc::Yjs(_), _) => {
-            unsupported("a Yjs document cannot be edited as JSON; POST a Yjs update instead")
-        }
         _ => unsupported("a typed document cannot be edited as JSON; use the commands add and rm, or an app"),
     };
+    let shows = |json: &Json| read(doc) == *json || convert::to_json(doc.rich_value()) == *json;
     let is_put_back = || match edit {
-        JsonEdit::Put(json) => read(doc) == *json,
-        JsonEdit::LongPut(object) => parse::json(object.text()).is_ok_and(|json| read(doc) == json),
+        JsonEdit::Put(json) => shows(json),
+        JsonEdit::LongPut(object) => parse::json(object.text()).is_ok_and(|json| shows(&json)),
         _ => false,
     };
     match result {

@@ -10,7 +10,7 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{Document, Kind};
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use similar::Algorithm;
 
 use super::View;
@@ -35,7 +35,7 @@ pub(super) fn diff_documents(old: &AnyDoc, new: &AnyDoc, view: View) -> Patch {
 /// equals one that does not exist.
 fn remove_empty_roots(roots: &mut Map<String, Value>, other: &Map<String, Value>) {
     let is_empty = |root: &Value| match root {
-        Value::Object(entries) => entries.is_empty(),
+        Value::Object(entries) => entries.is_empty() || *root == json!({"type": "doc", "content": []}),
         Value::Array(elements) => elements.is_empty(),
         text => text == "",
     };
@@ -114,8 +114,6 @@ fn hashes(values: &[Value]) -> Vec<u64> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -67,7 +67,7 @@ impl<'a> View<'a> {
     }
 
     fn roots(&self) -> impl Iterator<Item = &Parent> {
-        self.names.keys().copied().filter(|parent| matches!(parent, Parent::Root(_)))
+        self.root_names().map(|(_, root)| root)
     }
 
     fn contents(&self, within: &Parent) -> Contents<'a> {

@@ -60,11 +60,11 @@ fn list(children: Vec<(Part<'_>, Marks<'_>)>) -> Value {
     Value::List(elements)
 }
 
-fn part(part: Part<'_>) -> Value {
+pub(super) fn part(part: Part<'_>) -> Value {
     match part {
         Part::Text(text) => text.into(),
         Part::Embed(json) => parse(json),
-        Part::Value(value) => value,
+        Part::Value(value, _) => value,
         Part::Node(node) => value(node),
     }
 }
@@ -94,7 +94,7 @@ fn write_xml(node: &Node<'_>, out: &mut String) {
         match child {
             Part::Text(text) => out.push_str(text),
             Part::Node(child) => write_xml(child, out),
-            Part::Embed(_) | Part::Value(_) => {} // a node that holds these is not `is_xml`
+            Part::Embed(_) | Part::Value(..) => {} // a node that holds these is not `is_xml`
         }
         marks.keys().rev().for_each(|name| out.extend(["</", name, ">"]));
     }
@@ -106,7 +106,7 @@ fn write_xml(node: &Node<'_>, out: &mut String) {
 fn write_element(name: &str, attrs: &[(&str, Part<'_>)], out: &mut String) {
     out.extend(["<", name]);
     for (key, attr) in attrs {
-        if let Part::Value(value) = attr {
+        if let Part::Value(value, _) = attr {
             write_attribute(key, value, out);
         }
     }
@@ -133,7 +133,7 @@ fn write_attribute(key: &str, value: &Value, out: &mut String) {
 }
 
 /// Parses an embed or a mark. JSON with half a surrogate pair, or nested more than 128 deep, is shown as its source text.
-fn parse(json: &str) -> Value {
+pub(super) fn parse(json: &str) -> Value {
     serde_json::from_str(json).map_or_else(|_| json.into(), from_json)
 }
 

@@ -48,7 +48,10 @@ impl<'a> Class<'a> {
 pub(super) type Marks<'a> = BTreeMap<&'a str, &'a str>;
 
 /// A shared type. Whatever its class, it can have both keyed entries and a sequence of children.
+#[derive(Clone)]
 pub(super) struct Node<'a> {
+    /// The name of a root, or the item that holds any other type.
+    pub(super) id: Parent,
     pub(super) class: Class<'a>,
     pub(super) attrs: Vec<(&'a str, Part<'a>)>,
     pub(super) children: Vec<(Part<'a>, Marks<'a>)>,
@@ -57,11 +60,13 @@ pub(super) struct Node<'a> {
 }
 
 /// A child or an entry of a shared type.
+#[derive(Clone)]
 pub(super) enum Part<'a> {
     Text(String),
     /// An object in a text, such as an image, as JSON.
     Embed(&'a str),
-    Value(Value),
+    /// A plain value, and the event that wrote it.
+    Value(Value, Dot),
     Node(Node<'a>),
 }
 
@@ -76,7 +81,7 @@ impl Node<'_> {
             && self.children.iter().all(|(part, _)| match part {
                 Part::Text(_) => true,
                 Part::Node(child) => child.is_xml && child.class != Class::XmlFragment,
-                Part::Embed(_) | Part::Value(_) => false,
+                Part::Embed(_) | Part::Value(..) => false,
             })
     }
 }
@@ -86,6 +91,7 @@ pub(super) struct Builder<'v, 'a> {
     view: &'v View<'a>,
     /// How many more bytes of marks may be repeated.
     mark_bytes: usize,
+    has_all_marks: bool,
     /// The plain values of each live piece, by its last event. They are decoded before the walk, because decoding a deep value
     /// from within deep types would need the stack for both.
     values: BTreeMap<Dot, Vec<Value>>,
@@ -95,7 +101,12 @@ impl<'v, 'a> Builder<'v, 'a> {
     pub(super) fn new(view: &'v View<'a>) -> Self {
         let live = view.pieces.iter().filter(|piece| view.is_shown(piece));
         let values = live.filter_map(|piece| Some((piece.last(), values(piece)?))).collect();
-        Builder { view, mark_bytes: MARK_BYTES, values }
+        Builder { view, mark_bytes: MARK_BYTES, has_all_marks: true, values }
+    }
+
+    /// Whether every run so far has its marks; see [`MARK_BYTES`].
+    pub(super) fn has_all_marks(&self) -> bool {
+        self.has_all_marks
     }
 
     /// A type that the app names. Updates do not record its class, so the class is inferred from all that it ever held.
@@ -121,7 +132,7 @@ impl<'v, 'a> Builder<'v, 'a> {
 
     fn node(&mut self, within: &Parent, class: Class<'a>, levels: usize) -> Node<'a> {
         let (attrs, children) = (self.attrs(within, levels), self.children(within, levels));
-        let mut node = Node { class, attrs, children, is_xml: false };
+        let mut node = Node { id: within.clone(), class, attrs, children, is_xml: false };
         node.is_xml = node.fits_xml();
         node
     }
@@ -174,6 +185,7 @@ impl<'v, 'a> Builder<'v, 'a> {
             .iter()
             .try_fold(self.mark_bytes, |left, (name, json)| left.checked_sub(name.len() + json.len()));
         self.mark_bytes = left.unwrap_or(0);
+        self.has_all_marks &= left.is_some();
         left.map_or_else(Marks::new, |_| marks.clone())
     }
 
@@ -194,16 +206,17 @@ impl<'v, 'a> Builder<'v, 'a> {
             Content::Nothing | Content::Deleted | Content::Whole(Kind::Format, _) => Vec::new(),
             Content::Text(text) => vec![Part::Text(piece.text(text).into_owned())],
             Content::Values(..) => {
-                self.values.remove(&piece.last()).into_iter().flatten().map(Part::Value).collect()
+                let values = self.values.remove(&piece.last()).into_iter().flatten().zip(piece.after + 1..);
+                values.map(|(value, seq)| Part::Value(value, Dot::new(piece.of, seq))).collect()
             }
             Content::Whole(Kind::Embed, bytes) => vec![Part::Embed(string(bytes))],
             Content::Whole(Kind::Type, _) => vec![Part::Text(TOO_DEEP.to_owned())],
             Content::Whole(Kind::Binary, bytes) => {
                 let bytes = Reader::new(bytes, &[]).bytes().unwrap_or_default();
-                vec![Part::Value(Scalar::from(bytes.to_vec()).into())]
+                vec![Part::Value(Scalar::from(bytes.to_vec()).into(), piece.last())]
             }
             // A subdocument is synced as a document of its own, and is shown as its id.
-            Content::Whole(_, bytes) => vec![Part::Value(string(bytes).into())],
+            Content::Whole(_, bytes) => vec![Part::Value(string(bytes).into(), piece.last())],
         }
     }
 }

@@ -125,7 +125,7 @@ export async function refreshDocument(signal) {
 async function loadValue(path, signal) {
   let text
   try {
-    if (open.loadAnyway || !open.isLarge) text = await getText(`v1/doc/${path}`, signal, open.loadAnyway ? Infinity : LIVE_BYTES)
+    if (open.loadAnyway || !open.isLarge) text = await getText(`v1/doc/${path}?view=rich`, signal, open.loadAnyway ? Infinity : LIVE_BYTES)
   } catch (error) {
     // Only an app can decode this type, but the size and the writers are known.
     if (error instanceof Refused && error.status === 406) return showText(byId('value-note'), error.message)

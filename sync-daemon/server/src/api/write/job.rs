@@ -246,7 +246,8 @@ impl Job {
         let built = self.built.take().filter(|_| driver.node.kind(&id).is_none());
         let is_new = built.is_some();
         driver.expect_slow_if_large(&id);
-        if self.edit.is_slow() {
+        // Any other edit of a Yjs document than an update begins by ordering all its items.
+        if self.edit.is_slow() || kind == Kind::YJS && self.edit.update().is_none() {
             driver.expect_slow(&id);
         }
         let edit = move |doc: &mut AnyDoc| {

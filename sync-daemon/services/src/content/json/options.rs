@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crdt::doc::Shape;
+use crdt::sync::DocId;
 use json_patch::jsonptr::{Pointer, Token};
 
 use super::{JsonError, JsonErrorKind};
@@ -20,6 +21,9 @@ pub struct JsonOptions {
     rules: BTreeSet<(Rule, String)>,
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     has_plain_strings: bool,
+    is_rich: bool,
+    #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
+    document: Option<DocId>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -77,6 +81,34 @@ impl JsonOptions {
         JsonOptions { has_plain_strings: true, ..self }
     }
 
+    /// Says that the JSON is a rich view, so that a document which cannot be written in that view refuses it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rich(self) -> Self {
+        JsonOptions { is_rich: true, ..self }
+    }
+
+    /// Names the document. The edits of a Yjs document then share one client id for as long as it has the same author.
+    /// Otherwise each edit adds a client to it.
+    ///
+    /// ```
+    /// # use sync_daemon_services::content::json::JsonOptions;
+    /// assert!(JsonOptions::default().for_document(&"yjs/page".parse().unwrap()).check().is_ok());
+    /// ```
+    #[must_use]
+    pub fn for_document(self, name: &DocId) -> Self {
+        JsonOptions { document: Some(name.clone()), ..self }
+    }
+
+    pub(super) fn is_rich(&self) -> bool {
+        self.is_rich
+    }
+
+    #[cfg(feature = "gateways")]
+    pub(super) fn document(&self) -> Option<&str> {
+        self.document.as_ref().map(DocId::as_str)
+    }
+
     fn rule(mut self, rule: Rule, pattern: &str) -> Self {
         // The paths of the command line have no leading slash.
         let slash = if pattern.starts_with('/') { "" } else { "/" };
@@ -117,7 +149,7 @@ impl JsonOptions {
                 rules.insert((rule.clone(), rest.to_owned()));
             }
         }
-        JsonOptions { rules, ..*self }
+        JsonOptions { rules, document: None, ..*self }
     }
 
     /// The rules for the value at which the patterns start.
@@ -158,7 +190,7 @@ impl JsonOptions {
     pub(super) fn only(&self, keep: fn(&Rule, &str) -> bool) -> Option<Self> {
         let rules: BTreeSet<_> =
             self.rules.iter().filter(|(rule, pattern)| keep(rule, pattern)).cloned().collect();
-        (!rules.is_empty()).then_some(JsonOptions { rules, ..*self })
+        (!rules.is_empty()).then_some(JsonOptions { rules, document: None, ..*self })
     }
 
     pub(super) fn is_empty(&self) -> bool {

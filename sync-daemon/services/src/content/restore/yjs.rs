@@ -7,25 +7,23 @@
 //! `yrs` sees only [placeholders](Masked) for the content, and its result is checked before it is applied.
 
 use std::error::Error;
-use std::thread;
 
 use crdt::ApplyError;
 use crdt::yjs::{Masked, YjsDoc};
 use yrs::undo::{self, StackItem};
 use yrs::updates::decoder::Decode;
-use yrs::{ClientID, OffsetKind, ReadTxn, Transact, UndoManager, Update};
+use yrs::{ReadTxn, Transact, UndoManager, Update};
 
+use super::super::yjs::{on_own_thread, scratch_doc};
 use super::RestoreError;
-
-/// The stack for `yrs`, which recurses once for each level of nested types.
-const STACK_BYTES: usize = Masked::MAX_DEPTH * (32 << 10);
 
 pub(super) fn restore(doc: &mut YjsDoc, old: &YjsDoc) -> Result<(), RestoreError> {
     if doc.has_content_of(old).map_err(refused)? {
         return Ok(());
     }
     let masked = doc.mask_since(old, fastrand::u32(..)).map_err(refused)?;
-    let update = masked.unmask(&undo_on_own_thread(&masked)?).map_err(refused)?;
+    let undone = on_own_thread(|| undo_changes(&masked).map_err(|error| error.to_string()));
+    let update = masked.unmask(&undone.flatten().map_err(RestoreError::Failed)?).map_err(refused)?;
     let mut restored = doc.clone();
     if !restored.take_whole(&update).map_err(refused)? || !restored.has_content_of(old).map_err(refused)? {
         return Err(RestoreError::Failed("undoing the later edits does not give its content".to_owned()));
@@ -41,25 +39,9 @@ fn refused(error: ApplyError) -> RestoreError {
     })
 }
 
-/// Runs [`undo_changes`] with a large stack, and turns a panic into an error.
-fn undo_on_own_thread(masked: &Masked) -> Result<Vec<u8>, RestoreError> {
-    let undone = thread::scope(|scope| {
-        let builder = thread::Builder::new().name("yjs-restore".to_owned()).stack_size(STACK_BYTES);
-        let thread = builder.spawn_scoped(scope, || undo_changes(masked).map_err(|error| error.to_string()));
-        let thread = thread.map_err(|error| format!("cannot start a thread: {error}"))?;
-        thread.join().unwrap_or_else(|_| Err("yrs failed on the document".to_owned()))
-    });
-    undone.map_err(RestoreError::Failed)
-}
-
 /// Returns an update with the copies that undo the changes, and with all deletions.
 fn undo_changes(masked: &Masked) -> Result<Vec<u8>, Box<dyn Error>> {
-    let doc = yrs::Doc::with_options(yrs::Options {
-        offset_kind: OffsetKind::Utf16,
-        skip_gc: true,
-        cleanup_formatting: false,
-        ..yrs::Options::with_client_id(ClientID::new(masked.client()))
-    });
+    let doc = scratch_doc(masked.client());
     let root = doc.get_or_insert_array(Masked::ROOT);
     doc.transact_mut().apply_update(Update::decode_v1(masked.old_state())?)?;
 

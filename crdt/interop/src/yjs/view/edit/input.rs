@@ -1,0 +1,152 @@
+//! Reads the deltas and ProseMirror nodes of a new value, and refuses what Yjs would lose.
+
+use std::collections::BTreeMap;
+
+use crdt_doc::{Scalar, Value};
+
+use super::super::rich::FRAGMENT;
+use super::super::tree::Class;
+use super::Refusal;
+
+pub(super) type Entries = BTreeMap<String, Value>;
+
+pub(super) static NO_ENTRIES: Entries = BTreeMap::new();
+
+/// Characters or an embed, with marks.
+pub(super) struct Run<'w> {
+    pub(super) insert: &'w Value,
+    /// The name of each mark, and its value as JSON.
+    pub(super) marks: Vec<(&'w str, String)>,
+}
+
+/// What `{"$plain": …}` and `{"$shared": …}` ask for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Demand {
+    Any,
+    Plain,
+    Shared,
+}
+
+pub(super) fn demand(value: &Value) -> (&Value, Demand) {
+    match value.as_map().filter(|entries| entries.len() == 1).and_then(BTreeMap::first_key_value) {
+        Some((key, inner)) if key == "$plain" => (inner, Demand::Plain),
+        Some((key, inner)) if key == "$shared" => (inner, Demand::Shared),
+        _ => (value, Demand::Any),
+    }
+}
+
+/// A field of an object, unless it is null.
+pub(super) fn field<'w>(value: &'w Value, key: &str) -> Option<&'w Value> {
+    value.as_map()?.get(key).filter(|field| !is_null(field))
+}
+
+pub(super) fn is_null(value: &Value) -> bool {
+    matches!(value, Value::Scalar(Scalar::Null))
+}
+
+pub(super) fn type_of(value: &Value) -> Option<&str> {
+    field(value, "type")?.as_str()
+}
+
+fn other_key<'w>(value: &'w Value, known: &[&str]) -> Option<&'w String> {
+    value.as_map()?.keys().find(|key| !known.contains(&key.as_str()))
+}
+
+/// The array in `[…]`, in Quill's `{"ops": […]}` or in `{"attrs": …, "delta": […]}`.
+pub(super) fn operations(value: &Value) -> Option<&[Value]> {
+    let under = |key, known: &[&str]| field(value, key).filter(|_| other_key(value, known).is_none());
+    under("ops", &["ops"]).or_else(|| under("delta", &["type", "attrs", "delta"])).unwrap_or(value).as_list()
+}
+
+fn is_insert(op: &Value) -> bool {
+    field(op, "insert").is_some() && other_key(op, &["insert", "attributes"]).is_none()
+}
+
+/// The class of shared type that a value looks like.
+pub(super) fn class_of(value: &Value) -> Option<Class<'static>> {
+    let is_delta = operations(value).is_some_and(|ops| ops.iter().all(is_insert));
+    Some(match value {
+        Value::Scalar(_) => return None,
+        Value::List(items) if is_delta && !items.is_empty() => Class::Text,
+        Value::List(_) => Class::Array,
+        Value::Map(_) if is_delta && field(value, "ops").is_some() => Class::Text,
+        Value::Map(_) if is_delta && field(value, "attrs").is_some() && type_of(value).is_none() => {
+            Class::XmlText
+        }
+        Value::Map(_) if type_of(value) == Some(FRAGMENT) && field(value, "content").is_some() => {
+            Class::XmlFragment
+        }
+        Value::Map(_) => Class::Map,
+    })
+}
+
+/// The runs of a string or a delta.
+pub(super) fn delta(value: &Value) -> Result<Vec<Run<'_>>, Refusal> {
+    if value.as_str().is_some() {
+        return Ok(vec![Run { insert: value, marks: Vec::new() }]);
+    }
+    let ops = operations(value).ok_or_else(|| Refusal::new("a text must be a delta, which is an array"))?;
+    let runs = ops.iter().enumerate().map(|(index, op)| operation(op).map_err(|it| it.under(index)));
+    runs.collect::<Result<_, _>>().map_err(|refusal| {
+        match ["ops", "delta"].iter().find(|key| field(value, key).is_some()) {
+            Some(key) => refusal.under(key),
+            None => refusal,
+        }
+    })
+}
+
+fn operation(op: &Value) -> Result<Run<'_>, Refusal> {
+    let insert = field(op, "insert").filter(|_| is_insert(op)).ok_or_else(|| {
+        Refusal::new("a text is a delta of its whole content, so each operation has `insert`, and `attributes` at most")
+    })?;
+    let marks = object(op, "attributes")?.iter().filter(|(_, value)| !is_null(value));
+    Ok(Run { insert, marks: marks.map(|(name, value)| (&**name, value.to_string())).collect() })
+}
+
+pub(super) fn is_text_node(node: &Value) -> bool {
+    type_of(node) == Some("text") && field(node, "text").is_some()
+}
+
+pub(super) fn text_node(node: &Value) -> Result<Run<'_>, Refusal> {
+    check_keys(node, "a text node", &["type", "text", "marks"])?;
+    let insert = field(node, "text").filter(|text| text.as_str().is_some());
+    let insert = insert.ok_or_else(|| Refusal::new("this must be a string").under("text"))?;
+    let marks = array(node, "marks")?.iter().enumerate();
+    let marks = marks.map(|(index, it)| mark(it).map_err(|refusal| refusal.under(index).under("marks")));
+    Ok(Run { insert, marks: marks.collect::<Result<_, _>>()? })
+}
+
+fn mark(mark: &Value) -> Result<(&str, String), Refusal> {
+    let name = type_of(mark).ok_or_else(|| Refusal::new("a mark must be an object with a `type`"))?;
+    let value = field(mark, "value");
+    check_keys(mark, "a mark", &["type", if value.is_some() { "value" } else { "attrs" }])?;
+    Ok((name, value.unwrap_or(&Value::Map(object(mark, "attrs")?.clone())).to_string()))
+}
+
+/// The `content` of an element or a fragment.
+pub(super) fn content(node: &Value) -> Result<&[Value], Refusal> {
+    // ProseMirror puts the marks of the surrounding text on a line break, where they have no effect.
+    let is_break = matches!(type_of(node), Some("hardBreak" | "hard_break"));
+    if !is_break && !array(node, "marks")?.is_empty() {
+        return Err(Refusal::new("Yjs stores marks only on text nodes").under("marks"));
+    }
+    check_keys(node, "a node", &["type", "attrs", "content", "marks"])?;
+    array(node, "content")
+}
+
+fn check_keys(value: &Value, what: &str, known: &[&str]) -> Result<(), Refusal> {
+    let refuse =
+        |key| Refusal::new(format!("{what} can only have the fields {}", known.join(", "))).under(key);
+    other_key(value, known).map_or(Ok(()), |key| Err(refuse(key)))
+}
+
+/// An optional field that is an object.
+pub(super) fn object<'w>(value: &'w Value, key: &str) -> Result<&'w Entries, Refusal> {
+    let entries = field(value, key).map_or(Some(&NO_ENTRIES), Value::as_map);
+    entries.ok_or_else(|| Refusal::new("this must be an object").under(key))
+}
+
+fn array<'w>(value: &'w Value, key: &str) -> Result<&'w [Value], Refusal> {
+    let items = field(value, key).map_or(Some(&[][..]), Value::as_list);
+    items.ok_or_else(|| Refusal::new("this must be an array").under(key))
+}

@@ -1,0 +1,158 @@
+//! Edits a Yjs document. The draft becomes a new rich view, and `yrs` writes the differences.
+
+use std::error::Error;
+
+use crdt::doc::{AnyDoc, Value};
+use crdt::yjs::edit::{self, Op, Script, Sources, Step};
+use json_patch::jsonptr::Pointer;
+use serde_json::{Value as Json, json};
+use yrs::types::{Attrs, Delta};
+use yrs::updates::decoder::Decode;
+use yrs::{Any, In, Map, ReadTxn, Text, Transact, Update, WriteTxn};
+
+use super::super::yjs::{on_own_thread, scratch_doc};
+use super::draft::Draft;
+use super::options::Rule;
+use super::target::{Outline, Source};
+use super::{JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert, patch};
+
+pub(super) fn write(
+    doc: &mut AnyDoc,
+    edit: &JsonEdit,
+    options: &JsonOptions,
+    admit: &mut dyn FnMut(usize) -> bool,
+) -> Result<(), JsonError> {
+    if options.only(|rule, _| *rule != Rule::Text).is_some() {
+        return Err(invalid("`counter`, `set` and `key` do not apply to a Yjs document"));
+    }
+    let draft = || Wanted::of(doc, edit, options);
+    let wanted = on_own_thread(draft).map_err(invalid)??;
+    let Some(doc) = doc.as_yjs_mut().filter(|_| admit(wanted.copied)) else { return Ok(()) };
+    // Without a name, nothing tells this document from its copies, so the edit gets a client of its own.
+    let name = options.document().map_or_else(|| fastrand::u64(..).to_string(), str::to_owned);
+    let reconcile = move || {
+        let Value::Map(roots) = wanted.content else { return Ok(()) };
+        edit::reconcile(doc, &roots, &wanted.sources, &name, |script| {
+            run(script).map_err(|it| it.to_string())
+        })
+    };
+    on_own_thread(reconcile).map_err(invalid)?.map_err(|refusal| match Pointer::parse(&refusal.path) {
+        Ok(path) if !path.is_root() => invalid(refusal.reason).at(path),
+        _ => invalid(refusal.reason),
+    })
+}
+
+fn invalid(reason: impl Into<String>) -> JsonError {
+    JsonError::new(JsonErrorKind::InvalidValue, reason)
+}
+
+/// The document as an edit leaves it.
+struct Wanted {
+    content: Value,
+    sources: Sources,
+    /// The length of the JSON text that the edit copies.
+    copied: usize,
+}
+
+impl Wanted {
+    fn of(doc: &AnyDoc, edit: &JsonEdit, options: &JsonOptions) -> Result<Self, JsonError> {
+        let is_put = matches!(edit, JsonEdit::Put(_) | JsonEdit::LongPut(_));
+        let old = Shown(if is_put && options.is_empty() { Value::Map([].into()) } else { doc.rich_value() });
+        let (draft, copied) = patch::draft(&old, edit, options)?;
+        let mut sources = Sources::new();
+        collect_sources(&draft, Pointer::root(), &mut sources);
+        let mut json = draft.to_json(&old)?;
+        mark_texts(&mut json, Some(&old.0), options);
+        let Json::Object(roots) = json else { return Err(invalid("the document is too complex to be read")) };
+        Ok(Wanted { content: convert::to_map(roots), sources, copied })
+    }
+}
+
+/// The rich view of a document.
+struct Shown(Value);
+
+impl Source for Shown {
+    fn outline(&self, path: &Pointer) -> Outline {
+        match self.0.pointer(path.as_str()) {
+            None => Outline::Absent,
+            Some(Value::Map(_)) => Outline::Map,
+            Some(Value::List(items)) => Outline::List(items.len()),
+            Some(Value::Scalar(_)) => Outline::Other,
+        }
+    }
+
+    fn value(&self, path: &Pointer) -> Result<Option<Value>, JsonError> {
+        Ok(self.0.pointer(path.as_str()).cloned())
+    }
+}
+
+/// Notes which elements a JSON patch has left in their places, because a diff cannot tell equal ones apart.
+fn collect_sources(draft: &Draft, path: &Pointer, sources: &mut Sources) {
+    if draft.origin().is_none_or(|origin| origin.is_copy) {
+        return;
+    }
+    if let Draft::List(list) = draft {
+        let staying = list.elements.iter().map(|element| element.source.filter(|_| !element.is_moved));
+        sources.insert(path.to_string(), staying.collect());
+    }
+    for (key, child) in draft.children() {
+        collect_sources(child, &path.with_trailing_token(key), sources);
+    }
+}
+
+/// Asks for a `Y.Text` in place of each new or changed string that a pattern selects.
+fn mark_texts(json: &mut Json, old: Option<&Value>, options: &JsonOptions) {
+    match json {
+        _ if options.is_empty() => {}
+        // The strings inside deltas and nodes belong to a text already.
+        Json::Object(entries)
+            if entries.contains_key("insert") || entries.get("type").is_some_and(|it| it == "doc") => {}
+        Json::String(text) if options.selects(Rule::Text) && old.and_then(Value::as_str) != Some(text) => {
+            *json = json!({"$shared": text});
+        }
+        Json::Array(items) => {
+            for (index, item) in items.iter_mut().enumerate() {
+                mark_texts(item, old.and_then(|old| old.as_list()?.get(index)), &options.below(index));
+            }
+        }
+        Json::Object(entries) => {
+            for (key, entry) in entries {
+                mark_texts(entry, old.and_then(|old| old.as_map()?.get(key)), &options.below(key));
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Takes the steps of a script, and returns their update.
+fn run(script: &Script) -> Result<Vec<u8>, Box<dyn Error>> {
+    let doc = scratch_doc(Script::CLIENT);
+    doc.transact_mut().apply_update(Update::decode_v1(&script.stand_ins)?)?;
+    let mut transaction = doc.transact_mut();
+    let (before, entries) = (transaction.state_vector(), transaction.get_or_insert_map(Script::ENTRIES));
+    for step in &script.steps {
+        match step {
+            Step::Entry(key, Some(number)) => _ = entries.insert(&mut transaction, key.as_str(), *number),
+            Step::Entry(key, None) => _ = entries.remove(&mut transaction, key),
+            Step::Delta(name, ops) => {
+                let text = transaction.get_or_insert_text(name.as_str());
+                text.apply_delta(&mut transaction, ops.iter().map(delta));
+            }
+        }
+    }
+    Ok(transaction.encode_diff_v1(&before))
+}
+
+fn delta(op: &Op) -> Delta<In> {
+    let attrs = |marks: &[(String, Option<u32>)]| {
+        let attrs =
+            marks.iter().map(|(key, number)| (key.as_str().into(), number.map_or(Any::Null, Any::from)));
+        Some(Box::new(attrs.collect::<Attrs>()))
+    };
+    match op {
+        Op::Retain(len, marks) => Delta::Retain(*len as u32, attrs(marks)),
+        Op::Delete(len) => Delta::Deleted(*len as u32),
+        Op::Text(text, marks) => Delta::Inserted(In::Any(text.as_str().into()), attrs(marks)),
+        Op::Embed(number, marks) => Delta::Inserted(In::Any((*number).into()), attrs(marks)),
+    }
+}
