@@ -68,4 +68,5 @@ pages! {
     values: "docs/values.md",
     versions: "docs/versions.md",
     webhooks: "docs/webhooks.md",
+    yjs: "docs/yjs.md",
 }

@@ -398,7 +398,7 @@ async fn what_was_typed_is_kept_when_it_cannot_be_written() {
 #[test]
 fn documents_of_other_libraries_are_left_to_them() {
     for (name, advice) in
-        [("yjs/room", "POST a Yjs update"), ("automerge:4NMNnkMhL8jXrdJ9jamS58PAVdXu", "use `put --file`")]
+        [("yjs/room", "a Yjs client"), ("automerge:4NMNnkMhL8jXrdJ9jamS58PAVdXu", "use `put --file`")]
     {
         for command in [
             &["put", name, "x=1"][..],

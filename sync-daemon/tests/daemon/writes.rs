@@ -68,7 +68,7 @@ async fn only_a_write_that_succeeds_creates_a_document() {
         ("PATCH notes/a", &[MERGE][..], &b"{}"[..], "404 not_found"),
         ("PUT notes/a", &[JSON], b"[]", "422 invalid_value"),
         ("PUT notes/a", &[JSON, "if-match: *"], b"{}", "412 precondition_failed"),
-        ("PUT yjs/a", &[JSON], b"{}", "409 wrong_kind"),
+        ("PUT yjs/a", &[JSON], br#"{"n": 1}"#, "422 invalid_value"),
         ("POST yjs/a", &[BINARY], &[1, 1, 7], "400 invalid_update"),
         ("POST yjs/a", &[BINARY], &[0, 0], "200 unchanged"),
     ] {
@@ -76,7 +76,7 @@ async fn only_a_write_that_succeeds_creates_a_document() {
         assert_eq!(server.documents().await, 0, "{line}");
     }
     let other = Server::linked_to(&server).await;
-    for name in ["notes/a", "automerge:a"] {
+    for name in ["notes/a", "automerge:a", "yjs/a"] {
         let created = server.send(&format!("PUT {name}"), &[JSON], "{}").await;
         assert_eq!(created.summary(), "201 durable");
         assert_eq!(

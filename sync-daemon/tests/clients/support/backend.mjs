@@ -51,6 +51,25 @@ export class Backend {
     return this.#succeed('POST', `doc/${name}`, { 'content-type': BINARY }, update)
   }
 
+  /** Sends JSON with PUT, and returns the answer even if it is a refusal. */
+  tryPut(name, json, headers) {
+    return this.#request('PUT', `doc/${name}`, { 'content-type': 'application/json', ...headers }, JSON.stringify(json))
+  }
+
+  put(name, json) {
+    return this.#succeed('PUT', `doc/${name}`, { 'content-type': 'application/json' }, JSON.stringify(json))
+  }
+
+  /** Sends an array as a JSON patch, and an object as a merge patch. */
+  patch(name, patch) {
+    const type = Array.isArray(patch) ? 'application/json-patch+json' : 'application/merge-patch+json'
+    return this.#succeed('PATCH', `doc/${name}`, { 'content-type': type }, JSON.stringify(patch))
+  }
+
+  rich(name) {
+    return this.json(`doc/${name}?view=rich`)
+  }
+
   saveVersion(name, version) {
     return this.#succeed('POST', `versions/${name}`, { 'content-type': 'application/json' }, JSON.stringify({ name: version }))
   }

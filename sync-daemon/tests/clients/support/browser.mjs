@@ -46,9 +46,9 @@ export async function startBrowser() {
     origin,
     newPage,
     /** Opens the editor in a new profile, and waits until it is synced. The page has the global `app`. */
-    async openEditor(t, daemon, provider) {
+    async openEditor(t, daemon, provider, editor = 'Tiptap') {
       const page = await newPage(t)
-      await page.goto(`${origin}/?${new URLSearchParams({ server: daemon.url, provider })}`)
+      await page.goto(`${origin}/?${new URLSearchParams({ server: daemon.url, provider, editor })}`)
       await page.waitForFunction('app.provider.synced')
       return page
     },

@@ -90,11 +90,7 @@ impl JsonOptions {
 
     /// Names the document. The edits of a Yjs document then share one client id for as long as it has the same author.
     /// Otherwise each edit adds a client to it.
-    ///
-    /// ```
-    /// # use sync_daemon_services::content::json::JsonOptions;
-    /// assert!(JsonOptions::default().for_document(&"yjs/page".parse().unwrap()).check().is_ok());
-    /// ```
+    #[doc(hidden)]
     #[must_use]
     pub fn for_document(self, name: &DocId) -> Self {
         JsonOptions { document: Some(name.clone()), ..self }

@@ -136,14 +136,31 @@ fn run(script: &Script) -> Result<Vec<u8>, Box<dyn Error>> {
             Step::Entry(key, None) => _ = entries.remove(&mut transaction, key),
             Step::Delta(name, ops) => {
                 let text = transaction.get_or_insert_text(name.as_str());
-                text.apply_delta(&mut transaction, ops.iter().map(delta));
+                // After a deletion, `yrs` assumes the marks of the next character, and would format an insertion wrongly.
+                text.apply_delta(&mut transaction, ops.iter().map(without_deletion));
+                text.apply_delta(&mut transaction, deletions(ops));
             }
         }
     }
     Ok(transaction.encode_diff_v1(&before))
 }
 
-fn delta(op: &Op) -> Delta<In> {
+/// The delta that deletes what is to be deleted, once all else is done.
+fn deletions(ops: &[Op]) -> Vec<Delta<In>> {
+    let is_deletion = |op: &Op| matches!(op, Op::Delete(_));
+    let len = |op: &Op| match op {
+        Op::Retain(len, _) | Op::Delete(len) => *len as u32,
+        Op::Text(text, _) => text.encode_utf16().count() as u32,
+        Op::Embed(..) => 1,
+    };
+    let delta = |run: &[Op]| {
+        let len = run.iter().map(len).sum();
+        if run.iter().all(is_deletion) { Delta::Deleted(len) } else { Delta::Retain(len, None) }
+    };
+    ops.chunk_by(|a, b| is_deletion(a) == is_deletion(b)).map(delta).collect()
+}
+
+fn without_deletion(op: &Op) -> Delta<In> {
     let attrs = |marks: &[(String, Option<u32>)]| {
         let attrs =
             marks.iter().map(|(key, number)| (key.as_str().into(), number.map_or(Any::Null, Any::from)));
@@ -151,7 +168,7 @@ fn delta(op: &Op) -> Delta<In> {
     };
     match op {
         Op::Retain(len, marks) => Delta::Retain(*len as u32, attrs(marks)),
-        Op::Delete(len) => Delta::Deleted(*len as u32),
+        Op::Delete(len) => Delta::Retain(*len as u32, None),
         Op::Text(text, marks) => Delta::Inserted(In::Any(text.as_str().into()), attrs(marks)),
         Op::Embed(number, marks) => Delta::Inserted(In::Any((*number).into()), attrs(marks)),
     }

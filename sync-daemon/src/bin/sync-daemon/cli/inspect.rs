@@ -63,6 +63,9 @@ pub(crate) struct GetArgs {
     /// on any daemon. Exits with code 5 after --timeout seconds (at most 60)
     #[arg(long, value_name = "TOKEN")]
     covers: Option<Token>,
+    /// Show formatting: texts as runs or deltas, and rich text or Yjs XML as the JSON of ProseMirror
+    #[arg(long)]
+    rich: bool,
     /// Print strings as JSON too, with quotes
     #[arg(long)]
     json: bool,
@@ -236,6 +239,9 @@ pub(crate) async fn get(args: GetArgs) -> anyhow::Result<u8> {
     if let Some(token) = &args.covers {
         let token = http::encode_percent(&token.to_string());
         path = format!("{path}?covers={token}&wait={}", timeout.as_secs_f64());
+    }
+    if args.rich {
+        path += if args.covers.is_some() { "&view=rich" } else { "?view=rich" };
     }
     // With `--covers`, the daemon may use up the whole timeout before it responds.
     let grace = if args.covers.is_some() { RESPONSE_GRACE } else { Duration::ZERO };

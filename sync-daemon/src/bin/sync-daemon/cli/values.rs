@@ -17,7 +17,8 @@ use super::write::{Destination, WriteArgs};
   echo '{"title": "hello"}' | sync-daemon put notes/a --merge --file -
 
 With --file, the document gets the content of the file, and loses the keys that the file lacks. Only the
-differences are written, so they merge with concurrent edits. This also works for automerge documents.
+differences are written, so they merge with concurrent edits. This also works for automerge documents, and
+for Yjs documents in the form that `get --rich` prints.
 
 Numbers, true, false and null in PATH=VALUE are stored with their JSON types. Anything else is stored as a
 string, including integers that do not fit in 64 bits. To force a string, add double quotes: 'zip="10115"'.

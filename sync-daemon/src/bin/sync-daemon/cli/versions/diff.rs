@@ -14,11 +14,17 @@ const CONTEXT_CHARS: usize = 40;
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 /// The lines that describe how `new` differs from `old`. Both are in the rich view. The lines are not escaped.
-pub(super) fn describe(mut old: Value, mut new: Value) -> anyhow::Result<Vec<String>> {
-    join_runs(&mut old);
-    join_runs(&mut new);
+pub(super) fn describe(old: Value, new: Value) -> anyhow::Result<Vec<String>> {
+    let mut joined = [old.clone(), new.clone()];
+    joined.iter_mut().for_each(join_runs);
+    let [before, after] = joined;
+    // A plain string can look like a formatted text with its tags.
+    if before == after { changes(old, &new) } else { changes(before, &after) }
+}
+
+fn changes(mut old: Value, new: &Value) -> anyhow::Result<Vec<String>> {
     let mut lines = Vec::new();
-    for operation in versions::diff(old.clone(), &new).0 {
+    for operation in versions::diff(old.clone(), new).0 {
         let path = operation.path().as_str();
         match (&operation, old.pointer(path)) {
             (PatchOperation::Add(add), _) => {
@@ -41,10 +47,12 @@ pub(super) fn describe(mut old: Value, mut new: Value) -> anyhow::Result<Vec<Str
     Ok(lines)
 }
 
-/// Turns each formatted text into one string, with its marks as tags.
+/// Turns each list of runs or text nodes into one string, with its marks and embeds as tags.
 fn join_runs(value: &mut Value) {
     match value {
-        Value::Array(runs) if is_formatted_text(runs) => {
+        Value::Array(runs)
+            if runs.iter().any(is_run) && runs.iter().all(|run| run.is_string() || is_run(run)) =>
+        {
             *value = runs.iter().map(tagged).collect::<String>().into()
         }
         Value::Array(elements) => elements.iter_mut().for_each(join_runs),
@@ -53,19 +61,30 @@ fn join_runs(value: &mut Value) {
     }
 }
 
-fn is_formatted_text(runs: &[Value]) -> bool {
-    let has_marks = |run: &Value| {
-        run.as_object().is_some_and(|run| run.len() == 2)
-            && run["insert"].is_string()
-            && run["attributes"].is_object()
-    };
-    runs.iter().any(has_marks) && runs.iter().all(|run| run.is_string() || has_marks(run))
+/// Whether a value is an operation of a delta, a text node or a line break. A nested text is compared by itself.
+fn is_run(run: &Value) -> bool {
+    let has_only =
+        |keys: &[&str]| run.as_object().is_some_and(|run| run.keys().all(|key| keys.contains(&&**key)));
+    let insert = &run["insert"];
+    has_only(&["insert", "attributes"]) && !insert.is_null() && insert["delta"].is_null()
+        || has_only(&["type", "text", "marks"]) && run["type"] == "text" && run["text"].is_string()
+        || has_only(&["type"]) && run["type"] == "hardBreak"
 }
 
 fn tagged(run: &Value) -> String {
-    let mut text = run.as_str().or(run["insert"].as_str()).unwrap_or_default().to_owned();
-    for (name, value) in run["attributes"].as_object().into_iter().flatten() {
-        let value = if *value == true { String::new() } else { format!("={value}") };
+    let mut text = match run.get("insert").or(run.get("text")).or(run.get("type").is_none().then_some(run)) {
+        // Typed angle brackets must not read as tags.
+        Some(Value::String(text)) => text.replace('&', "&amp;").replace('<', "&lt;"),
+        Some(embed) => format!("<embed={embed}/>"),
+        None => "<hardBreak/>".to_owned(),
+    };
+    let attributes =
+        run["attributes"].as_object().into_iter().flatten().map(|(name, value)| (&**name, value));
+    let marks = run["marks"].as_array().into_iter().flatten();
+    let marks = marks
+        .map(|mark| (mark["type"].as_str().unwrap_or_default(), mark.get("attrs").unwrap_or(&mark["value"])));
+    for (name, value) in attributes.chain(marks) {
+        let value = if *value == true || value.is_null() { String::new() } else { format!("={value}") };
         text = format!("<{name}{value}>{text}</{name}>");
     }
     text
