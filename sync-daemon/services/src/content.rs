@@ -2,6 +2,8 @@
 
 #[cfg(feature = "gateways")]
 mod automerge;
+#[doc(hidden)]
+pub mod deep;
 pub mod json;
 pub mod native;
 pub mod restore;

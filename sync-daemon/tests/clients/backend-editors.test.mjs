@@ -25,7 +25,9 @@ const article = (...content) => ({ default: { type: 'doc', content } })
 const comment = id => ({ type: 'comment', attrs: { id } })
 const editorJson = page => page.evaluate('app.editor.state.doc.check(), JSON.parse(JSON.stringify(app.editor.getJSON()))')
 const paragraphs = page => page.locator('.tiptap p').allTextContents()
-const becomes = (read, expected) => until(`it is ${JSON.stringify(expected)}`, async () => isDeepStrictEqual(await read(), expected))
+/** Waits until `read` returns this value, and shows the difference if it never does. */
+const becomes = (read, expected) => until('the content is as expected', async () => isDeepStrictEqual(await read(), expected))
+  .catch(async () => assert.deepEqual(await read(), expected))
 
 /** The order of marks has no meaning, and y-tiptap lists them in the order in which they were applied. */
 function withSortedMarks(json) {
@@ -54,7 +56,7 @@ test('the rich view is what y-tiptap reads, and another editor opens it unchange
   const [rich, shown] = [await backend.rich(ROOM), await editorJson(writer)]
   const expected = yXmlFragmentToProsemirrorJSON((await backend.loadYjs(ROOM)).getXmlFragment('default'))
   assert.deepEqual(rich, { default: withSortedMarks(expected) })
-  assert.deepEqual(rich.default.content[2], paragraph(text('one ', comment('1')), text('two', comment('1'), comment('2'))))
+  assert.deepEqual(rich.default.content[2], paragraph(text('one ', comment(1)), text('two', comment(1), comment(2))))
   for (const same of [rich, { default: shown }, await backend.json(`doc/${ROOM}`)]) {
     assert.equal((await backend.put(ROOM, same)).body.outcome, 'unchanged')
   }
@@ -95,19 +97,20 @@ test('Quill keeps its caret and concurrent typing', async t => {
   const { daemon, backend } = await start(t)
   const title = [{ insert: 'Trip' }, { insert: '\n', attributes: { header: 1 } }]
   const picture = { insert: { image: 'data:image/png;base64,AAAA' } }
-  await backend.put(ROOM, { quill: [...title, { insert: 'Bring 😀 a tent' }, picture, { insert: '\n' }] })
+  await backend.put(ROOM, { quill: [...title, { insert: 'Bring 😀 a tent' }, picture] })
   const page = await browser.openEditor(t, daemon, 'y-websocket', 'Quill')
-  const contents = () => page.evaluate('app.editor.getContents().ops')
+  // y-quill does not store the newline that ends every Quill document.
+  const contents = () => page.evaluate('app.editor.getContents(0, app.editor.getLength() - 1).ops')
   await becomes(contents, (await backend.rich(ROOM)).quill)
   await page.evaluate(`app.editor.setSelection(${'Trip\nBring 😀 a '.length})`)
 
-  await backend.put(ROOM, { quill: { ops: [...title, { insert: 'Please bring 😁 a tent' }, picture, { insert: '\n' }] } })
+  await backend.put(ROOM, { quill: { ops: [...title, { insert: 'Please bring 😁 a tent' }, picture] } })
   await page.getByText('Please').waitFor()
   await page.keyboard.type('big ')
   await until('the daemon has the typing', async () => JSON.stringify(await backend.rich(ROOM)).includes('a big tent'))
 
   const please = { insert: 'Please', attributes: { link: 'https://example.com' } }
-  const delta = middle => [{ insert: 'Trip\n' }, please, { insert: ` bring a ${middle} tent` }, picture, { insert: '!\n' }]
+  const delta = middle => [{ insert: 'Trip\n' }, please, { insert: ` bring a ${middle} tent` }, picture, { insert: '!' }]
   await typeDuring(page, 'red ', () => backend.put(ROOM, { quill: delta('big') }))
   await becomes(contents, delta('big red'))
   await becomes(() => backend.rich(ROOM), { quill: delta('big red') })

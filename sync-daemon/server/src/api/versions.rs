@@ -9,6 +9,7 @@ use sync_daemon_engine::access::Granted;
 use sync_daemon_engine::net::budget::Budget;
 use sync_daemon_engine::quota::Reservation;
 use sync_daemon_services::auth::Denied;
+use sync_daemon_services::content::deep::on_large_stack;
 use sync_daemon_services::content::native;
 use sync_daemon_services::versions::{self, VersionError, VersionQuery};
 use sync_daemon_store::error::PeerError;
@@ -116,7 +117,10 @@ async fn diff(request: Request) -> Handled {
     let (to, view) = (parameter(&request, "to"), view(&request)?);
     let patch =
         request.services().versions.compare(&doc, &from, to.as_deref(), view).await.map_err(Problem::from)?;
-    let body = platform::offload(move || serde_json::to_vec(&patch).unwrap_or_default()).await;
+    let body =
+        platform::offload(|| on_large_stack(move || serde_json::to_vec(&patch).unwrap_or_default()).ok())
+            .await
+            .flatten();
     Ok(response::charged(JSON_PATCH, body.ok_or_else(|| Problem::from(PeerError::Panicked))?, &BUDGET))
 }
 

@@ -35,6 +35,7 @@ use crdt::doc::AnyDoc;
 use json_patch::PatchOperation;
 use serde_json::Value as Json;
 
+use super::deep::on_large_stack;
 pub use convert::to_json as from_value;
 pub use error::{JsonError, JsonErrorKind};
 pub use options::JsonOptions;
@@ -173,7 +174,9 @@ pub fn write_if(
     };
     match result {
         // Clients can nest a document more deeply than JSON may, and what was read can always be put back.
-        Err(error) if error.kind() == JsonErrorKind::TooDeep && is_put_back() => Ok(()),
+        Err(error) if error.kind() == JsonErrorKind::TooDeep && on_large_stack(is_put_back) == Ok(true) => {
+            Ok(())
+        }
         result => result,
     }
 }

@@ -15,6 +15,7 @@ use super::history::{History, valid_name};
 use super::keeper::{offload, update};
 use super::snapshot::{self, Snapshot};
 use super::{Patch, Reason, VersionError, VersionInfo, VersionPage, VersionQuery, Versions, View, records};
+use crate::content::deep::on_large_stack;
 
 /// How long to wait for the latest edits to a document to reach the disk.
 const DURABLE_WITHIN: Duration = Duration::from_secs(60);
@@ -111,7 +112,8 @@ impl Versions {
             }
             None => self.load_stored(doc).await?,
         };
-        offload(move || Ok(diff_documents(&snapshot::load(&old)?, &new, view))).await
+        let compare = move || Ok(diff_documents(&snapshot::load(&old)?, &new, view));
+        offload(|| on_large_stack(compare).map_err(|_| PeerError::Panicked)?).await
     }
 
     /// Deletes the version with this id or name, and returns once that is durable.

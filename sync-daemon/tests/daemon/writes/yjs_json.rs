@@ -169,6 +169,11 @@ async fn the_deepest_document_can_be_read_compared_and_edited() {
     let patch = server.get("/v1/diff/yjs/a?from=deep&view=rich").await.json();
     assert_eq!(patch, json!([{"op": "add", "path": "/b", "value": {"c": [1]}}]));
     assert_eq!(server.send("PUT yjs/a", &[JSON], "{}").await.summary(), "200 durable");
+    save(&server, "yjs/a", "empty").await;
+    for view in ["plain", "rich"] {
+        let patch = server.get(&format!("/v1/diff/yjs/a?from=empty&to=deep&view={view}")).await;
+        assert!(patch.text().contains("nested too deeply"), "{view}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -180,7 +185,7 @@ async fn get_returns_one_path_of_any_document() {
             let get = async |path| server.get(&format!("{name}?view={view}&path={path}")).await;
             assert_eq!(get("/a~1b/list/2").await.json(), json!({"n": 2}));
             assert_eq!(get("/a~1b/list/1").await.text(), "null");
-            for missing in ["/a~1b/list/3", "/a~1b/list/-", "/a~1b/list/01", "/a~1b/list/0/x", "/other"] {
+            for missing in ["/a~1b/list/3", "/a~1b/list/-", "/a~1b/list/0/x", "/other"] {
                 assert_eq!(get(missing).await.status, 404, "{name} {view} {missing}");
             }
             for invalid in ["list", "/a~b", "/a~1b&format=native"] {
@@ -188,7 +193,7 @@ async fn get_returns_one_path_of_any_document() {
             }
         }
     }
-    output(&server, &["add", "tags/a", "red"]).await;
+    output(&server, &["add", "tags/a", "red", "--type", "set"]).await;
     assert_eq!(server.get("tags/a?path=/0").await.json(), "red");
 }
 

@@ -32,9 +32,14 @@ use planner::Planner;
 use stage::Stage;
 pub use stage::{Op, Script, Step};
 
-/// For the JSON pointers of some arrays of the new value: the old index of each element that stays in its place.
-/// All other arrays are matched by their content.
-pub type Sources = BTreeMap<String, Vec<Option<usize>>>;
+/// Where parts of the new value come from, by their JSON pointers. All other parts are matched by their content.
+#[derive(Debug, Default)]
+pub struct Sources {
+    /// For an array, the old index of each element that stays in its place.
+    pub lists: BTreeMap<String, Vec<Option<usize>>>,
+    /// For a moved or copied value, the keys that lead to its original.
+    pub copies: BTreeMap<String, Vec<String>>,
+}
 
 /// An edit was refused, and the document is unchanged.
 #[derive(Debug)]
@@ -86,7 +91,8 @@ pub fn reconcile(
     let Some(update) = update else { return Ok(()) };
     let mut edited = doc.clone();
     let is_whole = edited.take_whole(&update).map_err(Refusal::new)?;
-    if !is_whole || !plan(&edited, roots, &Sources::new(), |stage| Ok(stage.is_empty())).unwrap_or(false) {
+    if !is_whole || !plan(&edited, roots, &Sources::default(), |stage| Ok(stage.is_empty())).unwrap_or(false)
+    {
         return Err(Refusal::new("the shared types of the document cannot hold this content"));
     }
     *doc = edited;

@@ -9,7 +9,7 @@ use crdt_doc::{Scalar, Value};
 use super::super::YjsDoc;
 use super::View;
 use super::show::parse;
-use super::tree::{Class, Marks, Node, Part};
+use super::tree::{Class, Form, Marks, Node, Part};
 
 /// The `type` of an XML fragment.
 pub(super) const FRAGMENT: &str = "doc";
@@ -17,40 +17,6 @@ pub(super) const FRAGMENT: &str = "doc";
 impl YjsDoc {
     pub(crate) fn rich_value(&self) -> Value {
         View::of(self).map_or_else(|| Scalar::Null.into(), |view| view.value_with(value))
-    }
-}
-
-/// How a shared type is shown.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
-    Map,
-    List,
-    /// `[{"insert", "attributes"}, …]`
-    Delta,
-    /// `{"type", "attrs", "content"}`
-    Xml,
-    /// `{"type", "attrs", "delta"}`, which can hold any type. Lexical and Slate need it.
-    Mixed,
-}
-
-impl Form {
-    pub(super) fn of(node: &Node<'_>) -> Form {
-        let has = |is: fn(&Part<'_>) -> bool| node.children.iter().any(|(part, _)| is(part));
-        let has_text = has(|part| matches!(part, Part::Text(_) | Part::Embed(_)))
-            || node.children.iter().any(|(_, marks)| !marks.is_empty());
-        let has_values = has(|part| matches!(part, Part::Value(..)));
-        let has_attrs = !node.attrs.is_empty();
-        match node.class {
-            Class::Map if node.children.is_empty() => Form::Map,
-            Class::Array if !has_attrs && !has_text => Form::List,
-            Class::Text | Class::XmlText if !has_attrs => Form::Delta,
-            // Yjs 14 writes its maps, texts and arrays as fragments.
-            Class::XmlFragment if has_attrs && node.children.is_empty() => Form::Map,
-            Class::XmlFragment if !has_attrs && has_text => Form::Delta,
-            Class::XmlFragment if !has_attrs && has_values => Form::List,
-            Class::XmlFragment | Class::XmlElement(_) if !has_text && !has_values => Form::Xml,
-            _ => Form::Mixed,
-        }
     }
 }
 
@@ -73,7 +39,7 @@ impl<'a> Node<'a> {
 }
 
 fn value(node: Node<'_>) -> Value {
-    match Form::of(&node) {
+    match node.form {
         Form::Map => map(node.attrs),
         Form::List => {
             let mut elements = Vec::with_capacity(node.children.len());
@@ -130,7 +96,7 @@ pub(super) fn content(children: Vec<(Part<'_>, Marks<'_>)>) -> Vec<Value> {
                 text.children.into_iter().for_each(|(run, marks)| runs.push(run, node_marks(&marks)));
                 continue;
             }
-            Part::Node(text) if Form::of(&text) == Form::Delta => tagged(text, Form::Mixed),
+            Part::Node(text) if text.form == Form::Delta => tagged(text, Form::Mixed),
             child => part(child),
         };
         content.extend(runs.drain().map(text_node));

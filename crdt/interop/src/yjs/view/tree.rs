@@ -57,6 +57,7 @@ pub(super) struct Node<'a> {
     pub(super) children: Vec<(Part<'a>, Marks<'a>)>,
     /// Whether an XML string can hold all of it.
     pub(super) is_xml: bool,
+    pub(super) form: Form,
 }
 
 /// A child or an entry of a shared type.
@@ -83,6 +84,40 @@ impl Node<'_> {
                 Part::Node(child) => child.is_xml && child.class != Class::XmlFragment,
                 Part::Embed(_) | Part::Value(..) => false,
             })
+    }
+}
+
+/// How a shared type is shown in the rich view.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Map,
+    List,
+    /// `[{"insert", "attributes"}, …]`
+    Delta,
+    /// `{"type", "attrs", "content"}`
+    Xml,
+    /// `{"type", "attrs", "delta"}`, which can hold any type. Lexical and Slate need it.
+    Mixed,
+}
+
+impl Form {
+    fn of(node: &Node<'_>) -> Form {
+        let has = |is: fn(&Part<'_>) -> bool| node.children.iter().any(|(part, _)| is(part));
+        let has_text = has(|part| matches!(part, Part::Text(_) | Part::Embed(_)))
+            || node.children.iter().any(|(_, marks)| !marks.is_empty());
+        let has_values = has(|part| matches!(part, Part::Value(..)));
+        let has_attrs = !node.attrs.is_empty();
+        match node.class {
+            Class::Map if node.children.is_empty() => Form::Map,
+            Class::Array if !has_attrs && !has_text => Form::List,
+            Class::Text | Class::XmlText if !has_attrs => Form::Delta,
+            // Yjs 14 writes its maps, texts and arrays as fragments.
+            Class::XmlFragment if has_attrs && node.children.is_empty() => Form::Map,
+            Class::XmlFragment if !has_attrs && has_text => Form::Delta,
+            Class::XmlFragment if !has_attrs && has_values => Form::List,
+            Class::XmlFragment | Class::XmlElement(_) if !has_text && !has_values => Form::Xml,
+            _ => Form::Mixed,
+        }
     }
 }
 
@@ -132,8 +167,9 @@ impl<'v, 'a> Builder<'v, 'a> {
 
     fn node(&mut self, within: &Parent, class: Class<'a>, levels: usize) -> Node<'a> {
         let (attrs, children) = (self.attrs(within, levels), self.children(within, levels));
-        let mut node = Node { id: within.clone(), class, attrs, children, is_xml: false };
+        let mut node = Node { id: within.clone(), class, attrs, children, is_xml: false, form: Form::Mixed };
         node.is_xml = node.fits_xml();
+        node.form = Form::of(&node);
         node
     }
 

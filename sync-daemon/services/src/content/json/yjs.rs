@@ -10,7 +10,8 @@ use yrs::types::{Attrs, Delta};
 use yrs::updates::decoder::Decode;
 use yrs::{Any, In, Map, ReadTxn, Text, Transact, Update, WriteTxn};
 
-use super::super::yjs::{on_own_thread, scratch_doc};
+use super::super::deep::on_large_stack;
+use super::super::yjs::scratch_doc;
 use super::draft::Draft;
 use super::options::Rule;
 use super::target::{Outline, Source};
@@ -26,7 +27,7 @@ pub(super) fn write(
         return Err(invalid("`counter`, `set` and `key` do not apply to a Yjs document"));
     }
     let draft = || Wanted::of(doc, edit, options);
-    let wanted = on_own_thread(draft).map_err(invalid)??;
+    let wanted = on_large_stack(draft).map_err(invalid)??;
     let Some(doc) = doc.as_yjs_mut().filter(|_| admit(wanted.copied)) else { return Ok(()) };
     // Without a name, nothing tells this document from its copies, so the edit gets a client of its own.
     let name = options.document().map_or_else(|| fastrand::u64(..).to_string(), str::to_owned);
@@ -36,7 +37,7 @@ pub(super) fn write(
             run(script).map_err(|it| it.to_string())
         })
     };
-    on_own_thread(reconcile).map_err(invalid)?.map_err(|refusal| match Pointer::parse(&refusal.path) {
+    on_large_stack(reconcile).map_err(invalid)?.map_err(|refusal| match Pointer::parse(&refusal.path) {
         Ok(path) if !path.is_root() => invalid(refusal.reason).at(path),
         _ => invalid(refusal.reason),
     })
@@ -59,7 +60,7 @@ impl Wanted {
         let is_put = matches!(edit, JsonEdit::Put(_) | JsonEdit::LongPut(_));
         let old = Shown(if is_put && options.is_empty() { Value::Map([].into()) } else { doc.rich_value() });
         let (draft, copied) = patch::draft(&old, edit, options)?;
-        let mut sources = Sources::new();
+        let mut sources = Sources::default();
         collect_sources(&draft, Pointer::root(), &mut sources);
         let mut json = draft.to_json(&old)?;
         mark_texts(&mut json, Some(&old.0), options);
@@ -86,14 +87,23 @@ impl Source for Shown {
     }
 }
 
-/// Notes which elements a JSON patch has left in their places, because a diff cannot tell equal ones apart.
+/// Notes what a JSON patch has kept, moved and copied, because a diff cannot tell equal values apart.
 fn collect_sources(draft: &Draft, path: &Pointer, sources: &mut Sources) {
-    if draft.origin().is_none_or(|origin| origin.is_copy) {
+    let Some(origin) = draft.origin() else { return };
+    let keys = |path: &Pointer| path.tokens().map(|key| key.decoded().into_owned()).collect();
+    if origin.is_copy {
+        sources.copies.insert(path.to_string(), keys(&origin.path));
         return;
     }
     if let Draft::List(list) = draft {
         let staying = list.elements.iter().map(|element| element.source.filter(|_| !element.is_moved));
-        sources.insert(path.to_string(), staying.collect());
+        sources.lists.insert(path.to_string(), staying.collect());
+        for (index, element) in list.elements.iter().enumerate() {
+            if let Some(source) = element.source.filter(|_| element.is_moved) {
+                let original = keys(&origin.path.with_trailing_token(source));
+                sources.copies.insert(path.with_trailing_token(index).to_string(), original);
+            }
+        }
     }
     for (key, child) in draft.children() {
         collect_sources(child, &path.with_trailing_token(key), sources);

@@ -14,7 +14,8 @@ use yrs::undo::{self, StackItem};
 use yrs::updates::decoder::Decode;
 use yrs::{ReadTxn, Transact, UndoManager, Update};
 
-use super::super::yjs::{on_own_thread, scratch_doc};
+use super::super::deep::on_large_stack;
+use super::super::yjs::scratch_doc;
 use super::RestoreError;
 
 pub(super) fn restore(doc: &mut YjsDoc, old: &YjsDoc) -> Result<(), RestoreError> {
@@ -22,7 +23,7 @@ pub(super) fn restore(doc: &mut YjsDoc, old: &YjsDoc) -> Result<(), RestoreError
         return Ok(());
     }
     let masked = doc.mask_since(old, fastrand::u32(..)).map_err(refused)?;
-    let undone = on_own_thread(|| undo_changes(&masked).map_err(|error| error.to_string()));
+    let undone = on_large_stack(|| undo_changes(&masked).map_err(|error| error.to_string()));
     let update = masked.unmask(&undone.flatten().map_err(RestoreError::Failed)?).map_err(refused)?;
     let mut restored = doc.clone();
     if !restored.take_whole(&update).map_err(refused)? || !restored.has_content_of(old).map_err(refused)? {

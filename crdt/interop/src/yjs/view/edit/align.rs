@@ -3,7 +3,7 @@
 //! Equal children are matched first, and then those that resemble each other. Texts and XML elements that are left
 //! over continue the old ones of their kind between the same neighbours, so that a caret stays in a rewritten paragraph.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crdt_doc::{ElementMatch, Value, match_elements};
 
@@ -32,6 +32,16 @@ impl Child {
         let (value, _) = input::demand(value);
         let kind = is_text(value).then(|| TEXT.to_owned());
         Child { json: canonical(value), plain: plain.map(canonical), gist: Some(unformatted(value)), kind }
+    }
+
+    /// The words of a text or a node.
+    fn words(&self) -> BTreeSet<String> {
+        let text =
+            self.gist.as_ref().filter(|_| self.kind.is_some()).and_then(Value::as_str).unwrap_or_default();
+        text.split(|c: char| !c.is_alphanumeric())
+            .filter(|word| !word.is_empty())
+            .map(str::to_lowercase)
+            .collect()
     }
 
     /// A ProseMirror node, or an array of adjacent text nodes.
@@ -85,6 +95,7 @@ pub(super) fn by_content(old: &[Child], new: &[Child]) -> Vec<ElementMatch> {
             *matched = ElementMatch::New;
         }
     }
+    pair_by_words(old, new, &mut matches);
     fill_gaps(old, new, &mut matches, |child| child.gist.is_none().then_some(&*child.json));
     fill_gaps(old, new, &mut matches, |child| child.kind.as_deref());
     matches
@@ -109,31 +120,76 @@ pub(super) fn source(matched: ElementMatch) -> Option<usize> {
     if let ElementMatch::Kept(from) | ElementMatch::Moved(from) = matched { Some(from) } else { None }
 }
 
-/// Pairs, in order, the unmatched children that have the same key and lie between the same kept ones.
-fn fill_gaps(old: &[Child], new: &[Child], matches: &mut [ElementMatch], key: fn(&Child) -> Option<&str>) {
-    let mut is_free = vec![true; old.len()];
+/// The indexes of the unmatched old and new children between each two kept ones, where both sides have some.
+fn gaps(old_len: usize, matches: &[ElementMatch]) -> Vec<[Vec<usize>; 2]> {
+    let mut is_free = vec![true; old_len];
     matches.iter().filter_map(|matched| source(*matched)).for_each(|from| is_free[from] = false);
-    let kept = |(to, matched): (usize, &ElementMatch)| {
-        if let ElementMatch::Kept(from) = matched { Some((*from, to)) } else { None }
-    };
-    let ends: Vec<_> = matches.iter().enumerate().filter_map(kept).chain([(old.len(), new.len())]).collect();
-    let (mut next, mut new_start) = (0, 0);
-    for (old_end, new_end) in ends {
+    let (mut gaps, mut start, mut new) = (Vec::new(), 0, Vec::new());
+    for (to, matched) in matches.iter().chain([&ElementMatch::Kept(old_len)]).enumerate() {
+        match *matched {
+            ElementMatch::New => new.push(to),
+            ElementMatch::Kept(end) => {
+                let gap = [(start..end).filter(|from| is_free[*from]).collect(), std::mem::take(&mut new)];
+                gaps.extend(gap.iter().all(|side: &Vec<_>| !side.is_empty()).then_some(gap));
+                start = end + 1;
+            }
+            _ => {}
+        }
+    }
+    gaps
+}
+
+/// Pairs, in order, the children in each gap that have the same key.
+fn fill_gaps(old: &[Child], new: &[Child], matches: &mut [ElementMatch], key: fn(&Child) -> Option<&str>) {
+    for [before, after] in gaps(old.len(), matches) {
         let mut free: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
-        for from in (next..old_end).filter(|from| is_free[*from]) {
+        for from in before {
             key(&old[from]).into_iter().for_each(|key| free.entry(key).or_default().push_back(from));
         }
-        for to in new_start..new_end {
-            let queue =
-                key(&new[to]).filter(|_| matches[to] == ElementMatch::New).and_then(|key| free.get_mut(key));
-            if let Some(from) =
-                queue.and_then(|it| std::iter::from_fn(|| it.pop_front()).find(|from| *from >= next))
-            {
+        let mut next = 0;
+        for to in after {
+            let Some(queue) = key(&new[to]).and_then(|key| free.get_mut(key)) else { continue };
+            if let Some(from) = std::iter::from_fn(|| queue.pop_front()).find(|from| *from >= next) {
                 matches[to] = ElementMatch::Kept(from);
                 next = from + 1;
             }
         }
-        (next, new_start) = (old_end + 1, new_end + 1);
+    }
+}
+
+/// Pairs two children in a gap if a quarter of the words of the shorter one are in both, and in no others there.
+fn pair_by_words(old: &[Child], new: &[Child], matches: &mut [ElementMatch]) {
+    for [before, after] in gaps(old.len(), matches) {
+        let old_words: Vec<_> = before.iter().map(|from| old[*from].words()).collect();
+        let new_words: Vec<_> = after.iter().map(|to| new[*to].words()).collect();
+        let mut owners: BTreeMap<&str, [Vec<usize>; 2]> = BTreeMap::new();
+        for (side, all) in [&old_words, &new_words].into_iter().enumerate() {
+            for (nth, words) in all.iter().enumerate() {
+                words.iter().for_each(|word| owners.entry(word).or_default()[side].push(nth));
+            }
+        }
+        let mut votes: BTreeMap<(usize, usize), usize> = BTreeMap::new();
+        for [olds, news] in owners.values() {
+            if let ([from], [to]) = (&olds[..], &news[..]) {
+                *votes.entry((*from, *to)).or_default() += 1;
+            }
+        }
+        let mut best = vec![(0, -1); after.len()];
+        for ((from, to), count) in votes {
+            if old[before[from]].kind == new[after[to]].kind
+                && 4 * count >= old_words[from].len().min(new_words[to].len())
+            {
+                best[to] = best[to].max((count, from as i64));
+            }
+        }
+        // Of pairs that cross each other, this keeps as many as it can.
+        let olds: Vec<_> = (0..before.len() as i64).map(Value::from).collect();
+        let news: Vec<_> = best.into_iter().map(|(_, from)| Value::from(from)).collect();
+        for (to, matched) in after.into_iter().zip(match_elements(&olds, &news)) {
+            if let ElementMatch::Kept(from) = matched {
+                matches[to] = ElementMatch::Kept(before[from]);
+            }
+        }
     }
 }
 

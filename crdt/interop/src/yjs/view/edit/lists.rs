@@ -12,6 +12,7 @@ use super::input::{self, Run, field};
 use super::plain::is_same;
 use super::planner::{Planner, Siblings, Site, Tie, type_content};
 use super::stage::{Op, Target};
+use super::text::Style;
 
 type Children<'v, 'a> = &'v [(Part<'a>, Marks<'a>)];
 
@@ -97,7 +98,7 @@ impl<'v, 'a> Planner<'v, 'a> {
         match &old[next..] {
             _ if site.tie != Tie::Itself => {}
             // What someone is typing into an emptied paragraph would be deleted with its `Y.XmlText`.
-            [only] if only.is_text && wanted.is_empty() => self.text(&only.sites(), &[], true)?,
+            [only] if only.is_text && wanted.is_empty() => self.text(&only.sites(), &[], Style::Nodes)?,
             rest => ops.extend(rest.iter().map(Group::removal)),
         }
         self.stage.splice(&site.target, ops);
@@ -145,7 +146,7 @@ impl<'v, 'a> Planner<'v, 'a> {
             return Ok(true);
         }
         match (old.is_text, input::is_text_node(&nodes[0])) {
-            (true, true) => self.text(&old.sites(), &runs(wanted, range)?, true).map(|()| true),
+            (true, true) => self.text(&old.sites(), &runs(wanted, range)?, Style::Nodes).map(|()| true),
             (false, false) => self.at(index, |this| this.update(&old.children[0].0, &nodes[0])),
             _ => Ok(false),
         }
@@ -165,7 +166,9 @@ impl<'v, 'a> Planner<'v, 'a> {
                 return Ok(None);
             }
             let number = self.stage.content(type_content(Class::XmlText));
-            return self.text(&[Site::empty(Target::New(number))], &runs, true).map(|()| Some(number));
+            return self
+                .text(&[Site::empty(Target::New(number))], &runs, Style::Nodes)
+                .map(|()| Some(number));
         }
         self.at(range.start, |this| {
             if let Some([(Part::Node(original), _)]) = original.map(|group| group.children)

@@ -7,16 +7,20 @@ use crdt_core::codec::Writer;
 use crdt_doc::{Scalar, Value};
 
 use super::super::super::block::{Content, Kind, Parent};
-use super::super::rich::{self, Form};
-use super::super::tree::{Class, Marks, Node, Part};
+use super::super::rich;
+use super::super::tree::{Class, Form, Marks, Node, Part};
 use super::super::{View, show};
 use super::input::{self, Demand, Entries, NO_ENTRIES, field};
 use super::plain::{self, canonical, is_same};
 use super::stage::{self, Stage, Target};
+use super::text::Style;
 use super::{Refusal, Sources, escape};
 
 /// How many levels of maps and arrays are searched for the original of a moved or copied value.
 const MAX_ORIGINAL_DEPTH: usize = 16;
+
+/// How many children and entries of a sibling are looked at. One sibling can be the model of any number of new values.
+const MAX_SAMPLE: usize = 128;
 
 /// What an old value is to a new one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,7 +54,15 @@ impl<'v, 'a> Site<'v, 'a> {
 
     /// The children of the type, or of its model.
     pub(super) fn children(&self) -> &'v [(Part<'a>, Marks<'a>)] {
-        self.node.map_or(&[], |node| &node.children)
+        self.sample(self.node.map_or(&[], |node| &node.children))
+    }
+
+    fn attrs(&self) -> &'v [(&'a str, Part<'a>)] {
+        self.sample(self.node.map_or(&[], |node| &node.attrs))
+    }
+
+    fn sample<T>(&self, all: &'v [T]) -> &'v [T] {
+        all.get(..MAX_SAMPLE).filter(|_| self.tie == Tie::Sibling).unwrap_or(all)
     }
 
     /// One of its parts, as the model for a new one.
@@ -72,7 +84,7 @@ impl<'v, 'a> Siblings<'v, 'a> {
         let mut found = Siblings::default();
         for part in parts {
             let first = match part {
-                Part::Node(node) => match Form::of(node) {
+                Part::Node(node) => match node.form {
                     Form::Map | Form::Xml => &mut found.object,
                     Form::List => &mut found.array,
                     Form::Delta => &mut found.text,
@@ -158,7 +170,7 @@ impl<'v, 'a> Planner<'v, 'a> {
 
     /// Where the elements of the present array come from, if the caller knows.
     pub(super) fn known_sources(&self, site: &Site<'_, '_>) -> Option<&'v [Option<usize>]> {
-        self.sources.get(&self.path).filter(|_| site.tie == Tie::Itself).map(Vec::as_slice)
+        self.sources.lists.get(&self.path).filter(|_| site.tie == Tie::Itself).map(Vec::as_slice)
     }
 
     pub(super) fn may_overlap(&self, mark_type: &str) -> bool {
@@ -214,7 +226,7 @@ impl<'v, 'a> Planner<'v, 'a> {
     }
 
     fn update_node(&mut self, node: &'v Node<'a>, wanted: &Value) -> Result<bool, Refusal> {
-        let form = Form::of(node);
+        let form = node.form;
         if form != Form::Map && shows(node, wanted) {
             return Ok(true);
         } else if !fits(node, wanted) {
@@ -232,7 +244,10 @@ impl<'v, 'a> Planner<'v, 'a> {
         match form {
             Form::Map => self.entries(site, wanted.as_map().unwrap_or(&NO_ENTRIES), false),
             Form::List => self.list(site, wanted.as_list().unwrap_or_default()),
-            Form::Delta | Form::Mixed => self.text(std::slice::from_ref(site), &input::delta(wanted)?, false),
+            Form::Delta | Form::Mixed => {
+                let style = if form == Form::Delta { Style::Delta } else { Style::Nested };
+                self.text(std::slice::from_ref(site), &input::delta(wanted)?, style)
+            }
             Form::Xml => {
                 let content = input::content(wanted)?;
                 self.at("content", |this| this.content(site, content))
@@ -242,7 +257,7 @@ impl<'v, 'a> Planner<'v, 'a> {
 
     /// Writes the entries of a map, or attributes. As in y-prosemirror, these are plain values, and null is not stored.
     fn entries(&mut self, site: &Site<'v, 'a>, wanted: &Entries, are_attrs: bool) -> Result<(), Refusal> {
-        let attrs = site.node.into_iter().flat_map(|node| &node.attrs);
+        let attrs = site.attrs().iter();
         let mut old: BTreeMap<&str, &'v Part<'a>> = attrs.map(|(key, part)| (*key, part)).collect();
         let siblings = Siblings { text: None, ..Siblings::of(old.values().copied()) };
         for (key, value) in wanted {
@@ -262,7 +277,7 @@ impl<'v, 'a> Planner<'v, 'a> {
                     && input::demand(value).1 == Demand::Any
                     && !matches!(part, Some(Part::Node(_)));
                 let number = match is_plain {
-                    true => this.plain(value, part),
+                    true => this.plain(value, part.filter(|_| site.tie != Tie::Sibling)),
                     false => this.create(value, part.map(|part| site.model(part)), siblings)?,
                 };
                 this.stage.set(&site.target, key, Some(number));
@@ -284,7 +299,7 @@ impl<'v, 'a> Planner<'v, 'a> {
         siblings: Siblings<'v, 'a>,
     ) -> Result<u32, Refusal> {
         let (wanted, demand) = input::demand(wanted);
-        let original = model.filter(|(_, tie)| *tie == Tie::Original);
+        let original = self.known_original().or(model.filter(|(_, tie)| *tie == Tie::Original));
         if demand == Demand::Plain {
             return Ok(self.plain(wanted, original.map(|(part, _)| part)));
         }
@@ -301,11 +316,11 @@ impl<'v, 'a> Planner<'v, 'a> {
                         return Ok(number);
                     }
                 }
-                Some((part @ Part::Value(old, _), _))
+                Some((part @ Part::Value(old, _), tie))
                     if demand == Demand::Any
                         && std::mem::discriminant(old) == std::mem::discriminant(wanted) =>
                 {
-                    return Ok(self.plain(wanted, Some(part)));
+                    return Ok(self.plain(wanted, (tie == Tie::Original).then_some(part)));
                 }
                 _ => {}
             }
@@ -324,7 +339,7 @@ impl<'v, 'a> Planner<'v, 'a> {
         tie: Tie,
         wanted: &Value,
     ) -> Result<Option<u32>, Refusal> {
-        let form = Form::of(node);
+        let form = node.form;
         // The plain view of a moved text lacks its formatting, which moves with it.
         let copy =
             (tie == Tie::Original && shows(node, wanted)).then(|| rich::part(Part::Node(node.clone())));
@@ -368,6 +383,25 @@ impl<'v, 'a> Planner<'v, 'a> {
         self.stage.content(content)
     }
 
+    /// What the present value is a copy of, if the caller knows.
+    fn known_original(&self) -> Option<Model<'v, 'a>> {
+        let (root, keys) = self.sources.copies.get(&self.path)?.split_first()?;
+        let (mut node, mut found) = (self.roots.get(root.as_str()), None);
+        for key in keys {
+            let parent = node?;
+            let part = match parent.form {
+                Form::Map => {
+                    &parent.attrs[parent.attrs.binary_search_by_key(&key.as_str(), |(key, _)| *key).ok()?].1
+                }
+                Form::List => &parent.children.get(key.parse::<usize>().ok()?)?.0,
+                _ => return None,
+            };
+            node = if let Part::Node(child) = part { Some(child) } else { None };
+            found = Some((part, Tie::Original));
+        }
+        found
+    }
+
     fn find_original(&self, wanted: &Value) -> Option<Model<'v, 'a>> {
         // An empty object or array is equal to others by chance.
         if wanted.as_map().is_none_or(Entries::is_empty) && wanted.as_list().is_none_or(<[Value]>::is_empty) {
@@ -382,7 +416,7 @@ impl<'v, 'a> Planner<'v, 'a> {
 fn index<'v, 'a>(roots: impl Iterator<Item = &'v Node<'a>>) -> BTreeMap<String, &'v Part<'a>> {
     let (mut found, mut open) = (BTreeMap::new(), Vec::from_iter(roots.map(|root| (root, 0))));
     while let Some((node, depth)) = open.pop() {
-        if depth == MAX_ORIGINAL_DEPTH || !matches!(Form::of(node), Form::Map | Form::List) {
+        if depth == MAX_ORIGINAL_DEPTH || !matches!(node.form, Form::Map | Form::List) {
             continue;
         }
         for part in node.attrs.iter().map(|(_, part)| part).chain(node.children.iter().map(|(part, _)| part))
@@ -410,7 +444,7 @@ fn shows(node: &Node<'_>, value: &Value) -> bool {
 fn fits(node: &Node<'_>, wanted: &Value) -> bool {
     let is_unformatted =
         || node.children.iter().all(|(part, marks)| matches!(part, Part::Text(_)) && marks.is_empty());
-    match Form::of(node) {
+    match node.form {
         Form::Map => wanted.as_map().is_some(),
         Form::List => wanted.as_list().is_some(),
         Form::Delta => input::operations(wanted).is_some() || wanted.as_str().is_some() && is_unformatted(),

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crdt_doc::{ElementMatch, Value, diff_text};
+use crdt_doc::{Value, diff_text};
 
 use super::super::super::block::Kind;
 use super::super::rich::mark_type;
@@ -23,6 +23,17 @@ const EMBEDS: std::ops::Range<u32> = 0xf_0000..0x10_fffe;
 /// The number of each mark's value, by the mark's key.
 type Keyed<'k> = BTreeMap<Cow<'k, str>, u32>;
 
+/// Whose conventions a text follows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// Quill, whose embeds are plain values.
+    Delta,
+    /// Lexical and Slate, whose embeds are shared types.
+    Nested,
+    /// ProseMirror, which can have several marks of one type.
+    Nodes,
+}
+
 struct OldRun<'v, 'a> {
     /// The index of the text that it is in.
     site: usize,
@@ -34,17 +45,17 @@ struct NewRun<'w> {
     insert: &'w Value,
     /// The name of each mark, the number of its value, and the hash that its key has if it overlaps others.
     marks: Vec<(&'w str, u32, u32)>,
-    /// The old run that an embed continues.
+    /// The old run that an embed continues, in its place or elsewhere.
     source: Option<usize>,
 }
 
 impl<'v, 'a> Planner<'v, 'a> {
-    /// Gives the concatenation of some texts these runs. `is_inline` says that the marks are those of text nodes.
+    /// Gives the concatenation of some texts these runs.
     pub(super) fn text(
         &mut self,
         sites: &[Site<'v, 'a>],
         wanted: &[Run<'_>],
-        is_inline: bool,
+        style: Style,
     ) -> Result<(), Refusal> {
         let parts = || {
             sites
@@ -80,7 +91,7 @@ impl<'v, 'a> Planner<'v, 'a> {
             planner: self,
             old: &old,
             new: &new,
-            is_inline,
+            style,
             last: None,
             ops: sites.iter().map(|_| Vec::new()).collect(),
         };
@@ -99,9 +110,7 @@ fn match_embeds(old: &[OldRun<'_, '_>], new: &mut [NewRun<'_>]) {
     let before: Vec<_> = embeds.iter().map(|index| lists::child(old[*index].part)).collect();
     let after: Vec<_> = wanted.iter().map(|run| Child::value(run.insert, None)).collect();
     for (run, matched) in wanted.into_iter().zip(align::by_content(&before, &after)) {
-        if let ElementMatch::Kept(from) = matched {
-            run.source = Some(embeds[from]);
-        }
+        run.source = align::source(matched).map(|from| embeds[from]);
     }
 }
 
@@ -162,7 +171,7 @@ struct Editor<'e, 'v, 'a> {
     old: &'e [OldRun<'v, 'a>],
     new: &'e [NewRun<'e>],
     siblings: Siblings<'v, 'a>,
-    is_inline: bool,
+    style: Style,
     /// The old run that was passed last.
     last: Option<usize>,
     /// The operations of each text.
@@ -228,12 +237,15 @@ impl<'e> Editor<'e, '_, '_> {
             self.push(Op::Text(text.to_owned(), marks));
             return Ok(());
         }
-        // Quill's embeds are plain values, whereas those of Lexical and Slate are shared types.
         let (value, demand) = input::demand(insert);
-        let is_shared = input::class_of(value) == Some(Class::XmlText)
-            || matches!(siblings.like(value), Some((Part::Node(_), _)));
-        let number = if demand == Demand::Shared || demand == Demand::Any && is_shared {
-            self.planner.at(to, |it| it.at("insert", |it| it.create(insert, None, siblings)))?
+        let original = self.new[to].source.map(|from| (self.old[from].part, Tie::Original));
+        let is_shared = match original.or_else(|| siblings.like(value)) {
+            _ if demand != Demand::Any => demand == Demand::Shared,
+            Some((part, _)) => !matches!(part, Part::Embed(_)),
+            None => self.style == Style::Nested || input::class_of(value) == Some(Class::XmlText),
+        };
+        let number = if is_shared {
+            self.planner.at(to, |it| it.at("insert", |it| it.create(insert, original, siblings)))?
         } else {
             self.planner.stage.content(stage::strings(Kind::Embed, &[&value.to_string()]))
         };
@@ -255,7 +267,7 @@ impl<'e> Editor<'e, '_, '_> {
         let mut keyed = Keyed::new();
         for &(name, value, hash) in marks {
             let is_present = |(key, old): &(&Cow<'_, str>, &u32)| **old == value && mark_type(key) == name;
-            let key = if !self.is_inline {
+            let key = if self.style != Style::Nodes {
                 name.into()
             } else if let Some((key, _)) = old.into_iter().flatten().find(is_present) {
                 key.to_string().into()
