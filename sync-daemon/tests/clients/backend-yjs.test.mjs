@@ -108,6 +108,8 @@ test('a write that would lose something is refused with its path', async t => {
     [{ page: '<paragraph>other</paragraph>' }, /"\/page".*view=rich/],
     [{ quill: [{ retain: 2 }] }, /"\/quill\/0".*`insert`/],
     [{ quill: { a: 1 } }, /"\/quill".*class/],
+    [{ map: { a: { $plain: [{ $shared: 'x' }] } } }, /"\/map\/a\/0".*inside a plain value/],
+    [{ list: Array(1_000_000).fill(0) }, /limit for a Yjs document/],
     [{ count: 1 }, /"\/count".*root/],
     [page({ type: 'paragraph', children: [] }), /"\/page\/content\/0\/children"/],
     [page({ type: 'image', marks: [{ type: 'link' }] }), /"\/page\/content\/0\/marks"/],

@@ -173,8 +173,11 @@ pub fn write_if(
         _ => false,
     };
     match result {
-        // Clients can nest a document more deeply than JSON may, and what was read can always be put back.
-        Err(error) if error.kind() == JsonErrorKind::TooDeep && on_large_stack(is_put_back) == Ok(true) => {
+        // Clients can nest a document more deeply, or make it larger, than JSON may. What was read can always be put back.
+        Err(error)
+            if matches!(error.kind(), JsonErrorKind::TooDeep | JsonErrorKind::TooLarge)
+                && on_large_stack(is_put_back) == Ok(true) =>
+        {
             Ok(())
         }
         result => result,

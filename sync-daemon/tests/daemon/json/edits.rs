@@ -275,9 +275,7 @@ fn refusals_name_their_cause_and_write_nothing() {
         assert_eq!(merge(&mut doc, Value::Null).unwrap_err().kind(), JsonErrorKind::InvalidValue);
         assert_eq!(doc.version(), &version);
     }
-    for kind in [Kind::YJS, Kind::TYPED] {
-        assert_eq!(put(&mut empty(kind, 1), "{}").unwrap_err().kind(), JsonErrorKind::UnsupportedKind);
-    }
+    assert_eq!(put(&mut empty(Kind::TYPED, 1), "{}").unwrap_err().kind(), JsonErrorKind::UnsupportedKind);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crdt_doc::{Scalar, Value};
 
 use super::super::YjsDoc;
 use super::View;
-use super::show::parse;
+use super::show::{map, parse};
 use super::tree::{Class, Form, Marks, Node, Part};
 
 /// The `type` of an XML fragment.
@@ -40,7 +40,7 @@ impl<'a> Node<'a> {
 
 fn value(node: Node<'_>) -> Value {
     match node.form {
-        Form::Map => map(node.attrs),
+        Form::Map => map(node.attrs, part),
         Form::List => {
             let mut elements = Vec::with_capacity(node.children.len());
             for (child, _) in node.children {
@@ -62,19 +62,11 @@ pub(super) fn part(part: Part<'_>) -> Value {
     }
 }
 
-fn map(attrs: Vec<(&str, Part<'_>)>) -> Value {
-    let mut entries = BTreeMap::new();
-    for (key, attr) in attrs {
-        entries.insert(key.to_owned(), part(attr));
-    }
-    Value::Map(entries)
-}
-
 fn tagged(node: Node<'_>, form: Form) -> Value {
     let mut fields = BTreeMap::new();
     fields.extend(node.type_name().map(|name| ("type".to_owned(), name.into())));
     if !node.attrs.is_empty() {
-        fields.insert("attrs".to_owned(), map(node.attrs));
+        fields.insert("attrs".to_owned(), map(node.attrs, part));
     }
     if form == Form::Xml {
         let content = content(node.children);

@@ -4,6 +4,7 @@ use std::error::Error;
 
 use crdt::doc::{AnyDoc, Value};
 use crdt::yjs::edit::{self, Op, Script, Sources, Step};
+use json_patch::PatchOperation;
 use json_patch::jsonptr::Pointer;
 use serde_json::{Value as Json, json};
 use yrs::types::{Attrs, Delta};
@@ -15,7 +16,10 @@ use super::super::yjs::scratch_doc;
 use super::draft::Draft;
 use super::options::Rule;
 use super::target::{Outline, Source};
-use super::{JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert, patch};
+use super::{JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert, parse, patch};
+
+/// The most JSON values in one request. Each can become an item, which takes hundreds of bytes while it is written.
+const MAX_VALUES: usize = 1_000_000;
 
 pub(super) fn write(
     doc: &mut AnyDoc,
@@ -57,7 +61,11 @@ struct Wanted {
 
 impl Wanted {
     fn of(doc: &AnyDoc, edit: &JsonEdit, options: &JsonOptions) -> Result<Self, JsonError> {
-        let is_put = matches!(edit, JsonEdit::Put(_) | JsonEdit::LongPut(_));
+        if let JsonEdit::LongPut(object) = edit {
+            return Wanted::of(doc, &JsonEdit::Put(parse::json(object.text())?), options);
+        }
+        check_size(edit)?;
+        let is_put = matches!(edit, JsonEdit::Put(_));
         let old = Shown(if is_put && options.is_empty() { Value::Map([].into()) } else { doc.rich_value() });
         let (draft, copied) = patch::draft(&old, edit, options)?;
         let mut sources = Sources::default();
@@ -67,6 +75,33 @@ impl Wanted {
         let Json::Object(roots) = json else { return Err(invalid("the document is too complex to be read")) };
         Ok(Wanted { content: convert::to_map(roots), sources, copied })
     }
+}
+
+fn check_size(edit: &JsonEdit) -> Result<(), JsonError> {
+    fn count(json: &Json) -> usize {
+        match json {
+            Json::Array(items) => 1 + items.iter().map(count).sum::<usize>(),
+            Json::Object(entries) => 1 + entries.values().map(count).sum::<usize>(),
+            _ => 1,
+        }
+    }
+    let added = |operation: &PatchOperation| match operation {
+        PatchOperation::Add(add) => count(&add.value),
+        PatchOperation::Replace(replace) => count(&replace.value),
+        _ => 0,
+    };
+    let values = match edit {
+        JsonEdit::Put(json) | JsonEdit::MergePatch(json) => count(json),
+        JsonEdit::JsonPatch(operations) => operations.iter().map(added).sum(),
+        JsonEdit::Initial(_) | JsonEdit::LongPut(_) => 0,
+    };
+    if values > MAX_VALUES {
+        let reason = format!(
+            "the request has {values} values, and the limit for a Yjs document is {MAX_VALUES}; send several patches"
+        );
+        return Err(JsonError::new(JsonErrorKind::TooLarge, reason));
+    }
+    Ok(())
 }
 
 /// The rich view of a document.

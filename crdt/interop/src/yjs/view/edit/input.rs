@@ -35,6 +35,22 @@ pub(super) fn demand(value: &Value) -> (&Value, Demand) {
     }
 }
 
+/// Refuses a plain value that has `$plain` or `$shared` inside, where they would be stored.
+pub(super) fn check_plain(value: &Value) -> Result<(), Refusal> {
+    match value {
+        _ if demand(value).1 != Demand::Any => Err(Refusal::new(
+            "this is inside a plain value, where neither `$plain`, `$shared` nor `?text=` applies",
+        )),
+        Value::Scalar(_) => Ok(()),
+        Value::List(items) => {
+            items.iter().enumerate().try_for_each(|(index, it)| check_plain(it).map_err(|it| it.under(index)))
+        }
+        Value::Map(entries) => {
+            entries.iter().try_for_each(|(key, it)| check_plain(it).map_err(|it| it.under(key)))
+        }
+    }
+}
+
 /// A field of an object, unless it is null.
 pub(super) fn field<'w>(value: &'w Value, key: &str) -> Option<&'w Value> {
     value.as_map()?.get(key).filter(|field| !is_null(field))

@@ -277,7 +277,7 @@ impl<'v, 'a> Planner<'v, 'a> {
                     && input::demand(value).1 == Demand::Any
                     && !matches!(part, Some(Part::Node(_)));
                 let number = match is_plain {
-                    true => this.plain(value, part.filter(|_| site.tie != Tie::Sibling)),
+                    true => this.plain(value, part.filter(|_| site.tie != Tie::Sibling))?,
                     false => this.create(value, part.map(|part| site.model(part)), siblings)?,
                 };
                 this.stage.set(&site.target, key, Some(number));
@@ -301,7 +301,7 @@ impl<'v, 'a> Planner<'v, 'a> {
         let (wanted, demand) = input::demand(wanted);
         let original = self.known_original().or(model.filter(|(_, tie)| *tie == Tie::Original));
         if demand == Demand::Plain {
-            return Ok(self.plain(wanted, original.map(|(part, _)| part)));
+            return self.plain(wanted, original.map(|(part, _)| part));
         }
         for attempt in 0..4 {
             let model = match attempt {
@@ -320,7 +320,7 @@ impl<'v, 'a> Planner<'v, 'a> {
                     if demand == Demand::Any
                         && std::mem::discriminant(old) == std::mem::discriminant(wanted) =>
                 {
-                    return Ok(self.plain(wanted, (tie == Tie::Original).then_some(part)));
+                    return self.plain(wanted, (tie == Tie::Original).then_some(part));
                 }
                 _ => {}
             }
@@ -328,7 +328,7 @@ impl<'v, 'a> Planner<'v, 'a> {
         let text = (demand == Demand::Shared && wanted.as_str().is_some()).then_some(Class::Text);
         match input::class_of(wanted).or(text) {
             Some(class) => self.create_type(class, wanted),
-            None => Ok(self.plain(wanted, None)),
+            None => self.plain(wanted, None),
         }
     }
 
@@ -372,15 +372,16 @@ impl<'v, 'a> Planner<'v, 'a> {
     }
 
     /// Stages a plain value. An equal one is copied, which keeps a subdocument what it is.
-    fn plain(&mut self, wanted: &Value, old: Option<&Part<'_>>) -> u32 {
-        let Some(Part::Value(value, event)) = old else {
-            return self.stage.content(plain::content(wanted, None));
+    fn plain(&mut self, wanted: &Value, old: Option<&Part<'_>>) -> Result<u32, Refusal> {
+        let (written, is_equal) = match old {
+            Some(Part::Value(value, event)) => (self.stage.written(*event), is_same(value, wanted)),
+            _ => (None, false),
         };
-        let content = match self.stage.written(*event) {
-            Some(written) if is_same(value, wanted) => written,
-            written => plain::content(wanted, written.as_ref()),
+        let content = match written {
+            Some(written) if is_equal => written,
+            written => input::check_plain(wanted).map(|()| plain::content(wanted, written.as_ref()))?,
         };
-        self.stage.content(content)
+        Ok(self.stage.content(content))
     }
 
     /// What the present value is a copy of, if the caller knows.

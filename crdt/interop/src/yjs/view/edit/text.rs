@@ -247,6 +247,7 @@ impl<'e> Editor<'e, '_, '_> {
         let number = if is_shared {
             self.planner.at(to, |it| it.at("insert", |it| it.create(insert, original, siblings)))?
         } else {
+            input::check_plain(value).map_err(|refusal| refusal.under("insert").under(to))?;
             self.planner.stage.content(stage::strings(Kind::Embed, &[&value.to_string()]))
         };
         self.push(Op::Embed(number, marks));
