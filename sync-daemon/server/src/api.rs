@@ -116,6 +116,7 @@ const ROUTES: &[Route] = &[
         "consistency",
         "durable",
         "format",
+        "path",
         "view",
         "wait",
     ]),

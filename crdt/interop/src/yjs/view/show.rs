@@ -20,7 +20,7 @@ pub(super) fn value(node: Node<'_>) -> Value {
     }
     let is_textual = |(part, _): &(Part<'_>, Marks<'_>)| matches!(part, Part::Text(_) | Part::Embed(_));
     match node.class {
-        Class::Map | Class::XmlFragment if node.children.is_empty() => map(node.attrs),
+        Class::Map | Class::XmlFragment if node.children.is_empty() => map(node.attrs, part),
         _ if !node.attrs.is_empty() => structure(node),
         Class::Text if node.children.iter().all(is_textual) => characters(&node).into(),
         Class::Array => list(node.children),
@@ -35,7 +35,7 @@ fn structure(node: Node<'_>) -> Value {
         fields.insert("name".to_owned(), name.into());
     }
     if !node.attrs.is_empty() {
-        fields.insert("attrs".to_owned(), map(node.attrs));
+        fields.insert("attrs".to_owned(), map(node.attrs, part));
     }
     if !node.children.is_empty() {
         fields.insert("children".to_owned(), list(node.children));
@@ -44,10 +44,10 @@ fn structure(node: Node<'_>) -> Value {
 }
 
 // `map` and `list` recurse in plain loops, because iterator adapters would multiply the stack that each level takes in a debug build.
-fn map(attrs: Vec<(&str, Part<'_>)>) -> Value {
+pub(super) fn map(attrs: Vec<(&str, Part<'_>)>, show: fn(Part<'_>) -> Value) -> Value {
     let mut entries = BTreeMap::new();
     for (key, attr) in attrs {
-        entries.insert(key.to_owned(), part(attr));
+        entries.insert(key.to_owned(), show(attr));
     }
     Value::Map(entries)
 }
@@ -60,11 +60,11 @@ fn list(children: Vec<(Part<'_>, Marks<'_>)>) -> Value {
     Value::List(elements)
 }
 
-fn part(part: Part<'_>) -> Value {
+pub(super) fn part(part: Part<'_>) -> Value {
     match part {
         Part::Text(text) => text.into(),
         Part::Embed(json) => parse(json),
-        Part::Value(value) => value,
+        Part::Value(value, _) => value,
         Part::Node(node) => value(node),
     }
 }
@@ -94,7 +94,7 @@ fn write_xml(node: &Node<'_>, out: &mut String) {
         match child {
             Part::Text(text) => out.push_str(text),
             Part::Node(child) => write_xml(child, out),
-            Part::Embed(_) | Part::Value(_) => {} // a node that holds these is not `is_xml`
+            Part::Embed(_) | Part::Value(..) => {} // a node that holds these is not `is_xml`
         }
         marks.keys().rev().for_each(|name| out.extend(["</", name, ">"]));
     }
@@ -106,7 +106,7 @@ fn write_xml(node: &Node<'_>, out: &mut String) {
 fn write_element(name: &str, attrs: &[(&str, Part<'_>)], out: &mut String) {
     out.extend(["<", name]);
     for (key, attr) in attrs {
-        if let Part::Value(value) = attr {
+        if let Part::Value(value, _) = attr {
             write_attribute(key, value, out);
         }
     }
@@ -133,7 +133,7 @@ fn write_attribute(key: &str, value: &Value, out: &mut String) {
 }
 
 /// Parses an embed or a mark. JSON with half a surrogate pair, or nested more than 128 deep, is shown as its source text.
-fn parse(json: &str) -> Value {
+pub(super) fn parse(json: &str) -> Value {
     serde_json::from_str(json).map_or_else(|_| json.into(), from_json)
 }
 
