@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crdt::sync::{Interest, Lane, LinkId};
 use futures_util::FutureExt;
 use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::io::AsyncRead;
 use tokio_tungstenite::WebSocketStream;
 
@@ -53,7 +54,9 @@ where
         let (Some(lane), Some(open), Some(queue)) =
             (lanes.get(number), open.get_mut(number), queues.get_mut(number))
         else {
-            return Err("a message has no lane number, or an invalid one".to_owned().into());
+            let reason = "a message has no valid lane number; Yjs and automerge-repo clients have other paths than /sync";
+            warn_throttled!(reason, "refused a peer that does not speak the native protocol");
+            return Err(reason.to_owned().into());
         };
         bytes.truncate(bytes.len() - 1);
         if !std::mem::replace(open, true) {
