@@ -95,6 +95,7 @@ def administration() -> None:
     call(200, "remove_peer", url_query=itself)
     call(200, "revoke", body=models.RevocationTarget(user="eve"))
     assert call(200, "list_revocations").revocations[0].user == "eve"
+    call(200, "recheck_access", body=models.RecheckAccessBody(user="eve", document="a"))
     call(200, "undo_revocation", body=models.RevocationTarget(user="eve"))
 
     anonymous = generated.Client(base_url=sys.argv[1])

@@ -94,12 +94,19 @@ async fn patch(request: Request) -> Handled {
     let parse = match request.media_type().as_str() {
         MERGE_PATCH => JsonEdit::parse_merge_patch,
         JSON_PATCH => JsonEdit::parse_json_patch,
+        JSON => parse_either_patch,
         _ => {
-            let problem = request.unsupported_media_type(&format!("{MERGE_PATCH} or {JSON_PATCH}"));
+            let problem = request.unsupported_media_type(&format!("{MERGE_PATCH}, {JSON_PATCH} or {JSON}"));
             return Ok(with_accept_patch(problem.into()));
         }
     };
     write_json(request, write, parse, None).await
+}
+
+/// For generated clients, which cannot choose between two types: an array is a JSON patch, and anything else a merge patch.
+fn parse_either_patch(text: &[u8]) -> Result<JsonEdit, JsonError> {
+    let start = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text).trim_ascii_start();
+    if start.starts_with(b"[") { JsonEdit::parse_json_patch(text) } else { JsonEdit::parse_merge_patch(text) }
 }
 
 /// Merges a native update into the document, which it creates if necessary.

@@ -22,7 +22,7 @@ async fn each_refusal_names_its_cause() {
     for (line, headers, body, summary, hint) in [
         ("PUT notes/a", &[form][..], "{}", "415 unsupported_media_type", "with curl"),
         ("PUT notes/a", &[], "{}", "415 unsupported_media_type", "no Content-Type"),
-        ("PATCH notes/a", &[JSON], "{}", "415 unsupported_media_type", "application/merge-patch+json"),
+        ("PATCH notes/a", &[form], "{}", "415 unsupported_media_type", "application/merge-patch+json"),
         ("POST notes/a", &[JSON], "{}", "415 unsupported_media_type", "PUT or PATCH"),
         ("PUT notes/a", &[JSON, "content-encoding: gzip"], "{}", "415 unsupported_encoding", "compressed"),
         ("PUT notes/a", &[JSON], "{\n\"a\":}", "400 invalid_body", "line 2"),

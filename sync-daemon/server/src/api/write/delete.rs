@@ -1,5 +1,7 @@
 //! `DELETE /v1/doc/NAME`.
 
+use std::sync::Arc;
+
 use crdt::VersionVector;
 use crdt::sync::{DocId, Kind, Millis, OpenError};
 use hyper::StatusCode;
@@ -59,8 +61,9 @@ async fn delete_if(
         decision.begin().await.map_err(Problem::from)?;
         request.check_not_withdrawn()?;
         let (id, preconditions, guard) = (doc.clone(), preconditions.clone(), decision.guard().cloned());
+        let subject = request.granted().ok().and_then(|granted| granted.subject().cloned());
         let delete = move |driver: &mut Driver, now| {
-            (Basis::of(driver, &id), begin(driver, now, &id, &preconditions, guard))
+            (Basis::of(driver, &id), begin(driver, now, &id, subject, &preconditions, guard))
         };
         // A condition has to see the edits that are in progress, so it waits until the document is in the lane.
         let begun = if decision.guard().is_some() {
@@ -93,6 +96,7 @@ fn begin(
     driver: &mut Driver,
     now: Millis,
     doc: &DocId,
+    subject: Option<Arc<str>>,
     preconditions: &Preconditions,
     guard: Option<Guard>,
 ) -> Result<oneshot::Receiver<Result<(), PeerError>>, Box<Response>> {
@@ -106,8 +110,14 @@ fn begin(
     let (is_absent, (reply, deleted)) = (version.is_none_or(VersionVector::is_empty), oneshot::channel());
     match guard {
         Some(_) if is_absent => return Err(Box::new(not_found())),
-        Some(guard) => driver.delete_if(now, doc, guard, Box::new(|result| drop(reply.send(result)))),
-        None if driver.node.delete(now, doc) => drop(reply.send(Ok(()))),
+        Some(guard) => {
+            driver.record_deleter(doc, subject);
+            driver.delete_if(now, doc, guard, Box::new(|result| drop(reply.send(result))));
+        }
+        None if driver.node.delete(now, doc) => {
+            driver.record_deleter(doc, subject);
+            drop(reply.send(Ok(())));
+        }
         None if driver.node.kind(doc) == Some(Kind::DELETED) => return Err(Box::new(gone())),
         None => return Err(Box::new(not_found())),
     }
