@@ -18,6 +18,8 @@ const MAX_IDLE_DOCUMENTS = 64
 const MAX_UNSTORED = 1024
 /** How many closed documents are subscribed to at a time. The protocol limits the number of names. */
 const MAX_ERRANDS = 500
+/** How many documents are subscribed to by name because the daemon does not list them. A connection has room for about 8,000 names. */
+const MAX_UNLISTED = 4000
 
 type SessionEvent =
   | { type: 'hello' }
@@ -59,6 +61,8 @@ export class Session {
   #dirty = new Set<string>()
   /** The documents within a prefix that are also subscribed to by name, since the daemon decides on each when it is asked. */
   readonly #requested = new Set<string>()
+  /** The local documents that the daemon has not listed. They are subscribed to by name, so that they stay current. */
+  readonly #unlisted = new Set<string>()
   #sweepTimer: Timer | undefined
   #hasHello = false
   #hasCaughtUp = false
@@ -147,7 +151,7 @@ export class Session {
     if (this.#isClosed) return dirty
     if (this.#hosted.size > MAX_IDLE_DOCUMENTS) for (const name of dirty) this.#release(name)
     if (this.#hosted.size > 0) this.#sweepTimer ??= unref(setTimeout(this.#sweep.bind(this), IDLE_MS))
-    if (this.#awaitsPrefix && this.#unstored.size === 0 && this.raw.hasCaughtUp()) {
+    if (this.#awaitsPrefix && this.#unstored.size === 0 && this.raw.hasCaughtUp() && !this.#requestUnlisted()) {
       this.#hasCaughtUp = this.#hasWorked = true
       for (const name of this.#hosted.keys()) this.#mark(name)
     }
@@ -318,8 +322,24 @@ export class Session {
   #subscribe(name: string): void {
     const interests = [...this.#interests].filter((interest) => includes(interest, name))
     const isErrand = this.#errands.has(name) && (this.#subscribed.has(name) || this.#subscribed.size < this.#interests.size + MAX_ERRANDS)
-    const isWanted = isErrand || this.#requested.has(name) || interests.some(({ isPrefix }) => !isPrefix)
+    const isWanted = isErrand || this.#requested.has(name) || this.#unlisted.has(name) || interests.some(({ isPrefix }) => !isPrefix)
     if (toggle(this.#subscribed, name, isWanted)) this.raw.subscribe(name, false, isWanted)
+  }
+
+  /** Subscribes to the local documents that the daemon has not listed but may grant by name. Returns whether there were any. */
+  #requestUnlisted(): boolean {
+    const before = this.#unlisted.size
+    for (const [name, state] of this.#learned) {
+      if (this.#unlisted.size >= MAX_UNLISTED) break
+      const isKept = state !== 'forgotten' && state !== 'deleted' && !this.#subscribed.has(name) && this.#wants(name)
+      if (!isKept || !this.raw.mayGrantMore(name) || this.raw.permission(name, false) !== Permission.Unknown) continue
+      this.#unlisted.add(name)
+      this.#subscribe(name)
+    }
+    if (this.#unlisted.size === before) return false
+    this.#hasExchanged = true
+    this.#events.onChange()
+    return true
   }
 
   #hasRoomToRequest(name: string): boolean {

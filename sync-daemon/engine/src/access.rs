@@ -10,8 +10,6 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use sync_daemon_store::platform;
 
-use crate::wire::Refusal;
-
 /// How many documents of one connection the app's backend is asked about at a time.
 const QUESTIONS_AT_ONCE: usize = 32;
 
@@ -100,13 +98,17 @@ impl Permissions {
 /// Decides about single documents while a connection lasts. It is withdrawn when one of its answers no longer holds.
 pub trait Arbiter: Withdrawable {
     /// Finds out what the client may do with a document, unless it has been granted something there already.
-    fn ask<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), Refusal>>;
+    /// An error is the reason why the client has to connect again.
+    fn ask<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), String>>;
 
     /// The answer so far.
     fn level(&self, doc: &DocId) -> Level;
 
     /// Whether the question about a document has got no answer.
     fn has_failed(&self, doc: &DocId) -> bool;
+
+    /// Whether the question about the documents that may be listed has got no answer.
+    fn has_failed_to_list(&self) -> bool;
 }
 
 /// The permissions of a connection, and what ends them. The default allows nothing.
@@ -176,7 +178,7 @@ impl Granted {
 
     /// Asks the app's backend about those of these documents for which it could allow more. A connection that is about
     /// many documents calls this before it looks at the [level](Self::level) of one.
-    pub async fn decide<'a>(&self, docs: impl IntoIterator<Item = &'a DocId>) -> Result<(), Refusal> {
+    pub async fn decide<'a>(&self, docs: impl IntoIterator<Item = &'a DocId>) -> Result<(), String> {
         let Some(arbiter) = &self.arbiter else { return Ok(()) };
         let open = docs.into_iter().filter(|doc| !self.access().writes(doc));
         let questions = Vec::from_iter(open.map(|doc| arbiter.ask(doc)));
@@ -187,6 +189,11 @@ impl Granted {
     /// soon as it does answer.
     pub fn is_undecided(&self, doc: &DocId) -> bool {
         self.arbiter.as_ref().is_some_and(|arbiter| arbiter.has_failed(doc)) && !self.reads(doc)
+    }
+
+    /// Whether the client might be allowed to list more, had the backend answered.
+    pub(crate) fn is_listing_undecided(&self) -> bool {
+        self.arbiter.as_ref().is_some_and(|arbiter| arbiter.has_failed_to_list())
     }
 
     pub fn level(&self, doc: &DocId) -> Level {

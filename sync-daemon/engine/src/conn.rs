@@ -36,8 +36,17 @@ use spool::Spool;
 mod frame_tracker;
 mod reading;
 mod spool;
+async fn until_expired(wire: &Wire) {
+    while !wire.has_expired() {
+        tokio::time::sleep(CHECK_ANSWERS_EVERY).await;
+    }
+}
+
 #[cfg(test)]
 mod tests;
+
+/// How often an idle connection checks whether the answers of the app's backend still hold.
+const CHECK_ANSWERS_EVERY: Duration = Duration::from_secs(1);
 
 /// The longest message either side may send: the protocol's limit plus room for framing.
 const MAX_MESSAGE: usize = crdt::sync::MAX_MESSAGE + (64 << 10);
@@ -381,6 +390,8 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                     biased;
                     next = self.ws.next() => Some(next),
                     _ = self.look.tick() => None,
+                    // A client is waiting for a document when the backend has a new answer, and should reconnect soon.
+                    () = until_expired(&self.wire), if self.wire.granted().has_arbiter() => None,
                 },
                 Some(until) => tokio::select! {
                     biased;
@@ -389,7 +400,7 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 },
             };
             if self.wire.has_expired() {
-                return Err(Err(Refusal::expired()));
+                return Err(Err(Refusal::expired(self.wire.granted())));
             }
             // An incomplete message also shows that the peer is alive.
             let read = self.ws.get_ref().read;

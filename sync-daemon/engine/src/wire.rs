@@ -330,7 +330,7 @@ impl Wire {
     /// Sends frames of a lane for which there is room. `scratch` is a buffer that callers reuse.
     pub(crate) fn send(&self, lane: usize, message: &[u8], scratch: &mut Vec<u8>) {
         if self.has_expired() {
-            return self.close(CloseCode::Policy, Refusal::expired().reason());
+            return self.close(CloseCode::Policy, Refusal::expired(&self.granted).reason());
         }
         self.meter.sent(1, message);
         scratch.clear();

@@ -95,7 +95,7 @@ function device(t, daemon, token) {
     defer(t, () => handle.close())
     return handle
   }
-  return { open: name => opened(open({ name, ...options })), workspace: prefix => opened(openWorkspace({ prefix, ...options })) }
+  return { open: name => opened(open({ name, ...options })), workspace: (prefix, more) => opened(openWorkspace({ prefix, ...options, ...more })) }
 }
 
 describe('own documents', { concurrency: true }, () => {
@@ -261,7 +261,7 @@ describe('team documents', { concurrency: true }, () => {
 /** The app of the third recipe, with a table of shares in memory. */
 async function sharingApp(t, more = []) {
   const rows = []
-  const db = { sharesOf: (user, document) => rows.filter(row => row.user === user && (document ?? row.document) === row.document) }
+  const db = { sharesOf: (user, document) => rows.filter(row => row.user === user && (document ? document === row.document : !row.isUnlisted)) }
   const server = createServer()
   await once(server.listen(0, '127.0.0.1'), 'listening')
   defer(t, () => server.close().closeAllConnections())
@@ -328,6 +328,25 @@ describe('individually shared documents', { concurrency: true }, () => {
     for (let n = 0; n < 1998; n++) rows.push({ user: 'ada', document: `pages/${n}`, role: 'editor' })
     await share('ada', 'pages/1998', 'viewer')
     await until('the shared document arrives', () => workspace.list().some(doc => doc.name === 'pages/1998' && doc.isDownloaded))
+  })
+
+  test('a workspace is not synced without its listing, and keeps the documents current that the listing omits', async t => {
+    const { daemon, rows, share, backend, ada } = await sharingApp(t)
+    rows.push({ user: 'ada', document: 'pages/old', role: 'viewer' })
+    await call(daemon, ADMIN, 'PUT /v1/doc/pages/old', { n: 1 })
+    let listings = 0
+    backend.fails = document => document === undefined && ++listings < 3
+    const workspace = await device(t, daemon, ada).workspace('pages/', { index: { version: 1, row: doc => doc.get('n') } })
+    await workspace.whenSynced()
+    assert.deepEqual(workspace.list().map(doc => doc.name), ['pages/old'])
+
+    let shown
+    workspace.query({}).subscribe(({ rows }) => { shown = JSON.stringify(rows) })
+    rows[0].isUnlisted = true
+    await share('ada', 'pages/new', 'viewer')
+    await call(daemon, ADMIN, 'PUT /v1/doc/pages/old', { n: 4711 })
+    await until('the edit arrives', () => shown?.includes('4711'))
+    await workspace.whenSynced()
   })
 
   test('a refused room opens when it is shared, and closes when its folder is rechecked', async t => {

@@ -151,6 +151,24 @@ describe('who and when', { concurrency: 3 }, () => {
     assert.equal(await next(ROOM), 'bob ?')
   })
 
+  test('a user who only reconnects is not named for the deletions that Yjs makes by itself', async t => {
+    const daemon = await start(t)
+    const next = follow(daemon)
+    for (const sub of ['ada', 'bob']) {
+      const doc = new Y.Doc()
+      doc.getMap('m').set('key', new Y.Text(sub))
+      await new Backend(daemon, sign(sub)).post(ROOM, Y.encodeStateAsUpdate(doc))
+    }
+    await next(ROOM)
+    const events = async () => (await backend(daemon).json(`docs/${ROOM}`)).events
+    const before = await events()
+    const { provider } = await synced(PROVIDERS[0][1](t, daemon, 'eve'))
+    provider.disconnect()
+    provider.connect()
+    await until('her client has reported the entry that lost', async () => await events() > before)
+    assert.doesNotMatch(await next(ROOM), /eve/)
+  })
+
   test('the stream names each writer, and a webhook all whose changes it joins, with the rich view', async t => {
     const [requests, events] = [[], []]
     let status = 500

@@ -51,6 +51,37 @@ test('a connected Y.Map sees only the keys that change, and its concurrent edits
   assert.deepEqual(settings.toJSON(), { theme: 'light', panel: { open: false, width: 300 } })
 })
 
+test('typing on both sides of an inline node survives its removal', async t => {
+  const edits = [
+    backend => backend.patch(ROOM, [{ op: 'remove', path: '/default/content/0/content/1' }]),
+    backend => backend.put(ROOM, { default: { type: 'doc', content: [paragraph('See the chart which shows the sales')] } }),
+  ]
+  for (const edit of edits) {
+    const { backend, doc, sync } = await start(t, doc => {
+      doc.getXmlFragment('default').push([element('paragraph', {}, 'See the chart ', element('image', { src: 'a' }), 'which shows the sales')])
+    })
+    const [before, , after] = doc.getXmlFragment('default').get(0).toArray()
+    before.insert(3, ' here')
+    after.insert(5, ' clearly')
+    await edit(backend)
+    await sync()
+    assert.equal(doc.getXmlFragment('default').toString(), '<paragraph>See here the chart which clearly shows the sales</paragraph>')
+  }
+})
+
+test('what editors return can be written as it is', async t => {
+  const { backend, doc, pull } = await start(t)
+  const image = marks => ({ type: 'doc', content: [{ type: 'paragraph', content: [{ type: 'image', marks }] }] })
+  const content = { empty: { type: 'doc' }, blank: { type: 'doc', content: [{ type: 'paragraph' }] }, bold: image([{ type: 'bold' }]), quill: { ops: [{ insert: 'Hello\n' }] } }
+  await backend.put(ROOM, content)
+  assert.equal((await backend.put(ROOM, content)).body.outcome, 'unchanged')
+  assert.equal((await backend.put(ROOM, { ...content, bold: image([{ type: 'link', attrs: { href: 'a' } }]) })).status, 422)
+  await backend.patch(ROOM, [{ op: 'add', path: '/blank/content/0/content/-', value: { type: 'text', text: 'b' } }, { op: 'add', path: '/empty/content/0', value: paragraph('e') }])
+  await pull()
+  assert.deepEqual(['empty', 'blank', 'bold'].map(name => doc.getXmlFragment(name).toString()), ['e', 'b', '<image></image>'].map(inner => `<paragraph>${inner}</paragraph>`))
+  assert.equal(doc.getText('quill').toString(), 'Hello')
+})
+
 test('values keep their types when they stay, change or move', async t => {
   const odd = () => ({ z: 1, big: 5n, none: undefined, nan: NaN, far: 1e18, bytes: new Uint8Array([1, 255]) })
   const card = id => map({ id, ...odd(), plain: odd(), sub: new Y.Doc({ guid: id }), tags: Y.Array.from([]), notes: formatted({ insert: id, attributes: { bold: true } }) })

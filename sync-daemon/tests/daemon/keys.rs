@@ -56,7 +56,7 @@ async fn the_audience_is_checked_before_and_after_a_reload() {
         ask(key, &["--audience", "sync"]).unwrap();
         ask(key, &[]).unwrap();
         let refusal = ask(key, &["--audience", "billing"]).unwrap_err();
-        assert!(refusal.contains("aud claim does not name this daemon's audience"), "{refusal}");
+        assert!(refusal.contains(r#"aud claim is "billing", which does not name"#), "{refusal}");
     };
     check(KEY);
 

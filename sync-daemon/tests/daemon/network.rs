@@ -175,8 +175,8 @@ async fn nonsense_is_refused_and_the_others_go_on() {
     }
     // The last byte of a message is its lane.
     for (message, reason) in [
-        (masked(2, b"rubbish"), "no lane"),
-        (masked(2, b""), "no lane"),
+        (masked(2, b"rubbish"), "no valid lane"),
+        (masked(2, b""), "no valid lane"),
         (masked(1, b"abc"), "text messages"),
         (masked(2, b"rubbish\x03"), "byte"),
         (masked(2, &[0; 120]), "byte"),

@@ -6,6 +6,7 @@
 
 mod compare;
 pub mod edit;
+mod hidden;
 mod rich;
 mod show;
 mod tree;

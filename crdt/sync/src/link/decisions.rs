@@ -4,16 +4,16 @@
 //! opened by name, since the daemon must not list them. Such a daemon follows each of the client's interests with a Decided
 //! frame. Until that has arrived, a document that is missing from the daemon's interest has not been refused.
 
+use crate::Interest;
 use crate::frame::Frame;
 use crate::link::Wire;
-use crate::{DocId, Interest};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Decisions {
     /// Whether this side decides on request.
     is_deciding: bool,
-    /// The names that this side cannot decide on for now.
-    undecided: Vec<DocId>,
+    /// The names and prefixes that this side cannot decide on for now.
+    undecided: Option<Box<Interest>>,
     /// The interest of the peer that is still to be confirmed.
     to_send: Option<Box<Interest>>,
     /// Our interest as the peer has last confirmed it, if it decides on request.
@@ -25,8 +25,8 @@ impl Decisions {
         self.is_deciding = true;
     }
 
-    pub(crate) fn set_undecided(&mut self, names: Vec<DocId>) {
-        self.undecided = names;
+    pub(crate) fn set_undecided(&mut self, undecided: Interest) {
+        self.undecided = Some(Box::new(undecided));
     }
 
     /// Announces that this side decides on request. This precedes Hello, so that the peer cannot misread that.
@@ -40,7 +40,10 @@ impl Decisions {
     pub(crate) fn confirm(&mut self, theirs: &Interest) {
         if self.is_deciding {
             let mut decided = theirs.clone();
-            decided.names.retain(|name| !self.undecided.contains(name));
+            if let Some(undecided) = &self.undecided {
+                decided.names.retain(|name| !undecided.names.contains(name));
+                decided.prefixes.retain(|prefix| !undecided.prefixes.contains(prefix));
+            }
             self.to_send = Some(Box::new(decided));
         }
     }

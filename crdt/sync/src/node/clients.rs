@@ -74,8 +74,8 @@ impl<D: Document> Node<D> {
 
     /// Replaces the permissions of the peer on a link by wider ones, and tells it. They apply to the next interest that
     /// it sends. What it may read must not have more than [`MAX_INTERESTS`](crate::MAX_INTERESTS) names and prefixes.
-    /// The `undecided` names are neither granted nor refused.
-    pub fn widen(&mut self, link: LinkId, access: Access, undecided: Vec<DocId>) {
+    /// The `undecided` names and prefixes are neither granted nor refused.
+    pub fn widen(&mut self, link: LinkId, access: Access, undecided: Interest) {
         let Some(link) = self.links.get_mut(&link) else { return };
         link.decisions.set_undecided(undecided);
         link.scope.limit(access);

@@ -7,7 +7,6 @@ use crdt::sync::{Access, DocId, Document, Interest, Lane, LinkId, MAX_INTERESTS,
 use sync_daemon_store::reserved;
 
 use super::{Granted, Level};
-use crate::wire::{Code, Refusal};
 
 /// With more names and prefixes than this, a link starts with none and gets those that the peer asks for.
 const MAX_AT_START: usize = MAX_INTERESTS / 2;
@@ -16,8 +15,8 @@ pub(crate) struct LinkAccess {
     access: Access,
     /// `None` if the peer may delete whatever it may write.
     deletable: Option<Interest>,
-    /// The names in the peer's latest interest about which the app's backend has failed to answer.
-    undecided: Vec<DocId>,
+    /// The part of the peer's latest interest about which the app's backend has failed to answer.
+    undecided: Interest,
     /// Whether the peer may get more by asking for it.
     can_grow: bool,
 }
@@ -35,7 +34,7 @@ impl LinkAccess {
         LinkAccess {
             access: if fits { listed } else { Access { daemon: whole.daemon, ..Access::default() } },
             deletable: (!deletes_all).then(|| permissions.delete.join(&parts)),
-            undecided: Vec::new(),
+            undecided: Interest::default(),
             can_grow: granted.has_arbiter() || !lists_all || !fits,
         }
     }
@@ -75,13 +74,18 @@ impl LinkAccess {
         granted: &Granted,
         lane: Lane,
         asked: &Interest,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, String> {
         granted.decide(&Vec::from_iter(docs_in(asked))).await?;
         let prefixes = Interest { prefixes: asked.prefixes.clone(), names: Vec::new() };
         let mut wanted = within(granted.access(), &prefixes.meet(&granted.permissions().list));
         wanted.read = lane.part(&wanted.read);
         wanted.write = lane.part(&wanted.write);
-        let undecided = Vec::from_iter(asked.names.iter().filter(|doc| granted.is_undecided(doc)).cloned());
+        let mut undecided = if granted.is_listing_undecided() {
+            beyond(&prefixes, &granted.listable())
+        } else {
+            Interest::default()
+        };
+        undecided.names.extend(asked.names.iter().filter(|doc| granted.is_undecided(doc)).cloned());
         let has_other_undecided = std::mem::replace(&mut self.undecided, undecided) != self.undecided;
         for (doc, reach) in named_docs(asked) {
             let level = granted.level(&doc);
@@ -108,9 +112,9 @@ impl LinkAccess {
         self.access.write = self.access.write.join(&write);
         // Permissions are never taken from a link, since edits may be on their way. A new link starts afresh.
         if count(&self.access) > MAX_INTERESTS {
-            return Err(Code::OverLimit.because(format_args!(
+            return Err(format!(
                 "the link is about more than {MAX_INTERESTS} separately granted names and prefixes; connect again with fewer"
-            )));
+            ));
         }
         Ok(true)
     }

@@ -83,7 +83,7 @@ where
         }
         // The permissions may have ended while the backend was asked.
         if !growing.is_empty() && wire.has_expired() {
-            return Err(Refusal::expired());
+            return Err(Refusal::expired(wire.granted()));
         } else if !lanes.deliver(number, link, bytes, queue.get_or_insert_default()).await {
             return Ok("stopped".to_owned());
         }

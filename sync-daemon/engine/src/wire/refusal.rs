@@ -6,6 +6,7 @@ use crdt::sync::{Kind, OpenError};
 use sync_daemon_store::error::PeerError;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+use crate::access::Granted;
 use crate::quota::{Exceeded, Limit};
 
 /// The code of a close frame. y-websocket stops reconnecting after a code from 4400 to 4499, and retries after all others.
@@ -63,8 +64,12 @@ impl Refusal {
         Code::Stopping.because("the daemon is stopping")
     }
 
-    pub fn expired() -> Self {
-        Code::Expired.because("the access token has expired or was revoked")
+    /// The refusal for a client whose permissions have ended.
+    pub fn expired(granted: &Granted) -> Self {
+        Code::Expired.because(match granted.needs_new_answer() {
+            true => "the permissions have to be checked again; reconnect",
+            false => "the access token has expired or was revoked",
+        })
     }
 
     /// The refusal for a Yjs client whose document turns out to be of this kind.

@@ -212,8 +212,12 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         );
     }
     let is_socket = upgrade::is_requested(http.headers());
-    // Native clients report a 404 themselves. The console is no endpoint for sockets.
-    let is_stray = is_socket && !path.starts_with("/v1/") && !path.ends_with("/sync");
+    // Native clients report a 404 themselves, and those in Rust need one to find `/sync` below a proxy's prefix. Unlike
+    // browsers and Node, they send neither of these headers. The console is no endpoint for sockets.
+    let is_foreign = [header::ORIGIN, header::SEC_WEBSOCKET_EXTENSIONS]
+        .iter()
+        .any(|name| http.headers().contains_key(name));
+    let is_stray = is_socket && is_foreign && !path.starts_with("/v1/") && !path.ends_with("/sync");
     let matched = if is_stray && path == "/" { Match::Nothing } else { matched };
     let (auth, tail) = match matched {
         Match::Route(Route { auth, path: Path::Prefix(prefix), .. }) => (*auth, path.strip_prefix(prefix)),

@@ -128,7 +128,8 @@ struct About {
 
 impl About {
     fn check_token(&self) -> Result<(), End> {
-        if self.granted.borrow().has_expired() { Err(Err(Refusal::expired())) } else { Ok(()) }
+        let granted = self.granted.borrow();
+        if granted.has_expired() { Err(Err(Refusal::expired(&granted))) } else { Ok(()) }
     }
 }
 

@@ -11,8 +11,7 @@ use crdt::sync::{DocId, Interest};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use sync_daemon_engine::access::{Arbiter, Granted, Level, Withdrawable};
-use sync_daemon_engine::wire::{Code, Refusal};
-use sync_daemon_store::backoff::jitter;
+use sync_daemon_store::backoff::{Backoff, jitter};
 use sync_daemon_store::platform;
 
 use super::backend::{Answer, Backend, Credentials};
@@ -23,8 +22,9 @@ use super::{Action, Denied, Question};
 const MAX_DOCS: usize = 20_000;
 /// How often a new client's question is asked if its answer is withdrawn while it is on its way.
 const MAX_ATTEMPTS: usize = 3;
-/// The longest pause before a question without an answer is repeated.
-const REPEAT_WITHIN: Duration = Duration::from_secs(6);
+/// The first and the longest pause before a question without an answer is repeated.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(6);
 
 #[derive(Debug)]
 pub(super) struct Consultation {
@@ -91,13 +91,11 @@ impl Consultation {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn open(&self, doc: &DocId) -> Result<(), Refusal> {
+    async fn open(&self, doc: &DocId) -> Result<(), String> {
         {
             let mut state = self.state();
             if state.docs.len() >= MAX_DOCS && !state.docs.contains_key(doc) {
-                return Err(
-                    Code::Retry.because("the connection has asked for too many documents; connect again")
-                );
+                return Err("the connection has asked for too many documents; connect again".to_owned());
             }
             // The entry comes first, so that a withdrawal during the call is seen to concern this connection.
             if *state.docs.entry(doc.clone()).or_insert(Some(Level::None)) != Some(Level::None) {
@@ -116,7 +114,7 @@ impl Consultation {
                 self.state().docs.insert(doc.clone(), None);
                 self.repeat_later(question);
             }
-            Err(denied) => return Err(denied.into()),
+            Err(denied) => return Err(denied.to_string()),
         }
         Ok(())
     }
@@ -141,8 +139,9 @@ impl Consultation {
 
 /// Asks the unanswered questions of a connection in turn, until one gets an answer or the connection ends.
 async fn repeat(consultation: Weak<Consultation>) {
+    let mut pauses = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     for turn in 0.. {
-        tokio::time::sleep(jitter(REPEAT_WITHIN, 0.5..1.0)).await;
+        tokio::time::sleep(jitter(pauses.advance(), 0.5..1.0)).await;
         let Some(consultation) = consultation.upgrade() else { return };
         let question = consultation.state().unanswered.iter().cycle().nth(turn % MAX_DOCS).cloned();
         let Some(question) = question else { return };
@@ -194,7 +193,7 @@ impl Withdrawable for Consultation {
 }
 
 impl Arbiter for Consultation {
-    fn ask<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), Refusal>> {
+    fn ask<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), String>> {
         self.open(doc).boxed()
     }
 
@@ -204,5 +203,9 @@ impl Arbiter for Consultation {
 
     fn has_failed(&self, doc: &DocId) -> bool {
         self.state().docs.get(doc) == Some(&None)
+    }
+
+    fn has_failed_to_list(&self) -> bool {
+        self.state().unanswered.contains(&Question::Link)
     }
 }

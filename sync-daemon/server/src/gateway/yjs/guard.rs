@@ -195,6 +195,10 @@ impl Guard {
     ) -> Result<Option<bool>, ApplyError> {
         let Some(sender) = &self.sender else { return take(doc).map(Some) };
         let (new, before) = (doc.new_events(update)?, doc.version().clone());
+        // A user who has only reconnected must not be named as an editor.
+        if origin == Origin::Answer && new.is_empty() && doc.only_tidies(update)? {
+            return take(doc).map(Some);
+        }
         // Without awareness, only an edit shows which id the client uses itself.
         let is_own = origin == Origin::Edit && !self.has_shown_id && new.len() == 1;
         let foreign = match sender.admit(doc.authors_mut(), &new, |_| is_own) {

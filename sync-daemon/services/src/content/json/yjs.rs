@@ -66,7 +66,15 @@ impl Wanted {
         }
         check_size(edit)?;
         let is_put = matches!(edit, JsonEdit::Put(_));
-        let old = Shown(if is_put && options.is_empty() { Value::Map([].into()) } else { doc.rich_value() });
+        let mut old =
+            Shown(if is_put && options.is_empty() { Value::Map([].into()) } else { doc.rich_value() });
+        if let JsonEdit::JsonPatch(operations) = edit {
+            // Other operations may shift the elements, after which a path would name another node than here.
+            let only_adds =
+                |operation: &&PatchOperation| operation.path().back().is_some_and(|key| key.decoded() == "-");
+            let leading = operations.iter().take_while(only_adds).count();
+            operations.iter().take(leading + 1).for_each(|operation| old.open_empty_node(operation));
+        }
         let (draft, copied) = patch::draft(&old, edit, options)?;
         let mut sources = Sources::default();
         collect_sources(&draft, Pointer::root(), &mut sources);
@@ -106,6 +114,26 @@ fn check_size(edit: &JsonEdit) -> Result<(), JsonError> {
 
 /// The rich view of a document.
 struct Shown(Value);
+
+impl Shown {
+    /// Gives an empty node the `content` that an operation adds to. ProseMirror's JSON leaves it out.
+    fn open_empty_node(&mut self, operation: &PatchOperation) {
+        let PatchOperation::Add(add) = operation else { return };
+        let list = add.path.parent().and_then(Pointer::split_back);
+        let Some((path, _)) = list.filter(|(_, key)| key.decoded() == "content") else { return };
+        let node = path.tokens().try_fold(&mut self.0, |value, key| match value {
+            Value::Map(entries) => entries.get_mut(&*key.decoded()),
+            Value::List(items) => items.get_mut(key.decoded().parse::<usize>().ok()?),
+            Value::Scalar(_) => None,
+        });
+        if let Some(Value::Map(fields)) = node
+            && fields.contains_key("type")
+            && fields.keys().all(|key| key == "type" || key == "attrs")
+        {
+            fields.insert("content".to_owned(), Value::List(Vec::new()));
+        }
+    }
+}
 
 impl Source for Shown {
     fn outline(&self, path: &Pointer) -> Outline {

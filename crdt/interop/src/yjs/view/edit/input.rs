@@ -1,5 +1,6 @@
 //! Reads the deltas and ProseMirror nodes of a new value, and refuses what Yjs would lose.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crdt_doc::{Scalar, Value};
@@ -14,7 +15,7 @@ pub(super) static NO_ENTRIES: Entries = BTreeMap::new();
 
 /// Characters or an embed, with marks.
 pub(super) struct Run<'w> {
-    pub(super) insert: &'w Value,
+    pub(super) insert: Cow<'w, Value>,
     /// The name of each mark, and its value as JSON.
     pub(super) marks: Vec<(&'w str, String)>,
 }
@@ -89,7 +90,10 @@ pub(super) fn class_of(value: &Value) -> Option<Class<'static>> {
         Value::Map(_) if is_delta && field(value, "attrs").is_some() && type_of(value).is_none() => {
             Class::XmlText
         }
-        Value::Map(_) if type_of(value) == Some(FRAGMENT) && field(value, "content").is_some() => {
+        Value::Map(fields)
+            if type_of(value) == Some(FRAGMENT)
+                && (fields.len() == 1 || field(value, "content").is_some()) =>
+        {
             Class::XmlFragment
         }
         Value::Map(_) => Class::Map,
@@ -99,16 +103,23 @@ pub(super) fn class_of(value: &Value) -> Option<Class<'static>> {
 /// The runs of a string or a delta.
 pub(super) fn delta(value: &Value) -> Result<Vec<Run<'_>>, Refusal> {
     if value.as_str().is_some() {
-        return Ok(vec![Run { insert: value, marks: Vec::new() }]);
+        return Ok(vec![Run { insert: Cow::Borrowed(value), marks: Vec::new() }]);
     }
     let ops = operations(value).ok_or_else(|| Refusal::new("a text must be a delta, which is an array"))?;
     let runs = ops.iter().enumerate().map(|(index, op)| operation(op).map_err(|it| it.under(index)));
-    runs.collect::<Result<_, _>>().map_err(|refusal| {
+    let mut runs: Vec<Run<'_>> = runs.collect::<Result<_, _>>().map_err(|refusal| {
         match ["ops", "delta"].iter().find(|key| field(value, key).is_some()) {
             Some(key) => refusal.under(key),
             None => refusal,
         }
-    })
+    })?;
+    // This is the form of Quill's `getContents()`, which ends with a newline that y-quill does not store.
+    if let Some(last) = runs.last_mut().filter(|last| last.marks.is_empty() && field(value, "ops").is_some())
+        && let Some(text) = last.insert.as_str().and_then(|text| text.strip_suffix('\n'))
+    {
+        last.insert = Cow::Owned(text.into());
+    }
+    Ok(runs)
 }
 
 fn operation(op: &Value) -> Result<Run<'_>, Refusal> {
@@ -116,7 +127,10 @@ fn operation(op: &Value) -> Result<Run<'_>, Refusal> {
         Refusal::new("a text is a delta of its whole content, so each operation has `insert`, and `attributes` at most")
     })?;
     let marks = object(op, "attributes")?.iter().filter(|(_, value)| !is_null(value));
-    Ok(Run { insert, marks: marks.map(|(name, value)| (&**name, value.to_string())).collect() })
+    Ok(Run {
+        insert: Cow::Borrowed(insert),
+        marks: marks.map(|(name, value)| (&**name, value.to_string())).collect(),
+    })
 }
 
 pub(super) fn is_text_node(node: &Value) -> bool {
@@ -129,7 +143,7 @@ pub(super) fn text_node(node: &Value) -> Result<Run<'_>, Refusal> {
     let insert = insert.ok_or_else(|| Refusal::new("this must be a string").under("text"))?;
     let marks = array(node, "marks")?.iter().enumerate();
     let marks = marks.map(|(index, it)| mark(it).map_err(|refusal| refusal.under(index).under("marks")));
-    Ok(Run { insert, marks: marks.collect::<Result<_, _>>()? })
+    Ok(Run { insert: Cow::Borrowed(insert), marks: marks.collect::<Result<_, _>>()? })
 }
 
 fn mark(mark: &Value) -> Result<(&str, String), Refusal> {
@@ -141,9 +155,13 @@ fn mark(mark: &Value) -> Result<(&str, String), Refusal> {
 
 /// The `content` of an element or a fragment.
 pub(super) fn content(node: &Value) -> Result<&[Value], Refusal> {
-    // ProseMirror puts the marks of the surrounding text on a line break, where they have no effect.
+    // ProseMirror also puts marks such as bold on line breaks and images, where they have no effect. A link does have one.
     let is_break = matches!(type_of(node), Some("hardBreak" | "hard_break"));
-    if !is_break && !array(node, "marks")?.is_empty() {
+    let is_idle = |mark| {
+        field(node, "content").is_none()
+            && object(mark, "attrs").is_ok_and(|attrs| attrs.values().all(is_null))
+    };
+    if !is_break && !array(node, "marks")?.iter().all(is_idle) {
         return Err(Refusal::new("Yjs stores marks only on text nodes").under("marks"));
     }
     check_keys(node, "a node", &["type", "attrs", "content", "marks"])?;

@@ -14,6 +14,9 @@ use super::planner::{Planner, Siblings, Site, Tie, type_content};
 use super::stage::{Op, Target};
 use super::text::Style;
 
+/// How many texts are looked at for joining one, and how many words of each. This bounds the searches in a long paragraph.
+const MAX_JOINED: usize = 64;
+
 type Children<'v, 'a> = &'v [(Part<'a>, Marks<'a>)];
 
 /// What is compared of an element or an embed.
@@ -80,15 +83,21 @@ impl<'v, 'a> Planner<'v, 'a> {
             wanted.chunk_by(|a, b| input::is_text_node(a) && input::is_text_node(b)).map(range).collect();
         let matches = self.match_content(site, &old, &new, wanted);
 
+        let mut is_free = vec![true; old.len()];
+        matches.iter().filter_map(|matched| align::source(*matched)).for_each(|from| is_free[from] = false);
+
         let (mut ops, mut next) = (Vec::new(), 0);
         for (range, matched) in new.into_iter().zip(matches) {
             let source = align::source(matched).map(|from| &old[from]);
             if let (Tie::Itself, ElementMatch::Kept(from)) = (site.tie, matched)
-                && self.update_group(&old[from], wanted, range.clone())?
+                && let kept = joined(&old, &is_free, next, from, &wanted[range.clone()])
+                && self.update_groups(&old, &kept, wanted, range.clone())?
             {
-                ops.extend(old[next..from].iter().map(Group::removal));
-                ops.push(Op::Retain(old[from].children.len() as u64, Vec::new()));
-                next = from + 1;
+                for from in kept {
+                    ops.extend(old[next..from].iter().map(Group::removal));
+                    ops.push(Op::Retain(old[from].children.len() as u64, Vec::new()));
+                    next = from + 1;
+                }
             } else {
                 ops.extend(
                     self.create_group(source, wanted, range)?.map(|number| Op::Embed(number, Vec::new())),
@@ -134,14 +143,20 @@ impl<'v, 'a> Planner<'v, 'a> {
         align::by_sources(&before, &after, new.iter().map(source), true)
     }
 
-    /// Edits a group in place if that is possible, and returns whether it was.
-    fn update_group(
+    /// Edits a group in place, or several texts that become one, and returns whether that was possible.
+    fn update_groups(
         &mut self,
-        old: &Group<'v, 'a>,
+        all: &[Group<'v, 'a>],
+        kept: &[usize],
         wanted: &[Value],
         range: Range<usize>,
     ) -> Result<bool, Refusal> {
         let (index, nodes) = (range.start, &wanted[range.clone()]);
+        let &[only] = kept else {
+            let sites = Vec::from_iter(kept.iter().flat_map(|from| all[*from].sites()));
+            return self.text(&sites, &runs(wanted, range)?, Style::Nodes).map(|()| true);
+        };
+        let old = &all[only];
         if old.nodes.len() == nodes.len() && old.nodes.iter().zip(nodes).all(|(old, new)| is_same(old, new)) {
             return Ok(true);
         }
@@ -185,6 +200,28 @@ impl<'v, 'a> Planner<'v, 'a> {
             this.create_type(class, node).map(Some)
         })
     }
+}
+
+/// The indexes of the old groups that some new nodes continue: `from`, and for a text also the unmatched texts around it
+/// whose words it has. When the image between two texts is removed, both stay, and so does what someone is typing there.
+fn joined(old: &[Group<'_, '_>], is_free: &[bool], start: usize, from: usize, nodes: &[Value]) -> Vec<usize> {
+    if !old[from].is_text || !nodes.iter().all(input::is_text_node) {
+        return vec![from];
+    }
+    let characters =
+        |nodes: &[Value]| String::from_iter(nodes.iter().filter_map(|node| field(node, "text")?.as_str()));
+    let before = (start..from).rev().take_while(|at| is_free[*at]);
+    let after = (from + 1..old.len()).take_while(|at| is_free[*at]);
+    let mut kept = Vec::from_iter(before.chain(after).filter(|at| old[*at].is_text).take(MAX_JOINED));
+    if !kept.is_empty() {
+        let text = characters(nodes);
+        kept.retain(|at| {
+            characters(&old[*at].nodes).split_whitespace().take(MAX_JOINED).any(|word| text.contains(word))
+        });
+    }
+    kept.push(from);
+    kept.sort_unstable();
+    kept
 }
 
 fn runs(nodes: &[Value], range: Range<usize>) -> Result<Vec<Run<'_>>, Refusal> {

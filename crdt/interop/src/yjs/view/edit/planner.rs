@@ -207,7 +207,7 @@ impl<'v, 'a> Planner<'v, 'a> {
             }
             Class::Array if is_empty(wanted) => self.stage.trace(name, None, null()),
             Class::Text if has_no_text() => self.stage.trace(name, None, Content::Text(" ".to_owned())),
-            Class::XmlFragment if field(wanted, "content").is_some_and(is_empty) => {
+            Class::XmlFragment if field(wanted, "content").is_none_or(is_empty) => {
                 self.stage.trace(name, None, type_content(Class::XmlText));
             }
             _ => {}

@@ -81,7 +81,7 @@ impl<'v, 'a> Planner<'v, 'a> {
         for run in wanted {
             let marks =
                 run.marks.iter().map(|(name, json)| (*name, self.stage.mark(json), hash(json.as_bytes())));
-            new.push(NewRun { insert: run.insert, marks: marks.collect(), source: None });
+            new.push(NewRun { insert: &run.insert, marks: marks.collect(), source: None });
         }
         match_embeds(&old, &mut new);
 

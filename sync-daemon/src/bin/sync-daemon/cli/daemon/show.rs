@@ -9,6 +9,8 @@ use crate::output::{WriteError, outln};
 
 /// A query parameter whose name contains one of these words is taken for a secret.
 const SECRET_WORDS: [&str; 5] = ["token", "secret", "key", "password", "sig"];
+/// Lists that are printed as a string if they have one value, which scripts may rely on.
+const USUALLY_SINGLE: [&str; 2] = ["audience", "issuer"];
 const REDACTED: &str = "REDACTED";
 
 /// Prints the settings as a configuration file.
@@ -52,7 +54,8 @@ fn as_toml(Value { setting, items, .. }: &Value) -> Option<String> {
             _ => crate::output::escape_json(&serde_json::Value::from(redact(&text)).to_string()),
         }
     };
-    if setting.is_list() && !setting.is_secret() {
+    let is_single = items.len() <= 1 && USUALLY_SINGLE.contains(&setting.key());
+    if setting.is_list() && !setting.is_secret() && !is_single {
         return Some(format!("[{}]", Vec::from_iter(items.iter().map(item)).join(", ")));
     }
     items.first().map(item)

@@ -48,13 +48,18 @@ fn rows(text: &str) -> anyhow::Result<Vec<&str>> {
     let header = lines.iter().take(3).skip(1).position(|line| is_rule(line)).filter(|_| records == 0);
     lines.drain(..header.map_or(0, |at| at + 1));
     lines.retain(|line| !is_record(line) && !is_rule(line));
+    // Without its header, the expanded layout looks like two columns. A name and a value are alike in both.
+    let has_label =
+        |line: &&str| line.split_once(BARS).is_some_and(|(label, _)| is_column_name(label.trim()));
+    let is_expanded = records == 1 || header.is_none() && lines.first().is_some_and(has_label);
     for (number, line) in lines.iter_mut().enumerate() {
         // The expanded layout has the name of the column before the first line.
-        if let Some((label, rest)) = line.split_once(BARS).filter(|_| records == 1 && number == 0) {
+        if let Some((label, rest)) = line.split_once(BARS).filter(|_| is_expanded && number == 0) {
             *line =
                 if label.is_empty() { rest.split_once(BARS).map_or(rest, |(_, value)| value) } else { rest };
         }
-        *line = line.trim_matches(|it: char| BARS.contains(&it) || it == '"' || it.is_whitespace());
+        // The wrapped layout has dots where it breaks a line.
+        *line = line.trim_matches(|it: char| BARS.contains(&it) || "\".…".contains(it) || it.is_whitespace());
         ensure!(!line.contains(BARS) && !line.contains([',', '\t']), "it has several columns; {ONE_VALUE}");
     }
     if lines.len() > 1 && lines.first().is_some_and(|first| is_column_name(first)) {
@@ -116,6 +121,9 @@ mod tests {
             format!("  data  \n--------\n \\x{hex}\n(1 row)\n\nTime: 0.3 ms\n"),
             format!("  Page data \n--------\n \\x{hex}\n(1 Zeile)\n"),
             format!("-[ RECORD 1 ]---\ndata | \\x{hex}\n"),
+            format!("data | \\x{hex}\n\n"),
+            format!("encode|{first}\n{last}\n"),
+            format!(" data \n------\n \\x{}.\n.{}\n(1 row)\n", &hex[..76], &hex[76..]),
             base64.clone(),
             BASE64URL_NOPAD.encode(&value()),
             format!("{first}\n{last}\n"),
@@ -147,7 +155,8 @@ mod tests {
             (" data\n------\n(0 rows)\n", "(0 rows)"),
             ("-[ RECORD 1 ]\ndata | \\x01\n-[ RECORD 2 ]\ndata | \\x01\n", "2 rows"),
             ("-[ RECORD 1 ]\nname | page\ndata | \\x01\n", "several columns"),
-            ("page|\\x01\n", "several columns"),
+            ("page|7|\\x01\n", "several columns"),
+            ("page|\\x01\nplan|\\x01\n", "several columns"),
             ("\\x010", "not valid hex"),
             ("\\001\\001", "escape format"),
             ("{}", "neither base64 nor hex"),

@@ -1,11 +1,13 @@
 //! Follows the content of one document, through a replica of it.
 
+use std::time::Duration;
+
 use anyhow::bail;
 use crdt::doc::{AnyDoc, Patch, Value};
 use crdt::sync::Kind;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use serde_json::json;
-use sync_daemon::Event;
+use sync_daemon::{Event, PeerError};
 use tokio::sync::broadcast::{self, error::RecvError};
 
 use super::{Printer, patch};
@@ -13,6 +15,9 @@ use crate::cli::client::Client;
 use crate::cli::session::Session;
 use crate::cli::typed;
 use crate::output::{self, errln};
+
+/// How long a daemon may take to say whether a new link has the document.
+const DECIDED_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) struct Watcher {
     session: Session,
@@ -65,6 +70,18 @@ impl Watcher {
                     self.changes().await?.iter().try_for_each(|change| change.print(printer))?;
                 }
                 Ok(Event::Disconnected { .. }) => errln!("lost the connection to the daemon; reconnecting"),
+                // The permissions of a new link may be fewer.
+                Ok(Event::Connected { .. }) => {
+                    let synced = self.session.peer().wait_synced(self.session.doc());
+                    if let Ok(Err(PeerError::NotCarried { .. })) =
+                        tokio::time::timeout(DECIDED_WITHIN, synced).await
+                    {
+                        bail!(
+                            "the access token no longer allows {}, or the daemon no longer carries it",
+                            self.session.doc()
+                        );
+                    }
+                }
                 Ok(Event::TurnedAway { reason, .. }) => {
                     bail!("cannot reconnect to the daemon at {}: {reason}", self.host)
                 }
