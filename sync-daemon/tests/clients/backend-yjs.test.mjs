@@ -65,7 +65,9 @@ test('typing on both sides of an inline node survives its removal', async t => {
     after.insert(5, ' clearly')
     await edit(backend)
     await sync()
-    assert.equal(doc.getXmlFragment('default').toString(), '<paragraph>See here the chart which clearly shows the sales</paragraph>')
+    assert.equal(doc.getXmlFragment('default').toString(), '<paragraph>See here the chart which shows the sales clearly</paragraph>')
+    // Editors would merge two texts with content by copying one of them.
+    assert.equal(before.toString(), 'See here the chart which shows the sales')
   }
 })
 
@@ -80,6 +82,11 @@ test('what editors return can be written as it is', async t => {
   await pull()
   assert.deepEqual(['empty', 'blank', 'bold'].map(name => doc.getXmlFragment(name).toString()), ['e', 'b', '<image></image>'].map(inner => `<paragraph>${inner}</paragraph>`))
   assert.equal(doc.getText('quill').toString(), 'Hello')
+
+  // After a list, y-quill has stored the last newline too.
+  const ops = [{ insert: 'item' }, { insert: '\n', attributes: { list: 'bullet' } }, { insert: '\n' }]
+  await backend.put(ROOM, { quill: ops })
+  assert.equal((await backend.put(ROOM, { quill: { ops } })).body.outcome, 'unchanged')
 })
 
 test('values keep their types when they stay, change or move', async t => {

@@ -149,6 +149,8 @@ async fn daemons_that_meet_pay_for_what_differs() {
     same(&first, &second, docs).await;
     println!("{docs} documents came to another daemon in {:?}", began.elapsed());
 
+    // The kill would lose documents that are not on disk yet, and they would differ too.
+    until("the documents' saving", async || second.status().await.undurable == 0).await;
     drop(second);
     let second = Process::start(dirs[1].path(), free_address(), &alone).await;
     let changed = docs.min(10_000) / 100;

@@ -100,8 +100,14 @@ pub(super) fn class_of(value: &Value) -> Option<Class<'static>> {
     })
 }
 
-/// The runs of a string or a delta.
-pub(super) fn delta(value: &Value) -> Result<Vec<Run<'_>>, Refusal> {
+/// How many newlines some runs end with. `None` stands for an embed.
+pub(super) fn final_newlines<'t>(runs: impl DoubleEndedIterator<Item = Option<&'t str>>) -> usize {
+    let characters = runs.rev().flat_map(|run| run.unwrap_or(" ").chars().rev());
+    characters.take_while(|character| *character == '\n').count()
+}
+
+/// The runs of a string or a delta, for a text that now ends with `stored_newlines`.
+pub(super) fn delta(value: &Value, stored_newlines: usize) -> Result<Vec<Run<'_>>, Refusal> {
     if value.as_str().is_some() {
         return Ok(vec![Run { insert: Cow::Borrowed(value), marks: Vec::new() }]);
     }
@@ -113,8 +119,11 @@ pub(super) fn delta(value: &Value) -> Result<Vec<Run<'_>>, Refusal> {
             None => refusal,
         }
     })?;
-    // This is the form of Quill's `getContents()`, which ends with a newline that y-quill does not store.
-    if let Some(last) = runs.last_mut().filter(|last| last.marks.is_empty() && field(value, "ops").is_some())
+    // This is the form of Quill's `getContents()`, which ends with a newline. y-quill stores that one only after it has had
+    // a format, in which case the text ends with as many newlines as the editor.
+    let is_unstored = field(value, "ops").is_some()
+        && final_newlines(runs.iter().map(|run| run.insert.as_str())) != stored_newlines;
+    if let Some(last) = runs.last_mut().filter(|last| is_unstored && last.marks.is_empty())
         && let Some(text) = last.insert.as_str().and_then(|text| text.strip_suffix('\n'))
     {
         last.insert = Cow::Owned(text.into());

@@ -1,5 +1,6 @@
 //! Edits the elements of arrays, and the content of XML elements. Yjs has no move, so a moved child is copied.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crdt_doc::{ElementMatch, Value};
@@ -14,8 +15,8 @@ use super::planner::{Planner, Siblings, Site, Tie, type_content};
 use super::stage::{Op, Target};
 use super::text::Style;
 
-/// How many texts are looked at for joining one, and how many words of each. This bounds the searches in a long paragraph.
-const MAX_JOINED: usize = 64;
+/// How many words of a text are searched for in another.
+const MAX_WORDS: usize = 64;
 
 type Children<'v, 'a> = &'v [(Part<'a>, Marks<'a>)];
 
@@ -81,23 +82,21 @@ impl<'v, 'a> Planner<'v, 'a> {
         };
         let new: Vec<_> =
             wanted.chunk_by(|a, b| input::is_text_node(a) && input::is_text_node(b)).map(range).collect();
-        let matches = self.match_content(site, &old, &new, wanted);
+        let mut matches = self.match_content(site, &old, &new, wanted);
 
-        let mut is_free = vec![true; old.len()];
-        matches.iter().filter_map(|matched| align::source(*matched)).for_each(|from| is_free[from] = false);
+        if site.tie == Tie::Itself {
+            join_into_earlier_text(&old, &new, wanted, &mut matches);
+        }
 
         let (mut ops, mut next) = (Vec::new(), 0);
         for (range, matched) in new.into_iter().zip(matches) {
             let source = align::source(matched).map(|from| &old[from]);
             if let (Tie::Itself, ElementMatch::Kept(from)) = (site.tie, matched)
-                && let kept = joined(&old, &is_free, next, from, &wanted[range.clone()])
-                && self.update_groups(&old, &kept, wanted, range.clone())?
+                && self.update_group(&old[from], wanted, range.clone())?
             {
-                for from in kept {
-                    ops.extend(old[next..from].iter().map(Group::removal));
-                    ops.push(Op::Retain(old[from].children.len() as u64, Vec::new()));
-                    next = from + 1;
-                }
+                ops.extend(old[next..from].iter().map(Group::removal));
+                ops.push(Op::Retain(old[from].children.len() as u64, Vec::new()));
+                next = from + 1;
             } else {
                 ops.extend(
                     self.create_group(source, wanted, range)?.map(|number| Op::Embed(number, Vec::new())),
@@ -106,8 +105,12 @@ impl<'v, 'a> Planner<'v, 'a> {
         }
         match &old[next..] {
             _ if site.tie != Tie::Itself => {}
-            // What someone is typing into an emptied paragraph would be deleted with its `Y.XmlText`.
-            [only] if only.is_text && wanted.is_empty() => self.text(&only.sites(), &[], Style::Nodes)?,
+            // What someone is typing would be deleted with its `Y.XmlText`, so the last one is only emptied. Elsewhere,
+            // an empty one would make y-prosemirror rewrite the texts after it at the next keystroke.
+            [before @ .., last] if last.is_text => {
+                ops.extend(before.iter().map(Group::removal));
+                self.text(&last.sites(), &[], Style::Nodes)?;
+            }
             rest => ops.extend(rest.iter().map(Group::removal)),
         }
         self.stage.splice(&site.target, ops);
@@ -143,20 +146,14 @@ impl<'v, 'a> Planner<'v, 'a> {
         align::by_sources(&before, &after, new.iter().map(source), true)
     }
 
-    /// Edits a group in place, or several texts that become one, and returns whether that was possible.
-    fn update_groups(
+    /// Edits a group in place if that is possible, and returns whether it was.
+    fn update_group(
         &mut self,
-        all: &[Group<'v, 'a>],
-        kept: &[usize],
+        old: &Group<'v, 'a>,
         wanted: &[Value],
         range: Range<usize>,
     ) -> Result<bool, Refusal> {
         let (index, nodes) = (range.start, &wanted[range.clone()]);
-        let &[only] = kept else {
-            let sites = Vec::from_iter(kept.iter().flat_map(|from| all[*from].sites()));
-            return self.text(&sites, &runs(wanted, range)?, Style::Nodes).map(|()| true);
-        };
-        let old = &all[only];
         if old.nodes.len() == nodes.len() && old.nodes.iter().zip(nodes).all(|(old, new)| is_same(old, new)) {
             return Ok(true);
         }
@@ -202,26 +199,30 @@ impl<'v, 'a> Planner<'v, 'a> {
     }
 }
 
-/// The indexes of the old groups that some new nodes continue: `from`, and for a text also the unmatched texts around it
-/// whose words it has. When the image between two texts is removed, both stay, and so does what someone is typing there.
-fn joined(old: &[Group<'_, '_>], is_free: &[bool], start: usize, from: usize, nodes: &[Value]) -> Vec<usize> {
-    if !old[from].is_text || !nodes.iter().all(input::is_text_node) {
-        return vec![from];
-    }
+/// When the inline node before the last text is removed, lets the joined text continue the one before that node. The last
+/// one can then stay as an empty text, so that concurrent typing survives on both sides.
+fn join_into_earlier_text(
+    old: &[Group<'_, '_>],
+    new: &[Range<usize>],
+    wanted: &[Value],
+    matches: &mut [ElementMatch],
+) {
+    let Some((last, before)) = old.split_last().filter(|(last, _)| last.is_text) else { return };
+    let Some(to) = matches.iter().position(|matched| *matched == ElementMatch::Kept(before.len())) else {
+        return;
+    };
+    let taken = BTreeSet::from_iter(matches.iter().filter_map(|matched| align::source(*matched)));
+    let mut free = (0..before.len()).rev().take_while(|from| !taken.contains(from));
+    let Some(from) = free.find(|from| before[*from].is_text) else { return };
     let characters =
         |nodes: &[Value]| String::from_iter(nodes.iter().filter_map(|node| field(node, "text")?.as_str()));
-    let before = (start..from).rev().take_while(|at| is_free[*at]);
-    let after = (from + 1..old.len()).take_while(|at| is_free[*at]);
-    let mut kept = Vec::from_iter(before.chain(after).filter(|at| old[*at].is_text).take(MAX_JOINED));
-    if !kept.is_empty() {
-        let text = characters(nodes);
-        kept.retain(|at| {
-            characters(&old[*at].nodes).split_whitespace().take(MAX_JOINED).any(|word| text.contains(word))
-        });
+    let (earlier, joined) = (characters(&before[from].nodes), characters(&wanted[new[to].clone()]));
+    // An earlier text of which nothing remains is meant to be deleted.
+    if joined != characters(&last.nodes)
+        && earlier.split_whitespace().take(MAX_WORDS).any(|word| joined.contains(word))
+    {
+        matches[to] = ElementMatch::Kept(from);
     }
-    kept.push(from);
-    kept.sort_unstable();
-    kept
 }
 
 fn runs(nodes: &[Value], range: Range<usize>) -> Result<Vec<Run<'_>>, Refusal> {

@@ -199,8 +199,9 @@ impl<'v, 'a> Planner<'v, 'a> {
     fn keep_if_empty(&mut self, name: &str, class: Class<'_>, wanted: &Value) {
         let null = || plain::content(&Scalar::Null.into(), None);
         let is_empty = |value: &Value| value.as_list().is_some_and(<[Value]>::is_empty);
-        let has_no_text =
-            || input::delta(wanted).is_ok_and(|runs| runs.iter().all(|run| run.insert.as_str() == Some("")));
+        let has_no_text = || {
+            input::delta(wanted, 0).is_ok_and(|runs| runs.iter().all(|run| run.insert.as_str() == Some("")))
+        };
         match class {
             Class::Map if wanted.as_map() == Some(&NO_ENTRIES) => {
                 self.stage.trace(name, Some(String::new()), null())
@@ -246,7 +247,15 @@ impl<'v, 'a> Planner<'v, 'a> {
             Form::List => self.list(site, wanted.as_list().unwrap_or_default()),
             Form::Delta | Form::Mixed => {
                 let style = if form == Form::Delta { Style::Delta } else { Style::Nested };
-                self.text(std::slice::from_ref(site), &input::delta(wanted)?, style)
+                let old = if site.tie == Tie::Sibling { &[] } else { site.children() };
+                let old = old
+                    .iter()
+                    .map(|(part, _)| if let Part::Text(text) = part { Some(&**text) } else { None });
+                self.text(
+                    std::slice::from_ref(site),
+                    &input::delta(wanted, input::final_newlines(old))?,
+                    style,
+                )
             }
             Form::Xml => {
                 let content = input::content(wanted)?;
@@ -345,7 +354,7 @@ impl<'v, 'a> Planner<'v, 'a> {
             (tie == Tie::Original && shows(node, wanted)).then(|| rich::part(Part::Node(node.clone())));
         let wanted = copy.as_ref().unwrap_or(wanted);
         let is_suitable = match (tie, form) {
-            (Tie::Sibling, Form::Delta) => input::delta(wanted).is_ok(),
+            (Tie::Sibling, Form::Delta) => input::delta(wanted, 0).is_ok(),
             _ => fits(node, wanted),
         };
         if !is_suitable {
