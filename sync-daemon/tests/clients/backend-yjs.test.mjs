@@ -77,7 +77,6 @@ test('what editors return can be written as it is', async t => {
   const content = { empty: { type: 'doc' }, blank: { type: 'doc', content: [{ type: 'paragraph' }] }, bold: image([{ type: 'bold' }]), quill: { ops: [{ insert: 'Hello\n' }] } }
   await backend.put(ROOM, content)
   assert.equal((await backend.put(ROOM, content)).body.outcome, 'unchanged')
-  assert.equal((await backend.put(ROOM, { ...content, bold: image([{ type: 'link', attrs: { href: 'a' } }]) })).status, 422)
   await backend.patch(ROOM, [{ op: 'add', path: '/blank/content/0/content/-', value: { type: 'text', text: 'b' } }, { op: 'add', path: '/empty/content/0', value: paragraph('e') }])
   await pull()
   assert.deepEqual(['empty', 'blank', 'bold'].map(name => doc.getXmlFragment(name).toString()), ['e', 'b', '<image></image>'].map(inner => `<paragraph>${inner}</paragraph>`))
@@ -150,7 +149,7 @@ test('a write that would lose something is refused with its path', async t => {
     [{ list: Array(1_000_000).fill(0) }, /limit for a Yjs document/],
     [{ count: 1 }, /"\/count".*root/],
     [page({ type: 'paragraph', children: [] }), /"\/page\/content\/0\/children"/],
-    [page({ type: 'image', marks: [{ type: 'link' }] }), /"\/page\/content\/0\/marks"/],
+    [page({ type: 'image', marks: [{ type: 'link', attrs: { href: 'a' } }] }), /"\/page\/content\/0\/marks"/],
     [page({ type: 'paragraph', content: [{ type: 'text', text: 'x', marks: ['bold'] }] }), /"\/page\/content\/0\/content\/0\/marks\/0"/],
   ]) {
     const { status, body } = await backend.tryPut(ROOM, { ...before, added: { key: 1 }, ...change })
