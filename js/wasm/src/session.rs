@@ -5,7 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use crdt::sync::{Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role};
+use crdt::sync::{
+    Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role,
+};
 use crdt::{Doc, Replicated};
 use wasm_bindgen::prelude::*;
 
@@ -142,7 +144,8 @@ impl RawSession {
         let wanted = parse_interest(name, false)?;
         Ok(wanted.names.iter().any(|name| {
             let node = self.mux.node(name);
-            node.peer_decided(LINK).is_some() && node.peer_writable(LINK).is_some_and(|writable| !writable.includes(name))
+            node.peer_decided(LINK).is_some()
+                && node.peer_writable(LINK).is_some_and(|writable| !writable.includes(name))
         }))
     }
 
@@ -184,7 +187,8 @@ impl RawSession {
         for node in self.mux.nodes_mut() {
             // New permissions call for the same steps as a greeting.
             if node.poll_decisions() {
-                self.outputs.extend(node.links().map(|(link, peer, _)| Output::Hello { link, peer: peer.clone() }));
+                self.outputs
+                    .extend(node.links().map(|(link, peer, _)| Output::Hello { link, peer: peer.clone() }));
             }
             while let Some((link, doc, why)) = node.poll_withholding() {
                 self.outputs.push(Output::Refused { link, doc, reason: why.reason });
@@ -366,7 +370,11 @@ fn is_undecided<D: Document>(node: &Node<D>, wanted: &Interest) -> bool {
     node.peer_decided(LINK).is_some_and(|decided| {
         // A name may get more than the prefix that includes it, and is refused only when it has been asked for.
         let is_readable = |name| node.peer_interest(LINK).is_some_and(|readable| readable.includes(name));
-        let is_awaited = |name| !decided.names.contains(name) && (node.config().interest.names.contains(name) || !is_readable(name));
-        wanted.prefixes.iter().any(|prefix| !decided.prefixes.contains(prefix)) || wanted.names.iter().any(is_awaited)
+        let is_awaited = |name| {
+            !decided.names.contains(name)
+                && (node.config().interest.names.contains(name) || !is_readable(name))
+        };
+        wanted.prefixes.iter().any(|prefix| !decided.prefixes.contains(prefix))
+            || wanted.names.iter().any(is_awaited)
     })
 }
