@@ -1,19 +1,19 @@
 // A wall clock that was ahead, while a daemon ran or when it started, used to drop revocations, history, versions and
 // idempotency keys for good, and to end leases. The daemons here run under libfaketime.
 import assert from 'node:assert/strict'
-import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import jwt from 'jsonwebtoken'
 import { defer } from './support/cleanup.mjs'
 import { BINARY, Daemon } from './support/daemon.mjs'
+import { LIBRARY } from './support/faketime.mjs'
 import { Postgres, Redis, skip as withoutDatabase, url } from './support/servers.mjs'
 import { until } from './support/wait.mjs'
 
 const KEY = 'the-signing-key-of-the-clock-tests-0123456789'
 const DAY_MS = 86_400_000
-const LIBRARY = ['', ...readdirSync('/usr/lib')].map(dir => join('/usr/lib', dir, 'faketime/libfaketimeMT.so.1')).find(existsSync)
 const skip = !LIBRARY && 'needs libfaketime: apt install faketime'
 
 function directory(t) {

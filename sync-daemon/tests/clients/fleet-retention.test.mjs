@@ -1,6 +1,5 @@
 // `--retention` in a fleet: the database and the memory of every member lose old deleted content, and no clock hastens that.
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
@@ -95,8 +94,8 @@ describe('retention in a fleet', { skip, concurrency: 2 }, () => {
     await member.stop('SIGTERM')
     await postgres.sql(`CREATE OR REPLACE FUNCTION sync_now() RETURNS bigint LANGUAGE sql
       AS $$ SELECT (extract(epoch FROM clock_timestamp() + interval '1 year') * 1000)::bigint $$`)
-    const library = execFileSync('faketime', ['-m', '-f', '+0', 'printenv', 'LD_PRELOAD'], { encoding: 'utf8' }).trim()
-    const script = `#!/bin/sh\nLD_PRELOAD='${library}' FAKETIME=+1y FAKETIME_DONT_FAKE_MONOTONIC=1 exec '${member.binary}' "$@"\n`
+    assert.ok(LIBRARY, 'this test needs libfaketime: apt install faketime')
+    const script = `#!/bin/sh\nLD_PRELOAD='${LIBRARY}' FAKETIME=+1y FAKETIME_DONT_FAKE_MONOTONIC=1 exec '${member.binary}' "$@"\n`
     member.binary = join(member.dataDir, 'a-year-ahead')
     writeFileSync(member.binary, script, { mode: 0o755 })
     await member.start()
