@@ -178,7 +178,8 @@ export class Link {
     clearTimeout(this.#timers.get(purpose))
     const timer = setTimeout(() => {
       this.#timers.delete(purpose)
-      action()
+      // A timer cannot be cleared while a test of the app has replaced the timers, and the session is freed by then.
+      if (!this.#hasEnded) action()
     }, ms)
     this.#timers.set(purpose, unref(timer))
   }
