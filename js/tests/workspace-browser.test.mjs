@@ -80,7 +80,8 @@ test('two tabs share one socket, the rows and the status', async t => {
   await tabs[1].evaluate(() => notes.delete('notes/001'))
   await expectIn(tabs, titles, ['offline', 'from the second tab'])
   await expectIn(tabs, () => [notes.status.state, notes.status.unsynced, notes.unsent().map(({ name }) => name)], ['offline', 2, ['notes/000', 'notes/001']])
-  await tabs[1].evaluate(() => notes.whenIndexed())
+  // Each tab stores the rows that it has computed a second later. A longer timer in that tab fires after it.
+  await Promise.all(tabs.map(tab => tab.evaluate(() => notes.whenIndexed().then(() => new Promise(resolve => setTimeout(resolve, 1500))))))
   const third = await newTab(profile, { server })
   assert.deepEqual(await third.evaluate(() => [result.names, result.isComplete, rowCalls]), [['notes/000', 'notes/002'], true, 0])
   wire.connect()
