@@ -10,7 +10,7 @@ import { countEdits } from './sync/moves.js'
 import { platform } from './sync/platform.js'
 import { addressOf } from './sync/server.js'
 import { parseServers, type SyncOptions } from './sync/sign-in.js'
-import { SyncError, type Unsent } from './sync/status.js'
+import { SyncError, type Unsent } from './status.js'
 
 /** Selects local data. Without `server` and `user`, it is all that is on this device. */
 export type LocalDataOptions = Pick<SyncOptions, 'server' | 'user' | 'directory'>

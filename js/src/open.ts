@@ -13,7 +13,7 @@ import type { Hub } from './sync/hub.js'
 import type { LocalData } from './sync/local-data.js'
 import type { Scope, Target } from './sync/scope.js'
 import { checkSettings, moveOldCopies, signIn, SYNC_OPTIONS, type SyncOptions } from './sync/sign-in.js'
-import type { Status } from './sync/status.js'
+import type { Status } from './status.js'
 import type { TokenSource } from './sync/token.js'
 import type { Presence, Unsubscribe } from './types.js'
 

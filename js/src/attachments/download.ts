@@ -1,5 +1,5 @@
-import { Backoff } from '../sync/backoff.js'
-import { NO_SERVER, SyncError } from '../sync/status.js'
+import { Backoff } from '../backoff.js'
+import { NO_SERVER, SyncError } from '../status.js'
 import { sleep } from '../tasks.js'
 import { hashOf, type Attachment } from './attachment.js'
 import { Refusal, request, Watchdog, type Access } from './http.js'

@@ -1,6 +1,6 @@
 // The requests for attachments. `docs/attachments.md` describes the routes.
 
-import { messageOf, SyncError, type SyncErrorCode } from '../sync/status.js'
+import { messageOf, SyncError, type SyncErrorCode } from '../status.js'
 import type { FileId } from './local.js'
 
 /** A request that has made no progress for this long is given up. */

@@ -3,7 +3,7 @@
 import { useEffect, useInsertionEffect, useMemo, useRef, useState, useSyncExternalStore } from 'react'
 
 import type { SyncOptions } from '../sync/sign-in.js'
-import { SyncError, type Status } from '../sync/status.js'
+import { SyncError, type Status } from '../status.js'
 import { grantOf, subjectOf, TokenSource, type Token } from '../sync/token.js'
 import type { Unsubscribe } from '../types.js'
 import { constant, type Store } from './store.js'

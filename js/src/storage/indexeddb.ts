@@ -1,5 +1,5 @@
 import { Listeners } from '../listeners.js'
-import { SyncError } from '../sync/status.js'
+import { SyncError } from '../status.js'
 import type { Unsubscribe } from '../types.js'
 import { OLD_PREFIX, oldDatabases } from './old-databases.js'
 import { tooNew } from './record.js'

@@ -1,4 +1,4 @@
-import { messageOf, SyncError, type StatusError } from '../sync/status.js'
+import { messageOf, SyncError, type StatusError } from '../status.js'
 import { accountKey, dataKey, endKey, saveAccount, type Account } from './accounts.js'
 import { Blocked, type Change, type Key, type Store } from './store.js'
 

@@ -1,7 +1,7 @@
 // The bytes and the key of a stored record. `docs/javascript-storage.md` describes the format.
 
 import { crc32 } from '../generated/bindings.js'
-import { SyncError } from '../sync/status.js'
+import { SyncError } from '../status.js'
 import type { Note } from './note.js'
 
 /** The formats of the first layout have no note. The delta of the second one is in blocks. */

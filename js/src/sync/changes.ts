@@ -5,7 +5,7 @@ import { withEvent } from '../generated/bindings.js'
 import { newReplicaId } from '../replica-id.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
-import { SyncError } from './status.js'
+import { SyncError } from '../status.js'
 
 /** Works on the copy that the app has open in this tab, or else on one that is loaded for the purpose. */
 async function change(data: LocalData, name: string, work: (copy: Copy) => Promise<void>): Promise<void> {

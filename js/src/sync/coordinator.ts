@@ -9,10 +9,10 @@ import { Hub } from './hub.js'
 import { WRONG_USER, type LocalData } from './local-data.js'
 import type { Progress, Report } from './messages.js'
 import { encodeTabs, TabPresence } from './presence.js'
-import { Replica } from './replica.js'
+import { Replica } from '../storage/replica.js'
 import type { Scope, Target } from './scope.js'
 import { StatusSource, type Reading } from './status-source.js'
-import { DELETED, droppedError, isRefusal, NO_SERVER, SyncError, type StatusError } from './status.js'
+import { DELETED, droppedError, isRefusal, NO_SERVER, SyncError, type StatusError } from '../status.js'
 
 const CLOSED: StatusError = { code: 'closed', message: 'the document is closed, so its edits are no longer stored or synced' }
 const OFFLINE: Report = { state: 'offline', error: undefined }

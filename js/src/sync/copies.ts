@@ -8,8 +8,8 @@ import { forEach, unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
 import { Copy, type CopyEvents, type Others } from './copy.js'
 import type { AccountTabs, Edits } from './messages.js'
-import { Replica } from './replica.js'
-import { SyncError, type StatusError } from './status.js'
+import { Replica } from '../storage/replica.js'
+import { SyncError, type StatusError } from '../status.js'
 
 /** How many documents are loaded at a time for work in the background. */
 export const LOAD_WIDTH = 32

@@ -7,8 +7,8 @@ import { isTolerable } from '../storage/partition.js'
 import { Persistence } from '../storage/persistence.js'
 import { coalesce } from '../tasks.js'
 import type { Edits } from './messages.js'
-import { noSpans, type Replica, type Spans, type Successor } from './replica.js'
-import type { StatusError } from './status.js'
+import { noSpans, type Replica, type Spans, type Successor } from '../storage/replica.js'
+import type { StatusError } from '../status.js'
 
 /** The other copies of a document, in this tab and in others. */
 export interface Others extends Place {

@@ -5,8 +5,8 @@ import { newReplica } from './copies.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
 import { encodeTabs } from './presence.js'
-import type { Spans } from './replica.js'
-import { DELETED, type StatusError } from './status.js'
+import type { Spans } from '../storage/replica.js'
+import { DELETED, type StatusError } from '../status.js'
 
 export const FORBIDDEN: StatusError = { code: 'forbidden', message: 'the token does not allow this document, or the daemon does not carry it' }
 export const READ_ONLY: StatusError = { code: 'read-only', message: 'the daemon allows this client to read the document, but not to write it' }

@@ -5,7 +5,7 @@ import type { Interest } from './messages.js'
 import { platform } from './platform.js'
 import { diagnose, withToken } from './server.js'
 import { Session } from './session.js'
-import type { StatusError } from './status.js'
+import type { StatusError } from '../status.js'
 
 /** The daemon sends a digest about every 30 seconds. A script cannot see its pings. */
 const SILENCE_TIMEOUT_MS = 75_000

@@ -1,4 +1,4 @@
-import { Backoff } from './backoff.js'
+import { Backoff } from '../backoff.js'
 import { Link, type Member } from './link.js'
 import type { LocalData } from './local-data.js'
 import { grantOf } from './token.js'

@@ -9,7 +9,7 @@ import type { Store } from '../storage/store.js'
 import type { Unsubscribe } from '../types.js'
 import { Copies } from './copies.js'
 import type { AccountTabs } from './messages.js'
-import { DELETED, SyncError, type Status, type StatusError, type Unsent } from './status.js'
+import { DELETED, SyncError, type Status, type StatusError, type Unsent } from '../status.js'
 import { Tabs } from './tabs.js'
 
 export const WRONG_USER: StatusError = { code: 'wrong-user', message: 'the local data belongs to another user than the token; open it again' }

@@ -3,8 +3,8 @@
 import type { Account } from '../storage/accounts.js'
 import type { Written } from '../storage/catalogue.js'
 import type { Note } from '../storage/note.js'
-import type { Spans } from './replica.js'
-import type { StatusError, SyncState } from './status.js'
+import type { Spans } from '../storage/replica.js'
+import type { StatusError, SyncState } from '../status.js'
 import type { Tabs } from './tabs.js'
 
 /** One document, or all that start with a prefix. */

@@ -1,6 +1,6 @@
 // The address of a daemon, and why it does not accept a connection.
 
-import type { StatusError } from './status.js'
+import type { StatusError } from '../status.js'
 
 const DEFAULT_PORT = '7420'
 const PROBE_TIMEOUT_MS = 5000

@@ -8,8 +8,8 @@ import { FORBIDDEN, Hosted, READ_ONLY } from './hosted.js'
 import type { LocalData } from './local-data.js'
 import { includes, type Interest } from './messages.js'
 import { platform } from './platform.js'
-import { noSpans, type Spans } from './replica.js'
-import { DELETED, type StatusError } from './status.js'
+import { noSpans, type Spans } from '../storage/replica.js'
+import { DELETED, type StatusError } from '../status.js'
 
 /** A document that is not open leaves memory after this long, and at once if more than this many are there. */
 const IDLE_MS = 2000

@@ -2,7 +2,7 @@ import { checkFunction } from '../check.js'
 import { isEqual } from '../equal.js'
 import { Listeners } from '../listeners.js'
 import type { Unsubscribe } from '../types.js'
-import { isRefusal, SyncError, type Status, type StatusError, type SyncState } from './status.js'
+import { isRefusal, SyncError, type Status, type StatusError, type SyncState } from '../status.js'
 
 export interface Reading {
   /** The state of the connection, whatever is unsynced. */

@@ -1,6 +1,6 @@
 import { fromBase64 } from '../base64.js'
 import { sleep } from '../tasks.js'
-import { messageOf, SyncError } from './status.js'
+import { messageOf, SyncError } from '../status.js'
 
 /** How long the token function may delay `open` or keep other tabs from connecting, and how long it may take at all. */
 export const TOKEN_PATIENCE_MS = 1000

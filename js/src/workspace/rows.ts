@@ -9,7 +9,7 @@ import { LOAD_WIDTH } from '../sync/copies.js'
 import type { Copy } from '../sync/copy.js'
 import type { LocalData } from '../sync/local-data.js'
 import type { StoredRow } from '../sync/messages.js'
-import { messageOf } from '../sync/status.js'
+import { messageOf } from '../status.js'
 import { coalesce, forEach, unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
 

@@ -42,7 +42,7 @@ tasks! { |link|
     // These change the meaning of later frames: which documents a digest covers, and which may be sent.
     link.scope.has_interest_to_send() => Interest;
     link.scope.has_writable_to_send() => Writable;
-    // This vouches for the two frames above.
+    // Decided tells the peer that the two frames above are up to date, so it has to follow them.
     link.decisions.has_work() => Decided;
     // The peer must see this before a Digest or Have makes it start the same transfer from the beginning.
     link.transfers.has_resume() => Resume;

@@ -218,7 +218,7 @@ fn key_of(request: &HeaderMap) -> String {
     fingerprint(&lines.collect::<String>())
 }
 
-/// Whether an answer is about several documents. A bare `*` does not count, since it may be meant as a plain yes.
+/// Whether an answer is about several documents. A bare `*` does not count, since a backend may send it to allow only the wanted one.
 fn is_wide(granted: &Granted) -> bool {
     let docs = reserved::strip(&granted.access().readable());
     !docs.prefixes.iter().any(String::is_empty) && (!docs.prefixes.is_empty() || docs.names.len() > 1)

@@ -55,10 +55,9 @@ fn value(node: Node<'_>) -> Value {
 
 pub(super) fn part(part: Part<'_>) -> Value {
     match part {
-        Part::Text(text) => text.into(),
-        Part::Embed(json) => parse(json),
-        Part::Value(value, _) => value,
         Part::Node(node) => value(node),
+        // The two views differ only in how they show shared types.
+        leaf => super::show::part(leaf),
     }
 }
 

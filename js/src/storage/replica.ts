@@ -2,9 +2,9 @@ import { fromBase64, toBase64 } from '../base64.js'
 import type { Engine } from '../engine.js'
 import { applyBlocks, covers, deltaAfter, inBlocks, joinSpans, ownVersionOf, RawOutbox, versionOf } from '../generated/bindings.js'
 import { newReplicaId } from '../replica-id.js'
-import type { Entry } from '../storage/catalogue.js'
-import { joinNotes, type Note } from '../storage/note.js'
-import { FIRST_EPOCH, nextEpoch, type StoredRecord } from '../storage/record.js'
+import type { Entry } from './catalogue.js'
+import { joinNotes, type Note } from './note.js'
+import { FIRST_EPOCH, nextEpoch, type StoredRecord } from './record.js'
 
 /** Ranges of events, in bytes that only `js/wasm/src/spans.rs` reads. A version is one range from the start for each replica. */
 export type Spans = Uint8Array
