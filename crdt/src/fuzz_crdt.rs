@@ -4,11 +4,13 @@
 /// random ones.
 ///
 /// `fuzz_crdt!(name: Type)` defines the test `name` for a type that implements [`Model`](crate::testkit::Model). Further arguments
-/// call the builder methods of [`Kit`](crate::testkit::Kit), such as `deltas`, `ops`, `codec`, `spec`, `rollback` and
+/// call the builder methods of [`Kit`](crate::testkit::Kit), such as `deltas`, `ops`, `codec`, `add_wins_set`, `rollback` and
 /// `replicas(2..=5)`.
 ///
-/// The test reads three environment variables:
+/// A failure is saved, and tried first in later runs. The test reads these environment variables:
 ///
+/// - `CRDT_FUZZ_OUT` names the folder of saved failures, which is `target/crdt-fuzz` by default.
+/// - `CRDT_FUZZ_INTERNALS=1` draws the replicas' [internal states](crate::testkit::Model::internals).
 /// - `CRDT_FUZZ` sets the number of random schedules.
 /// - `CRDT_FUZZ_SEED` sets their seed, which is 1 by default.
 /// - `CRDT_FUZZ_REPLAY` names a replay file to run instead.

@@ -173,9 +173,11 @@ test('two users write together, and without a server they search and edit notes 
   await choose(bo, 'Reading list')
   await answer(bo, 'Delete note', 'accept')
   await lists(bo, ['Groceries 🛒', 'Launch plan', 'Trip to Lisbon'])
+  // The list changes before the deletion is stored. A reload until then would open the deleted note again.
+  await bo.getByText('Choose a note').waitFor()
   await reloadOffline(bo)
   await badge(bo, /Offline · \d+ unsynced/)
-  assert.equal(await bo.getByRole('alert').count(), 0)
+  assert.deepEqual(await bo.getByRole('alert').allTextContents(), [])
 
   // The results of a search follow the edits of a note that neither user has open.
   await ada.getByLabel('Search').fill('sunscreen')

@@ -63,6 +63,7 @@ pages! {
     syncing: "docs/syncing.md",
     testing: "docs/testing.md",
     testing_external: "docs/testing-external.md",
+    testing_live: "docs/testing-live.md",
     typed: "docs/typed.md",
     types: "docs/types.md",
     json: "docs/json.md",

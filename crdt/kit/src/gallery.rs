@@ -14,6 +14,7 @@
 mod bytes;
 mod counters;
 mod deltas;
+mod history;
 mod maps;
 mod ops;
 mod registers;
@@ -33,13 +34,14 @@ pub fn all() -> Vec<Subject> {
         deltas::all(),
         ops::all(),
         bytes::all(),
+        history::all(),
     ]
     .into_iter()
     .flatten()
     .collect()
 }
 
-/// A [`Model`](crdt::testkit::Model) in a few lines: a state `s` and the replica's number `me`.
+/// Defines a [`Model`](crdt::testkit::Model) that consists of a state `s` and the replica's number `me`.
 macro_rules! wrong {
     (
         $(#[$doc:meta])*
@@ -83,6 +85,10 @@ macro_rules! wrong {
             fn view(&self) -> $view {
                 let $vs = &self.s;
                 $show
+            }
+
+            fn internals(&self) -> Option<String> {
+                Some(format!("{:?}", self.s))
             }
 
             $(fn invariant(&self) -> Result<(), String> {

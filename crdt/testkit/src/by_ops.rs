@@ -46,6 +46,11 @@ pub trait OpModel: Clone {
         Ok(())
     }
 
+    /// Returns the whole internal state as text. See [`Model::internals`].
+    fn internals(&self) -> Option<String> {
+        None
+    }
+
     /// Called with a new id after a restore from a backup. See [`Model::reborn`].
     fn reborn(&mut self, me: u8) {
         let _ = me;
@@ -143,6 +148,15 @@ impl<T: OpModel + 'static> Model for ByOps<T> {
 
     fn invariant(&self) -> Result<(), String> {
         self.inner.invariant()
+    }
+
+    fn internals(&self) -> Option<String> {
+        self.inner.internals()
+    }
+
+    /// The state is a function of the order in which the operations were applied.
+    fn fingerprint(&self) -> Option<String> {
+        Some(format!("{:?}", Vec::from_iter(self.log.iter().map(|entry| entry.dot))))
     }
 
     fn reborn(&mut self, me: u8) {

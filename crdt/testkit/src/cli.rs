@@ -8,13 +8,18 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use super::exhaustive::Scope;
+use super::files;
 use super::kit::ReplayError;
+use super::report::Report;
 use super::story::Story;
 use super::subject::Subject;
+use super::world::Choices;
 use options::{HELP, Options};
-use output::{clear, found, print_summary, progress, quoted, say};
+use output::{clear, print_search, print_summary, progress, quoted, say};
 
+/// The default number of random schedules, for simulated replicas and for a live system.
+const SCHEDULES: u64 = 10_000;
+const LIVE_SCHEDULES: u64 = 30;
 /// The exit status that shells report for a program that a closed pipe has ended.
 const CLOSED_PIPE: u8 = 141;
 
@@ -156,21 +161,20 @@ fn now() -> Instant {
 
 fn fuzz(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
     let all = chosen(cli.subjects, &options.names)?;
-    let limit = options.schedules.unwrap_or(if options.time.is_some() { u64::MAX } else { 10_000 });
     let (mut good, mut found) = (true, Vec::new());
     let wrong = all.iter().filter(|subject| subject.is_wrong()).count();
     for subject in all {
         check_reader()?;
         let start = now();
-        let mut shown = start;
-        let report = subject.run_on(options.threads, options.seed, limit, &mut |report| {
-            let time = now();
-            if time.duration_since(shown) > Duration::from_millis(500) {
-                shown = time;
-                progress(subject, report, time.duration_since(start), options);
-            }
-            options.time.is_none_or(|most| time.duration_since(start) < most)
-        });
+        // A type with a known bug tests the kit's search, which a saved failure would skip.
+        let saved = match subject.is_wrong() || options.fresh {
+            true => None,
+            false => files::retry(subject.kit(), subject.name(), &options.out)?,
+        };
+        let report = match saved {
+            Some(failure) => Report { schedules: 1, failure: Some(failure), ..Report::default() },
+            None => run_random(subject, start, options),
+        };
         let took = start.elapsed();
         clear(options);
         good &= report.failure.is_some() == subject.is_wrong();
@@ -194,9 +198,24 @@ fn fuzz(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
     Ok(good)
 }
 
+fn run_random(subject: &Subject, start: Instant, options: &Options) -> Report {
+    let default = if subject.kit().is_live() { LIVE_SCHEDULES } else { SCHEDULES };
+    let limit = options.schedules.unwrap_or(if options.time.is_some() { u64::MAX } else { default });
+    let mut shown = start;
+    subject.run_on(options.threads, options.seed, limit, &mut |report| {
+        let time = now();
+        if time.duration_since(shown) > Duration::from_millis(500) {
+            shown = time;
+            progress(subject, report, time.duration_since(start), options);
+        }
+        options.time.is_none_or(|most| time.duration_since(start) < most)
+    })
+}
+
 /// Prints a failure and writes its files. A known bug is printed only if its type was named, because the
 /// gallery has many.
 fn report_failure(cli: Cli<'_>, subject: &Subject, failure: &Story, options: &Options) -> Result<(), String> {
+    let failure = &options.styled(failure.clone());
     let is_asked_for = !subject.is_wrong() || options.names.iter().any(|name| name == subject.name());
     if is_asked_for && !options.json {
         say!("\n{failure}");
@@ -212,50 +231,28 @@ fn report_failure(cli: Cli<'_>, subject: &Subject, failure: &Story, options: &Op
 /// Writes the files of a run. Returns a message with their paths and the command that replays it.
 fn write_files(cli: Cli<'_>, subject: &Subject, story: &Story, options: &Options) -> String {
     if let Some(again) = cli.replay_command {
-        return super::tester::write(story, subject.name(), None, &options.out, again);
+        return files::write(story, subject.name(), None, &options.out, again);
     }
     let program = std::env::args().next().unwrap_or_else(|| "crdt-fuzz".into());
     let again = |file: &Path| format!("{program} replay {} {}", subject.name(), file.display());
-    super::tester::write(story, subject.name(), Some(&subject.source()), &options.out, again)
+    files::write(story, subject.name(), Some(&subject.kit().source()), &options.out, again)
 }
 
 fn exhaust(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
     let mut good = true;
-    let Scope { replicas, edits, total, commands } = options.scope;
-    let total = total.min(replicas * edits);
     for subject in chosen(cli.subjects, &options.names)? {
         check_reader()?;
-        let (start, mut said) = (now(), 0);
-        let done = subject.exhaustive_while(options.scope, &mut |states| {
-            if states >= said + 100_000 && !options.quiet && std::io::stderr().is_terminal() {
-                said = states;
+        let (start, mut shown) = (now(), 0);
+        let (done, coverage) = subject.exhaust(options.scope, &mut |states| {
+            if states >= shown + 100_000 && !options.quiet && std::io::stderr().is_terminal() {
+                shown = states;
                 let _ = write!(std::io::stderr(), "\r\x1b[K{}: {states} states", subject.name());
             }
             options.time.is_none_or(|most| start.elapsed() < most)
         });
         clear(options);
-        let (seconds, n, states) = (start.elapsed().as_secs_f64(), done.schedules, done.states);
-        let cut = options.time.is_some_and(|most| done.failure.is_none() && start.elapsed() >= most);
-        let idle = if done.edits == 0 { "no-edits" } else { "ok" };
-        let outcome = done.failure.as_deref().map_or(idle, Story::outcome);
-        let name = subject.name();
-        if options.json {
-            say!(
-                "{{\"name\":{},\"outcome\":\"{outcome}\",\"schedules\":{n},\"states\":{states},\
-                 \"seconds\":{seconds:.3},\"replicas\":{replicas},\"edits\":{edits},\"total\":{total},\
-                 \"commands\":{commands},\"whole\":{}{}}}",
-                quoted(name),
-                !cut && done.failure.is_none(),
-                found(done.failure.as_deref())
-            );
-        } else {
-            let how_much = if cut { "(time limit reached) part of" } else { "all of" };
-            say!(
-                "{name:24} {outcome:14} {n:>9} schedules {states:>10} states {seconds:>8.2} s, {how_much} {}",
-                options.scope
-            );
-        }
-        good &= outcome != "no-edits" && done.failure.is_some() == subject.is_wrong();
+        print_search(subject, &done, &coverage, start.elapsed(), options);
+        good &= (done.edits > 0 || done.failure.is_some()) && done.failure.is_some() == subject.is_wrong();
         if let Some(failure) = &done.failure {
             report_failure(cli, subject, failure, options)?;
         }
@@ -281,7 +278,7 @@ fn replay(subjects: &[Subject], options: &Options) -> Result<bool, Stop> {
         }
         Err(ReplayError::Text(error)) => Err(format!("{file}: {error}").into()),
         Err(ReplayError::Failed(failure)) => {
-            say!("{failure}");
+            say!("{}", options.styled(*failure));
             Ok(false)
         }
     }
@@ -294,11 +291,11 @@ fn draw(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
         _ => return Err("draw needs a type name and, optionally, a file".into()),
     };
     let subject = find(cli.subjects, name)?;
-    let schedule = match file {
+    let (schedule, choices) = match file {
         Some(file) => super::story::parse(&read(file)?).map_err(|error| format!("{file}: {error}"))?,
-        None => subject.example(options.seed),
+        None => (subject.kit().example(options.seed), Choices::Unlimited),
     };
-    let drawn = subject.draw(schedule);
+    let drawn = options.styled(subject.kit().draw(schedule, choices));
     say!("{drawn}");
     say!("{}", write_files(cli, subject, &drawn, options).trim_end());
     Ok(true)

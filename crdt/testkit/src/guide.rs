@@ -41,7 +41,8 @@ impl Batch {
         let generate = |index: u64| {
             // Each schedule has its own seed. Mixing keeps runs with adjacent seeds from sharing schedules.
             let mut rng = Rng::new(Rng::new(mix(self.seed).wrapping_add(self.number * BATCH + index)).next());
-            let random = Schedule::random(&mut rng, replicas, max_steps, kinds);
+            let generate = if index % 3 == 2 { Schedule::colliding } else { Schedule::random };
+            let random = generate(&mut rng, replicas, max_steps, kinds);
             self.guide.vary(&random, max_steps, &mut rng).map_or((random, false), |varied| (varied, true))
         };
         (0..self.len).map(generate).collect()

@@ -8,16 +8,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use crdt_core::messages;
 use crdt_core::testkit::situation::{self, Situations};
 
-use super::faces::Faces;
+use super::faces::{Faces, SemanticsFace};
 use super::guide::{BATCH, Batch, Guides, Outcome};
 use super::law::{Broken, Law};
 use super::model::{Codec, Deltas, Model, Ops, Spec};
-use super::report::Report;
-use super::schedule::{Form, Kind, Schedule};
+use super::report::{Counts, Report};
+use super::schedule::{Kind, Schedule};
+use super::semantics::{Action, Semantics, Shown};
 use super::sim::Rng;
 use super::story::{BadReplay, Story};
 use super::trace::Trace;
-use super::world::{Checked, Counts, World};
+use super::world::{Checked, Choices, World};
 
 /// See [`Kit::rehearse`].
 type Rehearse = fn(&dyn Fn());
@@ -104,12 +105,13 @@ impl<T: Model> Kit<T> {
 
     /// Returns a Rust expression that builds this kit, for use where the type is in scope.
     pub(super) fn source(&self) -> String {
-        let Faces { delta, op, codec, spec } = &self.faces;
+        let Faces { delta, op, codec, spec, semantics } = &self.faces;
         let options = [
             delta.is_some().then(|| "deltas()".to_owned()),
             op.is_some().then(|| "ops()".to_owned()),
             codec.is_some().then(|| "codec()".to_owned()),
             spec.is_some().then(|| "spec()".to_owned()),
+            semantics.as_ref().map(|face| format!("{}()", face.semantics).replace('-', "_")),
             self.rollback.then(|| "rollback()".to_owned()),
             self.copies.then(|| "copies()".to_owned()),
             (!self.skew).then(|| "true_clocks()".to_owned()),
@@ -122,6 +124,15 @@ impl<T: Model> Kit<T> {
         let paths = name.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
         let name: String = paths.filter_map(|path| path.rsplit("::").next()).collect();
         format!("crdt::testkit::Kit::<{name}>::new(){options}")
+    }
+
+    pub(super) fn faces(&self) -> &Faces<T> {
+        &self.faces
+    }
+
+    /// Whether a schedule has only faults that the type claims to tolerate, and no more replicas or steps than it allows.
+    pub(super) fn allows(&self, schedule: &Schedule) -> bool {
+        self.fitted(schedule.clone()) == *schedule
     }
 
     /// Restricts a schedule to the kinds of step, the replicas and the length that this kit allows.
@@ -183,12 +194,25 @@ impl<T: Model + 'static> Kit<T> {
         self
     }
 
-    /// Also compares each replica's view with the specification.
+    /// Also compares each replica's view with the type's own specification. There are also
+    /// [ready-made ones](crate::semantics).
     pub fn spec(mut self) -> Self
     where
         T: Spec,
     {
         self.faces.spec();
+        self
+    }
+
+    /// Selects a ready-made specification for a type whose commands and views need their own translation.
+    #[doc(hidden)]
+    pub fn semantics(
+        mut self,
+        semantics: Semantics,
+        action: fn(&T::Command) -> Option<Action>,
+        shown: fn(&T::View) -> Option<Shown>,
+    ) -> Self {
+        self.faces.semantics = Some(SemanticsFace { semantics, action, shown });
         self
     }
 
@@ -262,7 +286,7 @@ impl<T: Model + 'static> Kit<T> {
     }
 
     pub(super) fn empty_report(&self) -> Report {
-        Report::new(self.situations.clone())
+        Report::new(self.situations.clone(), self.faces.has_specification())
     }
 
     /// Runs a batch, and adds it to `report`. Returns `None` after a failure, or if `more` has ended the run.
@@ -280,9 +304,9 @@ impl<T: Model + 'static> Kit<T> {
                 return None;
             }
             if let Some(rehearse) = self.rehearse.filter(|_| index == 0) {
-                rehearse(&|| schedules.iter().for_each(|(schedule, _)| drop(self.play(schedule, false))));
+                rehearse(&|| schedules.iter().for_each(|(schedule, _)| drop(self.play(schedule))));
             }
-            let (played, reached) = report.situations.observe_steps(|| self.play(schedule, false));
+            let (played, reached) = report.situations.observe_steps(|| self.play(schedule));
             report.schedules += 1;
             report.counts.add(&played.counts);
             if let Some((step, broken)) = played.broken {
@@ -309,7 +333,7 @@ impl<T: Model + 'static> Kit<T> {
     /// Returns the shrunk counterexample if a law fails.
     pub fn check_schedule(&self, schedule: Schedule) -> Result<(), Box<Story>> {
         let schedule = self.fitted(schedule);
-        match self.play(&schedule, false).broken {
+        match self.play(&schedule).broken {
             None => Ok(()),
             Some((step, broken)) => Err(self.failure(schedule, step, *broken)),
         }
@@ -320,14 +344,19 @@ impl<T: Model + 'static> Kit<T> {
     /// # Errors
     /// Fails if the text is not a valid replay, or if a law fails.
     pub fn replay(&self, text: &str) -> Result<(), ReplayError> {
-        let story = self.draw(super::story::parse(text)?);
+        let (schedule, choices) = super::story::parse(text)?;
+        let story = self.draw_with(schedule, choices);
         story.law().map_or(Ok(()), |_| Err(ReplayError::Failed(Box::new(story))))
     }
 
     /// Runs a schedule and returns its trace, whether or not a law fails.
     pub fn draw(&self, schedule: Schedule) -> Story {
-        let trace = self.play(&schedule, true).trace;
-        Story { trace, from: schedule.steps.len(), schedule }
+        self.draw_with(schedule, Choices::Unlimited)
+    }
+
+    pub(super) fn draw_with(&self, schedule: Schedule, choices: Choices) -> Story {
+        let Played { trace, needed_choices, .. } = self.play_with(&schedule, choices, true);
+        Story::new(schedule, needed_choices, trace)
     }
 
     /// Generates a short schedule to draw, from every enabled kind of step except cloning.
@@ -336,12 +365,20 @@ impl<T: Model + 'static> Kit<T> {
         self.fitted(Schedule::random(&mut Rng::new(seed), (3, 3), 24, &kinds))
     }
 
+    /// Shrinks the first of these schedules that fails. `expected` is the failure that one of them has had before.
+    pub(super) fn first_failure(&self, schedules: &[Schedule; 3], expected: Broken) -> Box<Story> {
+        match schedules.iter().find_map(|schedule| Some((schedule, self.play(schedule).broken?))) {
+            Some((schedule, (step, broken))) => self.failure(schedule.clone(), step, *broken),
+            None => self.failure(schedules[0].clone(), usize::MAX, expected),
+        }
+    }
+
     /// Shrinks a schedule that failed at `step`, and traces the result.
-    pub(super) fn failure(&self, mut schedule: Schedule, step: usize, broken: Broken) -> Box<Story> {
+    fn failure(&self, mut schedule: Schedule, step: usize, broken: Broken) -> Box<Story> {
         let from = schedule.steps.len();
         schedule.steps.truncate(step.saturating_add(1));
         let fails =
-            |schedule: &Schedule| self.play(schedule, false).broken.is_some_and(|(_, b)| b.law == broken.law);
+            |schedule: &Schedule| self.play(schedule).broken.is_some_and(|(_, b)| b.law == broken.law);
         let small = super::shrink::shrink(schedule, 20_000, &fails);
         let mut failure = self.draw(small);
         failure.from = from;
@@ -353,25 +390,15 @@ impl<T: Model + 'static> Kit<T> {
         Box::new(failure)
     }
 
-    pub(super) fn world(&self, schedule: &Schedule, traced: bool) -> World<'_, T> {
-        World::new(&self.faces, schedule, traced)
+    fn play(&self, schedule: &Schedule) -> Played {
+        self.play_with(schedule, Choices::Unlimited, false)
     }
 
-    /// Returns the forms in which replicas can exchange edits.
-    pub(super) fn forms(&self) -> Vec<Form> {
-        let has = |form: &Form| match form {
-            Form::State => true,
-            Form::Delta => self.faces.delta.is_some(),
-            Form::Op => self.faces.op.is_some(),
-        };
-        [Form::State, Form::Delta, Form::Op].into_iter().filter(has).collect()
-    }
-
-    fn play(&self, schedule: &Schedule, traced: bool) -> Played {
+    fn play_with(&self, schedule: &Schedule, choices: Choices, traced: bool) -> Played {
         let at = Cell::new(0);
         let mut world = None;
         let broken = caught(|| {
-            let world = world.insert(self.world(schedule, traced));
+            let world = world.insert(World::new(&self.faces, schedule, choices, traced));
             for step in &schedule.steps {
                 world.step(step)?;
                 at.set(at.get() + 1);
@@ -380,8 +407,9 @@ impl<T: Model + 'static> Kit<T> {
             world.settle(schedule.form)
         })
         .err();
-        let views = || world.as_ref().map(World::views).unwrap_or_default();
-        let ends = if traced { quietly(views).unwrap_or_default() } else { Vec::new() };
+        let needed_choices = world.as_ref().map_or(Choices::Five, |world| world.needed_choices);
+        let ends = || world.as_ref().map(World::ends).unwrap_or_default();
+        let ends = if traced { quietly(ends).unwrap_or_default() } else { Vec::new() };
         // There is no world if the type panicked in its constructor.
         let (trace, counts) = world.map(|world| (world.trace, world.counts)).unwrap_or_default();
         let trace = trace.unwrap_or(Trace::new(schedule.replicas));
@@ -389,6 +417,7 @@ impl<T: Model + 'static> Kit<T> {
             trace: Trace { ends, broken: broken.as_deref().cloned(), ..trace },
             broken: broken.map(|broken| (at.get(), broken)),
             counts,
+            needed_choices,
         }
     }
 }
@@ -417,6 +446,7 @@ impl From<BadReplay> for ReplayError {
 struct Played {
     broken: Option<(usize, Box<Broken>)>,
     counts: Counts,
+    needed_choices: Choices,
     /// Empty unless tracing was requested.
     trace: Trace,
 }
@@ -429,7 +459,7 @@ thread_local! {
 
 /// Runs `play`, and turns a panic into a failure of [`Law::NoPanic`].
 pub(super) fn caught<R>(play: impl FnOnce() -> Checked<R>) -> Checked<R> {
-    quietly(play).unwrap_or_else(|said| Err(Broken::new(Law::NoPanic, &[], &[("panic message", said)])))
+    quietly(play).unwrap_or_else(|message| Err(Broken::new(Law::NoPanic, &[], &[("panic message", message)])))
 }
 
 /// Runs `play`. If it panics, returns the message and location instead of printing them.
@@ -448,12 +478,12 @@ fn quietly<R>(play: impl FnOnce() -> R) -> Result<R, String> {
     QUIET.set(true);
     let result = catch_unwind(AssertUnwindSafe(play));
     QUIET.set(false);
-    result.map_err(|said| {
-        let said = said
+    result.map_err(|message| {
+        let message = message
             .downcast::<String>()
-            .map(|said| *said)
-            .or_else(|said| said.downcast::<&'static str>().map(|said| (*said).to_owned()));
-        let said = said.unwrap_or_else(|_| "(the panic payload is not a string)".to_owned());
-        PLACE.take().map_or_else(|| said.clone(), |place| format!("{said} (at {place})"))
+            .map(|message| *message)
+            .or_else(|message| message.downcast::<&'static str>().map(|message| (*message).to_owned()));
+        let message = message.unwrap_or_else(|_| "(the panic payload is not a string)".to_owned());
+        PLACE.take().map_or_else(|| message.clone(), |place| format!("{message} (at {place})"))
     })
 }

@@ -31,10 +31,12 @@ pub enum Law {
     Invariant,
     /// The type never panics.
     NoPanic,
+    /// In a live system, an edit that was reported as saved survives when processes are killed.
+    Durability,
 }
 
 impl Law {
-    /// All laws.
+    /// All laws of simulated replicas, that is, all but [`Durability`](Law::Durability).
     pub const ALL: [Law; 12] = [
         Law::Commutative,
         Law::Associative,
@@ -65,6 +67,7 @@ impl Law {
             Law::Spec => "specification",
             Law::Invariant => "invariant",
             Law::NoPanic => "no-panic",
+            Law::Durability => "durability",
         }
     }
 
@@ -83,6 +86,7 @@ impl Law {
             Law::Spec => "a replica differs from the specification",
             Law::Invariant => "the type's invariant does not hold",
             Law::NoPanic => "the type panics",
+            Law::Durability => "an edit that was reported as saved is lost",
         }
     }
 }

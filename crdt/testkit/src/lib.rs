@@ -41,14 +41,14 @@
 //! |---|---|
 //! | test a type | `fuzz_crdt!`, [`Kit`] |
 //! | test its deltas, operations and encoding | [`Deltas`], [`Ops`], [`Codec`]; `fuzz_crdt!(name: Type, deltas, ops, codec)` |
-//! | check it against a specification or an invariant | [`Spec`], [`Model::invariant`] |
+//! | check it against a specification or an invariant | [`semantics`], [`Spec`], [`Model::invariant`] |
 //! | make sure that the schedules reach the hard cases | [`Model::SITUATIONS`], [`reach`] |
 //! | test a purely operation-based type | [`ByOps`] |
 //! | compare a text CRDT with a reference implementation | [`FugueMax`] |
 //! | run every schedule up to a small size | [`Kit::exhaustive`] |
 //! | use a coverage-guided fuzzer or a property test | [`Kit::check`] |
 //! | run it from a command line | [`cli`](cli()) |
-//! | test a type in another language | `crdt-fuzz external`, in the `crdt-kit` crate |
+//! | test a type in another language, or clients with their server | `crdt-fuzz external`, in the `crdt-kit` crate |
 //! | see common bugs | `crdt-fuzz list`, in the `crdt-kit` crate |
 //! | read a failure report | [`reading`] |
 //! | check that documents keep what their users meant | `intent`, with the feature `json` |
@@ -68,6 +68,7 @@ mod cli;
 mod damage;
 mod exhaustive;
 mod faces;
+mod files;
 mod frames;
 mod fugue;
 mod guide;
@@ -75,6 +76,8 @@ mod guide;
 pub mod intent;
 mod kit;
 mod law;
+#[doc(hidden)]
+pub mod live;
 mod model;
 mod own;
 mod picture;
@@ -85,6 +88,7 @@ pub mod reading {
 }
 mod report;
 mod schedule;
+pub mod semantics;
 mod shrink;
 pub mod sim;
 mod story;
@@ -101,7 +105,7 @@ pub use crdt_core::testkit::situation::{Situations, reach, reach_if};
 #[doc(inline)]
 pub use crdt_core::testkit::{Edited, Pick};
 pub use damage::damaged;
-pub use exhaustive::{Exhausted, Exhausted as ExhaustiveReport, Scope};
+pub use exhaustive::{Coverage, Exhausted, Exhausted as ExhaustiveReport, Scope};
 pub use frames::frames;
 pub use fugue::{FugueMax, FugueOp, FugueSide};
 pub use kit::{Kit, ReplayError};

@@ -54,7 +54,7 @@ pub trait Model: Clone {
 
     /// Generates a command that is valid in this state, taking every choice from `pick`.
     ///
-    /// `pick` returns zeros once its bytes run out, so make zero select the simplest command that changes the
+    /// The shrinker and the exhaustive search prefer zeros, so make zero select the simplest command that changes the
     /// view.
     fn command(&self, pick: &mut Pick<'_>) -> Self::Command;
 
@@ -83,6 +83,20 @@ pub trait Model: Clone {
     /// Returns a description of the violation.
     fn invariant(&self) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Returns the whole internal state as text, usually `Some(format!("{self:?}"))`.
+    ///
+    /// Pictures can then [show it](super::Story::with_internals). The [exhaustive search](super::Kit::exhaustive) treats
+    /// states with the same text as equal, so the text must not leave out anything that affects later behaviour.
+    fn internals(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns the text by which the exhaustive search recognizes equal states. Override this if
+    /// [`internals`](Self::internals) is only a summary.
+    fn fingerprint(&self) -> Option<String> {
+        self.internals()
     }
 
     /// Called after the replica is restored from an old backup. Most types should adopt the new id `me`, so
@@ -185,17 +199,25 @@ impl Known {
         self.0.iter_mut().zip(other.0).for_each(|(a, b)| *a |= b);
     }
 
-    /// Whether all of `other` is here.
+    /// Whether `other` is a subset of this set.
     pub(super) fn includes(&self, other: &Known) -> bool {
         self.0.iter().zip(other.0).all(|(a, b)| b & !a == 0)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = usize> + '_ {
         self.0.iter().enumerate().flat_map(|(n, word)| {
-            // Each time without its lowest bit.
+            // Each step clears the lowest bit.
             let rests = std::iter::successors(Some(*word), |rest| Some(rest & rest.wrapping_sub(1)));
             rests.take_while(|rest| *rest != 0).map(move |rest| n * 64 + rest.trailing_zeros() as usize)
         })
+    }
+}
+
+impl FromIterator<usize> for Known {
+    fn from_iter<I: IntoIterator<Item = usize>>(edits: I) -> Self {
+        let mut known = Known::default();
+        edits.into_iter().for_each(|edit| known.insert(edit));
+        known
     }
 }
 
@@ -232,7 +254,7 @@ impl<C> Event<C> {
 /// use crdt::testkit::{History, Kit, Model, Pick, Spec};
 ///
 /// #[derive(Clone)]
-/// struct Count(u8, Vec<u32>); // my number, one slot for each replica
+/// struct Count(u8, Vec<u32>); // this replica's number, and one slot for each replica
 ///
 /// impl Model for Count {
 ///     type Command = u32;

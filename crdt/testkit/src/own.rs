@@ -10,8 +10,8 @@ use crate::model::{Codec, Deltas, Model, Ops};
 
 pub use doc::edit_doc;
 
-/// The faces of a document that is [`Replicated`](crdt_core::Replicated). An operation is the delta of one edit; those that come
-/// early are refused and change nothing, so they are to come in causal order.
+/// Implements `Deltas` and `Ops` for a [`Replicated`](crdt_core::Replicated) document. An operation is the delta of one edit.
+/// A document refuses a delta that arrives early, so operations need causal delivery.
 macro_rules! by_deltas {
     ($doc:ty) => {
         impl crate::model::Deltas for $doc {
@@ -82,7 +82,11 @@ impl<T: Edited> Model for Replica<T> {
         answers::replica(self).map_err(str::to_owned)
     }
 
-    /// As a program does: every start writes as a new replica.
+    fn internals(&self) -> Option<String> {
+        Some(format!("{self:?}"))
+    }
+
+    /// Loads the state under a new id, as a program does at every start.
     fn reborn(&mut self, me: u8) {
         if let Ok(again) = Self::load(&self.save(), id(me)) {
             *self = again;

@@ -3,6 +3,10 @@
 pub(super) mod svg;
 pub(super) mod text;
 
+use std::collections::BTreeMap;
+
+use crate::trace::Snapshot;
+
 /// Shortens text to `most` characters by removing its middle.
 fn fit(text: &str, most: usize) -> String {
     let count = text.chars().count();
@@ -15,7 +19,7 @@ fn fit(text: &str, most: usize) -> String {
     format!("{start}…{end}")
 }
 
-/// The replicas on each side of a cut.
+/// Lists the replicas on each side of a partition.
 fn sides(replicas: u8, sides: u8) -> String {
     let side = |n| {
         let of: Vec<String> = (0..replicas)
@@ -25,7 +29,23 @@ fn sides(replicas: u8, sides: u8) -> String {
         of.join(" ")
     };
     match (side(0), side(1)) {
-        (a, b) if a.is_empty() || b.is_empty() => "nobody is cut off".to_owned(),
+        (a, b) if a.is_empty() || b.is_empty() => "no replica is cut off".to_owned(),
         (a, b) => format!("{a} │ {b}"),
+    }
+}
+
+/// Remembers what was last drawn for each replica, so that only changes are drawn.
+#[derive(Default)]
+struct Changes(BTreeMap<(u8, bool), String>);
+
+impl Changes {
+    /// Returns the view and the internal state of a snapshot, each only if it has changed.
+    fn of<'a>(&mut self, snapshot: &'a Snapshot, with_internals: bool) -> [Option<&'a str>; 2] {
+        let internals = snapshot.internals.as_deref().filter(|_| with_internals);
+        [(false, Some(&*snapshot.view)), (true, internals)].map(|(is_internal, text)| {
+            text.filter(|text| {
+                self.0.insert((snapshot.at, is_internal), (*text).to_owned()).as_deref() != Some(text)
+            })
+        })
     }
 }

@@ -7,7 +7,24 @@ use crdt_core::testkit::situation::Situations;
 use super::law::Law;
 use super::schedule::Kind;
 use super::story::Story;
-use super::world::Counts;
+
+/// The caveat for a type without a specification.
+pub(super) const ONLY_CONVERGENCE: &str =
+    "only convergence was checked: without a specification, replicas may agree on a wrong value";
+
+/// How often each kind of step was run, and each law was checked.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(super) struct Counts {
+    pub(super) kinds: [u64; Kind::ALL.len()],
+    pub(super) laws: [u64; Law::Durability as usize + 1],
+}
+
+impl Counts {
+    pub(super) fn add(&mut self, other: &Counts) {
+        self.kinds.iter_mut().zip(other.kinds).for_each(|(a, b)| *a += b);
+        self.laws.iter_mut().zip(other.laws).for_each(|(a, b)| *a += b);
+    }
+}
 
 /// The statistics and the result of a test run.
 #[derive(Clone, Default, Debug)]
@@ -18,11 +35,13 @@ pub struct Report {
     pub failure: Option<Box<Story>>,
     pub(super) counts: Counts,
     pub(super) situations: Situations,
+    pub(super) caveats: Vec<&'static str>,
 }
 
 impl Report {
-    pub(super) fn new(situations: Situations) -> Self {
-        Report { situations, ..Report::default() }
+    pub(super) fn new(situations: Situations, has_specification: bool) -> Self {
+        let caveats = if has_specification { Vec::new() } else { vec![ONLY_CONVERGENCE] };
+        Report { situations, caveats, ..Report::default() }
     }
 
     /// Adds the report of the schedules that followed.
@@ -50,7 +69,13 @@ impl Report {
 
     /// Returns how many times each law was checked.
     pub fn laws(&self) -> impl Iterator<Item = (Law, u64)> + '_ {
-        Law::ALL.into_iter().zip(self.counts.laws)
+        let durability = (Law::Durability, self.counts.laws[Law::Durability as usize]);
+        Law::ALL.into_iter().zip(self.counts.laws).chain((durability.1 > 0).then_some(durability))
+    }
+
+    /// Returns sentences about what the run has not checked.
+    pub fn caveats(&self) -> &[&'static str] {
+        &self.caveats
     }
 }
 
@@ -63,6 +88,7 @@ impl fmt::Display for Report {
         let kinds = self.steps().filter(|(kind, n)| *n > 0 && *kind > Kind::Sync).count();
         let outcome = if self.passed() { "ok" } else { "every law held, but a situation was never reached" };
         write!(f, "{outcome}: {} schedules, {laws} laws, {kinds} kinds of fault", self.schedules)?;
+        self.caveats.iter().try_for_each(|caveat| write!(f, "\n  {caveat}"))?;
         self.situations.to_string().lines().try_for_each(|line| write!(f, "\n{line}"))
     }
 }

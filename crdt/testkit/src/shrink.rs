@@ -1,11 +1,11 @@
-//! Makes a failing schedule small: fewer steps, then plainer ones, as long as the same law breaks.
+//! Shrinks a failing schedule: it removes steps and simplifies the rest, as long as the same law breaks.
 //!
 //! Zeller, Hildebrandt, "Simplifying and isolating failure-inducing input", 2002.
 
 use super::schedule::{Form, Schedule, Step};
 use super::sim::Topology;
 
-/// The smallest schedule found of which `fails` still holds, in at most `tries` runs.
+/// Returns the smallest schedule for which `fails` holds that it finds in `tries` runs.
 pub(super) fn shrink(schedule: Schedule, tries: usize, fails: &dyn Fn(&Schedule) -> bool) -> Schedule {
     let mut shrinker = Shrinker { best: schedule, tries, fails };
     loop {
@@ -13,15 +13,15 @@ pub(super) fn shrink(schedule: Schedule, tries: usize, fails: &dyn Fn(&Schedule)
         shrinker.fewer_steps();
         shrinker.fewer_pairs();
         shrinker.fewer_replicas();
-        shrinker.plainer_links();
-        shrinker.plainer_steps();
+        shrinker.simpler_links();
+        shrinker.simpler_steps();
         if shrinker.best == before || shrinker.tries == 0 {
             return shrinker.best;
         }
     }
 }
 
-/// Knows no type under test, so that it is compiled once and not for each.
+/// It has no type parameter, so that it is compiled only once.
 struct Shrinker<'a> {
     best: Schedule,
     tries: usize,
@@ -31,7 +31,7 @@ struct Shrinker<'a> {
 impl Shrinker<'_> {
     /// Keeps a candidate if it still fails.
     fn offer(&mut self, candidate: Schedule) -> bool {
-        // What its bytes mean is what a replay plays: they have no exchange of two that are not linked.
+        // A replay goes through the encoding, which cannot express an exchange between replicas that are not linked.
         let candidate = Schedule::from_bytes(&candidate.to_bytes());
         if self.tries == 0 || candidate == self.best {
             return false;
@@ -44,7 +44,7 @@ impl Shrinker<'_> {
         kept
     }
 
-    /// Leaves out ever smaller parts.
+    /// Removes ranges of steps, and halves their length in each round.
     fn fewer_steps(&mut self) {
         let mut size = self.best.steps.len();
         while size > 0 {
@@ -60,7 +60,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Leaves out any two steps: some only fail together, as two edits that count a clock on.
+    /// Removes pairs of steps. Some can only go together, such as two edits that keep two counters equal.
     fn fewer_pairs(&mut self) {
         let mut first = 0;
         while first < self.best.steps.len().min(24) {
@@ -76,7 +76,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Leaves out replicas that no step names, and any one with its steps.
+    /// Removes each replica with its steps.
     fn fewer_replicas(&mut self) {
         for gone in (0..self.best.replicas).rev() {
             if self.best.replicas == 2 {
@@ -98,29 +98,35 @@ impl Shrinker<'_> {
         }
     }
 
-    /// All linked with all, nobody late, whole states at the end.
-    fn plainer_links(&mut self) {
+    /// Tries a full mesh, no late replicas, and whole states in the final exchange.
+    fn simpler_links(&mut self) {
         self.offer(Schedule { topology: Topology::Mesh, graph_seed: 0, ..self.best.clone() });
         self.offer(Schedule { graph_seed: 0, ..self.best.clone() });
         self.offer(Schedule { late: 0, ..self.best.clone() });
         self.offer(Schedule { form: Form::State, ..self.best.clone() });
     }
 
-    fn plainer_steps(&mut self) {
+    fn simpler_steps(&mut self) {
         for i in 0..self.best.steps.len() {
-            for plainer in self.best.steps.get(i).map(plainer).unwrap_or_default() {
+            for simpler in self.best.steps.get(i).map(simpler).unwrap_or_default() {
                 let mut candidate = self.best.clone();
-                candidate.steps[i] = plainer;
+                candidate.steps[i] = simpler;
                 if self.offer(candidate) {
                     break;
                 }
             }
-            self.plainer_bytes(i);
+            self.simpler_bytes(i);
         }
     }
 
-    /// Makes the bytes of an edit as low as they go.
-    fn plainer_bytes(&mut self, i: usize) {
+    /// Lowers the choices of an edit.
+    fn simpler_bytes(&mut self, i: usize) {
+        // One run can save many here, which matters for live systems.
+        let mut candidate = self.best.clone();
+        if let Some(Step::Edit { bytes, .. }) = candidate.steps.get_mut(i) {
+            *bytes = [0; 5];
+            self.offer(candidate);
+        }
         for byte in 0..5 {
             for shape in [|_| 0, |b: u8| b % 2, |b: u8| b % 3, |b: u8| b / 2, |b: u8| b.saturating_sub(1)] {
                 let mut candidate = self.best.clone();
@@ -133,8 +139,8 @@ impl Shrinker<'_> {
     }
 }
 
-/// Steps that would be easier to read in this one's place.
-fn plainer(step: &Step) -> Vec<Step> {
+/// Returns simpler steps that could replace this one.
+fn simpler(step: &Step) -> Vec<Step> {
     match *step {
         Step::Sync { from, to, form } if form != Form::State => {
             vec![Step::Sync { from, to, form: Form::State }]
@@ -164,9 +170,8 @@ mod tests {
     use crate::Kind;
     use crate::sim::Rng;
 
-    /// Other links left exchanges of two that were linked no more: their replay was another run.
     #[test]
-    fn what_is_tried_is_what_a_replay_plays() {
+    fn every_candidate_survives_its_encoding() {
         for seed in 0..50 {
             let schedule = Schedule::random(&mut Rng::new(seed), (4, 8), 24, &Kind::ALL);
             let least = schedule.steps.len() / 2;

@@ -10,6 +10,7 @@ use super::law::Law;
 use super::picture;
 use super::schedule::Schedule;
 use super::trace::Trace;
+use super::world::Choices;
 
 /// The trace of one run, usually a shrunk counterexample to a law. `Display` draws it as text.
 #[derive(Clone, Debug)]
@@ -18,6 +19,10 @@ pub struct Story {
     /// The number of steps before shrinking.
     pub(super) from: usize,
     pub(super) trace: Trace,
+    /// A line about where the run comes from or how well it repeats.
+    pub(super) remark: Option<String>,
+    choices: Choices,
+    shows_internals: bool,
 }
 
 /// The error for text that is not a valid replay.
@@ -29,10 +34,24 @@ messages! { BadReplay {
     BadReplay => "invalid replay: expected `{VERSION}` followed by hexadecimal bytes (lines that start with # are ignored)",
 } }
 
+/// The outcome of a run without a failure.
+pub(super) const HOLDS: &str = "holds";
 /// The first word of a replay.
 const VERSION: &str = "crdt-fuzz/1";
+/// The first word if a command has made more than five choices.
+const VERSION_UNLIMITED: &str = "crdt-fuzz/1+";
 
 impl Story {
+    pub(super) fn new(schedule: Schedule, choices: Choices, trace: Trace) -> Self {
+        Story { from: schedule.steps.len(), schedule, trace, remark: None, choices, shows_internals: false }
+    }
+
+    /// Makes the text and the SVG show each replica's [internal state](super::Model::internals) below its view. The HTML
+    /// page always has them.
+    pub fn with_internals(self) -> Self {
+        Story { shows_internals: true, ..self }
+    }
+
     /// Returns the law that failed, or `None` if every law held.
     pub fn law(&self) -> Option<Law> {
         self.trace.broken.as_ref().map(|broken| broken.law)
@@ -40,7 +59,7 @@ impl Story {
 
     /// Returns the name of the law that failed, or `holds`.
     pub fn outcome(&self) -> &'static str {
-        self.law().map_or("holds", Law::name)
+        self.law().map_or(HOLDS, Law::name)
     }
 
     /// Returns the label and value of each side of the failed comparison.
@@ -64,7 +83,8 @@ impl Story {
         let steps = self.schedule.to_bytes();
         let steps =
             steps.chunks(8).map(|step| step.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
-        format!("{VERSION} {}", steps.collect::<Vec<_>>().join(" "))
+        let version = if self.choices == Choices::Five { VERSION } else { VERSION_UNLIMITED };
+        format!("{version} {}", steps.collect::<Vec<_>>().join(" "))
     }
 
     /// Returns the source code of a test that replays the run. `kit` is a Rust expression that builds the
@@ -82,7 +102,7 @@ impl Story {
     /// Returns a space-time diagram as SVG, with replicas as lines, messages as arrows and faults as symbols.
     /// It supports light and dark themes.
     pub fn svg(&self) -> String {
-        picture::svg::draw(&self.trace)
+        picture::svg::draw(&self.trace, self.shows_internals)
     }
 
     /// Returns an HTML page with the diagram, the failed comparison and the replay line.
@@ -95,22 +115,26 @@ impl fmt::Display for Story {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(law) = self.law() {
             writeln!(f, "law broken: {law}: {}", law.broken())?;
-            writeln!(f, "found with {} steps, shrunk to {}\n", self.from, self.schedule.steps.len())?;
+            writeln!(f, "found with {} steps, shrunk to {}", self.from, self.schedule.steps.len())?;
+            self.remark.iter().try_for_each(|remark| writeln!(f, "{remark}"))?;
+            writeln!(f)?;
         }
-        f.write_str(&picture::text::draw(&self.trace))?;
+        f.write_str(&picture::text::draw(&self.trace, self.shows_internals))?;
         writeln!(f, "\nreplay: {}", self.replay())
     }
 }
 
 /// Parses the output of [`Story::replay`].
-pub(super) fn parse(text: &str) -> Result<Schedule, BadReplay> {
+pub(super) fn parse(text: &str) -> Result<(Schedule, Choices), BadReplay> {
     let lines =
         text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim_start().starts_with('#'));
     let words: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
     let (version, words) = words.split_first().ok_or(BadReplay)?;
-    if *version != VERSION {
-        return Err(BadReplay);
-    }
+    let choices = match *version {
+        VERSION => Choices::Five,
+        VERSION_UNLIMITED => Choices::Unlimited,
+        _ => return Err(BadReplay),
+    };
     let digits = words.concat();
     let digits = digits.as_bytes();
     if digits.is_empty() || !digits.len().is_multiple_of(16) || !digits.iter().all(u8::is_ascii_hexdigit) {
@@ -118,5 +142,5 @@ pub(super) fn parse(text: &str) -> Result<Schedule, BadReplay> {
     }
     let digit = |c: u8| char::from(c).to_digit(16).unwrap_or_default() as u8;
     let bytes: Vec<u8> = digits.chunks(2).map(|two| two.iter().fold(0, |n, c| n << 4 | digit(*c))).collect();
-    Ok(Schedule::from_bytes(&bytes))
+    Ok((Schedule::from_bytes(&bytes), choices))
 }

@@ -2,13 +2,14 @@
 
 use std::fmt;
 
-use super::exhaustive::{Exhausted, Scope};
+use super::exhaustive::{Coverage, Exhausted, Scope};
 use super::guide::{Batch, Outcome};
 use super::kit::{Kit, ReplayError};
 use super::model::Model;
 use super::report::Report;
 use super::schedule::Schedule;
 use super::story::Story;
+use super::world::Choices;
 
 /// A named [`Kit`] for [`cli`](super::cli()) to list and run.
 ///
@@ -34,19 +35,24 @@ impl fmt::Debug for Subject {
 }
 
 /// Decides whether a run goes on.
-type More<'a> = &'a mut dyn FnMut(&Report) -> bool;
+pub(super) type More<'a> = &'a mut dyn FnMut(&Report) -> bool;
 
-/// The object-safe interface of a kit.
-trait Play: Sync {
+/// The object-safe interface of a kit or a live system.
+pub(super) trait Play: Sync {
     fn run_while(&self, seed: u64, more: More<'_>) -> Report;
     fn empty_report(&self) -> Report;
     fn run_batch(&self, batch: &Batch, report: &mut Report, more: More<'_>) -> Option<Vec<Outcome>>;
     fn check(&self, schedule: Schedule) -> Result<(), Box<Story>>;
     fn replay(&self, text: &str) -> Result<(), ReplayError>;
-    fn draw(&self, schedule: Schedule) -> Story;
-    fn exhaustive(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> Exhausted;
+    fn draw(&self, schedule: Schedule, choices: Choices) -> Story;
+    fn allows(&self, schedule: &Schedule) -> bool;
+    fn exhaust(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> (Exhausted, Coverage);
     fn example(&self, seed: u64) -> Schedule;
     fn source(&self) -> String;
+    /// Whether its schedules must run one at a time, and not in batches.
+    fn is_live(&self) -> bool {
+        false
+    }
 }
 
 impl<T: Model + 'static> Play for Kit<T> {
@@ -70,12 +76,16 @@ impl<T: Model + 'static> Play for Kit<T> {
         Kit::replay(self, text)
     }
 
-    fn draw(&self, schedule: Schedule) -> Story {
-        Kit::draw(self, schedule)
+    fn draw(&self, schedule: Schedule, choices: Choices) -> Story {
+        self.draw_with(schedule, choices)
     }
 
-    fn exhaustive(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> Exhausted {
-        self.exhaustive_while(scope, more)
+    fn allows(&self, schedule: &Schedule) -> bool {
+        Kit::allows(self, schedule)
+    }
+
+    fn exhaust(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> (Exhausted, Coverage) {
+        Kit::exhaust(self, scope, more)
     }
 
     fn example(&self, seed: u64) -> Schedule {
@@ -90,7 +100,11 @@ impl<T: Model + 'static> Play for Kit<T> {
 impl Subject {
     /// Creates a subject with a name and a one-line description.
     pub fn new<T: Model + 'static>(name: &'static str, about: &'static str, kit: Kit<T>) -> Self {
-        Subject { name, about, wrong: false, kit: Box::new(kit) }
+        Self::of(name, about, Box::new(kit))
+    }
+
+    pub(super) fn of(name: &'static str, about: &'static str, kit: Box<dyn Play>) -> Self {
+        Subject { name, about, wrong: false, kit }
     }
 
     /// Creates a subject with a known bug. Its test fails if the kit does not find the bug.
@@ -113,28 +127,8 @@ impl Subject {
         self.wrong
     }
 
-    /// Returns a Rust expression that builds the kit.
-    pub(super) fn source(&self) -> String {
-        self.kit.source()
-    }
-
-    /// Generates a short schedule to draw.
-    pub(super) fn example(&self, seed: u64) -> Schedule {
-        self.kit.example(seed)
-    }
-
-    pub(super) fn empty_report(&self) -> Report {
-        self.kit.empty_report()
-    }
-
-    /// See [`Kit::run_batch`].
-    pub(super) fn run_batch(
-        &self,
-        batch: &Batch,
-        report: &mut Report,
-        more: More<'_>,
-    ) -> Option<Vec<Outcome>> {
-        self.kit.run_batch(batch, report, more)
+    pub(super) fn kit(&self) -> &dyn Play {
+        &*self.kit
     }
 
     /// Runs random schedules. See [`Kit::run_while`].
@@ -168,11 +162,16 @@ impl Subject {
 
     /// Traces a schedule. See [`Kit::draw`].
     pub fn draw(&self, schedule: Schedule) -> Story {
-        self.kit.draw(schedule)
+        self.kit.draw(schedule, Choices::Unlimited)
     }
 
     /// Runs every schedule in a scope. See [`Kit::exhaustive_while`].
     pub fn exhaustive_while(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> Exhausted {
-        self.kit.exhaustive(scope, more)
+        self.exhaust(scope, more).0
+    }
+
+    /// Runs every schedule in a scope, and says what was covered. See [`Kit::exhaust`].
+    pub fn exhaust(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> (Exhausted, Coverage) {
+        self.kit.exhaust(scope, more)
     }
 }

@@ -1,61 +1,70 @@
 //! The `fuzz_crdt!` macro, and the test function that it calls.
 
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use super::exhaustive::Scope;
+use super::files;
 use super::kit::{Kit, ReplayError};
 use super::model::Model;
 use super::story::Story;
 
 /// The default number of random schedules.
 const SCHEDULES: u64 = 2_000;
-/// The maximum number of states in each exhaustive search that precedes them.
+/// The maximum number of states in the exhaustive search that precedes them.
 const STATES: u64 = 20_000;
 
-/// Runs the test that `fuzz_crdt!` defines. `name` is the name of the test. The files of
-/// a failure go to `dir/target/crdt-fuzz`, or to `crdt-fuzz` in `CARGO_TARGET_DIR` if that is set.
+/// Runs the test that `fuzz_crdt!` defines. `name` is the name of the test. The files of a failure go to
+/// `dir/target/crdt-fuzz`, unless `CRDT_FUZZ_OUT` or `CARGO_TARGET_DIR` is set. The failures there are tried first.
 ///
 /// # Panics
 /// Panics with a diagram of the counterexample if a law fails. Also panics if neither of the first two
 /// commands changes the view, since the exhaustive search would then test nothing, if the random schedules
-/// never reach a [situation](super::reach), and if an environment variable is invalid.
+/// never reach a [situation](super::reach), and if an environment variable or a saved failure is invalid.
 #[allow(clippy::panic)] // A test fails by panicking.
 pub fn test<T: Model + 'static>(kit: &Kit<T>, name: &str, dir: &str) {
-    let var = |name| std::env::var(name).ok();
-    let number = |name, usual| {
-        let said =
-            |n: String| n.parse::<u64>().unwrap_or_else(|_| panic!("{name} must be a number, not {n}"));
-        var(name).map_or(usual, said)
-    };
+    let target = var("CARGO_TARGET_DIR").map_or_else(|| Path::new(dir).join("target"), PathBuf::from);
+    let out = var("CRDT_FUZZ_OUT").map_or_else(|| target.join("crdt-fuzz"), |out| Path::new(dir).join(out));
     let (seed, schedules) = (number("CRDT_FUZZ_SEED", 1), number("CRDT_FUZZ", SCHEDULES));
-    let failure = if let Some(file) = var("CRDT_FUZZ_REPLAY") {
-        replay(kit, &file)
-    } else {
-        let mut changes = 0;
-        let small = (1..=2).find_map(|edits| {
-            let done = kit.exhaustive_while(Scope::new(2, edits, 2), |states| states < STATES);
-            changes += done.edits;
-            done.failure
-        });
-        assert!(
-            changes > 0 || small.is_some(),
-            "{name}: neither of the first two commands changes the view; make Model::command return a simple edit when every pick is 0"
-        );
-        small.or_else(|| {
-            let report = kit.run(seed, schedules);
-            assert!(report.passed() || report.failure.is_some() || schedules == 0, "\n{name}: {report}");
-            report.failure
-        })
+    let failure = match var("CRDT_FUZZ_REPLAY") {
+        Some(file) => replay(kit, &file),
+        None => {
+            let saved = files::retry(kit, name, &out).unwrap_or_else(|error| panic!("{error}"));
+            saved.or_else(|| search(kit, name, seed, schedules))
+        }
     };
     if let Some(failure) = failure {
-        let dir = var("CARGO_TARGET_DIR").map_or_else(|| Path::new(dir).join("target"), PathBuf::from);
+        let failure = if number("CRDT_FUZZ_INTERNALS", 0) > 0 { failure.with_internals() } else { *failure };
         // The test harness names tests without their crate.
         let test = name.split_once("::").map_or(name, |(_, test)| test);
         let again = |file: &Path| format!("CRDT_FUZZ_REPLAY={} cargo test -- --exact {test}", file.display());
-        let files = write(&failure, name, Some(&kit.source()), &dir.join("crdt-fuzz"), again);
+        let files = files::write(&failure, name, Some(&kit.source()), &out, again);
         panic!("\n{name}: {failure}{files}");
     }
+}
+
+fn var(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+#[allow(clippy::panic)] // A test fails by panicking.
+fn number(name: &str, default: u64) -> u64 {
+    var(name).map_or(default, |n| n.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {n}")))
+}
+
+fn search<T: Model + 'static>(kit: &Kit<T>, name: &str, seed: u64, schedules: u64) -> Option<Box<Story>> {
+    let small = kit.exhaustive_while(Scope::new(2, 2, 2), |states| states < STATES);
+    assert!(
+        small.edits > 0 || small.failure.is_some(),
+        "{name}: neither of the first two commands changes the view; make Model::command return a simple edit when every pick is 0"
+    );
+    small.failure.or_else(|| {
+        let report = kit.run(seed, schedules);
+        assert!(report.passed() || report.failure.is_some() || schedules == 0, "\n{name}: {report}");
+        if report.failure.is_none() {
+            println!("{name}: {report}");
+        }
+        report.failure
+    })
 }
 
 #[allow(clippy::panic)] // A test fails by panicking.
@@ -66,40 +75,4 @@ fn replay<T: Model + 'static>(kit: &Kit<T>, file: &str) -> Option<Box<Story>> {
         Err(ReplayError::Failed(failure)) => Some(failure),
         Err(error) => panic!("{file}: {error}"),
     }
-}
-
-/// Writes the diagram, the HTML page, the replay and a regression test into `dir`, and returns a message with
-/// their paths. `source` is the expression that builds the kit, without which there is no test, and
-/// `again` formats the replay command.
-pub(super) fn write(
-    failure: &Story,
-    name: &str,
-    source: Option<&str>,
-    dir: &Path,
-    again: impl Fn(&Path) -> String,
-) -> String {
-    let stem: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
-    let law = failure.outcome();
-    let path = |ending: &str| dir.join(format!("{stem}-{law}.{ending}"));
-    let short = name.rsplit("::").next().unwrap_or(name);
-    let mut files = vec![
-        (path("svg"), failure.svg()),
-        (path("html"), failure.html(name)),
-        (path("replay"), format!("# {name}: {}\n{}\n", law, failure.replay())),
-    ];
-    files.extend(source.map(|source| (path("rs"), failure.regression_test(short, source))));
-    let written = std::fs::create_dir_all(dir)
-        .and_then(|()| files.iter().try_for_each(|(path, content)| std::fs::write(path, content)));
-    let mut said = String::new();
-    match written {
-        Err(error) => drop(writeln!(said, "(no files: cannot write to {}: {error})", dir.display())),
-        Ok(()) => {
-            let _ = writeln!(said, "picture: {} (and .html)", path("svg").display());
-            let _ = writeln!(said, "again:   {}", again(&path("replay")));
-            if source.is_some() {
-                let _ = writeln!(said, "keep it: {} is a regression test", path("rs").display());
-            }
-        }
-    }
-    said
 }

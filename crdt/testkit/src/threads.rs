@@ -19,6 +19,9 @@ impl Subject {
         schedules: u64,
         more: &mut dyn FnMut(&Report) -> bool,
     ) -> Report {
+        if self.kit().is_live() {
+            return self.run_while(seed, &mut |report| report.schedules < schedules && more(report));
+        }
         let (threads, batches) = (threads.max(1), schedules.div_ceil(BATCH));
         // The first batch that is no longer needed.
         let end = AtomicU64::new(batches);
@@ -28,8 +31,8 @@ impl Subject {
         let next_batch = || started.lock().ok()?.recv().ok();
         let work = |done: mpsc::Sender<_>| {
             while let Some(batch) = next_batch() {
-                let mut report = self.empty_report();
-                let outcomes = self.run_batch(&batch, &mut report, &mut |_| wanted(batch.number));
+                let mut report = self.kit().empty_report();
+                let outcomes = self.kit().run_batch(&batch, &mut report, &mut |_| wanted(batch.number));
                 if report.failure.is_some() {
                     end.fetch_min(batch.number + 1, Ordering::Relaxed);
                 }
@@ -43,7 +46,7 @@ impl Subject {
             }
             drop(done);
             let start = start; // the workers end when it is dropped
-            let mut all = self.empty_report();
+            let mut all = self.kit().empty_report();
             let mut guides = Guides::new(!all.situations().is_empty());
             let (mut number, mut running, mut expected, mut early) = (0, 0, 0, BTreeMap::new());
             loop {

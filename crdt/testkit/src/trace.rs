@@ -1,9 +1,9 @@
 //! [`Trace`] records a run so that it can be drawn.
 
-use super::law::Broken;
+use super::law::{Broken, letter};
 use super::schedule::Form;
 
-/// One thing that happened.
+/// One event of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Mark {
     Edit {
@@ -24,7 +24,6 @@ pub(super) enum Mark {
     Arrive {
         from: u8,
         to: u8,
-        form: Form,
         number: usize,
         again: bool,
     },
@@ -37,43 +36,83 @@ pub(super) enum Mark {
         sides: u8,
     },
     Heal,
-    Restart {
-        at: u8,
-    },
-    Save {
-        at: u8,
-    },
-    Rollback {
-        at: u8,
-    },
-    Copy {
-        at: u8,
-        of: u8,
-    },
-    Skew {
-        at: u8,
-        ms: i64,
-    },
     Join {
         at: u8,
     },
-    /// From here on there are no faults: everyone exchanges.
+    /// A fault or another event of one replica, with its symbol.
+    Note {
+        at: u8,
+        sign: char,
+        label: String,
+    },
+    /// An event that concerns all replicas.
+    Rule(&'static str),
+    /// The faults end, and all replicas exchange everything.
     Settle,
+    /// A live replica is read. Only its view is drawn.
+    Read {
+        at: u8,
+    },
 }
 
-/// What happened in one run.
+/// A replica after an event.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Snapshot {
+    pub(super) at: u8,
+    pub(super) view: String,
+    pub(super) internals: Option<String>,
+}
+
+/// A replica at the end of a run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct End {
+    pub(super) at: u8,
+    pub(super) view: String,
+    /// The edits that it has seen. In a live system they are unknown.
+    pub(super) known: Option<Vec<usize>>,
+}
+
+impl End {
+    /// Returns the words that come before the view in a sentence.
+    pub(super) fn caption(&self) -> String {
+        let name = letter(self.at);
+        match self.known.as_deref() {
+            None => format!("{name} shows"),
+            Some([]) => format!("{name} knows no edits and shows"),
+            Some(known) => {
+                let numbers = Vec::from_iter(known.iter().map(|edit| (edit + 1).to_string()));
+                format!("{name} knows edits {} and shows", numbers.join(", "))
+            }
+        }
+    }
+}
+
+/// The events of one run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Trace {
     pub(super) replicas: u8,
-    /// Each mark, with the replica that it changed and that replica's new view.
-    pub(super) marks: Vec<(Mark, Option<(u8, String)>)>,
-    /// Each replica's final view, and the numbers of the edits it had seen.
-    pub(super) ends: Vec<(String, Vec<usize>)>,
+    /// Whether the last replica is the server of a live system.
+    pub(super) has_server: bool,
+    /// Each event, with the replica that it has changed.
+    pub(super) marks: Vec<(Mark, Option<Snapshot>)>,
+    pub(super) ends: Vec<End>,
     pub(super) broken: Option<Broken>,
 }
 
 impl Trace {
     pub(super) fn new(replicas: u8) -> Self {
-        Trace { replicas, marks: Vec::new(), ends: Vec::new(), broken: None }
+        Trace { replicas, has_server: false, marks: Vec::new(), ends: Vec::new(), broken: None }
+    }
+
+    pub(super) fn name(&self, at: u8) -> String {
+        if self.has_server && at + 1 == self.replicas { "server".to_owned() } else { letter(at).to_string() }
+    }
+
+    pub(super) fn joins_late(&self, at: u8) -> bool {
+        self.marks.iter().any(|(mark, _)| *mark == Mark::Join { at })
+    }
+
+    pub(super) fn has_internals(&self) -> bool {
+        self.marks.iter().flat_map(|(_, snapshot)| snapshot).any(|snapshot| snapshot.internals.is_some())
     }
 }

@@ -8,34 +8,48 @@ use crdt_core::testkit::Pick;
 
 use super::damage::damaged;
 use super::faces::{Faces, Packet};
-use super::law::{Broken, Law};
+use super::law::{Broken, Law, letter};
 use super::model::{Event, History, Known, Model};
+use super::report::Counts;
 use super::schedule::{Form, Schedule, Step};
-use super::trace::{Mark, Trace};
+use super::semantics::{Record, Violation};
+use super::trace::{End, Mark, Snapshot, Trace};
 
-/// How many operations leave in one step.
+/// The most operations that one step sends.
 pub(super) const OPS_AT_ONCE: usize = 4;
+/// The time at the start of a schedule, in milliseconds.
+pub(super) const START_TIME: u64 = 1_000;
+
+/// Returns the true time during a step, counting steps from 1. The clock ticks seldom, so that nearby edits often tie.
+pub(super) fn clock(step: usize) -> u64 {
+    (START_TIME + step as u64) / 8 * 8
+}
+
+/// Returns [`Pick::unique`] for a replica that has made `edits` edits. It does not depend on the other replicas' edits.
+pub(super) fn unique_number(at: u8, edits: usize, replicas: u8) -> u32 {
+    edits as u32 * u32::from(replicas) + u32::from(at) + 1
+}
+
+/// How many choices a command can make.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Choices {
+    /// Further ones are zero. The first format of replay files means this.
+    Five,
+    Unlimited,
+}
 
 pub(super) type Checked<R = ()> = Result<R, Box<Broken>>;
 
-/// A replica. What is large in it is shared, so that a world can be kept and gone back to.
+/// A replica. Its state is shared with backups and messages.
 struct Node<T: Model> {
     state: Rc<T>,
     view: Rc<T::View>,
     known: Known,
-    /// Its own number; another than its index after a rollback.
+    /// Its id, which differs from its index after a rollback.
     me: u8,
     here: bool,
     skew: i64,
     saved: Option<(Rc<T>, Known)>,
-}
-
-impl<T: Model> Clone for Node<T> {
-    fn clone(&self) -> Self {
-        let Node { state, view, known, me, here, skew, saved } = self;
-        let (state, view, saved) = (Rc::clone(state), Rc::clone(view), saved.clone());
-        Node { state, view, known: *known, me: *me, here: *here, skew: *skew, saved }
-    }
 }
 
 struct Message<T> {
@@ -45,7 +59,7 @@ struct Message<T> {
     form: Form,
     packet: Packet<T>,
     brings: Known,
-    /// What the receiver must know before.
+    /// The edits that must arrive first if delivery is causal.
     needs: Known,
 }
 
@@ -55,10 +69,10 @@ impl<T> Clone for Message<T> {
     }
 }
 
-/// A state, and all by which it is compared.
+/// A state, with the view and the bytes by which it is compared.
 struct Whole<T: Model> {
     state: T,
-    /// If equal states are to be equal bytes.
+    /// Its encoding, if that is canonical.
     bytes: Option<Vec<u8>>,
     view: OnceCell<T::View>,
 }
@@ -69,39 +83,12 @@ impl<T: Model> Whole<T> {
     }
 }
 
-/// What was once seen of a set of edits.
+/// The first replica that had a set of edits, with its view and encoding at that time.
 struct Seen<V> {
     known: Known,
     view: Rc<V>,
     bytes: Option<Vec<u8>>,
     at: u8,
-}
-
-/// How often what was done.
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub(super) struct Counts {
-    pub(super) kinds: [u64; 14],
-    pub(super) laws: [u64; 12],
-    /// Edits that changed what their replica shows.
-    pub(super) edits: u64,
-}
-
-impl Counts {
-    pub(super) fn add(&mut self, other: &Counts) {
-        self.kinds.iter_mut().zip(other.kinds).for_each(|(a, b)| *a += b);
-        self.laws.iter_mut().zip(other.laws).for_each(|(a, b)| *a += b);
-        self.edits += other.edits;
-    }
-}
-
-/// A world as it was, to go back to; of what only grows, how much there was.
-struct Before<T: Model> {
-    nodes: Vec<Node<T>>,
-    flight: Vec<Message<T>>,
-    events: usize,
-    seen: usize,
-    sent: usize,
-    time: u64,
 }
 
 pub(super) struct World<'a, T: Model> {
@@ -110,19 +97,22 @@ pub(super) struct World<'a, T: Model> {
     links: Vec<(usize, usize)>,
     events: Vec<Event<T::Command>>,
     ops: Vec<Option<Packet<T>>>,
+    records: Vec<Option<Record>>,
     flight: Vec<Message<T>>,
     sent: usize,
     sides: u8,
     seen: Vec<Seen<T::View>>,
     next_me: u8,
-    time: u64,
-    kept: Vec<Before<T>>,
+    steps: usize,
+    choices: Choices,
+    /// The least that would give the same run.
+    pub(super) needed_choices: Choices,
     pub(super) counts: Counts,
     pub(super) trace: Option<Trace>,
 }
 
 impl<'a, T: Model + 'static> World<'a, T> {
-    pub(super) fn new(faces: &'a Faces<T>, schedule: &Schedule, traced: bool) -> Self {
+    pub(super) fn new(faces: &'a Faces<T>, schedule: &Schedule, choices: Choices, traced: bool) -> Self {
         let here = schedule.replicas - schedule.late.min(schedule.replicas - 1);
         let node = |me| {
             let state = T::new(me);
@@ -148,16 +138,18 @@ impl<'a, T: Model + 'static> World<'a, T> {
             sides: 0,
             seen: Vec::new(),
             next_me: schedule.replicas,
-            time: 1_000,
-            kept: Vec::new(),
+            records: Vec::new(),
+            steps: 0,
+            choices,
+            needed_choices: Choices::Five,
             counts: Counts::default(),
             trace: traced.then(|| Trace::new(schedule.replicas)),
         }
     }
 
-    /// One step, if it can be done now; whether it could.
+    /// Runs a step, unless it is impossible now. Returns whether it ran.
     pub(super) fn step(&mut self, step: &Step) -> Checked<bool> {
-        self.time += 1;
+        self.steps += 1;
         match *step {
             Step::Edit { at, bytes } if self.is_here(at) => self.edit(at, bytes)?,
             Step::Sync { from, to, form } if self.joined(from, to) => self.sync(from, to, form)?,
@@ -184,13 +176,13 @@ impl<'a, T: Model + 'static> World<'a, T> {
             Step::Save { at } if self.is_here(at) => {
                 let node = &mut self.nodes[usize::from(at)];
                 node.saved = Some((Rc::clone(&node.state), node.known));
-                self.mark(|| Mark::Save { at });
+                self.note(at, '▣', || "backup".to_owned());
             }
             Step::Rollback { at } if self.is_here(at) => self.rollback(at)?,
             Step::Copy { at, of } if at != of && self.is_here(at) && self.is_here(of) => self.copy(at, of)?,
             Step::Skew { at, ms } => {
                 self.nodes[usize::from(at)].skew = ms;
-                self.mark(|| Mark::Skew { at, ms });
+                self.note(at, '◷', || format!("clock off by {ms} ms"));
             }
             Step::Join { at } if !self.is_here(at) => self.join(at)?,
             _ => return Ok(false),
@@ -199,7 +191,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         Ok(true)
     }
 
-    /// The faults end; everyone exchanges with its neighbours until all know all. What is still on its way comes then.
+    /// Ends the faults, and lets neighbours exchange until all have every edit. The messages in flight arrive afterwards.
     pub(super) fn settle(&mut self, form: Form) -> Checked {
         self.mark(|| Mark::Settle);
         self.sides = 0;
@@ -218,7 +210,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
             }
         }
         let same = self.nodes.windows(2).all(|pair| pair[0].known == pair[1].known);
-        debug_assert!(same, "as many rounds as replicas bring everything everywhere");
+        debug_assert!(same, "one round for each replica is enough for any topology");
         while !self.flight.is_empty() {
             if !self.deliver(0, false)? {
                 self.flight.remove(0);
@@ -236,31 +228,49 @@ impl<'a, T: Model + 'static> World<'a, T> {
         from != to && self.is_here(from) && self.is_here(to) && side(from) == side(to)
     }
 
-    /// Said before the type is called, so that the picture has it if that panics.
+    /// Records an event. It must come before the call of the type, so that the picture has it if the call panics.
     fn mark(&mut self, mark: impl FnOnce() -> Mark) {
         if let Some(trace) = &mut self.trace {
             trace.marks.push((mark(), None));
         }
     }
 
-    /// What a replica shows from now on, by what was marked last.
+    fn note(&mut self, at: u8, sign: char, label: impl FnOnce() -> String) {
+        self.mark(|| Mark::Note { at, sign, label: label() });
+    }
+
+    /// Stores the view of a replica's new state, and attaches it to the last event.
     fn show(&mut self, at: u8, view: T::View) -> Rc<T::View> {
         let view = Rc::new(view);
-        self.nodes[usize::from(at)].view = Rc::clone(&view);
+        let node = &mut self.nodes[usize::from(at)];
+        node.view = Rc::clone(&view);
         if let Some((_, shown)) = self.trace.as_mut().and_then(|trace| trace.marks.last_mut()) {
-            *shown = Some((at, format!("{view:?}")));
+            *shown = Some(Snapshot { at, view: format!("{view:?}"), internals: node.state.internals() });
         }
         view
+    }
+
+    fn command(&mut self, at: u8, bytes: &[u8; 5]) -> T::Command {
+        let edits = self.events.iter().filter(|event| event.replica == at).count();
+        let pick = if self.choices == Choices::Five { Pick::new(bytes) } else { Pick::unlimited(bytes) };
+        let mut pick = pick.for_edit(unique_number(at, edits, self.nodes.len() as u8));
+        // This is set first, in case the type panics.
+        let needed_before = std::mem::replace(&mut self.needed_choices, self.choices);
+        let command = self.nodes[usize::from(at)].state.command(&mut pick);
+        if !pick.needed_unlimited() {
+            self.needed_choices = needed_before;
+        }
+        command
     }
 
     fn edit(&mut self, at: u8, bytes: [u8; 5]) -> Checked {
         if self.events.len() == Known::MAX {
             return Ok(());
         }
-        let node = &mut self.nodes[usize::from(at)];
-        // The clock ticks seldom: most edits that are near in time tie.
-        let now = (self.time / 8 * 8).saturating_add_signed(node.skew);
-        let command = node.state.command(&mut Pick::new(&bytes));
+        let command = self.command(at, &bytes);
+        let node = &self.nodes[usize::from(at)];
+        let now = clock(self.steps).saturating_add_signed(node.skew);
+        self.records.push(self.faces.record(self.events.len(), &command, &node.view, node.known));
         let (id, saw, me, before) = (self.events.len(), node.known, node.me, Rc::clone(&node.state));
         self.mark(|| Mark::Edit { at, label: format!("{}: {command:?}", id + 1) });
         let mut edited = T::clone(&before);
@@ -282,17 +292,22 @@ impl<'a, T: Model + 'static> World<'a, T> {
         let causal = self.is_causal(&saw);
         self.events.push(Event { replica: at, me, now, command, id, saw, causal });
         let again = with(&edited, &before.sender());
-        self.counts.edits += u64::from(view != *self.nodes[usize::from(at)].view);
-        let view = self.show(at, view);
         let node = &mut self.nodes[usize::from(at)];
+        let had_effect = view != *node.view;
         node.known.insert(id);
         node.state = Rc::new(edited);
+        let view = self.show(at, view);
         self.alike(
             Law::Inflation,
             &[at],
             [("after the edit", &view), ("after merging the earlier state", &again.view())],
         )?;
-        self.holds(at, self.canonical(&self.nodes[usize::from(at)].state))
+        self.holds(at, self.faces.canonical(&self.nodes[usize::from(at)].state)).map_err(|mut broken| {
+            if broken.law == Law::Spec && !had_effect {
+                broken.sides.push((format!("edit {}", id + 1), "had no effect at its author".to_owned()));
+            }
+            broken
+        })
     }
 
     fn sync(&mut self, from: u8, to: u8, form: Form) -> Checked {
@@ -311,7 +326,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         self.holds(to, new.bytes)
     }
 
-    /// What one becomes that takes what it lacks as a delta or as operations: what the whole state makes of it.
+    /// Applies what `to` lacks as a delta or as operations, and compares the result with a merge of the whole state.
     fn take_parts(&mut self, from: u8, to: u8, form: Form) -> Checked<Whole<T>> {
         let [source, target] = [from, to].map(|at| &self.nodes[usize::from(at)]);
         let (state, by_state) = (Rc::clone(&target.state), with(&*target.state, &source.state.sender()));
@@ -333,7 +348,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         Ok(by_ops)
     }
 
-    /// The form a message really takes.
+    /// Falls back to whole states if a form is not enabled.
     fn form(&self, form: Form) -> Form {
         match form {
             Form::Delta if self.faces.delta.is_none() => Form::State,
@@ -383,7 +398,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         })
     }
 
-    /// Whether the message was delivered; else it stays.
+    /// Returns whether the message was delivered. Otherwise it stays in flight.
     fn deliver(&mut self, pick: usize, again: bool) -> Result<bool, Box<Broken>> {
         let message = &self.flight[pick];
         let (from, to, form, number) = (message.from, message.to, message.form, message.number);
@@ -398,7 +413,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
             }
         }
         let message = if again { message.clone() } else { self.flight.remove(pick) };
-        self.mark(|| Mark::Arrive { from, to, form, number, again });
+        self.mark(|| Mark::Arrive { from, to, number, again });
         let target = &mut self.nodes[usize::from(to)];
         (message.packet)(Rc::make_mut(&mut target.state));
         target.known.join(&message.brings);
@@ -408,7 +423,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
 
     fn restart(&mut self, at: u8, damage: [u8; 2]) -> Checked {
         self.flight.retain(|message| message.to != at);
-        self.mark(|| Mark::Restart { at });
+        self.note(at, '↻', || "restarts".to_owned());
         let Some(codec) = &self.faces.codec else { return self.changed(at) };
         let node = &self.nodes[usize::from(at)];
         let (bytes, before, me) = ((codec.write)(&node.state), Rc::clone(&node.view), node.me);
@@ -420,8 +435,8 @@ impl<'a, T: Model + 'static> World<'a, T> {
             let sides = [("encoded", hex(&bytes)), ("encoded again", hex(&again))];
             return Err(Broken::new(Law::RoundTrip, &[at], &sides));
         }
-        if let Ok(odd) = (codec.read)(me, &damaged(&bytes, damage)) {
-            let _ = odd.view();
+        if let Ok(corrupt) = (codec.read)(me, &damaged(&bytes, damage)) {
+            let _ = corrupt.view();
         }
         self.nodes[usize::from(at)].state = Rc::new(back);
         self.show(at, after);
@@ -432,7 +447,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         self.flight.retain(|message| message.to != at);
         let me = self.next_me;
         self.next_me = self.next_me.wrapping_add(1);
-        self.mark(|| Mark::Rollback { at });
+        self.note(at, '⟲', || "restores a backup".to_owned());
         let node = &self.nodes[usize::from(at)];
         let (mut state, known) = match (&node.saved, &self.faces.codec) {
             (Some((saved, known)), Some(codec)) => (self.read(at, &(codec.write)(saved), me)?, *known),
@@ -451,7 +466,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         let (state, known, me) = (Rc::clone(&source.state), source.known, source.me);
         let node = &mut self.nodes[usize::from(at)];
         (node.state, node.known, node.me, node.saved) = (state, known, me, None);
-        self.mark(|| Mark::Copy { at, of });
+        self.note(at, '⧉', || format!("is now a copy of {}", letter(of)));
         self.changed(at)
     }
 
@@ -461,7 +476,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         self.changed(at)
     }
 
-    /// What one becomes that takes the other's state; with the laws of merge tried on both and a third.
+    /// Merges two states, and checks the laws of merge on them and a third.
     fn join_states(&mut self, from: u8, to: u8) -> Checked<Whole<T>> {
         let third = (0..self.nodes.len() as u8).find(|at| *at != from && *at != to);
         let state = |at: u8| Rc::clone(&self.nodes[usize::from(at)].state);
@@ -470,7 +485,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         let (x, y) = (&*x, &*y);
         let (x_sent, y_sent) = (x.sender(), y.sender());
         let (xy, yx) = (self.whole(with(x, &y_sent)), self.whole(with(y, &x_sent)));
-        // Here `merge` itself, as a sender may leave one alone that knows all.
+        // This calls `merge` itself, because `sender` may skip a receiver that has everything.
         let x_merged = |to: &mut T| to.merge(x);
         let (xx, xyx, xyy) = (with(x, &x_merged), with(&xy.state, &x_merged), with(&xy.state, &y_sent));
         self.equal(Law::Commutative, &at, ("① ⊔ ②", &xy), ("② ⊔ ①", &yx))?;
@@ -488,22 +503,17 @@ impl<'a, T: Model + 'static> World<'a, T> {
     }
 
     fn whole(&self, state: T) -> Whole<T> {
-        Whole { bytes: self.canonical(&state), state, view: OnceCell::new() }
+        Whole { bytes: self.faces.canonical(&state), state, view: OnceCell::new() }
     }
 
-    /// Its bytes, if equal states are to be equal bytes.
-    fn canonical(&self, state: &T) -> Option<Vec<u8>> {
-        self.faces.codec.as_ref().filter(|codec| codec.canonical).map(|codec| (codec.write)(state))
-    }
-
-    /// One has another state: what it shows now, and whether all holds of that.
+    /// Updates the view of a replica whose state has changed, and checks it.
     fn changed(&mut self, at: u8) -> Checked {
         let view = self.nodes[usize::from(at)].state.view();
         self.show(at, view);
-        self.holds(at, self.canonical(&self.nodes[usize::from(at)].state))
+        self.holds(at, self.faces.canonical(&self.nodes[usize::from(at)].state))
     }
 
-    /// What holds of one replica after every change; these are the bytes that equal states are to share.
+    /// Checks the laws that hold after every change of a replica. `bytes` is its canonical encoding.
     fn holds(&mut self, at: u8, bytes: Option<Vec<u8>>) -> Checked {
         let node = &self.nodes[usize::from(at)];
         let view = Rc::clone(&node.view);
@@ -513,26 +523,32 @@ impl<'a, T: Model + 'static> World<'a, T> {
             return Err(Broken::new(Law::Invariant, &[at], &sides));
         }
         let known = node.known;
-        // Who shows what was shown before needs no second look at what it means.
+        // An equal view of the same edits has been compared with the specification already.
         let is_new = self.converges(at, known, &view, bytes)?;
-        if let Some(spec) = self.faces.spec.filter(|_| is_new)
-            && self.is_causal(&known)
-        {
-            let told = spec(&History { all: &self.events, known });
-            self.alike(Law::Spec, &[at], [("the specification says", &told), ("the replica shows", &view)])?;
+        if !is_new || !self.faces.has_specification() || !self.is_causal(&known) {
+            return Ok(());
         }
-        Ok(())
+        self.counts.laws[Law::Spec as usize] += u64::from(self.faces.semantics.is_some());
+        let records = known.iter().map(|id| self.records.get(id)?.as_ref());
+        if let Some((semantics, Violation(reason))) = self.faces.violation(records, &view) {
+            let sides =
+                [(format!("{} shows", letter(at)), format!("{view:?}")), (format!("as {semantics}"), reason)];
+            return Err(Broken::new(Law::Spec, &[at], &sides));
+        }
+        let Some(spec) = self.faces.spec else { return Ok(()) };
+        let expected = spec(&History { all: &self.events, known });
+        self.alike(Law::Spec, &[at], [("the specification says", &expected), ("the replica shows", &view)])
     }
 
-    /// Whether causes came before effects, here and wherever these edits were made. Where operations come in any
-    /// order, an edit may have replaced what its author did not know yet; of that no specification speaks.
+    /// Whether these edits, and those that their authors had seen, are causally complete. If operations arrive in any
+    /// order, an edit can replace something that its author has not seen yet, which specifications do not cover.
     fn is_causal(&self, known: &Known) -> bool {
         let in_order = self.faces.op.as_ref().is_none_or(|op| op.causal);
         let causal = |event: &Event<T::Command>| event.causal && known.includes(&event.saw);
         in_order || known.iter().filter_map(|id| self.events.get(id)).all(causal)
     }
 
-    /// Who knows the same shows the same, now and earlier. Whether nobody knew just that before.
+    /// Compares a replica with the first that had the same edits. Returns whether it is the first itself.
     fn converges(
         &mut self,
         at: u8,
@@ -545,7 +561,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
             return Ok(true);
         };
         self.counts.laws[Law::Convergence as usize] += 1;
-        let who = |at| format!("{} shows", super::law::letter(at));
+        let who = |at| format!("{} shows", letter(at));
         if *seen.view != **view {
             let earlier = if seen.at == at { format!("{} earlier", who(at)) } else { who(seen.at) };
             let sides = [(&*earlier, format!("{:?}", seen.view)), (&*who(at), format!("{view:?}"))];
@@ -561,7 +577,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         Ok(false)
     }
 
-    /// Both show the same. In labels ①, ② and ③ stand for the replicas in `at`.
+    /// Checks that two views are equal. In the labels, ①, ② and ③ stand for the replicas in `at`.
     fn alike(&mut self, law: Law, at: &[u8], [a, b]: [(&str, &T::View); 2]) -> Checked {
         self.counts.laws[law as usize] += 1;
         if a.1 == b.1 {
@@ -571,14 +587,14 @@ impl<'a, T: Model + 'static> World<'a, T> {
         Err(Broken::new(law, at, &sides))
     }
 
-    /// Both are the same bytes, where they are to be, and show the same.
+    /// Checks that two states have equal views, and equal bytes if the encoding is canonical.
     fn equal(&mut self, law: Law, at: &[u8], a: (&str, &Whole<T>), b: (&str, &Whole<T>)) -> Checked {
         let (Some(x), Some(y)) = (&a.1.bytes, &b.1.bytes) else {
             return self.alike(law, at, [(a.0, a.1.view()), (b.0, b.1.view())]);
         };
         self.counts.laws[Law::EqualBytes as usize] += 1;
         if x == y {
-            // So they show the same; views are only made to say what differs.
+            // Equal bytes imply equal views, which can be slow to compute.
             self.counts.laws[law as usize] += 1;
             return Ok(());
         }
@@ -586,89 +602,27 @@ impl<'a, T: Model + 'static> World<'a, T> {
         Err(Broken::new(Law::EqualBytes, at, &[(lettered(a.0, at), hex(x)), (lettered(b.0, at), hex(y))]))
     }
 
-    /// What each replica shows now, and which edits it knows.
-    pub(super) fn views(&self) -> Vec<(String, Vec<usize>)> {
-        self.nodes.iter().map(|node| (format!("{:?}", node.view), node.known.iter().collect())).collect()
+    pub(super) fn ends(&self) -> Vec<End> {
+        let end = |(at, node): (u8, &Node<T>)| End {
+            at,
+            view: format!("{:?}", node.view),
+            known: Some(node.known.iter().collect()),
+        };
+        (0..).zip(&self.nodes).map(end).collect()
     }
 }
 
-/// The type-erased interface of a world, so that the search is compiled once for all types under test.
-pub(super) trait Explored {
-    /// Saves a checkpoint to [return](Self::back) to. Only edits, exchanges and messages may follow it.
-    fn keep(&mut self);
-    /// Restores the latest checkpoint.
-    fn back(&mut self);
-    /// Counts the edits that `from` has seen and none of `others` has.
-    fn lacks(&self, others: &[u8], from: u8) -> usize;
-    /// Returns the receiver of each message in flight.
-    fn receivers(&self) -> Vec<u8>;
-    /// Returns the number of states in which the laws were checked.
-    fn states(&self) -> u64;
-    /// Returns the number of edits that changed a view.
-    fn edits(&self) -> u64;
-    fn step(&mut self, step: &Step) -> Checked<bool>;
-    fn settle(&mut self, form: Form) -> Checked;
-}
-
-impl<T: Model + 'static> Explored for World<'_, T> {
-    fn keep(&mut self) {
-        self.kept.push(Before {
-            nodes: self.nodes.clone(),
-            flight: self.flight.clone(),
-            events: self.events.len(),
-            seen: self.seen.len(),
-            sent: self.sent,
-            time: self.time,
-        });
-    }
-
-    fn back(&mut self) {
-        let Some(before) = self.kept.pop() else { return };
-        self.events.truncate(before.events);
-        self.ops.truncate(before.events);
-        self.seen.truncate(before.seen);
-        (self.nodes, self.flight, self.sent, self.time) =
-            (before.nodes, before.flight, before.sent, before.time);
-    }
-
-    fn lacks(&self, others: &[u8], from: u8) -> usize {
-        let knows = |at: &u8, id| self.nodes[usize::from(*at)].known.contains(id);
-        let known = self.nodes[usize::from(from)].known;
-        known.iter().filter(|id| !others.iter().any(|other| knows(other, *id))).count()
-    }
-
-    fn receivers(&self) -> Vec<u8> {
-        self.flight.iter().map(|message| message.to).collect()
-    }
-
-    fn states(&self) -> u64 {
-        self.counts.laws[Law::Invariant as usize]
-    }
-
-    fn edits(&self) -> u64 {
-        self.counts.edits
-    }
-
-    fn step(&mut self, step: &Step) -> Checked<bool> {
-        World::step(self, step)
-    }
-
-    fn settle(&mut self, form: Form) -> Checked {
-        World::settle(self, form)
-    }
-}
-
-/// What a state becomes that takes in what another sends.
-fn with<T: Clone>(state: &T, sent: &impl Fn(&mut T)) -> T {
+/// Applies a message to a copy of a state.
+pub(super) fn with<T: Clone>(state: &T, sent: &impl Fn(&mut T)) -> T {
     let mut state = state.clone();
     sent(&mut state);
     state
 }
 
-/// A label in which ①, ② and ③ stand for replicas, with their letters.
+/// Replaces ①, ② and ③ in a label with the letters of these replicas.
 fn lettered(label: &str, at: &[u8]) -> String {
-    let letter = |c: char| ['①', '②', '③'].iter().position(|n| *n == c).and_then(|n| at.get(n));
-    label.chars().map(|c| letter(c).map_or(c, |at| super::law::letter(*at))).collect()
+    let replica = |c: char| ['①', '②', '③'].iter().position(|n| *n == c).and_then(|n| at.get(n));
+    label.chars().map(|c| replica(c).map_or(c, |at| letter(*at))).collect()
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -680,20 +634,20 @@ mod tests {
     use super::*;
     use crate::Kit;
 
-    /// Edits, as bits; and how often it was told nothing new, which it should not show.
+    /// A set of authors, as bits. Its bug is that its view also counts the merges that brought nothing new.
     #[derive(Clone)]
-    struct Told {
+    struct CountsMerges {
         me: u8,
         edits: u64,
-        in_vain: u8,
+        idle_merges: u8,
     }
 
-    impl Model for Told {
+    impl Model for CountsMerges {
         type Command = ();
         type View = (u64, u8);
 
         fn new(me: u8) -> Self {
-            Told { me, edits: 0, in_vain: 0 }
+            CountsMerges { me, edits: 0, idle_merges: 0 }
         }
 
         fn command(&self, _pick: &mut Pick<'_>) {}
@@ -703,7 +657,7 @@ mod tests {
         }
 
         fn merge(&mut self, other: &Self) {
-            self.in_vain += u8::from(self.edits | other.edits == self.edits);
+            self.idle_merges += u8::from(self.edits | other.edits == self.edits);
             self.edits |= other.edits;
         }
 
@@ -716,13 +670,13 @@ mod tests {
         }
 
         fn view(&self) -> (u64, u8) {
-            (self.edits, self.in_vain)
+            (self.edits, self.idle_merges)
         }
     }
 
     #[test]
-    fn a_sender_that_leaves_one_alone_hides_no_mistake_of_merge() {
-        let failure = Kit::<Told>::new().exhaustive(2, 1, 1).failure;
+    fn a_sender_that_skips_receivers_does_not_hide_a_bug_in_merge() {
+        let failure = Kit::<CountsMerges>::new().exhaustive(2, 1, 1).failure;
         assert_eq!(failure.and_then(|failure| failure.law()), Some(Law::Idempotent));
     }
 }

@@ -233,14 +233,14 @@ fn exhaustive(options: &Options) {
         let (mut count, mut edits, mut failures, mut whole) = (0, 0, Vec::new(), Vec::new());
         for scope in SCOPES {
             let more = &mut |states: u64| started.elapsed() < options.each && count + states < most;
-            let done = subject.exhaustive_while(scope, more);
+            let (done, coverage) = subject.exhaust(scope, more);
             count += done.states;
             edits += done.edits;
             failures.extend(done.failure.iter().map(|story| format!("{}: {story}", subject.name())));
-            if !failures.is_empty() || started.elapsed() >= options.each || count >= most {
+            if !failures.is_empty() || !coverage.is_complete() {
                 break;
             }
-            whole.push(brief(scope));
+            whole.extend(coverage.has_every_order().then(|| brief(scope)));
         }
         if edits == 0 && failures.is_empty() {
             failures.push(format!("{}: no edit changed anything", subject.name()));

@@ -2,6 +2,9 @@
 
 /// A source of choices for generating a command, backed by the bytes of a step.
 ///
+/// The kit's sources never run out. Their first five choices are those that it shrinks and searches, so make the
+/// most important ones first.
+///
 /// ```
 /// use crdt::testkit::Pick;
 /// let mut pick = Pick::new(&[7, 1]);
@@ -12,24 +15,64 @@
 #[derive(Debug)]
 pub struct Pick<'a> {
     bytes: &'a [u8],
+    /// The state of the generator for further bytes, if the source is unlimited. Zero yields zeros.
+    seed: Option<u64>,
+    needed_unlimited: bool,
+    unique: u32,
 }
 
 impl<'a> Pick<'a> {
-    /// Creates a source that reads from these bytes.
+    /// Creates a source that reads from these bytes, and then yields zeros.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Pick { bytes }
+        Pick { bytes, seed: None, needed_unlimited: false, unique: 1 }
     }
 
-    /// Returns the next byte, or 0 if none is left.
+    /// Creates a source that goes on with bytes derived from these. If the last is zero, so are they.
+    #[doc(hidden)]
+    pub fn unlimited(bytes: &'a [u8; 5]) -> Self {
+        let seed = bytes.iter().fold(0, |seed, byte| seed << 8 | u64::from(*byte));
+        Pick { seed: Some(if bytes[4] == 0 { 0 } else { seed }), ..Pick::new(bytes) }
+    }
+
+    /// Sets the result of [`unique`](Self::unique).
+    #[doc(hidden)]
+    pub fn for_edit(self, unique: u32) -> Self {
+        Pick { unique, ..self }
+    }
+
+    /// Whether a source from [`new`](Self::new) could have made other choices so far.
+    #[doc(hidden)]
+    pub fn needed_unlimited(&self) -> bool {
+        self.needed_unlimited
+    }
+
+    /// Returns a small positive number that no other edit of the schedule gets. It uses up no choice.
+    pub fn unique(&self) -> u32 {
+        self.unique
+    }
+
+    /// Returns the next byte.
     pub fn byte(&mut self) -> u8 {
-        let (first, rest) = self.bytes.split_first().unwrap_or((&0, &[]));
-        self.bytes = rest;
-        *first
+        if let Some((first, rest)) = self.bytes.split_first() {
+            self.bytes = rest;
+            return *first;
+        }
+        let Some(seed @ 1..) = &mut self.seed else { return 0 };
+        // Replay files depend on this generator, which is SplitMix64's mixing function, so it must never change.
+        *seed = (*seed ^ *seed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        *seed = (*seed ^ *seed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        self.needed_unlimited = true;
+        (*seed >> 56) as u8
     }
 
-    /// Picks a number below `n`, which should be at most 256. Returns 0 if `n` is 0.
+    /// Picks a number below `n`, or 0 if `n` is 0. A source from [`new`](Self::new) picks none above 255.
     pub fn below(&mut self, n: usize) -> usize {
-        usize::from(self.byte()) % n.max(1)
+        let low = usize::from(self.byte());
+        if n <= 256 || self.seed.is_none() {
+            return low % n.max(1);
+        }
+        self.needed_unlimited = true;
+        (low + 256 * self.below(n.div_ceil(256))) % n
     }
 
     /// Picks one element of a slice.

@@ -4,6 +4,8 @@
 // Call `await check(url, 'YourClass')` in a test, or run:
 //
 //     crdt-fuzz external -- node crdt-fuzz.mjs your-module.mjs YourClass
+//
+// For `crdt-fuzz external live`, the class is a running replica with `start(replica, port, folder)`, `edit(command)` and `view()`.
 import { AssertionError } from 'node:assert'
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -11,7 +13,7 @@ import { once } from 'node:events'
 import { realpathSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { isDeepStrictEqual } from 'node:util'
+import { inspect, isDeepStrictEqual } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 
 const SELF = fileURLToPath(import.meta.url)
@@ -25,19 +27,30 @@ const reached = new Set()
 /** How many more values are checked for surviving a copy. Checking all of them would be slow. */
 let checksLeft = 2000
 
-/** The five choices for one command. */
+/** The choices for one command. The kit sends the first five, and further ones are derived from those. */
 export class Pick {
   #choices
+  #seed
 
   /** @param {number[]} choices */
   constructor(choices) {
-    this.#choices = choices
+    this.#choices = [...choices]
+    this.#seed = Uint8Array.from(choices)
+  }
+
+  #next() {
+    // The kit shrinks towards zeros, so a last choice of zero makes the rest zero too.
+    if (this.#choices.length === 0 && this.#seed.at(-1) !== 0) {
+      this.#choices = [...createHash('sha256').update(this.#seed).digest()].slice(0, -1)
+      this.#seed = Uint8Array.from([...this.#choices, 1])
+    }
+    return this.#choices.shift() ?? 0
   }
 
   /** A number from 0 to `n - 1`. It takes one choice for each byte of `n - 1`. @param {number} n @returns {number} */
   below(n) {
     if (!Number.isInteger(n)) throw new TypeError(`pick.below needs an integer, not ${n}`)
-    const choice = this.#choices.shift() ?? fail('a command can make only five choices, each among up to 256 options')
+    const choice = this.#next()
     return (n > 256 ? choice + 256 * this.below(Math.ceil(n / 256)) : choice) % Math.max(n, 1)
   }
 
@@ -126,11 +139,11 @@ const show = (value) => JSON.stringify(plain(value) ?? null)
 /** @param {number} step */
 const sampleChoices = (step) => (step === 0 ? [0, 0, 0, 0, 0] : [...createHash('sha256').update(`${step}`).digest()].slice(0, 5))
 
-/** Runs a check and ignores an exception of the class, which the kit finds again and shrinks. @param {() => void} inspect */
-function aside(inspect) {
+/** Runs a check and ignores an exception of the class, which the kit finds again and shrinks. @param {() => void} examine */
+function aside(examine) {
   const before = [...reached]
   try {
-    inspect()
+    examine()
   } catch {
     // The kit reports it with a schedule.
   }
@@ -138,8 +151,19 @@ function aside(inspect) {
   before.forEach(reach)
 }
 
-/** Refuses members that would be ignored. The kit itself notices if a method of a group is missing. @param {any} Crdt @param {string[]} methods */
-function checkMembers(Crdt, methods) {
+/** @param {any} Crdt @param {object} functions */
+function descriptionOf(Crdt, functions) {
+  const options = Object.fromEntries(Object.entries(Crdt.options ?? {}).map(([name, value]) => [snakeCase(name), value]))
+  const spec = typeof Crdt.spec === 'function' ? undefined : Crdt.spec
+  return { name: Crdt.name, functions: Object.keys(functions), situations: plain(Crdt.situations), options, spec }
+}
+
+/**
+ * Refuses members that would be ignored. The kit itself notices if a method of a group is missing.
+ * @param {any} Crdt
+ * @param {string[]} methods
+ */
+function checkMembers(Crdt, methods, isLive = false) {
   /** @param {object | null} object @returns {string[]} */
   const namesOf = (object) => (object ? [...Object.getOwnPropertyNames(object), ...namesOf(Object.getPrototypeOf(object))] : [])
   const names = [...namesOf(Crdt), ...namesOf(Crdt.prototype)].filter((name) => !name.startsWith('_'))
@@ -155,9 +179,10 @@ function checkMembers(Crdt, methods) {
     const isStatic = name === 'spec' || name === 'decode'
     const [owner, other] = isStatic ? [Crdt, replica] : [replica, Crdt]
     if (!(name in owner) && typeof other[name] === 'function') fail(`${name} must ${isStatic ? 'be' : 'not be'} static`)
-    if (owner[name]?.constructor?.name === 'AsyncFunction') fail(`${name} must not be async`)
+    if (!isLive && owner[name]?.constructor?.name === 'AsyncFunction') fail(`${name} must not be async`)
     if (Object.hasOwn(replica, name) && typeof replica[name] === 'function') fail(`${name} must be a method, not a field with a function`)
   }
+  if (typeof replica.spec === 'string' && !Crdt.spec) fail('spec must be static')
   if (replica.situations && !Crdt.situations) fail('situations must be static')
   if (!Crdt.options && Object.keys(replica.options ?? {}).some((name) => OPTIONS.includes(snakeCase(name)))) fail('options must be static')
 }
@@ -203,8 +228,8 @@ function functionsOf(Crdt) {
     if (result === undefined || typeof result === 'boolean') return save(replica)
     return fail(`${method} returned a value of the type ${result?.constructor?.name}; it must change this and return nothing, or return a ${Crdt.name}`)
   }
-  /** A command is chosen again where it is used, which keeps its class and identity. @param {{ state: string, choices: number[] }} command */
-  const choose = ({ state, choices }) => load(state).command(new Pick([...choices]))
+  /** A command of the class is chosen again where it is used, which keeps its identity. @param {any} command */
+  const choose = (command) => (command.choices ? load(command.state).command(new Pick(command.choices)) : command)
   let mergesToCheck = 200 // checking all of them would be slow
   /** @type {Record<string, Call>} */
   const methods = {
@@ -237,22 +262,60 @@ function functionsOf(Crdt) {
   const functions = {
     ...Object.fromEntries(offered.map(([name, method]) => [snakeCase(name), method])),
     create: (/** @type {number} */ replica) => save(new Crdt(replica)),
+    internals: (/** @type {string} */ state) => inspect(unpack(state), { depth: 6, compact: true, breakLength: Infinity }),
   }
   const describe = () => {
     aside(() => checkMembers(Crdt, Object.keys(methods)))
-    aside(() => checkEditsShow(functions))
-    const options = Object.fromEntries(Object.entries(Crdt.options ?? {}).map(([name, value]) => [snakeCase(name), value]))
-    return { name: Crdt.name, functions: Object.keys(functions), situations: plain(Crdt.situations), options }
+    // A specification reports an edit without effect itself.
+    if (typeof Crdt.spec !== 'string') aside(() => checkEditsShow(functions))
+    return descriptionOf(Crdt, functions)
   }
   return { ...functions, describe }
 }
 
-/** @param {ReturnType<typeof functionsOf>} functions @param {string} line */
-function answer(functions, line) {
-  const { call, args } = JSON.parse(line)
+/**
+ * The functions of the protocol for live systems.
+ * @param {any} Replica
+ * @returns {Record<string, Call>}
+ */
+function liveFunctionsOf(Replica) {
+  /** @type {any[]} */
+  const replicas = []
+  /** The command that the class has chosen last. @type {unknown} */
+  let chosen
+  /** @param {string} method */
+  const act = (method) => async (/** @type {number} */ replica) => void (await replicas[replica][method]())
+  /** @type {Record<string, Call>} */
+  const methods = {
+    start: async (replica, port, folder) => void (await (replicas[replica] = new Replica()).start(replica, port, folder)),
+    view: async (replica) => plain(await replicas[replica].view()),
+    command: async (replica, choices) => plain((chosen = await replicas[replica].command(new Pick(choices)))),
+    async edit(replica, command, expected) {
+      // Without an `await` between the two calls, no message can change the replica.
+      const view = replicas[replica].view()
+      if (show(view instanceof Promise ? await view : view) !== show(expected)) return false
+      await replicas[replica].edit('command' in Replica.prototype ? chosen : command)
+      return true
+    },
+    saved: (replica) => replicas[replica].saved(),
+    disconnect: act('disconnect'),
+    reconnect: act('reconnect'),
+    kill: act('kill'),
+  }
+  const functions = Object.fromEntries(Object.entries(methods).filter(([name]) => name in Replica.prototype))
+  const describe = () => {
+    aside(() => checkMembers(Replica, Object.keys(methods), true))
+    if (typeof Replica.spec === 'function') fail('the spec of a live system must be the name of a ready-made one')
+    return descriptionOf(Replica, functions)
+  }
+  return { ...functions, describe_live: describe }
+}
+
+/** @param {ReturnType<typeof functionsOf>} functions @param {{ call: string, args: unknown[] }} request */
+async function answer(functions, { call, args }) {
   reached.clear()
   try {
-    const result = functions[call]?.(...args) ?? null
+    const result = (await functions[call]?.(...args)) ?? null
     return JSON.stringify({ result, reached: reached.size > 0 ? [...reached] : undefined })
   } catch (error) {
     if (/private member|Receiver must be an instance/.test(String(error))) fail(`private fields cannot be copied. ${COPY_HINT}`)
@@ -274,13 +337,20 @@ async function serve([file, name = 'default']) {
   // What a CommonJS module exports is in `default`.
   const candidates = [module[name], module.default?.[name], module.default?.name === name && module.default]
   const Crdt = candidates.find((candidate) => candidate?.prototype) ?? fail(`${file} does not export a class as ${name}`)
-  const functions = functionsOf(Crdt)
+  let functions
   let unfinished = ''
   for await (const chunk of process.stdin.setEncoding('utf8')) {
     const lines = (unfinished + chunk).split('\n')
     unfinished = lines.pop() ?? ''
-    reply(lines.map((line) => `${answer(functions, line)}\n`).join(''))
+    let replies = ''
+    for (const request of lines.map((line) => JSON.parse(line))) {
+      functions ??= ['describe_live', 'start'].includes(request.call) ? liveFunctionsOf(Crdt) : functionsOf(Crdt)
+      replies += `${await answer(functions, request)}\n`
+    }
+    reply(replies)
   }
+  // Live replicas would keep the process running.
+  reply('', () => process.exit())
 }
 
 // The class may import this module, so it must not wait here.

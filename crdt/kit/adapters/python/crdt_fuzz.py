@@ -4,12 +4,16 @@ The class needs `__init__(replica)`, `command(pick)`, `edit(now, command)`, `mer
 Call `check(YourClass)` in a test, or run:
 
     crdt-fuzz external -- python3 crdt_fuzz.py your_module.py YourClass
+
+For `crdt-fuzz external live`, the class is a running replica with `start(replica, port, folder)`, `edit(command)` and `view()`.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import difflib
+import functools
+import hashlib
 import importlib
 import inspect
 import io
@@ -19,8 +23,10 @@ import math
 import os
 import pickle
 import random
+import reprlib
 import subprocess
 import sys
+import threading
 import traceback
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -39,15 +45,19 @@ _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
 class Pick:
-    """The five choices for one command."""
+    """The choices for one command. The kit sends the first five, and further ones are derived from those."""
 
     def __init__(self, choices: Sequence[int]) -> None:
+        self._seed = bytes(choices)
         self._choices = list(choices)
 
     def below(self, n: int) -> int:
         """A number from 0 to n - 1. It takes one choice for each byte of n - 1."""
         if not self._choices:
-            _fail("a command can make only five choices, each among up to 256 options")
+            # The kit shrinks towards zeros, so a last choice of zero makes the rest zero too.
+            if self._seed[-1] != 0:
+                self._seed = hashlib.sha256(self._seed).digest()[:-1] + b"\1"
+            self._choices = list(self._seed[:-1]) if self._seed[-1] != 0 else [0]
         choice = self._choices.pop(0)
         return (choice + 256 * self.below((n + 255) // 256) if n > 256 else choice) % max(n, 1)
 
@@ -158,7 +168,28 @@ def _pack_command(command: object) -> dict[str, object]:
 
 
 def _unpack_command(command: Any) -> Any:
-    return _unpack(command["pickle"])
+    if isinstance(command, dict):
+        return _unpack(command["pickle"])
+    return tuple(command) if isinstance(command, list) else command  # the kit has chosen it
+
+
+class _Internals(reprlib.Repr):
+    """Shows the attributes of objects that have no `repr` of their own."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.maxlist = self.maxtuple = self.maxset = self.maxfrozenset = self.maxdict = self.maxstring = self.maxother = 1000
+
+    def attributes(self, value: object, level: int) -> str:
+        names = [*getattr(value, "__dict__", ()), *getattr(value, "__slots__", ())]
+        return ", ".join(f"{name}={self.repr1(getattr(value, name, None), level - 1)}" for name in names)
+
+    def repr_instance(self, value: Any, level: int) -> str:
+        if isinstance(value, Mapping):
+            return self.repr_dict(dict(value), level)
+        if type(value).__repr__ is object.__repr__ and level > 0:
+            return f"{type(value).__name__}({self.attributes(value, level)})"
+        return super().repr_instance(value, level)
 
 
 def _sample_choices() -> Iterable[list[int]]:
@@ -166,12 +197,19 @@ def _sample_choices() -> Iterable[list[int]]:
     return (list(numbers.randbytes(5)) if step else [0] * 5 for step in range(1000))
 
 
-def _check_members(crdt: type, methods: Iterable[str]) -> None:
+def _describe(crdt: type, functions: Iterable[str]) -> object:
+    settings = {name: _plain(getattr(crdt, name)) for name in ("situations", "options") if hasattr(crdt, name)}
+    spec = getattr(crdt, "spec", None)
+    return {"name": crdt.__name__, "functions": list(functions), **settings, **({} if spec is None or callable(spec) else {"spec": spec})}
+
+
+def _check_members(crdt: type, methods: Iterable[str], may_be_async: bool = False) -> None:
     """Refuses members that would be ignored. The kit itself notices if a method of a group is missing."""
     names = [name for name in dir(crdt) if not name.startswith("_")]
     for name in [*methods, "options", "situations"]:
         member = inspect.getattr_static(crdt, name, None)
-        if inspect.iscoroutinefunction(getattr(crdt, name, None)) or (name == "invariant" and inspect.isgeneratorfunction(member)):
+        is_async = inspect.iscoroutinefunction(getattr(crdt, name, None))
+        if (is_async and not may_be_async) or (name == "invariant" and inspect.isgeneratorfunction(member)):
             _fail(f"{name} must not be async or a generator")
         if name in ("view", "invariant") and isinstance(member, property):
             _fail(f"{name} must be a method, not a property")
@@ -245,12 +283,13 @@ def _functions(crdt: Any) -> _Functions:
     def describe(_protocol: int) -> object:
         _check_members(crdt, methods)
         with suppress(Exception):  # the kit finds it again, and shrinks its schedule
-            if not hasattr(crdt, "situations") and hasattr(crdt(0), "situations"):
-                _fail("situations must be a class attribute")
-            _check_edits_show(functions)
+            for name in ("situations", "spec"):
+                if not hasattr(crdt, name) and hasattr(crdt(0), name):
+                    _fail(f"{name} must be a class attribute")
+            if not isinstance(getattr(crdt, "spec", None), str):  # a specification reports an edit without effect itself
+                _check_edits_show(functions)
         _reached.clear()
-        settings = {name: _plain(getattr(crdt, name)) for name in ("situations", "options") if hasattr(crdt, name)}
-        return {"name": crdt.__name__, "functions": list(functions), **settings}
+        return _describe(crdt, functions)
 
     methods: _Functions = {
         "command": lambda state, choices: _pack_command(_unpack(state).command(Pick(choices))),
@@ -270,7 +309,60 @@ def _functions(crdt: Any) -> _Functions:
     }
     functions = {name: function for name, function in methods.items() if callable(getattr(crdt, name, None))}
     functions["create"] = lambda replica: _pack(crdt(replica))
+    functions["internals"] = lambda state: _Internals().attributes(_unpack(state), 6)
     return {**functions, "describe": describe}
+
+
+def _live_functions(crdt: Any) -> _Functions:
+    """The functions of the protocol for live systems. All methods run in one event loop, which goes on between calls."""
+    import asyncio  # it is slow to load, and only live systems need it
+
+    replicas: dict[int, Any] = {}
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, daemon=True).start()
+
+    async def call(replica: int, method: str, *args: object) -> Any:
+        result = getattr(replicas[replica], method)(*args)
+        return await result if inspect.isawaitable(result) else result
+
+    async def act(replica: int, method: str, *args: object) -> None:
+        await call(replica, method, *args)
+
+    async def start(replica: int, port: int, folder: str) -> None:
+        replicas[replica] = crdt()
+        await call(replica, "start", replica, port, folder)
+
+    async def view(replica: int) -> object:
+        return _plain(await call(replica, "view"))
+
+    async def command(replica: int, choices: list[int]) -> object:
+        return _pack_command(await call(replica, "command", Pick(choices)))
+
+    async def edit(replica: int, command: object, expected: object) -> bool:
+        if await view(replica) != expected:
+            return False
+        await call(replica, "edit", _unpack_command(command))
+        return True
+
+    def in_loop(function: Callable[..., Any]) -> Callable[..., Any]:
+        return lambda *args: asyncio.run_coroutine_threadsafe(function(*args), loop).result()
+
+    def describe(_protocol: int) -> object:
+        _check_members(crdt, methods, may_be_async=True)
+        if callable(getattr(crdt, "spec", None)):
+            _fail("the spec of a live system must be the name of a ready-made one")
+        return _describe(crdt, functions)
+
+    methods: _Functions = {
+        "start": start,
+        "view": view,
+        "command": command,
+        "edit": edit,
+        "saved": lambda replica: call(replica, "saved"),
+        **{name: functools.partial(act, method=name) for name in ("disconnect", "reconnect", "kill")},
+    }
+    functions = {name: in_loop(function) for name, function in methods.items() if callable(getattr(crdt, name, None))}
+    return {**functions, "describe_live": describe}
 
 
 def _answer(functions: _Functions, request: dict[str, Any]) -> str:
@@ -300,10 +392,13 @@ def _serve(module: str, name: str) -> None:
     crdt: Any = importlib.import_module(module)
     for part in name.split("."):
         crdt = getattr(crdt, part, None) or _fail(f"{module} has no class {name} at its top level")
-    functions, unfinished = _functions(crdt), b""
+    functions: _Functions = {}
+    unfinished = b""
     while chunk := os.read(0, 1 << 16):
         *lines, unfinished = (unfinished + chunk).split(b"\n")
         requests = json.loads(b"[" + b",".join(lines) + b"]")
+        if requests and not functions:
+            functions = _live_functions(crdt) if requests[0]["call"] in ("describe_live", "start") else _functions(crdt)
         replies.write("".join([_answer(functions, request) + "\n" for request in requests]).encode(errors="backslashreplace"))
         replies.flush()
 

@@ -80,9 +80,13 @@ class Misspelled(Tally):
         return False
 
 
-class SixChoices(Tally):
+class FailsOnLateChoice(Tally):
     def command(self, pick):
-        return [pick.flip() for _ in range(6)]
+        return [pick.below(10) for _ in range(100)][-1]
+
+    def edit(self, now, command):
+        assert command != 7
+        self.counts[self.replica] += 1
 
 
 class CrashesOnBlue(Tally):
@@ -115,7 +119,6 @@ def test_right_types_pass(fuzz, crdt):
         (SharesState, "an untouched replica has changed"),
         (ChangesOther, "must not change the other replica"),
         (Misspelled, "call it invariant"),
-        (SixChoices, "only five choices"),
         (CrashesOnBlue, r'"call":"edit".*Color\.BLUE.*$'),
     ],
 )
@@ -127,3 +130,8 @@ def test_mistakes_are_named(fuzz, crdt, message):
 def test_a_failure_begins_with_the_law(fuzz):
     with pytest.raises(AssertionError, match=r"^law broken: "):
         fuzz(DiffersInLastDigit)
+
+
+def test_a_command_can_make_many_choices(fuzz):
+    with pytest.raises(AssertionError, match=r"(?s)no-panic.*shrunk to 1\n.*● 1: 7"):
+        fuzz(FailsOnLateChoice)

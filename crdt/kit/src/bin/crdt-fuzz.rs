@@ -12,6 +12,12 @@ const MORE_HELP: &str = "\
                                              fuzz (the default), exhaust, replay FILE or draw [FILE].
                                              --timeout 30s sets the time for a reply [default: 10s].
                                              If the process crashes or hangs, the exit status is 2
+       crdt-fuzz external live [ACTION] [OPTIONS] -- COMMAND...
+                                             Test running replicas, such as clients and their server.
+                                             --server 'COMMAND' starts and kills a server with $PORT and $DATA_DIR.
+                                             --patience 5s sets how long replicas may stay wrong [default: 10s].
+                                             --shrink-for 1m limits shrinking [default: 2m].
+                                             The default is 30 schedules
        crdt-fuzz adapter python|javascript   Print the file that connects a class to `external`
 ";
 

@@ -9,14 +9,17 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::OnceLock;
 
-use crdt::testkit::reach;
+use crdt::testkit::{Pick, reach};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::connection::{Connection, Target};
 use super::json::{Interner, Json};
-use super::process;
+use super::{process, standard};
 
 const PROTOCOL: u8 = 1;
+/// A function that the kit answers itself: it chooses a command of the specification. Its arguments are the choices,
+/// the edit's unique number and the view. As a call, it can wait for that view during a rehearsal.
+pub(super) const STANDARD_COMMAND: &str = "$command";
 /// The cache is emptied at about this size. A small one is faster, as most calls are repeated within a batch.
 const CACHE_BYTES: usize = 16 << 20;
 const BYTES_PER_CALL: usize = 200;
@@ -68,15 +71,16 @@ impl fmt::Debug for Value {
 }
 
 /// Sets the program that all threads start.
-pub(super) fn connect_to(target: Target) {
-    if TARGET.set(target).is_err() {
+pub(super) fn connect_to(target: Target) -> &'static Target {
+    if TARGET.get().is_some() {
         process::abort("a program can test only one external command");
     }
+    TARGET.get_or_init(|| target)
 }
 
 /// Asks the program about its type. The process that answers is not needed afterwards.
-pub(super) fn describe() -> String {
-    let description = try_call("describe", &[&Value::of(PROTOCOL)]);
+pub(super) fn describe(is_live: bool) -> String {
+    let description = try_call(if is_live { "describe_live" } else { "describe" }, &[&Value::of(PROTOCOL)]);
     CALLER.take();
     match description {
         Ok(description) => description.text().unwrap_or_default().to_owned(),
@@ -124,6 +128,12 @@ impl Call {
             });
         }
         Some(call)
+    }
+
+    fn standard_command(&self) -> Option<String> {
+        let [choices, unique, view] = self.args.each_ref().map(|arg| arg.as_ref().map(Json::text));
+        let choices = serde_json::from_str(choices?).ok()?;
+        Some(standard::command(&mut Pick::unlimited(&choices).for_edit(unique?.parse().ok()?), view))
     }
 
     fn request(&self) -> String {
@@ -199,9 +209,18 @@ impl Caller {
 
     /// Makes calls, and puts their answers into the cache.
     fn fetch(&mut self, calls: &[Call]) {
+        let (own, calls): (Vec<_>, Vec<_>) = calls.iter().partition(|call| call.function == STANDARD_COMMAND);
+        for call in own {
+            let result = call.standard_command().map(|command| self.interner.intern(&command));
+            self.answers.insert(
+                call.clone(),
+                Answer { result: result.ok_or("invalid choices".into()), reached: Vec::new() },
+            );
+        }
         let Some(target) = TARGET.get() else { process::abort("there is no command to test") };
         let connection = self.connection.get_or_insert_with(|| Connection::open(target));
-        let (requests, mut calls) = (Vec::from_iter(calls.iter().map(Call::request)), calls.iter());
+        let (requests, mut calls) =
+            (Vec::from_iter(calls.iter().map(|call| call.request())), calls.into_iter());
         connection.exchange(&requests, &mut |reply| {
             let (result, reached) = reply.into_parts();
             let result = result.map(|text| self.interner.intern(text)).map_err(Rc::from);

@@ -11,7 +11,7 @@ use super::process::{self, Process, Silence};
 /// How long a process may take for a reply, unless the user says otherwise.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for its first reply. The command may have to compile the program.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_LINE_BYTES: usize = 64 << 20;
 /// How many characters of a line an error shows.
 const SHOWN_CHARS: usize = 2_000;
@@ -201,7 +201,7 @@ fn shorten(line: &[u8]) -> String {
     }
 }
 
-#[allow(clippy::disallowed_methods)] // Only timeouts read the clock; the schedules use virtual time.
-fn now() -> Instant {
+#[allow(clippy::disallowed_methods)] // Only timeouts and live systems read the clock.
+pub(super) fn now() -> Instant {
     Instant::now()
 }

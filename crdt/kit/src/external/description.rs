@@ -1,15 +1,20 @@
 //! [`Description`]: what a process says about its type.
 
+use crdt::testkit::semantics::Semantics;
 use serde::Deserialize;
 
 use super::json::printable;
 
-const ALWAYS: &[&str] = &["create", "command", "view"];
+const ALWAYS: &[&str] = &["create", "view"];
 const STATES: &[&str] = &["edit", "merge"];
 const DELTAS: &[&str] = &["version", "delta_since", "apply_delta"];
 const OPS: &[&str] = &["prepare", "effect"];
 const CODEC: &[&str] = &["encode", "decode"];
-const OPTIONAL: &[&str] = &["invariant", "reborn", "spec"];
+const OPTIONAL: &[&str] = &["command", "invariant", "reborn", "spec", "internals"];
+
+const LIVE: &[&str] = &["start", "edit", "view"];
+const CONNECTIONS: &[&str] = &["disconnect", "reconnect"];
+const LIVE_OPTIONAL: &[&str] = &["command", "kill", "saved"];
 
 /// The result of `describe`.
 #[derive(Deserialize)]
@@ -18,6 +23,8 @@ pub(super) struct Description {
     #[serde(default)]
     name: String,
     functions: Vec<String>,
+    /// The name of a ready-made specification.
+    spec: Option<String>,
     #[serde(default)]
     situations: Vec<String>,
     #[serde(default)]
@@ -50,23 +57,28 @@ impl Default for Options {
 }
 
 impl Description {
-    pub(super) fn parse(json: &str) -> Result<Self, String> {
+    pub(super) fn parse(json: &str, is_live: bool) -> Result<Self, String> {
         let description: Self = serde_json::from_str(json)
             .map_err(|error| format!("its description is invalid: {}", printable(&error.to_string())))?;
-        description.check_functions()?;
+        description.check_functions(is_live)?;
+        description.check_spec()?;
         description.check_options()?;
         Ok(description)
     }
 
-    fn check_functions(&self) -> Result<(), String> {
-        let known = [ALWAYS, STATES, DELTAS, OPS, CODEC, OPTIONAL].concat();
+    fn check_functions(&self, is_live: bool) -> Result<(), String> {
+        let (groups, optional) = match is_live {
+            true => (&[LIVE, CONNECTIONS][..], LIVE_OPTIONAL),
+            false => (&[ALWAYS, STATES, DELTAS, OPS, CODEC][..], OPTIONAL),
+        };
+        let known = [&groups.concat(), optional].concat();
         if let Some(unknown) = self.functions.iter().find(|function| !known.contains(&function.as_str())) {
             return Err(format!("the function {unknown:?} is not one of {}", known.join(", ")));
         }
         let uses = |group: &[&str]| group.iter().any(|function| self.has(function));
         let needs_states = !uses(OPS) || uses(DELTAS) || uses(CODEC) || self.has("spec");
-        for group in [ALWAYS, STATES, DELTAS, OPS, CODEC] {
-            let is_needed = uses(group) || group == ALWAYS || group == STATES && needs_states;
+        for &group in groups {
+            let is_needed = uses(group) || group == groups[0] || group == STATES && needs_states;
             if let Some(missing) = group.iter().find(|function| is_needed && !self.has(function)) {
                 return Err(format!(
                     "its type has no function `{missing}`; it needs all of {}",
@@ -75,6 +87,18 @@ impl Description {
             }
         }
         Ok(())
+    }
+
+    fn check_spec(&self) -> Result<(), String> {
+        match self.spec.as_deref().map(Semantics::named).transpose()? {
+            None if !self.has("command") => {
+                Err("its type needs a function `command`, or the name of a `spec`".to_owned())
+            }
+            Some(semantics @ (Semantics::List | Semantics::Text)) if self.has("command") => Err(format!(
+                "remove `command`: for the specification {semantics}, the kit chooses commands whose values all differ"
+            )),
+            _ => Ok(()),
+        }
     }
 
     fn check_options(&self) -> Result<(), String> {
@@ -102,6 +126,10 @@ impl Description {
 
     pub(super) fn has(&self, function: &str) -> bool {
         self.functions.iter().any(|offered| offered == function)
+    }
+
+    pub(super) fn semantics(&self) -> Option<Semantics> {
+        Semantics::named(self.spec.as_deref()?).ok()
     }
 
     pub(super) fn situations(&self) -> &[String] {

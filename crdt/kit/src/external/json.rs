@@ -58,6 +58,31 @@ impl fmt::Debug for Json {
     }
 }
 
+/// Writes a value so that equal values have the same text, which is also safe to print.
+pub(super) fn canonical(value: &Value) -> String {
+    match value {
+        Value::Number(number) => {
+            match number.as_f64().filter(|float| number.is_f64() && float.fract() == 0.0) {
+                Some(whole) => format!("{:.0}", whole + 0.0), // the sum turns -0 into 0
+                None => number.to_string(),
+            }
+        }
+        Value::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(canonical)).join(",")),
+        Value::Object(entries) => {
+            let entry = |(key, value): (&String, &Value)| {
+                format!("{}:{}", canonical(&key.as_str().into()), canonical(value))
+            };
+            format!("{{{}}}", Vec::from_iter(BTreeMap::from_iter(entries).into_iter().map(entry)).join(","))
+        }
+        // JSON leaves some control characters as they are.
+        _ => {
+            let escape =
+                |c: char| if c.is_control() { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
+            value.to_string().chars().map(escape).collect()
+        }
+    }
+}
+
 /// Escapes control characters, so that text from the other process cannot act on a terminal.
 pub(super) fn printable(text: &str) -> String {
     text.chars()

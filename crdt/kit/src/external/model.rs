@@ -1,22 +1,26 @@
 //! Implements the traits of the kit by calling the other process. A replica is the value that stands for its state.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 
 use crdt::testkit::{ByOps, Codec, Deltas, Event, History, Kit, Model, OpModel, Ops, Pick, Spec, Subject};
 use serde_json::json;
 
-use super::calls::{self, Value, call, try_call};
+use super::calls::{self, STANDARD_COMMAND, Value, call, try_call};
 use super::description::{Description, Options};
 use super::json::printable;
-use super::process;
+use super::{process, standard};
 
-static HAS_INVARIANT: AtomicBool = AtomicBool::new(false);
+static DESCRIPTION: OnceLock<Description> = OnceLock::new();
+
+fn has(function: &str) -> bool {
+    DESCRIPTION.get().is_some_and(|description| description.has(function))
+}
 
 /// The kit for the type that a process has described.
 pub(super) fn subject(description: Description) -> Subject {
-    HAS_INVARIANT.store(description.has("invariant"), Ordering::Relaxed);
+    let description = DESCRIPTION.get_or_init(|| description);
     if !description.has("merge") {
-        return configure(Kit::<ByOps<OpBased>>::new().ops(), &description);
+        return configure(Kit::<ByOps<OpBased>>::new().ops(), description);
     }
     // The traits take these three options as constants.
     let Options { causal, once, canonical, .. } = description.options();
@@ -30,7 +34,7 @@ pub(super) fn subject(description: Description) -> Subject {
         (true, true, false) => state_based::<true, true, false>,
         (true, true, true) => state_based::<true, true, true>,
     };
-    subject(&description)
+    subject(description)
 }
 
 fn state_based<const CAUSAL: bool, const ONCE: bool, const CANONICAL: bool>(
@@ -44,9 +48,20 @@ fn state_based<const CAUSAL: bool, const ONCE: bool, const CANONICAL: bool>(
     configure(kit, description)
 }
 
-fn configure<T: Model + 'static>(mut kit: Kit<T>, description: &Description) -> Subject {
+fn configure<T: Model<Command = Value, View = Value> + 'static>(
+    mut kit: Kit<T>,
+    description: &Description,
+) -> Subject {
     let Options { replicas, steps, true_clocks, .. } = description.options();
     kit = kit.situations(description.situations());
+    if let Some(semantics) = description.semantics() {
+        // During a rehearsal the values have no text yet.
+        kit = kit.semantics(
+            semantics,
+            |command| command.text().map(standard::action),
+            |view| view.text().map(standard::shown),
+        );
+    }
     kit = if description.has("reborn") { kit.rollback() } else { kit };
     kit = if true_clocks { kit.true_clocks() } else { kit };
     // The kit looks into encoded states, so they cannot be placeholders.
@@ -61,11 +76,24 @@ fn configure<T: Model + 'static>(mut kit: Kit<T>, description: &Description) -> 
 }
 
 fn command(state: &Value, pick: &mut Pick<'_>) -> Value {
-    call("command", &[state, &Value::of(format_args!("{:?}", [(); 5].map(|()| pick.byte())))])
+    let choices = Value::of(format_args!("{:?}", [(); 5].map(|()| pick.byte())));
+    if has("command") {
+        return call("command", &[state, &choices]);
+    }
+    call(STANDARD_COMMAND, &[&choices, &Value::of(pick.unique()), &call("view", &[state])])
+}
+
+/// A failure to describe a state must not replace the failure that is being drawn.
+fn internals(state: &Value) -> Option<String> {
+    if !has("internals") {
+        return Some(format!("{state:?}"));
+    }
+    let text = try_call("internals", &[state]).ok()?.text()?.to_owned();
+    Some(printable(&serde_json::from_str(&text).unwrap_or(text)))
 }
 
 fn invariant(state: &Value) -> Result<(), String> {
-    if !HAS_INVARIANT.load(Ordering::Relaxed) {
+    if !has("invariant") {
         return Ok(());
     }
     match try_call("invariant", &[state])?.text() {
@@ -98,6 +126,10 @@ impl<const CAUSAL: bool, const ONCE: bool, const CANONICAL: bool> Model
         self.0 = call("edit", &[&self.0, &Value::of(now), command]);
     }
 
+    fn fingerprint(&self) -> Option<String> {
+        self.0.text().map(str::to_owned)
+    }
+
     fn merge(&mut self, other: &Self) {
         self.0 = call("merge", &[&self.0, &other.0]);
     }
@@ -108,6 +140,10 @@ impl<const CAUSAL: bool, const ONCE: bool, const CANONICAL: bool> Model
 
     fn invariant(&self) -> Result<(), String> {
         invariant(&self.0)
+    }
+
+    fn internals(&self) -> Option<String> {
+        internals(&self.0)
     }
 
     fn reborn(&mut self, me: u8) {
@@ -219,6 +255,10 @@ impl OpModel for OpBased {
 
     fn invariant(&self) -> Result<(), String> {
         invariant(&self.0)
+    }
+
+    fn internals(&self) -> Option<String> {
+        internals(&self.0)
     }
 
     fn reborn(&mut self, me: u8) {

@@ -1,13 +1,16 @@
-//! [`Process`]: a program under test, and the guarantee that none outlives this one.
+//! [`Process`]: a program under test. No process that is started here, and no [`Scratch`] folder, outlives this program.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
+
+use tempfile::TempDir;
 
 /// How often a silent process is checked for having ended.
 const POLL: Duration = Duration::from_millis(20);
@@ -23,14 +26,70 @@ const INTERRUPTED: i32 = 130;
 static CHILDREN: Mutex<BTreeMap<u32, Child>> = Mutex::new(BTreeMap::new());
 /// Set by [`exit`], which never releases [`CHILDREN`].
 static IS_EXITING: AtomicBool = AtomicBool::new(false);
+/// Live systems run one at a time, so there is at most one folder.
+static SCRATCH: Mutex<Option<TempDir>> = Mutex::new(None);
+
+fn scratch() -> MutexGuard<'static, Option<TempDir>> {
+    SCRATCH.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 fn children() -> MutexGuard<'static, BTreeMap<u32, Child>> {
     CHILDREN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A child process. Dropping it ends the process, and on Unix all those that it has started.
+/// A child process. Dropping it kills the process, and on Unix its process group.
+pub(super) struct Group(u32);
+
+impl Group {
+    pub(super) fn start(command: &mut Command) -> io::Result<Self> {
+        #[cfg(unix)]
+        std::os::unix::process::CommandExt::process_group(command, 0);
+        let mut children = children();
+        let child = command.spawn()?;
+        let group = Group(child.id());
+        children.insert(child.id(), child);
+        Ok(group)
+    }
+
+    /// Returns the exit status, if the process has ended.
+    pub(super) fn status(&self) -> Option<ExitStatus> {
+        children().get_mut(&self.0)?.try_wait().ok()?
+    }
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        // Exiting drops the thread-local values of the thread that holds the lock.
+        if !IS_EXITING.load(Ordering::Relaxed) {
+            children().remove(&self.0).into_iter().for_each(kill);
+        }
+    }
+}
+
+/// The temporary folder of a live system. Dropping it kills every process that is left, and then removes it.
+pub(super) struct Scratch(PathBuf);
+
+impl Scratch {
+    pub(super) fn create() -> io::Result<Self> {
+        let mut scratch = scratch();
+        let folder = scratch.insert(tempfile::Builder::new().prefix("crdt-fuzz-").tempdir()?);
+        Ok(Scratch(folder.path().to_owned()))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        end_all();
+    }
+}
+
+/// A child process that exchanges bytes with this one.
 pub(super) struct Process {
-    id: u32,
+    group: Group,
     input: Option<mpsc::Sender<Vec<u8>>>,
     output: mpsc::Receiver<Vec<u8>>,
 }
@@ -49,17 +108,13 @@ impl Process {
         command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped());
         // Python would otherwise order its sets differently in each process, and replays would not repeat.
         command.env("PYTHONHASHSEED", std::env::var_os("PYTHONHASHSEED").unwrap_or("0".into()));
-        #[cfg(unix)]
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let mut children = children();
-        let mut child = command.spawn()?;
-        let (id, pipes) = (child.id(), child.stdin.take().zip(child.stdout.take()));
-        children.insert(id, child);
-        drop(children);
+        let group = Group::start(&mut command)?;
+        let pipes =
+            children().get_mut(&group.0).and_then(|child| child.stdin.take().zip(child.stdout.take()));
 
         // Each pipe has a thread, so that neither a full nor a silent one can block the caller.
         let ((input, to_write), (read, output)) = (mpsc::channel::<Vec<u8>>(), mpsc::sync_channel(CHUNKS));
-        let process = Process { id, input: Some(input), output };
+        let process = Process { group, input: Some(input), output };
         let (mut stdin, mut stdout) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         thread::Builder::new()
             .spawn(move || to_write.iter().try_for_each(|bytes| stdin.write_all(&bytes)))?;
@@ -82,14 +137,14 @@ impl Process {
     /// Waits for more output.
     pub(super) fn read(&self, timeout: Duration) -> Result<Vec<u8>, Silence> {
         for _ in 0..timeout.as_millis().div_ceil(POLL.as_millis()) {
-            // A process that it has started can keep the pipe open after it has ended. Its last words are read first.
+            // A process that it has started can keep the pipe open after it has ended. Its remaining output is read first.
             match self.output.recv_timeout(POLL) {
                 Ok(bytes) => return Ok(bytes),
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(self.wait_briefly().map_or(Silence::ClosedOutput, Silence::Exited));
                 }
                 Err(RecvTimeoutError::Timeout) => {
-                    if let Some(status) = self.status() {
+                    if let Some(status) = self.group.status() {
                         return self.output.recv_timeout(POLL).map_err(|_| Silence::Exited(status));
                     }
                 }
@@ -98,13 +153,9 @@ impl Process {
         Err(Silence::TimedOut)
     }
 
-    fn status(&self) -> Option<ExitStatus> {
-        children().get_mut(&self.id)?.try_wait().ok()?
-    }
-
     fn wait_briefly(&self) -> Option<ExitStatus> {
-        (0..GRACE_POLLS).take_while(|_| children().contains_key(&self.id)).find_map(|_| {
-            self.status().or_else(|| {
+        (0..GRACE_POLLS).take_while(|_| children().contains_key(&self.group.0)).find_map(|_| {
+            self.group.status().or_else(|| {
                 thread::sleep(POLL);
                 None
             })
@@ -114,13 +165,10 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Exiting drops the thread-local values of the thread that holds the lock.
-        if IS_EXITING.load(Ordering::Relaxed) {
-            return;
+        if !IS_EXITING.load(Ordering::Relaxed) {
+            self.input = None;
+            self.wait_briefly();
         }
-        self.input = None;
-        self.wait_briefly();
-        children().remove(&self.id).into_iter().for_each(kill);
     }
 }
 
@@ -134,9 +182,39 @@ fn kill(mut child: Child) {
     let _ = child.wait();
 }
 
-/// Kills all processes that are still running.
+/// Kills all processes that are still running, and removes the scratch folder.
 pub(super) fn end_all() {
-    std::mem::take(&mut *children()).into_values().for_each(kill);
+    clean_up(&mut children());
+}
+
+fn clean_up(children: &mut BTreeMap<u32, Child>) {
+    std::mem::take(children).into_values().for_each(kill);
+    #[cfg(target_os = "linux")]
+    kill_orphans();
+    scratch().take();
+}
+
+/// Kills the processes that have left their groups. Linux hands them to this one when their parents end.
+#[cfg(target_os = "linux")]
+fn kill_orphans() {
+    use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
+    let orphan = |entry: std::fs::DirEntry| {
+        let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+        let status = std::fs::read(entry.path().join("status")).ok()?;
+        let status = String::from_utf8_lossy(&status);
+        let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
+        (parent.trim().parse() == Ok(std::process::id())).then_some(pid)
+    };
+    // Each round can make orphans of the next generation.
+    loop {
+        let orphans = std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(orphan);
+        let end = |pid: &Pid| {
+            kill_process(*pid, Signal::KILL).is_ok() && waitpid(Some(*pid), WaitOptions::empty()).is_ok()
+        };
+        if orphans.filter(end).count() == 0 {
+            return;
+        }
+    }
 }
 
 /// Kills all processes, prints an error, and exits.
@@ -144,8 +222,11 @@ pub(super) fn abort(error: &str) -> ! {
     exit(2, Some(error))
 }
 
-/// The processes are in groups of their own, which Ctrl-C does not reach.
-pub(super) fn end_on_signal() {
+/// Must be called before the first process starts.
+pub(super) fn supervise() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
+    // The processes are in groups of their own, which Ctrl-C does not reach.
     if let Err(error) = ctrlc::set_handler(|| exit(INTERRUPTED, None)) {
         abort(&format!("cannot handle signals: {error}"));
     }
@@ -155,7 +236,7 @@ fn exit(status: i32, error: Option<&str>) -> ! {
     // The lock is kept, so that other threads can neither start a process nor report the end of theirs.
     let mut children = children();
     IS_EXITING.store(true, Ordering::Relaxed);
-    std::mem::take(&mut *children).into_values().for_each(kill);
+    clean_up(&mut children);
     if let Some(error) = error {
         let _ = writeln!(io::stderr(), "crdt-fuzz: {error}");
     }

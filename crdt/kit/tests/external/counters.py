@@ -166,3 +166,43 @@ class Crashes(Counter):
 class Hangs(Crashes):
     def fail(self):
         time.sleep(600)
+
+
+class Specified(Counter):
+    """Leaves the commands and the specification to the kit."""
+
+    spec = "Grow-only counter"
+    command = None
+
+
+class SpecifiedCountsOne(CountsOne):
+    spec = "counter"
+
+
+class SpecifiedAsSet(Counter):
+    spec = "add_wins_set"
+
+
+class SpecifiedAsText(Counter):
+    spec = "text"
+
+
+class UnknownSpec(Counter):
+    spec = "queue"
+
+
+class SortsCharacters:
+    spec = "text"
+
+    def __init__(self, replica):
+        self.characters = set()
+
+    def edit(self, now, command):
+        if command[0] == "insert":
+            self.characters |= set(command[2])
+
+    def merge(self, other):
+        self.characters |= other.characters
+
+    def view(self):
+        return "".join(sorted(self.characters))

@@ -7,25 +7,25 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::TempDir;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_crdt-fuzz");
-const ADAPTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/adapters/python/crdt_fuzz.py");
+pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_crdt-fuzz");
+pub(crate) const ADAPTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/adapters/python/crdt_fuzz.py");
 const TYPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/counters.py");
 
 /// A folder in which the program runs.
-struct User(TempDir);
+pub(crate) struct User(TempDir);
 
 impl User {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         User(tempfile::tempdir().unwrap())
     }
 
-    fn command(&self, program: &str) -> Command {
+    pub(crate) fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command.current_dir(&self.0).env("PIDS", "pids").env("PYTHONDONTWRITEBYTECODE", "1");
         command
     }
 
-    fn external(&self, options: &str, target: &[&str]) -> Command {
+    pub(crate) fn external(&self, options: &str, target: &[&str]) -> Command {
         let mut command = self.command(PROGRAM);
         command.arg("external").args(options.split_whitespace()).arg("--").args(target);
         command
@@ -35,12 +35,12 @@ impl User {
         run(&mut self.external(options, &["python3", ADAPTER, TYPES, class]))
     }
 
-    fn pids(&self) -> Vec<String> {
+    pub(crate) fn pids(&self) -> Vec<String> {
         let pids = std::fs::read_to_string(self.0.path().join("pids")).unwrap_or_default();
         pids.lines().map(str::to_owned).collect()
     }
 
-    fn assert_nothing_runs(&self) {
+    pub(crate) fn assert_nothing_runs(&self) {
         assert!(!self.pids().is_empty());
         for pid in self.pids() {
             let has_ended = || {
@@ -52,13 +52,13 @@ impl User {
     }
 }
 
-fn run(command: &mut Command) -> (i32, String, String) {
+pub(crate) fn run(command: &mut Command) -> (i32, String, String) {
     let output = command.output().unwrap();
     let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     (output.status.code().unwrap(), out, err)
 }
 
-fn eventually(condition: impl Fn() -> bool) -> bool {
+pub(crate) fn eventually(condition: impl Fn() -> bool) -> bool {
     (0..3_000).any(|_| {
         std::thread::sleep(Duration::from_millis(10));
         condition()
@@ -69,9 +69,12 @@ fn eventually(condition: impl Fn() -> bool) -> bool {
 fn right_types_pass_the_laws_of_their_functions() {
     let counter =
         ["commutative", "associative", "delta-is-state", "op-is-state", "specification", "invariant"];
-    for (class, laws) in
-        [("Counter", &counter[..]), ("Encoded", &["round-trip", "equal-bytes"]), ("Sum", &["op-is-state"])]
-    {
+    for (class, laws) in [
+        ("Counter", &counter[..]),
+        ("Encoded", &["round-trip", "equal-bytes"]),
+        ("Sum", &["op-is-state"]),
+        ("Specified", &["specification"]),
+    ] {
         let (status, out, err) = User::new().python("--schedules 100 --json", class);
         assert_eq!(status, 0, "{out}{err}");
         let report: Value = serde_json::from_str(&out).unwrap();
@@ -87,6 +90,8 @@ fn wrong_types_are_found_shrunk_and_replayed() {
         ("OpsInAnyOrder", "op-is-state"),
         ("KeepsItsIdAfterARestore", "specification"),
         ("CountsOne", "specification"),
+        ("SpecifiedCountsOne", "specification"),
+        ("SortsCharacters", "specification"),
         ("StaysBelowFive", "invariant"),
         ("Raises", "no-panic"),
         ("EncodedInOrderOfArrival", "equal-bytes"),
@@ -105,6 +110,21 @@ fn wrong_types_are_found_shrunk_and_replayed() {
         assert!(status == 1 && replayed.contains(replay), "{replayed}");
         assert!(replay.split(' ').count() <= 3 + 6, "it has more than six steps: {out}");
     }
+}
+
+#[test]
+fn a_saved_failure_is_tried_first() {
+    let user = User::new();
+    assert_eq!(user.python("", "StaysBelowFive").0, 1);
+    let (status, out, _) = user.python("--schedules 0 --internals", "StaysBelowFive");
+    assert!(status == 1 && out.contains("an earlier run has saved this failure in "), "{out}");
+    assert!(out.contains("≡ replica=0, counts={0: "), "{out}");
+    assert_eq!(user.python("--schedules 0 --fresh", "StaysBelowFive").0, 0);
+
+    let file = user.0.path().join("target/crdt-fuzz/StaysBelowFive-invariant.replay");
+    std::fs::write(file, "<<<<<<< HEAD").unwrap();
+    let (status, _, err) = user.python("", "StaysBelowFive");
+    assert!(status == 2 && err.contains("StaysBelowFive-invariant.replay cannot be read"), "{err}");
 }
 
 #[test]
@@ -178,6 +198,14 @@ fn mistakes_in_the_setup_are_named() {
     for ((status, _, err), error) in [
         (user.python("", "Incomplete"), "has no function `effect`"),
         (user.python("", "Misspelled"), "unknown field `step`"),
+        (
+            user.python("", "SpecifiedAsSet"),
+            r#"a command must be ["add", element] or ["remove", element], not "#,
+        ),
+        (user.python("", "SpecifiedAsText"), "remove `command`"),
+        (user.python("", "UnknownSpec"), r#""queue" is not one of counter, "#),
+        (user.python("live", "Sum"), "has no function `start`"),
+        (user.python("--server true", "Counter"), "--server is an option of `external live`"),
         (user.python("", "Missing"), "counters has no class Missing"),
         (user.python("fuss", "Counter"), "unknown action fuss"),
         (user.python("--timeout soon", "Counter"), "--timeout must be a number of seconds"),

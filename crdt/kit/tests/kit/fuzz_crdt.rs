@@ -1,14 +1,14 @@
-//! `fuzz_crdt!` as a user has it: a test that passes, and one that fails with all that it then leaves behind.
+//! `fuzz_crdt!` as a user runs it: a test that passes, and the files that a failing one leaves behind.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crdt::testkit::{Deltas, Model, Pick};
 
-/// With this in its environment a test of [`Flag`] fails.
+/// If this environment variable is set, [`Flag`] has a bug.
 const NO_TIE_BREAK: &str = "FLAG_WITHOUT_TIE_BREAK";
 
-/// The last write wins; of two at one time, the one that is true.
+/// A last-writer-wins flag. Of two writes with the same time, `true` wins.
 #[derive(Clone, Default)]
 struct Flag {
     on: bool,
@@ -67,7 +67,7 @@ fn run(dir: &Path, env: &[(&str, &str)]) -> Output {
     test.output().unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn printed(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
@@ -78,7 +78,7 @@ fn a_failure_leaves_a_picture_a_replay_and_a_test() {
     let wrong = (NO_TIE_BREAK, "yes");
 
     let failed = run(&dir, &[wrong]);
-    let text = said(&failed);
+    let text = printed(&failed);
     assert!(!failed.status.success(), "{text}");
     for part in
         ["law broken: commutative", "● 1: ", "A ⊔ B", "replay: crdt-fuzz/1 ", "picture: ", "keep it: "]
@@ -86,26 +86,32 @@ fn a_failure_leaves_a_picture_a_replay_and_a_test() {
         assert!(text.contains(part), "{part} is not in {text}");
     }
 
-    // The command that it names plays the same again: it fails as long as the mistake is there.
-    let again = text.split("CRDT_FUZZ_REPLAY=").nth(1).expect("it says how to play it again");
+    let saved = printed(&run(&dir, &[wrong]));
+    assert!(saved.contains("an earlier run has saved this failure in "), "{saved}");
+    assert!(run(&dir, &[]).status.success());
+
+    // The printed command replays the schedule, which fails until the bug is fixed.
+    let again = text.split("CRDT_FUZZ_REPLAY=").nth(1).expect("the output has a replay command");
     let (replay, command) = again.lines().next().unwrap().split_once(' ').unwrap();
     assert_eq!(command, "cargo test -- --exact fuzz_crdt::flag");
     let failed = run(&dir, &[wrong, ("CRDT_FUZZ_REPLAY", replay)]);
     assert!(
-        !failed.status.success() && said(&failed).contains("law broken: commutative"),
+        !failed.status.success() && printed(&failed).contains("law broken: commutative"),
         "{}",
-        said(&failed)
+        printed(&failed)
     );
-    let mended = run(&dir, &[("CRDT_FUZZ_REPLAY", replay)]);
-    assert!(mended.status.success(), "{}", said(&mended));
+    let fixed = run(&dir, &[("CRDT_FUZZ_REPLAY", replay)]);
+    assert!(fixed.status.success(), "{}", printed(&fixed));
     let none = run(&dir, &[("CRDT_FUZZ_REPLAY", "no-such-file")]);
-    assert!(!none.status.success() && said(&none).contains("cannot read no-such-file"), "{}", said(&none));
+    assert!(
+        !none.status.success() && printed(&none).contains("cannot read no-such-file"),
+        "{}",
+        printed(&none)
+    );
 
-    // It played its usual number of schedules, and nobody knew.
     let no_number = run(&dir, &[("CRDT_FUZZ", "1e6")]);
-    assert!(said(&no_number).contains("CRDT_FUZZ must be a number, not 1e6"), "{}", said(&no_number));
+    assert!(printed(&no_number).contains("CRDT_FUZZ must be a number, not 1e6"), "{}", printed(&no_number));
 
-    // The files beside it.
     let file = |ending| std::fs::read_to_string(Path::new(replay).with_extension(ending)).unwrap();
     assert!(
         file("svg").starts_with("<svg ")

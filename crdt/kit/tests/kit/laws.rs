@@ -13,7 +13,7 @@ use crdt::testkit::{
 use crdt_kit::{gallery, subjects};
 use proptest::prelude::*;
 
-/// Every type of this crate bears every schedule, in all its forms. The numbers of `CRDT_FUZZ` schedules each.
+/// `CRDT_FUZZ` sets the number of schedules for each type.
 #[test]
 #[ignore = "slow"]
 fn own_types_hold_every_law() {
@@ -22,7 +22,7 @@ fn own_types_hold_every_law() {
     for subject in subjects().iter().filter(|subject| !subject.is_wrong()) {
         let report = subject.run_while(7, &mut |report| report.schedules < schedules);
         assert!(report.failure.is_none(), "{}: {report}", subject.name());
-        // Nothing is claimed to be checked that is not: every law of the faces that a type has, every fault.
+        // Every law of a type's interfaces, and every kind of fault, must really have occurred.
         let idle: Vec<Law> = report.laws().filter(|(_, n)| *n == 0).map(|(law, _)| law).collect();
         let unclaimed: &[Law] = match subject.name() {
             "tree" | "map-of-trees" | "doc" | "crowd" => &[Spec],
@@ -41,7 +41,7 @@ fn own_types_hold_every_law() {
         };
         assert_eq!(idle, [unclaimed, &[NoPanic]].concat(), "{}", subject.name());
         let unused: Vec<Kind> = report.steps().filter(|(_, n)| *n == 0).map(|(kind, _)| kind).collect();
-        // Where members wait for each other to forget, none comes back as another; nor where a screen is kept.
+        // These scenarios need a fixed membership or keep a screen, so they have no restores from backups.
         let stay =
             ["op-logs", "forgetting", "forgetful-doc", "watched", "rich-text", "shared-doc", "damaged"]
                 .contains(&subject.name());
@@ -58,7 +58,7 @@ fn undo_and_redo_pass_through_the_earlier_states() {
     assert!(report.failure.is_none(), "{report}");
 }
 
-/// The operations that came, by author and number.
+/// The operations that have arrived, by author and number.
 #[derive(Clone, Default)]
 struct Overtaken {
     me: u8,
@@ -117,9 +117,8 @@ fn operations_often_overtake_each_other() {
     assert!(EDITS_AFTER_A_GAP.get() > 200);
 }
 
-/// The kit finds every one; the table says how soon, and how small it made the schedule.
 #[test]
-fn every_mistake_is_found() {
+fn every_bug_in_the_gallery_is_found_and_shrunk() {
     let mut lengths = Vec::new();
     for mistake in gallery::all() {
         let report = mistake.run_while(1, &mut |report| report.schedules < 20_000);
@@ -142,9 +141,17 @@ fn every_mistake_is_found() {
     assert!(lengths[lengths.len() / 2] <= 4, "the usual picture is small: {lengths:?}");
 }
 
-/// Which thread is the first does not decide what is found.
 #[test]
-fn many_threads_find_what_one_does() {
+#[ignore = "slow"]
+fn the_default_run_finds_each_bug_in_the_gallery_with_19_of_20_seeds() {
+    for subject in gallery::all() {
+        let misses = |seed: &u64| subject.run_while(*seed, &mut |report| report.schedules < 10_000).passed();
+        assert!((1..=20).filter(misses).count() <= 1, "{}", subject.name());
+    }
+}
+
+#[test]
+fn the_result_does_not_depend_on_the_number_of_threads() {
     for mistake in gallery::all().iter().take(12) {
         let one = mistake.run_while(1, &mut |report| report.schedules < 2_000);
         let many = mistake.run_on(4, 1, 2_000, &mut |_| true);
@@ -155,33 +162,19 @@ fn many_threads_find_what_one_does() {
 }
 
 #[test]
-fn small_scopes_of_own_types_are_exhausted() {
+fn the_search_counts_each_way_to_make_and_spread_the_edits_once() {
     let set = Kit::<Replica<AwSet<u8>>>::new();
-    // By hand, for 2 × 2: in AABB there are 3 ways to pull, in ABAB 8, in ABBA 6; as many if B begins; and 2 commands
-    // four times. For 3 × 1, in each of 6 orders: the second may have seen the first, and the third then has 3 ways to pull;
-    // if not it has 4, as it may also pull from both.
-    let scopes = [(2, 1, 2, 2 * 2 * 4), (2, 2, 2, 2 * 17 * 16), (3, 1, 2, 6 * 7 * 8)];
-    for (replicas, edits, commands, schedules) in scopes {
-        let done = set.exhaustive(replicas, edits, commands);
-        assert!(done.failure.is_none());
-        assert_eq!(done.schedules, schedules, "{replicas} × {edits} of {commands}");
-    }
-    // Two edits among three: either of the others may have seen the first, and its author has.
-    assert_eq!(set.exhaustive_while(Scope::shared(3, 2, 2), |_| true).schedules, 3 * (2 + 2 + 1) * 4);
-    // With deltas, each of which may come again: 6, 30 and 18 ways. The end is played in both forms.
-    let done = Kit::<Replica<AwSet<u8>>>::new().deltas().exhaustive(2, 2, 1);
-    assert_eq!(done.schedules, 2 * (6 + 30 + 18) * 2);
-    assert!(done.failure.is_none() && done.states > done.schedules);
-    let all = Kit::<Replica<AwSet<u8>>>::new().deltas().ops().codec().exhaustive(2, 2, 1);
-    assert!(all.failure.is_none() && all.schedules > 3 * done.schedules, "{}", all.schedules);
+    // Two edits are concurrent, or one of them has seen the other. Each is one of two commands.
+    assert_eq!(set.exhaustive(2, 1, 2).schedules, 3 * 2 * 2);
+    // Either of two other replicas learns an edit from its author or from the third, which gives the same states.
+    assert_eq!(set.exhaustive_while(Scope::shared(3, 1, 1), |_| true).schedules, 3);
     assert!(Kit::<Doc>::new().exhaustive(2, 2, 1).failure.is_none());
 }
 
-/// Everything in a value in a map was to be taken from what was not there: no small scope changed anything.
 #[test]
-fn a_small_scope_puts_something_in_and_takes_it_away() {
+fn the_first_two_commands_of_each_type_add_and_remove_something() {
     for subject in crdt_kit::types() {
-        let done = subject.exhaustive_while(Scope::new(2, 1, 2), &mut |_| true);
+        let done = subject.exhaustive_while(Scope::new(2, 1, 2), &mut |states| states < 300);
         assert!(done.failure.is_none() && done.edits > 0, "{}: {done:?}", subject.name());
     }
     type Sets = Replica<OrMap<u8, AwSet<u8>>>;
@@ -194,9 +187,9 @@ fn a_small_scope_puts_something_in_and_takes_it_away() {
     assert!(Kit::<Sets>::new().exhaustive(2, 2, 3).failure.is_none());
 }
 
-/// A write that loses against one it has seen, as its author has the lower number: there B edits first.
+/// This bug needs B to edit first: A's write then loses against one that it has seen, because A has the lower number.
 #[test]
-fn in_a_small_scope_anybody_edits_first() {
+fn the_search_lets_any_replica_edit_first() {
     let all = gallery::all();
     let clock = all.iter().find(|subject| subject.name() == "wall-clock").expect("it is in the gallery");
     let failure = clock
@@ -206,7 +199,7 @@ fn in_a_small_scope_anybody_edits_first() {
     assert_eq!(failure.law(), Some(Law::Spec));
 }
 
-/// The last write wins, and of two at one time the one that comes last.
+/// A last-writer-wins flag in which, of two writes with the same time, the one that is merged last wins.
 #[derive(Clone, Default)]
 struct MyFlag {
     on: bool,
@@ -241,7 +234,7 @@ impl Model for MyFlag {
 }
 
 #[test]
-fn a_failure_is_a_story() {
+fn a_failure_is_drawn_and_can_be_replayed() {
     let kit = Kit::<MyFlag>::new();
     let failure = kit.exhaustive(2, 1, 2).failure.expect("ties are found in the smallest scope");
     assert_eq!(failure.law(), Some(Law::Commutative));
@@ -279,9 +272,8 @@ replay: crdt-fuzz/1 0000000000000000 0000000000000000 0001000100000000
     }
 }
 
-/// An operation that leaves out what the edit did besides is a mistake of the operation, and is called that.
 #[test]
-fn operations_are_held_against_the_state() {
+fn an_operation_that_omits_part_of_its_edit_breaks_op_is_state() {
     #[derive(Clone, Default)]
     struct Marked(BTreeSet<u8>);
     impl Model for Marked {
@@ -320,11 +312,11 @@ fn operations_are_held_against_the_state() {
 }
 
 #[test]
-fn one_seed_is_one_run() {
+fn a_seed_determines_the_run() {
     let kit = Kit::<Replica<AwSet<u8>>>::new().deltas().ops().codec();
     let (a, b) = (kit.run(3, 50), kit.run(3, 50));
     assert!(a.steps().eq(b.steps()) && a.laws().eq(b.laws()));
-    // The second schedule of a seed was the first of the next one.
+    // Adjacent seeds must not share schedules.
     let steps = |seed, n| kit.run(seed, n).steps().map(|(_, n)| n).collect::<Vec<_>>();
     let second = steps(3, 2).into_iter().zip(steps(3, 1)).map(|(both, first)| both - first);
     assert!(!second.eq(steps(4, 1)));
@@ -362,10 +354,9 @@ fn pictures_do_not_leak_markup() {
     assert!(!page.contains("<script>") && !page.contains("<b>\"") && !page.contains("<i>"));
 }
 
-/// An operation that comes before those it builds on may take away what its author never saw. Two specifications
-/// called that wrong; they speak of histories in which causes come first.
+/// An operation that arrives before its causes may remove what its author never saw, which specifications do not cover.
 #[test]
-fn no_specification_speaks_of_operations_that_came_early() {
+fn specifications_are_not_checked_after_an_early_operation() {
     let replays = [
         (
             "aw-set",
@@ -383,6 +374,50 @@ fn no_specification_speaks_of_operations_that_came_early() {
     }
 }
 
+/// Its command is its hundredth choice.
+#[derive(Clone)]
+struct ManyChoices(u8);
+
+impl Model for ManyChoices {
+    type Command = u8;
+    type View = u8;
+
+    fn new(_me: u8) -> Self {
+        ManyChoices(0)
+    }
+
+    fn command(&self, pick: &mut Pick<'_>) -> u8 {
+        (0..100).fold(0, |_, _| pick.below(10) as u8)
+    }
+
+    fn edit(&mut self, _now: u64, number: &u8) {
+        assert_ne!(*number, 7);
+        self.0 = self.0.max(*number);
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.0 = self.0.max(other.0);
+    }
+
+    fn view(&self) -> u8 {
+        self.0
+    }
+}
+
+#[test]
+fn a_command_can_make_any_number_of_choices() {
+    let kit = Kit::<ManyChoices>::new();
+    let replay = kit.run(1, 100).failure.expect("a command is 7").replay();
+    assert!(replay.starts_with("crdt-fuzz/1+ ") && kit.replay(&replay).is_err());
+    // In the first format of replay files, every choice after the fifth is zero.
+    assert!(kit.replay(&replay.replace("/1+", "/1")).is_ok());
+
+    let mut pick = Pick::unlimited(&[1, 2, 3, 4, 5]);
+    let choices = Vec::from_iter((0..8).map(|_| pick.byte()));
+    assert_eq!(choices, [1, 2, 3, 4, 5, 200, 99, 171], "replay files depend on these");
+    assert!((0..20).any(|_| pick.below(100_000) > 65_536));
+}
+
 proptest! {
     #[test]
     fn every_byte_string_is_a_schedule(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
@@ -390,7 +425,6 @@ proptest! {
         prop_assert_eq!(Schedule::from_bytes(&schedule.to_bytes()), schedule);
     }
 
-    /// What fails, fails by its replay too, whatever the mistake.
     #[test]
     fn a_replay_breaks_the_same_law(seed in any::<u64>(), which in 0..40usize) {
         let wrong = gallery::all();

@@ -1,11 +1,16 @@
 //! Tests of the convergence kit and its programs, and those of `crdt` that need files from the rest of the repository.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // tests fail by panicking
 
+mod exhaustive;
 mod external;
 mod fuzz_crdt;
 mod javascript;
 mod laws;
+mod live;
+mod live_runs;
+mod pictures;
 mod programs;
 mod replay;
+mod semantics;
 mod situations;
 mod stories;

@@ -3,21 +3,20 @@
 use std::path::Path;
 use std::process::Command;
 
-/// Only a folder that was named was looked for: after minutes of work there was nowhere to write.
 #[test]
-fn without_a_folder_for_its_files_nothing_is_simulated() {
+fn the_simulator_checks_its_output_folder_before_it_starts() {
     let mut program = Command::new(env!("CARGO_BIN_EXE_crdt-sim"));
     let output = program.arg("gossip").current_dir(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
+    let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2));
-    assert!(said.contains("bench/results is not a folder"), "{said}");
+    assert!(printed.contains("bench/results is not a folder"), "{printed}");
 }
 
 #[test]
-fn many_wrong_types_are_summed_up() {
+fn a_run_of_several_wrong_types_ends_with_a_summary() {
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("many_wrong_types");
     let mut program = Command::new(env!("CARGO_BIN_EXE_crdt-fuzz"));
     program.args(["fuzz", "no-tie-break", "wall-clock", "aw-set", "--schedules", "200", "--out"]).arg(out);
-    let said = String::from_utf8(program.output().unwrap().stdout).unwrap();
-    assert!(said.lines().last().unwrap().starts_with("2 of 2 wrong types found, "), "{said}");
+    let printed = String::from_utf8(program.output().unwrap().stdout).unwrap();
+    assert!(printed.lines().last().unwrap().starts_with("2 of 2 wrong types found, "), "{printed}");
 }

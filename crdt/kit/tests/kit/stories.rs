@@ -1,4 +1,4 @@
-//! What the kit says of types that panic, that are not deterministic, that bear little: small ones, each with one peculiarity.
+//! The reports about small types that each have one quirk, such as a panic or a view that is not deterministic.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 
 use crdt::testkit::{ByOps, Codec, Form, History, Kit, Law, Model, OpModel, Ops, Pick, Schedule, Spec, Step};
 
-/// Counts by replica, with the number of the replica; `QUIRK` says what is peculiar.
+/// A grow-only counter with a quirk.
 #[derive(Clone, Default)]
 struct Counts<const QUIRK: u8> {
     me: u8,
@@ -22,9 +22,9 @@ const NO_THIRD: u8 = 2;
 const BY_CHANCE: u8 = 3;
 /// An operation adds one more than the edit.
 const ONE_MORE: u8 = 4;
-/// An edit takes back those before it.
+/// An edit clears the earlier ones.
 const TAKES_BACK: u8 = 5;
-/// Bears two replicas and ten edits.
+/// It supports only two replicas and ten edits.
 const FEW: u8 = 6;
 
 thread_local! {
@@ -100,7 +100,6 @@ impl<const QUIRK: u8> Spec for Counts<QUIRK> {
     }
 }
 
-/// Such failures had no law and no reason: there was no world to draw, or the last run held.
 #[test]
 fn a_failure_always_has_a_law_and_a_reason() {
     let kit = Kit::<Counts<NO_START>>::new();
@@ -120,36 +119,32 @@ fn a_failure_always_has_a_law_and_a_reason() {
     }
 }
 
-/// The picture ended before the edit that panicked, and nothing said where in the code that was.
 #[test]
-fn a_panic_says_where_and_at_which_edit() {
+fn a_panic_is_reported_with_its_location_and_its_edit() {
     let failure = Kit::<Counts<NO_THIRD>>::new().run(1, 1_000).failure.expect("somebody edits three times");
     let story = failure.to_string();
     assert!(story.contains("no third (at ") && story.contains("tests/kit/stories.rs:"), "{story}");
     assert!(story.contains("● 3: "), "{story}");
 }
 
-/// The kit called `prepare` alone where a type has operations.
 #[test]
-fn an_edit_is_held_against_its_operation() {
+fn an_edit_is_compared_with_its_operation() {
     assert!(Kit::<Counts<ONE_MORE>>::new().run(1, 100).failure.is_none());
     let failure = Kit::<Counts<ONE_MORE>>::new().ops().run(1, 100).failure.expect("one more");
     assert_eq!((failure.law(), failure.schedule().steps.len()), (Some(Law::OpIsState), 1));
     assert_eq!(failure.sides()[0].0, "by the edit");
 }
 
-/// It showed what was there before the edit that took it back.
 #[test]
-fn the_last_lines_are_what_was_refused() {
+fn the_final_views_include_the_step_that_failed() {
     let failure = Kit::<Counts<TAKES_BACK>>::new().run(1, 1_000).failure.expect("it takes back");
     assert_eq!(failure.law(), Some(Law::Inflation));
     let (_, after) = &failure.sides()[0];
     assert!(failure.to_string().contains(&format!("knows edits 1, 2 and shows {after}\n")), "{failure}");
 }
 
-/// Any bytes gave up to 8 replicas and 256 steps, whatever the type bears.
 #[test]
-fn a_fuzzer_keeps_to_what_the_kit_allows() {
+fn schedules_from_bytes_respect_the_limits_of_the_kit() {
     let kit = Kit::<Counts<FEW>>::new().replicas(2..=2).steps(10);
     for replicas in 0..7 {
         let edits = (0..40u8).flat_map(|at| [0, at, 0, 2, 0, 0, 0, 0]);
@@ -159,13 +154,12 @@ fn a_fuzzer_keeps_to_what_the_kit_allows() {
     }
 }
 
-/// Backups were copies of the state, whose number was that of who had made them.
 #[test]
 fn a_backup_is_read_under_the_new_number() {
     let report = Kit::<Counts<0>>::new().codec().rollback().spec().run(1, 1_000);
     assert!(report.failure.is_none(), "{report}");
     let clones = Kit::<Counts<0>>::new().rollback().spec().run(1, 10_000);
-    assert!(clones.failure.is_some(), "only its bytes are read under a number");
+    assert!(clones.failure.is_some(), "without a codec or `reborn`, a restored replica keeps its old id");
 }
 
 /// A value for each tag; no tag is ever used again.
@@ -209,15 +203,14 @@ impl OpModel for Tagged {
     }
 }
 
-/// A type that has only operations never heard of its new number.
 #[test]
-fn operations_start_on_backups_under_new_numbers() {
+fn an_operation_based_type_gets_a_new_id_after_a_restore() {
     let report = Kit::<ByOps<Tagged>>::new().ops().rollback().run(1, 1_000);
     assert!(report.failure.is_none(), "{report}");
 }
 
 #[test]
-fn a_copied_disk_shows_what_it_changed() {
+fn the_picture_shows_the_view_after_a_copy() {
     let steps = vec![Step::Edit { at: 0, bytes: [0; 5] }, Step::Copy { of: 0, at: 1 }];
     let story =
         Kit::<Counts<0>>::new().draw(Schedule { steps, form: Form::State, ..Schedule::from_bytes(&[]) });
@@ -230,16 +223,18 @@ fn crdt_fuzz(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_crdt-fuzz")).args(args).output().unwrap()
 }
 
-/// It named a command that played nothing, and wrote a test of a kit without the face that failed.
 #[test]
-fn what_the_command_line_hands_out_fails_again() {
+fn the_printed_command_and_test_reproduce_the_failure() {
     let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("hands_out");
     let _ = std::fs::remove_dir_all(&dir);
     let out = dir.to_str().unwrap();
     let fuzzed = crdt_fuzz(&["fuzz", "forgets-removals", "--out", out]);
     assert!(fuzzed.status.success(), "it is known to be wrong");
-    let said = String::from_utf8(fuzzed.stdout).unwrap();
-    assert!(said.contains("law broken: ") && said.contains("picture: "), "who names it sees it: {said}");
+    let printed = String::from_utf8(fuzzed.stdout).unwrap();
+    assert!(
+        printed.contains("law broken: ") && printed.contains("picture: "),
+        "a type that was named is drawn: {printed}"
+    );
     let test = std::fs::read_to_string(dir.join("forgets_removals-delta-is-state.rs")).unwrap();
     assert!(test.contains("crdt::testkit::Kit::<ForgetsRemovals>::new().deltas();"), "{test}");
 
@@ -254,16 +249,16 @@ fn what_the_command_line_hands_out_fails_again() {
 }
 
 #[test]
-fn all_that_is_exhausted_is_told_as_json() {
-    let said = crdt_fuzz(&["exhaust", "aw-set", "--edits", "1", "--json"]).stdout;
-    let said = String::from_utf8(said).unwrap();
+fn the_search_can_report_as_json() {
+    let printed = crdt_fuzz(&["exhaust", "aw-set", "--edits", "1", "--json"]).stdout;
+    let printed = String::from_utf8(printed).unwrap();
     assert!(
-        said.starts_with("{\"name\":\"aw-set\",\"outcome\":\"ok\",\"schedules\":") && said.ends_with("}\n"),
-        "{said}"
+        printed.starts_with("{\"name\":\"aw-set\",\"outcome\":\"ok\",\"schedules\":")
+            && printed.ends_with("}\n"),
+        "{printed}"
     );
 }
 
-/// A picture of a type that has no backups had some.
 #[test]
 fn an_example_has_only_faults_of_its_kit() {
     let out = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("example");

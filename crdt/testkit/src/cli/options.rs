@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::exhaustive::Scope;
+use crate::story::Story;
 
 pub(super) const HELP: &str = "\
 Tests that replicated types converge. Runs schedules of edits, exchanges and faults, and if a law
@@ -21,6 +22,7 @@ Without a name, `fuzz` tests every type that has no known bug.
 Options:
   --for TIME      Time limit for each type, such as 30s, 5m or 1h
   --out DIR       Directory for the diagram, replay and test of a failure [default: target/crdt-fuzz]
+  --internals     Draw the replicas' internal states, if the type provides them
   --json          Print one line of JSON for each type
   --quiet         Do not show progress on standard error
   --help          Print this help
@@ -29,12 +31,13 @@ Options for fuzz:
   --schedules N   Schedules for each type [default: 10000, or unlimited with --for]
   --seed N        Seed for the schedules; the same seed gives the same run [default: 1]
   --threads N     Worker threads; the result does not depend on them [default: one per processor]
+  --fresh         Do not first try the failures that earlier runs have saved in --out
   --allow-unreached
                   Do not fail if a situation that the type names was never reached
 
 Options for exhaust:
   --replicas N    Number of replicas [default: 2]
-  --edits N       Maximum edits by each replica [default: 3]
+  --edits N       Maximum edits by each replica [default: 3, or the total]
   --total N       Maximum edits in total, divided among the replicas in every way
   --commands N    Number of different commands to try [default: 2]
 
@@ -58,6 +61,14 @@ pub(super) struct Options {
     pub(super) json: bool,
     pub(super) quiet: bool,
     pub(super) allow_unreached: bool,
+    pub(super) fresh: bool,
+    internals: bool,
+}
+
+impl Options {
+    pub(super) fn styled(&self, story: Story) -> Story {
+        if self.internals { story.with_internals() } else { story }
+    }
 }
 
 pub(super) fn parse(args: &[String]) -> Result<Options, String> {
@@ -72,11 +83,16 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
         json: false,
         quiet: false,
         allow_unreached: false,
+        fresh: false,
+        internals: false,
     };
+    let mut edits = None;
     let mut args = args.iter();
     while let Some(name) = args.next() {
         match name.as_str() {
             "--json" => options.json = true,
+            "--fresh" => options.fresh = true,
+            "--internals" => options.internals = true,
             "--quiet" => options.quiet = true,
             "--allow-unreached" => options.allow_unreached = true,
             name if !name.starts_with("--") => options.names.push(name.to_owned()),
@@ -96,7 +112,7 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
                     "--threads" => options.threads = small(255)?.into(),
                     "--for" => options.time = Some(duration(value)?),
                     "--replicas" => options.scope.replicas = small(8)?.max(2),
-                    "--edits" => options.scope.edits = small(8)?,
+                    "--edits" => edits = Some(small(8)?),
                     "--total" => options.scope.total = small(64)?,
                     "--commands" => options.scope.commands = small(255)?,
                     "--out" => options.out = value.into(),
@@ -105,6 +121,8 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
             }
         }
     }
+    let total = Some(options.scope.total).filter(|total| *total < u8::MAX);
+    options.scope.edits = edits.or(total.map(|total| total.min(8))).unwrap_or(options.scope.edits);
     Ok(options)
 }
 

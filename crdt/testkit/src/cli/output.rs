@@ -6,7 +6,7 @@ use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use super::options::Options;
-use crate::{Kind, Report, Story, Subject};
+use crate::{Coverage, Exhausted, Kind, Report, Scope, Story, Subject};
 
 thread_local! {
     static IS_CLOSED: Cell<bool> = const { Cell::new(false) };
@@ -69,14 +69,14 @@ pub(super) fn print_summary(subject: &Subject, report: &Report, took: Duration, 
     let failure = report.failure.as_deref();
     let outcome = failure.map_or(if report.passed() { "ok" } else { "unreached" }, Story::outcome);
     if !options.json {
+        let rate = n as f64 / seconds;
+        let rate = if rate < 10.0 { format!("{rate:.2}") } else { format!("{rate:.0}") };
         let shrunk = failure.map_or_else(String::new, |failure| {
             format!(", {} steps shrunk to {}", failure.found_with(), failure.schedule().steps.len())
         });
-        say!(
-            "{name:24} {outcome:14} {n:>9} schedules {seconds:>8.2} s {:>9.0}/s{shrunk}",
-            n as f64 / seconds
-        );
+        say!("{name:24} {outcome:14} {n:>9} schedules {seconds:>8.2} s {rate:>9}/s{shrunk}");
         if failure.is_none() {
+            report.caveats().iter().for_each(|caveat| say!("  {caveat}"));
             report.situations().to_string().lines().for_each(|line| say!("{line}"));
         }
         return;
@@ -87,15 +87,72 @@ pub(super) fn print_summary(subject: &Subject, report: &Report, took: Duration, 
     let counted = |all: Vec<(&str, u64)>| {
         all.iter().map(|(name, n)| format!("{}:{n}", quoted(name))).collect::<Vec<_>>().join(",")
     };
-    let steps = counted(report.steps().map(|(kind, n)| (kind.name(), n)).collect());
+    let steps = counted(report.steps().map(|(kind, n)| (step_name(subject, kind), n)).collect());
     let laws = counted(report.laws().map(|(law, n)| (law.name(), n)).collect());
     let situations = counted(report.situations().counts().collect());
     let _ = write!(line, ",\"steps\":{{{steps}}},\"laws\":{{{laws}}},\"situations\":{{{situations}}}");
-    say!("{line}{}}}", found(failure));
+    say!("{line},\"caveats\":{}{}}}", quoted_list(report.caveats()), found(failure));
+}
+
+fn step_name(subject: &Subject, kind: Kind) -> &'static str {
+    match kind {
+        _ if !subject.kit().is_live() => kind.name(),
+        Kind::Sync => "wait",
+        Kind::Rollback => "kill",
+        Kind::Join => "start",
+        Kind::Lose => "kill-all",
+        _ => kind.name(),
+    }
+}
+
+fn quoted_list(texts: &[impl AsRef<str>]) -> String {
+    format!("[{}]", Vec::from_iter(texts.iter().map(|text| quoted(text.as_ref()))).join(","))
+}
+
+/// Prints the summary of an exhaustive search.
+pub(super) fn print_search(
+    subject: &Subject,
+    done: &Exhausted,
+    coverage: &Coverage,
+    took: Duration,
+    options: &Options,
+) {
+    let Exhausted { schedules, states, failure, .. } = done;
+    let (name, seconds) = (subject.name(), took.as_secs_f64());
+    let outcome = failure.as_deref().map_or(if done.edits == 0 { "no-edits" } else { "ok" }, Story::outcome);
+    let is_whole = failure.is_none() && coverage.has_every_order();
+    let mut caveats = Vec::new();
+    if failure.is_none() {
+        caveats.extend(coverage.left_out().iter().map(|part| format!("left out: {part}")));
+        caveats.extend(subject.kit().empty_report().caveats().iter().map(|caveat| (*caveat).to_owned()));
+    }
+    if options.json {
+        let Scope { replicas, edits, total, commands } = options.scope;
+        say!(
+            "{{\"name\":{},\"outcome\":\"{outcome}\",\"schedules\":{schedules},\"states\":{states},\
+             \"seconds\":{seconds:.3},\"replicas\":{replicas},\"edits\":{edits},\"total\":{},\
+             \"commands\":{commands},\"whole\":{is_whole},\"caveats\":{}{}}}",
+            quoted(name),
+            total.min(replicas * edits),
+            quoted_list(&caveats),
+            found(failure.as_deref())
+        );
+        return;
+    }
+    let how_much = match failure {
+        Some(_) => "in",
+        None if is_whole => "all of",
+        None => "part of",
+    };
+    say!(
+        "{name:24} {outcome:14} {schedules:>9} schedules {states:>10} states {seconds:>8.2} s, {how_much} {}",
+        options.scope
+    );
+    caveats.iter().for_each(|caveat| say!("  {caveat}"));
 }
 
 /// Returns the JSON fields that describe a failure, if there is one.
-pub(super) fn found(failure: Option<&Story>) -> String {
+fn found(failure: Option<&Story>) -> String {
     failure.map_or_else(String::new, |failure| {
         let (from, to) = (failure.found_with(), failure.schedule().steps.len());
         format!(",\"found_with\":{from},\"shrunk_to\":{to},\"replay\":\"{}\"", failure.replay())

@@ -1,34 +1,43 @@
-//! A run as a space-time diagram: replicas are lines from left to right, messages are arrows.
+//! Draws a run as a space-time diagram. Replicas are lines from left to right, and messages are arrows.
+//!
+//! No arrow crosses a label. Labels lie in bands above and below each replica's line. An arrow crosses a band vertically,
+//! to the right of the band's last label, and a message in flight waits in a lane between two bands.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use super::{fit, sides};
+use super::{Changes, fit, sides};
 use crate::law::letter;
-use crate::trace::{Mark, Trace};
+use crate::trace::{Mark, Snapshot, Trace};
 
-/// Between two replicas' lines.
-const ROW: f64 = 96.0;
-/// Above the first line.
+/// The position of the first replica's line, and of the band above it that has the labels of partitions.
 const TOP: f64 = 74.0;
-/// Where time begins.
-const LEFT: f64 = 56.0;
-/// How wide a character is.
+const HEADER: f64 = 22.0;
+/// The height of the band above a line, of a line of text, and of a lane.
+const ABOVE: f64 = 30.0;
+const TEXT: f64 = 16.0;
+const LANE: f64 = 10.0;
+const MARGIN: f64 = 20.0;
+/// The least distance between two events.
+const STEP: f64 = 24.0;
+/// The width of a character.
 const CHAR: f64 = 7.3;
-/// The longest label.
-const LONGEST: usize = 26;
+/// The most characters of a label, and of a line of an internal state.
+const LONGEST: usize = 32;
+const INTERNALS: usize = 40;
+const INTERNALS_LINES: usize = 4;
 
 const STYLE: &str = "
 svg{font:12px ui-monospace,SFMono-Regular,Menlo,monospace;--back:#fff;--line:#8a949e;--ink:#1b1f24;--soft:#69737d;--edit:#0b62c4;--msg:#6f42c1;--fault:#b35900;--bad:#c4242b;--tint:#b3590014}
 @media(prefers-color-scheme:dark){svg{--back:#14171b;--line:#626c76;--ink:#e6e9ed;--soft:#9aa4af;--edit:#6cb1ff;--msg:#c2a3ff;--fault:#f0a35e;--bad:#ff7b72;--tint:#f0a35e1c}}
 .back{fill:var(--back)}.life{stroke:var(--line);stroke-width:2}.name{font:bold 15px system-ui,sans-serif;fill:var(--ink)}
-.edit{fill:var(--edit)}.did{fill:var(--edit);font-weight:600}.view{fill:var(--soft)}
-.msg{stroke:var(--msg);stroke-width:1.6;fill:none}.again{stroke-dasharray:5 4}.form{fill:var(--msg);font-size:10.5px}
+.edit{fill:var(--edit)}.did{fill:var(--edit);font-weight:600}.view{fill:var(--ink)}.state{fill:var(--soft);white-space:pre}
+.msg{stroke:var(--msg);stroke-width:1.6;fill:none}.again{stroke-dasharray:5 4}.form{fill:var(--msg)}
 .head{fill:var(--msg)}.fault{fill:var(--fault)}.cross{stroke:var(--fault);stroke-width:2.4}.cut{fill:var(--tint)}
 .rule{stroke:var(--fault);stroke-dasharray:3 4}.end{fill:var(--ink)}.bad{fill:var(--bad);font-weight:700}
-.law{font:bold 14px system-ui,sans-serif;fill:var(--bad)}";
+.sign{font-size:17px;text-anchor:middle}.law{font:bold 14px system-ui,sans-serif;fill:var(--bad)}";
 
-/// What is safe to stand between tags.
+/// Escapes text for an element or an attribute.
 pub(crate) fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -45,278 +54,291 @@ pub(crate) fn escape(text: &str) -> String {
 }
 
 fn width(label: &str) -> f64 {
-    label.chars().count() as f64 * CHAR
+    label.chars().map(|c| if c < '\u{2e80}' { CHAR } else { 2.0 * CHAR }).sum()
 }
 
-#[derive(Clone, Copy)]
-struct Sent {
-    x: f64,
-    from: u8,
-    to: u8,
-    came: bool,
+/// The lane of a message: the gap below a replica, and the position within it.
+type Lane = (usize, usize);
+
+/// Gives each message a lane beside its sender that is free until its last arrival.
+fn lanes(trace: &Trace) -> BTreeMap<usize, Lane> {
+    let mut lanes = BTreeMap::new();
+    let mut busy_until = BTreeMap::<Lane, usize>::new();
+    for (index, (mark, _)) in trace.marks.iter().enumerate() {
+        let Mark::Send { from, to, number, .. } = mark else { continue };
+        let last = trace.marks.iter().rposition(|(mark, _)| {
+            matches!(mark, Mark::Arrive { number: other, .. } | Mark::Lost { number: other, .. } if other == number)
+        });
+        let mut lane = (usize::from(if to > from { *from } else { from - 1 }), 0);
+        while busy_until.get(&lane).is_some_and(|until| *until > index) {
+            lane.1 += 1;
+        }
+        busy_until.insert(lane, last.unwrap_or(index));
+        lanes.insert(*number, lane);
+    }
+    lanes
 }
 
-struct Canvas {
+struct Canvas<'a> {
+    trace: &'a Trace,
     body: String,
+    /// The shapes that lie behind the others.
     under: String,
-    /// Where the next mark may stand.
+    /// The position of the current event.
     x: f64,
-    rows: usize,
-    /// For each replica, where its last label above and below its line ends.
-    free: Vec<[f64; 2]>,
-    views: Vec<String>,
-    here: Vec<bool>,
-    /// Messages: where they left from and for whom, and whether they came.
-    sent: BTreeMap<usize, Sent>,
-    cut_from: Option<(f64, u8)>,
+    /// The position of each replica's line.
+    rows: Vec<f64>,
+    /// The height of the band below a line.
+    below: f64,
+    /// Where the labels of each replica end, and those of the header.
+    free: Vec<f64>,
+    header_free: f64,
+    /// Where each replica's line starts.
+    starts: Vec<f64>,
+    lanes: BTreeMap<usize, Lane>,
+    /// Where each message has entered its lane.
+    sent: BTreeMap<usize, f64>,
+    partition_start: Option<f64>,
 }
 
-pub(crate) fn draw(trace: &Trace) -> String {
-    let rows = usize::from(trace.replicas);
-    let mut here = vec![true; rows];
-    for (mark, _) in &trace.marks {
-        if let Mark::Join { at } = mark {
-            here[usize::from(*at)] = false;
+pub(crate) fn draw(trace: &Trace, with_internals: bool) -> String {
+    let mut canvas = Canvas::new(trace, with_internals);
+    let mut changes = Changes::default();
+    for (mark, snapshot) in &trace.marks {
+        canvas.mark(mark);
+        if let Some(snapshot) = snapshot {
+            canvas.snapshot(snapshot, changes.of(snapshot, with_internals));
         }
     }
-    let mut canvas = Canvas {
-        body: String::new(),
-        under: String::new(),
-        x: LEFT + 30.0,
-        rows,
-        free: vec![[0.0; 2]; rows],
-        views: vec![String::new(); rows],
-        here,
-        sent: BTreeMap::new(),
-        cut_from: None,
-    };
-    for at in 0..rows {
-        canvas.text(LEFT - 36.0, y(at) + 5.0, "name", &letter(at as u8).to_string());
-    }
-    let mut from: Vec<f64> = canvas.here.iter().map(|here| if *here { LEFT - 10.0 } else { -1.0 }).collect();
-    for (mark, shown) in &trace.marks {
-        let x = canvas.mark(mark);
-        if let Some((at, view)) = shown {
-            canvas.view(usize::from(*at), x, view);
-        }
-        if let Mark::Join { at } = mark {
-            from[usize::from(*at)] = canvas.x - 40.0;
-        }
-    }
-    canvas.finish(trace, &from)
+    canvas.finish()
 }
 
-fn y(at: usize) -> f64 {
-    TOP + ROW * at as f64
-}
+impl<'a> Canvas<'a> {
+    fn new(trace: &'a Trace, with_internals: bool) -> Self {
+        let internals = trace.marks.iter().filter_map(|(_, snapshot)| snapshot.as_ref()?.internals.as_ref());
+        let lines = internals.filter(|_| with_internals).map(|text| text.chars().count().div_ceil(INTERNALS));
+        let below = TEXT * (2 + lines.max().unwrap_or(0).min(INTERNALS_LINES)) as f64;
+        let lanes = lanes(trace);
+        let mut rows = vec![TOP];
+        for gap in 0..usize::from(trace.replicas) - 1 {
+            let used = lanes.values().filter(|lane| lane.0 == gap).map(|lane| lane.1 + 1).max();
+            rows.push(rows[gap] + below + LANE * (1 + used.unwrap_or(0)) as f64 + ABOVE);
+        }
+        let left = MARGIN + if trace.has_server { 60.0 } else { 26.0 };
+        Canvas {
+            trace,
+            body: String::new(),
+            under: String::new(),
+            x: left,
+            free: vec![0.0; rows.len()],
+            header_free: 0.0,
+            starts: vec![left; rows.len()],
+            rows,
+            below,
+            lanes,
+            sent: BTreeMap::new(),
+            partition_start: None,
+        }
+    }
 
-impl Canvas {
-    fn text(&mut self, x: f64, y: f64, class: &str, text: &str) {
+    fn y(&self, at: u8) -> f64 {
+        self.rows[usize::from(at)]
+    }
+
+    fn bottom(&self) -> f64 {
+        self.y(self.trace.replicas - 1) + self.below
+    }
+
+    /// Moves to the next event, and past the labels of the replicas from `a` to `b`.
+    fn advance(&mut self, a: u8, b: u8) {
+        let crossed = &self.free[usize::from(a.min(b))..=usize::from(a.max(b))];
+        self.x = crossed.iter().copied().fold(self.x + STEP, f64::max);
+    }
+
+    /// Returns where the text ends.
+    fn text(&mut self, x: f64, y: f64, class: &str, text: &str) -> f64 {
         let _ =
             write!(self.body, "<text x=\"{x:.0}\" y=\"{y:.0}\" class=\"{class}\">{}</text>", escape(text));
+        x + width(text)
     }
 
-    fn circle(&mut self, x: f64, y: f64, r: f64, class: &str) {
-        let _ = write!(self.body, "<circle cx=\"{x:.0}\" cy=\"{y:.0}\" r=\"{r}\" class=\"{class}\"/>");
+    /// Writes a label of the current event, `dy` below a replica's line.
+    fn label(&mut self, at: u8, dy: f64, class: &str, label: &str) {
+        let end = self.text(self.x + 7.0, self.y(at) + dy, class, label);
+        self.free[usize::from(at)] = self.free[usize::from(at)].max(end + 12.0);
     }
 
-    /// Moves on until labels of these widths fit above and below a replica's line.
-    fn room(&mut self, at: usize) -> f64 {
-        let [above, below] = self.free[at];
-        self.x = self.x.max(above).max(below);
-        self.x
+    fn label_above(&mut self, at: u8, class: &str, label: &str) {
+        self.label(at, -11.0, class, &fit(label, LONGEST));
     }
 
-    /// A label above the line, and the new view below it.
-    fn label(&mut self, at: usize, class: &str, label: &str) {
-        let label = fit(label, LONGEST);
-        self.text(self.x - 6.0, y(at) - 13.0, class, &label);
-        self.free[at][0] = self.x + width(&label) + 8.0;
-    }
-
-    fn view(&mut self, at: usize, x: f64, view: &str) {
-        if self.views[at] == view {
-            return;
+    fn snapshot(&mut self, Snapshot { at, .. }: &Snapshot, [view, internals]: [Option<&str>; 2]) {
+        if let Some(view) = view {
+            self.label(*at, TEXT + 4.0, "view", &fit(view, LONGEST));
         }
-        view.clone_into(&mut self.views[at]);
-        let view = fit(view, LONGEST);
-        self.text(x - 6.0, y(at) + 22.0, "view", &view);
-        self.free[at][1] = x + width(&view) + 8.0;
+        let internals =
+            Vec::from_iter(fit(internals.unwrap_or_default(), INTERNALS * INTERNALS_LINES).chars());
+        for (index, line) in internals.chunks(INTERNALS).enumerate() {
+            self.label(*at, TEXT * (2 + index) as f64 + 4.0, "state", &String::from_iter(line));
+        }
     }
 
-    fn sign(&mut self, at: u8, sign: &str, label: &str) -> f64 {
-        let at = usize::from(at);
-        let x = self.room(at);
+    fn dot(&mut self, at: u8, radius: f64, class: &str) {
+        let (x, y) = (self.x, self.y(at));
+        let _ = write!(self.body, "<circle cx=\"{x:.0}\" cy=\"{y:.0}\" r=\"{radius}\" class=\"{class}\"/>");
+    }
+
+    fn line(&mut self, (x1, y1): (f64, f64), (x2, y2): (f64, f64), class: &str) {
         let _ = write!(
-            self.body,
-            "<text x=\"{x:.0}\" y=\"{:.0}\" class=\"fault\" text-anchor=\"middle\" font-size=\"17\">{sign}</text>",
-            y(at) + 6.0
+            self.under,
+            "<line x1=\"{x1:.0}\" y1=\"{y1:.0}\" x2=\"{x2:.0}\" y2=\"{y2:.0}\" class=\"{class}\"/>"
         );
-        self.label(at, "fault", label);
-        self.x += 40.0;
-        x
     }
 
-    fn arrow(&mut self, (x1, from): (f64, u8), (x2, to): (f64, u8), label: &str, again: bool) {
-        let (from, to) = (usize::from(from), usize::from(to));
-        let (y1, y2) = (y(from), y(to));
-        let (dx, dy) = (x2 - x1, y2 - y1);
-        let long = dx.hypot(dy).max(1.0);
-        let (ux, uy) = (dx / long, dy / long);
-        let (ex, ey) = (x2 - ux * 3.0, y2 - uy * 3.0);
-        let class = if again { "msg again" } else { "msg" };
-        let _ = write!(
-            self.body,
-            "<line x1=\"{x1:.1}\" y1=\"{y1:.1}\" x2=\"{ex:.1}\" y2=\"{ey:.1}\" class=\"{class}\"/>\
-             <path class=\"head\" d=\"M{ex:.1} {ey:.1}L{:.1} {:.1}L{:.1} {:.1}Z\"/>",
-            ex - ux * 10.0 - uy * 4.0,
-            ey - uy * 10.0 + ux * 4.0,
-            ex - ux * 10.0 + uy * 4.0,
-            ey - uy * 10.0 - ux * 4.0,
-        );
-        // Near its start, so that labels of arrows to one place do not meet.
-        self.text(x1 + dx * 0.4 + 8.0, y1 + dy * 0.4 + 4.0, "form", label);
+    /// Draws a vertical arrow that ends on a replica's line.
+    fn arrow(&mut self, start: f64, to: u8, class: &str) {
+        let (x, end) = (self.x, self.y(to));
+        let back = if start < end { -10.0 } else { 10.0 };
+        self.line((x, start), (x, end + back), class);
+        let _ = write!(self.body, "<path class=\"head\" d=\"M{x:.0} {end:.0}l-4 {back}h8z\"/>");
     }
 
-    /// Draws it; gives where it changed the replica that it happened to.
-    fn mark(&mut self, mark: &Mark) -> f64 {
-        let mut place = self.x;
-        match mark {
-            Mark::Edit { at, label } => {
-                let at = usize::from(*at);
-                place = self.room(at);
-                self.circle(place, y(at), 5.0, "edit");
-                self.label(at, "did", label);
-                self.x += 44.0;
+    fn lane_y(&self, number: usize) -> f64 {
+        let (gap, position) = self.lanes.get(&number).copied().unwrap_or_default();
+        self.rows[gap] + self.below + LANE * (position + 1) as f64
+    }
+
+    /// Draws a message's way along its lane, up to the current event.
+    fn travel(&mut self, number: usize) -> f64 {
+        let y = self.lane_y(number);
+        let start = self.sent.insert(number, self.x).unwrap_or(self.x);
+        self.line((start, y), (self.x, y), "msg");
+        y
+    }
+
+    fn sign(&mut self, at: u8, sign: char, label: &str) {
+        self.advance(at, at);
+        self.text(self.x, self.y(at) + 6.0, "fault sign", &sign.to_string());
+        self.label_above(at, "fault", label);
+    }
+
+    /// Starts an event of all replicas, and labels it in the header.
+    fn header(&mut self, label: &str) {
+        self.advance(0, self.trace.replicas - 1);
+        self.x = self.x.max(self.header_free);
+        self.header_free = self.text(self.x + 4.0, HEADER, "fault", label) + 12.0;
+    }
+
+    fn rule(&mut self, label: &str) {
+        self.header(label);
+        self.line((self.x, HEADER - 10.0), (self.x, self.bottom()), "rule");
+    }
+
+    fn end_partition(&mut self) {
+        if let Some(start) = self.partition_start.take() {
+            let (width, height) = (self.x - start, self.bottom() - HEADER - 8.0);
+            let top = HEADER + 8.0;
+            let _ = write!(
+                self.under,
+                "<rect x=\"{start:.0}\" y=\"{top:.0}\" width=\"{width:.0}\" height=\"{height:.0}\" class=\"cut\"/>"
+            );
+        }
+    }
+
+    fn mark(&mut self, mark: &Mark) {
+        match *mark {
+            Mark::Edit { at, ref label } => {
+                self.advance(at, at);
+                self.dot(at, 5.0, "edit");
+                self.label_above(at, "did", label);
             }
             Mark::Sync { from, to, form } => {
-                let [_, below] = self.free[usize::from(*to)];
-                let x = self.x.max(below - 26.0);
-                self.arrow((x, *from), (x + 26.0, *to), &form.to_string(), false);
-                place = x + 26.0;
-                self.x = x + 56.0;
+                self.advance(from, to);
+                self.dot(from, 3.0, "head");
+                self.arrow(self.y(from), to, "msg");
+                self.label_above(to, "form", &form.to_string());
             }
-            Mark::Send { from, to, number, .. } => {
-                self.circle(self.x, y(usize::from(*from)), 3.0, "head");
-                self.text(self.x + 5.0, y(usize::from(*from)) - 5.0, "form", &format!("#{number}"));
-                self.sent.insert(*number, Sent { x: self.x, from: *from, to: *to, came: false });
-                self.x += 26.0;
+            Mark::Send { from, to, form, number } => {
+                self.advance(from, from);
+                self.dot(from, 3.0, "head");
+                let y = self.lane_y(number);
+                self.line((self.x, self.y(from)), (self.x, y), "msg");
+                self.line((self.x, y), (self.x + LANE, y), "msg");
+                self.sent.insert(number, self.x);
+                self.label_above(from, "form", &format!("#{number} {form} to {}", letter(to)));
             }
-            Mark::Arrive { to, form, number, again, .. } => {
-                let [_, below] = self.free[usize::from(*to)];
-                let x = self.x.max(below);
-                if let Some(sent) = self.sent.get_mut(number) {
-                    sent.came = true;
-                    let start = (sent.x, sent.from);
-                    self.arrow(start, (x, *to), &format!("#{number} {form}"), *again);
-                }
-                place = x;
-                self.x = x + 40.0;
+            Mark::Arrive { from, to, number, again } => {
+                self.advance(if to > from { from + 1 } else { from - 1 }, to);
+                let y = self.travel(number);
+                self.arrow(y, to, if again { "msg again" } else { "msg" });
+                self.label_above(to, "form", &format!("{}#{number}", if again { "copy of " } else { "" }));
             }
-            Mark::Lost { number, .. } => {
-                if let Some(sent) = self.sent.remove(number) {
-                    self.stop(sent, self.x, &format!("#{number} lost"));
-                }
-                self.x += 30.0;
+            Mark::Lost { to, number, .. } => {
+                self.advance(to, to);
+                let (x, y) = (self.x - 4.0, self.travel(number) - 4.0);
+                let _ = write!(self.body, "<path class=\"cross\" d=\"M{x:.0} {y:.0}l8 8m0 -8l-8 8\"/>");
+                self.label_above(to, "fault", &format!("#{number} is lost"));
             }
-            Mark::Cut { sides } => {
-                self.close_cut();
-                self.cut_from = Some((self.x, *sides));
-                self.x += 36.0;
+            Mark::Cut { sides: cut } => {
+                self.header(&format!("partition: {}", sides(self.trace.replicas, cut)));
+                self.end_partition();
+                self.partition_start = Some(self.x);
             }
             Mark::Heal => {
-                self.close_cut();
-                self.x += 20.0;
+                self.advance(0, self.trace.replicas - 1);
+                self.end_partition();
             }
             Mark::Settle => {
-                self.close_cut();
-                self.x = self.free.iter().map(|[above, _]| *above).fold(self.x, f64::max);
-                let _ = write!(
-                    self.under,
-                    "<line x1=\"{0:.0}\" y1=\"26\" x2=\"{0:.0}\" y2=\"{1:.0}\" class=\"rule\"/>",
-                    self.x,
-                    y(self.rows) - 50.0
-                );
-                self.text(self.x + 4.0, 22.0, "fault", "faults end, all sync");
-                self.x += 40.0;
+                self.rule("faults end, all sync");
+                self.end_partition();
             }
-            Mark::Restart { at } => place = self.sign(*at, "↻", "restarts"),
-            Mark::Save { at } => place = self.sign(*at, "▣", "backup"),
-            Mark::Rollback { at } => place = self.sign(*at, "⟲", "old backup"),
-            Mark::Copy { at, of } => place = self.sign(*at, "⧉", &format!("copy of {}", letter(*of))),
-            Mark::Skew { at, ms } => place = self.sign(*at, "◷", &format!("clock {ms:+} ms")),
-            Mark::Join { at } => place = self.sign(*at, "┠", "comes"),
-        }
-        place
-    }
-
-    /// A message that ends nowhere.
-    fn stop(&mut self, sent: Sent, x2: f64, label: &str) {
-        let (x1, y1, to) = (sent.x, y(usize::from(sent.from)), y(usize::from(sent.to)));
-        let y2 = y1 + (to - y1).clamp(-ROW, ROW) * 0.6;
-        let _ = write!(
-            self.body,
-            "<line x1=\"{x1:.0}\" y1=\"{y1:.0}\" x2=\"{x2:.0}\" y2=\"{y2:.0}\" class=\"msg\"/>\
-             <path class=\"cross\" d=\"M{0:.0} {1:.0}l12 12m0 -12l-12 12\"/>",
-            x2 - 6.0,
-            y2 - 6.0
-        );
-        self.text(x2 + 9.0, y2 + 4.0, "form", label);
-    }
-
-    fn close_cut(&mut self) {
-        if let Some((from, cut)) = self.cut_from.take() {
-            let _ = write!(
-                self.under,
-                "<rect x=\"{from:.0}\" y=\"30\" width=\"{:.0}\" height=\"{:.0}\" class=\"cut\"/>",
-                (self.x - from).max(30.0),
-                y(self.rows) - 80.0
-            );
-            let label = sides(self.rows as u8, cut);
-            self.text(from + 4.0, 44.0, "fault", &format!("cut: {label}"));
-        }
-    }
-
-    fn finish(mut self, trace: &Trace, from: &[f64]) -> String {
-        self.close_cut();
-        for (number, sent) in self.sent.clone().into_iter().filter(|(_, sent)| !sent.came) {
-            self.stop(sent, sent.x + 18.0, &format!("#{number} never arrived"));
-        }
-        let labels = self.free.iter().flatten().fold(self.x, |x, free| x.max(*free));
-        let end = labels + 6.0;
-        let mut right = end + 40.0;
-        let broken = trace.broken.as_ref();
-        for (at, x) in from.iter().enumerate() {
-            let x = if *x < 0.0 { end - 20.0 } else { *x };
-            let _ = write!(
-                self.under,
-                "<line x1=\"{x:.0}\" y1=\"{0:.0}\" x2=\"{end:.0}\" y2=\"{0:.0}\" class=\"life\"/>",
-                y(at)
-            );
-            if let Some((view, _)) = trace.ends.get(at) {
-                let bad = broken.is_some_and(|broken| broken.at.contains(&(at as u8)));
-                let view = fit(view, 40);
-                right = right.max(end + 24.0 + width(&view));
-                self.text(end + 10.0, y(at) + 4.0, if bad { "bad" } else { "end" }, &view);
+            Mark::Rule(label) => self.rule(label),
+            Mark::Note { at, sign, ref label } => self.sign(at, sign, label),
+            Mark::Join { at } => {
+                self.sign(at, '┠', "joins");
+                self.starts[usize::from(at)] = self.x;
             }
+            Mark::Read { at } => self.advance(at, at),
         }
-        let mut bottom = y(self.rows) - 34.0;
-        if let Some(broken) = broken {
-            self.text(LEFT - 36.0, bottom, "law", &format!("{}: {}", broken.law, broken.law.broken()));
-            right = right.max(LEFT + width(broken.law.broken()) * 1.5);
+    }
+
+    fn finish(mut self) -> String {
+        let trace = self.trace;
+        self.advance(0, trace.replicas - 1);
+        self.end_partition();
+        let mut right = self.header_free.max(self.x);
+        for at in 0..trace.replicas {
+            self.text(MARGIN, self.y(at) + 5.0, "name", &trace.name(at));
+            self.line((self.starts[usize::from(at)], self.y(at)), (self.x, self.y(at)), "life");
+        }
+        for end in &trace.ends {
+            let is_wrong = trace.broken.as_ref().is_some_and(|broken| broken.at.contains(&end.at));
+            let class = if is_wrong { "bad" } else { "end" };
+            right = right.max(self.text(self.x + 10.0, self.y(end.at) + 4.0, class, &fit(&end.view, 40)));
+        }
+        let mut bottom = self.bottom() + MARGIN;
+        if let Some(broken) = &trace.broken {
+            // The headline has a larger font.
+            right = right.max(
+                1.15 * self.text(MARGIN, bottom, "law", &format!("{}: {}", broken.law, broken.law.broken())),
+            );
             for (label, value) in &broken.sides {
-                bottom += 20.0;
-                let said = format!("{label}: {}", fit(value, 90));
-                right = right.max(LEFT + width(&said));
-                self.text(LEFT - 20.0, bottom, "bad", &said);
+                bottom += MARGIN;
+                right = right.max(self.text(
+                    2.0 * MARGIN,
+                    bottom,
+                    "bad",
+                    &format!("{label}: {}", fit(value, 90)),
+                ));
             }
-            bottom += 20.0;
+            bottom += MARGIN;
         }
+        right += MARGIN;
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {right:.0} {bottom:.0}\" width=\"{right:.0}\" \
              height=\"{bottom:.0}\" role=\"img\"><title>{}</title><style>{STYLE}</style>\
              <rect class=\"back\" width=\"100%\" height=\"100%\"/>{}{}</svg>\n",
-            escape(broken.map_or("a run", |broken| broken.law.broken())),
+            escape(trace.broken.as_ref().map_or("a run", |broken| broken.law.broken())),
             self.under,
             self.body
         )

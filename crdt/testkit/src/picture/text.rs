@@ -1,43 +1,42 @@
-//! A run as text: time goes down, each replica is a line.
+//! Draws a run as text. Time runs downwards, and each replica has a column.
 
-use super::{fit, sides};
+use super::{Changes, fit, sides};
 use crate::law::letter;
 use crate::trace::{Mark, Trace};
 
-/// The widest column.
+/// The most characters of a label.
 const WIDEST: usize = 34;
 
-/// One row: for each replica what is drawn on its line, and what is said beside it.
+/// One row, with a symbol and a label for each replica.
 struct Row {
     cells: Vec<(char, String)>,
 }
 
-pub(crate) fn draw(trace: &Trace) -> String {
-    let n = usize::from(trace.replicas);
-    let mut here: Vec<bool> = vec![true; n];
-    for (mark, _) in &trace.marks {
-        if let Mark::Join { at } = mark {
-            here[usize::from(*at)] = false;
-        }
-    }
-    let longest = trace.marks.iter().map(|(mark, shown)| {
-        let view = shown.as_ref().map_or(0, |(_, view)| view.chars().count() + 2);
-        longest(mark).max(view)
+pub(crate) fn draw(trace: &Trace, with_internals: bool) -> String {
+    let mut here = Vec::from_iter((0..trace.replicas).map(|at| !trace.joins_late(at)));
+    let longest = trace.marks.iter().map(|(mark, snapshot)| {
+        let internals = snapshot.iter().filter(|_| with_internals).flat_map(|snapshot| &snapshot.internals);
+        let texts = snapshot.iter().map(|snapshot| &snapshot.view).chain(internals);
+        texts.map(|text| text.chars().count() + 2).fold(longest(mark), usize::max)
     });
     let width = longest.max().unwrap_or(0).clamp(10, WIDEST) + 4;
     let law = trace.broken.as_ref().map_or(0, |broken| broken.law.name().len() + 4);
     let width = width.max(law);
-    let mut out = String::new();
-    let names = (0..trace.replicas).map(|at| (letter(at), String::new()));
-    out += &line(&Row { cells: names.collect() }, width);
-    let mut views: Vec<String> = vec![String::new(); n];
-    for (mark, shown) in &trace.marks {
+    let names = String::from_iter((0..trace.replicas).map(|at| format!("{:width$}", trace.name(at))));
+    let mut out = format!("  {}\n", names.trim_end());
+    let mut changes = Changes::default();
+    for (mark, snapshot) in &trace.marks {
         out += &draw_mark(mark, &mut here, width);
-        if let Some((at, view)) = shown
-            && views[usize::from(*at)] != *view
-        {
-            views[usize::from(*at)].clone_from(view);
-            out += &at_one(&here, *at, '│', format!("⇒ {}", fit(view, WIDEST - 2)), width);
+        let Some(snapshot) = snapshot else { continue };
+        let [view, internals] = changes.of(snapshot, with_internals);
+        if let Some(view) = view {
+            out += &at_one(&here, snapshot.at, '│', format!("⇒ {}", fit(view, WIDEST - 2)), width);
+        }
+        // An internal state is wrapped instead of shortened, because the bug can be in any part of it.
+        let internals = internals.unwrap_or_default().chars().map(|c| if c.is_control() { ' ' } else { c });
+        for (index, part) in Vec::from_iter(internals).chunks(WIDEST - 2).enumerate() {
+            let label = format!("{} {}", if index == 0 { '≡' } else { ' ' }, String::from_iter(part));
+            out += &at_one(&here, snapshot.at, '│', label, width);
         }
     }
     if let Some(broken) = &trace.broken {
@@ -48,10 +47,8 @@ pub(crate) fn draw(trace: &Trace) -> String {
         out += &line(&Row { cells: cells.collect() }, width);
     }
     out.push('\n');
-    for (at, (view, known)) in (0..).zip(&trace.ends) {
-        let known: Vec<String> = known.iter().map(|edit| (edit + 1).to_string()).collect();
-        let known = if known.is_empty() { "no edits".into() } else { format!("edits {}", known.join(", ")) };
-        out += &format!("  {} knows {known} and shows {view}\n", letter(at));
+    for end in &trace.ends {
+        out += &format!("  {} {}\n", end.caption(), end.view);
     }
     if let Some(broken) = &trace.broken {
         let widest = broken.sides.iter().map(|(label, _)| label.chars().count()).max().unwrap_or(0);
@@ -64,12 +61,12 @@ pub(crate) fn draw(trace: &Trace) -> String {
     out
 }
 
-/// The replicas that are there, each with nothing said.
+/// Returns a row without labels, with a line for each replica that has joined.
 fn empty(here: &[bool]) -> Row {
     Row { cells: here.iter().map(|here| (if *here { '│' } else { ' ' }, String::new())).collect() }
 }
 
-/// A line on which something is said of one replica.
+/// Draws a row with a symbol and a label for one replica.
 fn at_one(here: &[bool], at: u8, sign: char, label: String, width: usize) -> String {
     let mut row = empty(here);
     row.cells[usize::from(at)] = (sign, label);
@@ -98,11 +95,9 @@ fn draw_mark(mark: &Mark, here: &mut [bool], width: usize) -> String {
         }
         Mark::Heal => rule("the partition heals", here.len(), width),
         Mark::Settle => rule("faults end, all sync", here.len(), width),
-        Mark::Restart { at } => at_one(here, *at, '↻', "restarts".into()),
-        Mark::Save { at } => at_one(here, *at, '▣', "backup".into()),
-        Mark::Rollback { at } => at_one(here, *at, '⟲', "restores a backup".into()),
-        Mark::Copy { at, of } => at_one(here, *at, '⧉', format!("is now a copy of {}", letter(*of))),
-        Mark::Skew { at, ms } => at_one(here, *at, '◷', format!("clock off by {ms} ms")),
+        Mark::Rule(label) => rule(label, here.len(), width),
+        Mark::Note { at, sign, label } => at_one(here, *at, *sign, fit(label, WIDEST)),
+        Mark::Read { .. } => String::new(),
         Mark::Join { at } => {
             here[usize::from(*at)] = true;
             at_one(here, *at, '┬', "joins".into())
@@ -115,8 +110,9 @@ fn longest(mark: &Mark) -> usize {
         Mark::Edit { label, .. } => label.chars().count(),
         Mark::Sync { .. } => 0,
         Mark::Send { .. } | Mark::Arrive { .. } => 25,
-        Mark::Cut { .. } | Mark::Heal | Mark::Settle => 0,
-        _ => 20,
+        Mark::Cut { .. } | Mark::Heal | Mark::Settle | Mark::Rule(_) | Mark::Read { .. } => 0,
+        Mark::Note { label, .. } => label.chars().count().max(20),
+        Mark::Lost { .. } | Mark::Join { .. } => 20,
     }
 }
 
@@ -131,7 +127,7 @@ fn line(row: &Row, width: usize) -> String {
     out
 }
 
-/// A line from one replica to another.
+/// Draws an arrow from one replica to another.
 fn arrow(row: &Row, from: usize, to: usize, label: &str, width: usize) -> String {
     let (low, high) = (from.min(to), from.max(to));
     let mut out = String::from("  ");
@@ -156,12 +152,12 @@ fn arrow(row: &Row, from: usize, to: usize, label: &str, width: usize) -> String
         };
         let filled = i >= low && i < high;
         let room = width - 1;
-        let said = if i == low { label } else { "" };
-        let (before, after) = ((room - said.len()) / 2, room - said.len() - (room - said.len()) / 2);
+        let text = if i == low { label } else { "" };
+        let (before, after) = ((room - text.len()) / 2, room - text.len() - (room - text.len()) / 2);
         let dash = if filled { "─" } else { " " };
         out.push(sign);
         out += &if filled {
-            format!("{}{said}{}", dash.repeat(before), dash.repeat(after))
+            format!("{}{text}{}", dash.repeat(before), dash.repeat(after))
         } else {
             " ".repeat(room)
         };

@@ -1,8 +1,7 @@
 //! Draws a run as an HTML page, with the diagram, the failed comparison and the replay line.
 
 use super::Story;
-use crate::law::letter;
-use crate::picture::svg::escape;
+use crate::picture::svg::{self, escape};
 
 const STYLE: &str = "
 :root{color-scheme:light dark;--back:#fff;--front:#1b1f24;--soft:#5b6570;--box:#f4f6f8;--bad:#c4242b}
@@ -26,28 +25,34 @@ pub(super) fn page(failure: &Story, title: &str) -> String {
             |(a, b): (String, String)| format!("<tr><td>{}</td><td>{}</td></tr>", escape(&a), escape(&b));
         rows.into_iter().map(row).collect::<String>()
     };
-    let ends = failure.trace.ends.iter().enumerate().map(|(at, (view, known))| {
-        let known: Vec<String> = known.iter().map(|edit| (edit + 1).to_string()).collect();
-        (format!("{} knows edits {}", letter(at as u8), known.join(", ")), view.clone())
-    });
+    let ends = failure.trace.ends.iter().map(|end| (end.caption(), end.view.clone()));
+    let internals = if failure.trace.has_internals() {
+        format!(
+            "<h2>With internal states</h2><div class=\"picture\">{}</div>",
+            svg::draw(&failure.trace, true)
+        )
+    } else {
+        String::new()
+    };
     let compared = match failure.sides() {
         [] => String::new(),
         sides => format!("<h2>What was compared</h2><table class=\"shows\">{}</table>", rows(sides.to_vec())),
     };
     format!(
-        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>{title}</title><style>{STYLE}</style>\
+        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
+         <meta name=\"viewport\" content=\"width=device-width\"><title>{title}</title><style>{STYLE}</style>\
          <h1>{title}: {head}</h1><p>{what}. Found with {} steps, shrunk to {}.</p>\
          <div class=\"picture\">{}</div>\
-         {}\
+         {}{internals}\
          <h2>Final view of each replica</h2><table>{}</table>\
          <h2>As text</h2><pre>{}</pre>\
          <h2>Replay</h2><pre>{}</pre></html>\n",
         failure.found_with(),
         failure.schedule().steps.len(),
-        failure.svg(),
+        svg::draw(&failure.trace, false),
         compared,
         rows(ends.collect()),
-        escape(&crate::picture::text::draw(&failure.trace)),
+        escape(&crate::picture::text::draw(&failure.trace, true)),
         escape(&failure.replay()),
     )
 }

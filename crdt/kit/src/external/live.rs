@@ -1,0 +1,171 @@
+//! [`Deployment`]: one run of a live system, with a new adapter process, a new server and an empty folder.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use crdt::testkit::live::{self, Command, Node, Reading, Settings, System};
+use crdt::testkit::{Pick, Subject};
+use serde_json::{Value, json};
+
+use super::connection::{Connection, START_TIMEOUT, Target, now};
+use super::description::Description;
+use super::json::{canonical, printable};
+use super::process::{self, Scratch};
+use super::server::{Server, free_port};
+use super::standard;
+
+/// Whether the server and a replica have ever started. Until then, a failure to start is a mistake in the setup.
+static HAS_STARTED: AtomicBool = AtomicBool::new(false);
+
+/// The options of `external live`.
+#[derive(Debug)]
+pub(super) struct Options {
+    pub(super) server: Option<String>,
+    pub(super) patience: Duration,
+    pub(super) shrink_time: Duration,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Options { server: None, patience: Duration::from_secs(10), shrink_time: Duration::from_secs(120) }
+    }
+}
+
+pub(super) fn subject(target: &'static Target, description: &Description, options: Options) -> Subject {
+    let has_server = options.server.is_some();
+    let (least, most) = description.options().replicas.unwrap_or((2, 3));
+    let most = most.min(8 - u8::from(has_server));
+    let settings = Settings {
+        semantics: description.semantics(),
+        has_server,
+        can_kill: description.has("kill"),
+        can_disconnect: description.has("disconnect"),
+        reports_saved: description.has("saved"),
+        replicas: (least.min(most), most),
+        steps: description.options().steps.map_or(16, usize::from),
+        patience: options.patience,
+        shrink_time: options.shrink_time,
+    };
+    let has_command = description.has("command");
+    live::subject(description.name().leak(), settings, move || {
+        let deployment =
+            Deployment::new(target, options.server.as_deref(), settings.semantics.is_some(), has_command);
+        Box::new(deployment.unwrap_or_else(|error| process::abort(&format!("cannot prepare a run: {error}"))))
+    })
+}
+
+/// The fields are dropped in this order, so the folder is removed after the processes have ended.
+struct Deployment {
+    server: Option<Server>,
+    adapter: Connection,
+    folder: Scratch,
+    port: u16,
+    has_semantics: bool,
+    has_command: bool,
+    created: Instant,
+}
+
+impl Deployment {
+    fn new(
+        target: &'static Target,
+        server: Option<&str>,
+        has_semantics: bool,
+        has_command: bool,
+    ) -> std::io::Result<Self> {
+        let (created, folder, port) = (now(), Scratch::create()?, free_port()?);
+        let timeout = target.timeout.unwrap_or(START_TIMEOUT);
+        let server = server.map(|command| Server::new(command, port, folder.path(), timeout)).transpose()?;
+        Ok(Deployment {
+            server,
+            adapter: Connection::open(target),
+            folder,
+            port,
+            has_semantics,
+            has_command,
+            created,
+        })
+    }
+
+    fn call(&mut self, function: &str, args: &Value) -> Result<Value, String> {
+        let mut result = Ok(Value::Null);
+        self.adapter.exchange(&[json!({"call": function, "args": args}).to_string()], &mut |reply| {
+            result = reply.into_parts().0.map(parse);
+        });
+        result
+    }
+
+    fn start_replica(&mut self, replica: u8) -> Result<(), String> {
+        let folder = self.folder.path().join(replica.to_string());
+        std::fs::create_dir_all(&folder)
+            .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        self.call("start", &json!([replica, self.port, folder.to_string_lossy()]))?;
+        HAS_STARTED.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+fn parse(json: &str) -> Value {
+    serde_json::from_str(json).unwrap_or_default()
+}
+
+impl System for Deployment {
+    fn start(&mut self, node: Node) -> Result<(), String> {
+        let result = match node {
+            Node::Replica(replica) => self.start_replica(replica),
+            Node::Server => self.server.as_mut().map_or(Ok(()), Server::start),
+        };
+        match result {
+            Err(error) if !HAS_STARTED.load(Ordering::Relaxed) => {
+                process::abort(&format!("the system does not start: {error}"))
+            }
+            result => result,
+        }
+    }
+
+    fn kill(&mut self, node: Node) -> Result<(), String> {
+        match (node, &mut self.server) {
+            (Node::Replica(replica), _) => self.call("kill", &json!([replica])).map(drop),
+            (Node::Server, server) => {
+                server.as_mut().map_or(Ok(()), Server::kill).or_else(|error| process::abort(&error))
+            }
+        }
+    }
+
+    fn set_connected(&mut self, replica: u8, is_connected: bool) -> Result<(), String> {
+        self.call(if is_connected { "reconnect" } else { "disconnect" }, &json!([replica])).map(drop)
+    }
+
+    fn read(&mut self, replica: u8) -> Result<Reading, String> {
+        let text = canonical(&self.call("view", &json!([replica]))?);
+        Ok(Reading { shown: self.has_semantics.then(|| standard::shown(&text)), text })
+    }
+
+    fn command(&mut self, replica: u8, view: &Reading, pick: &mut Pick<'_>) -> Result<Command, String> {
+        let command = match self.has_command {
+            true => self.call("command", &json!([replica, Vec::from_iter((0..5).map(|_| pick.byte()))]))?,
+            false => parse(&standard::command(pick, Some(&view.text))),
+        };
+        let (text, label) =
+            (command.to_string(), printable(&command.get("$label").unwrap_or(&command).to_string()));
+        Ok(Command { action: self.has_semantics.then(|| standard::action(&text)), text, label })
+    }
+
+    fn edit(&mut self, replica: u8, view: &Reading, command: &Command) -> Result<bool, String> {
+        Ok(self.call("edit", &json!([replica, parse(&command.text), parse(&view.text)]))? != false)
+    }
+
+    fn is_saved(&mut self, replica: u8) -> Result<bool, String> {
+        let saved = self.call("saved", &json!([replica]))?;
+        Ok(saved.as_bool().unwrap_or_else(|| {
+            process::abort(&format!("`saved` must return true or false, not {}", canonical(&saved)))
+        }))
+    }
+
+    fn sleep(&mut self, time: Duration) {
+        std::thread::sleep(time);
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.created.elapsed()
+    }
+}

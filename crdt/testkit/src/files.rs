@@ -1,0 +1,76 @@
+//! The files that a failure leaves behind. Later runs try its replay file first.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use super::kit::ReplayError;
+use super::story::{self, Story};
+use super::subject::Play;
+
+/// Returns the start of the names of a test's files.
+fn prefix(name: &str) -> String {
+    String::from_iter(name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' })) + "-"
+}
+
+/// Writes the diagram, the HTML page, the replay and a regression test into `dir`, and returns a message with
+/// their paths. `source` is the expression that builds the kit, without which there is no test, and
+/// `again` formats the replay command.
+pub(super) fn write(
+    failure: &Story,
+    name: &str,
+    source: Option<&str>,
+    dir: &Path,
+    again: impl Fn(&Path) -> String,
+) -> String {
+    let law = failure.outcome();
+    let path = |ending: &str| dir.join(format!("{}{law}.{ending}", prefix(name)));
+    let short = name.rsplit("::").next().unwrap_or(name);
+    let mut files = vec![
+        (path("svg"), failure.svg()),
+        (path("html"), failure.html(name)),
+        (path("replay"), format!("# {name}: {}\n{}\n", law, failure.replay())),
+    ];
+    files.extend(source.map(|source| (path("rs"), failure.regression_test(short, source))));
+    let written = std::fs::create_dir_all(dir)
+        .and_then(|()| files.iter().try_for_each(|(path, content)| std::fs::write(path, content)));
+    if let Err(error) = written {
+        return format!("(no files: cannot write to {}: {error})\n", dir.display());
+    }
+    let mut message = format!("picture: {} (and .html)\n", path("svg").display());
+    let _ = writeln!(message, "again:   {}", again(&path("replay")));
+    if source.is_some() {
+        let _ = writeln!(message, "keep it: {} is a regression test", path("rs").display());
+    }
+    message
+}
+
+/// Runs the replay files that earlier failures of a test have left in `dir`, and returns the first that still fails.
+///
+/// # Errors
+/// Fails if one of them cannot be read.
+pub(super) fn retry(kit: &dyn Play, name: &str, dir: &Path) -> Result<Option<Box<Story>>, String> {
+    let is_saved_failure = |path: &PathBuf| {
+        let law = path
+            .file_name()
+            .and_then(|file| file.to_str()?.strip_prefix(&prefix(name))?.strip_suffix(".replay"));
+        law.is_some_and(|law| law != story::HOLDS)
+    };
+    let all = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut paths = Vec::from_iter(all.filter(is_saved_failure));
+    paths.sort();
+    for path in paths {
+        let unreadable = |error: &dyn std::fmt::Display| {
+            format!("the saved failure {} cannot be read, so mend or delete it: {error}", path.display())
+        };
+        let text = std::fs::read_to_string(&path).map_err(|error| unreadable(&error))?;
+        let (schedule, _) = story::parse(&text).map_err(|error| unreadable(&error))?;
+        // The test may no longer ask for the faults or the size with which it has failed.
+        if kit.allows(&schedule)
+            && let Err(ReplayError::Failed(mut failure)) = kit.replay(&text)
+        {
+            failure.remark = Some(format!("an earlier run has saved this failure in {}", path.display()));
+            return Ok(Some(failure));
+        }
+    }
+    Ok(None)
+}
