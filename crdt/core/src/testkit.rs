@@ -73,41 +73,42 @@ macro_rules! edited {
     };
 }
 
-// What bytes mean. Small scopes have only the first few, of one byte: 0 puts something in, and 1 takes that away.
+// These functions decode the byte of an edit. Small scopes use only the first few values: 0 inserts an element,
+// and 1 removes it.
 
-/// Whether all is taken away.
+/// Whether the edit clears the whole value.
 pub fn is_clear(n: u8) -> bool {
     n % 16 == 15
 }
 
-/// Whether a member is taken away, and not put in.
+/// Whether the edit removes an element instead of inserting it.
 pub fn takes(n: u8) -> bool {
     n % 3 == 1
 }
 
-/// Which member.
+/// Returns the element that the edit inserts or removes.
 pub fn member(n: u8) -> u8 {
     n / 3 % 3
 }
 
-/// Which key of a map, and whether it is taken away.
+/// Returns the map key that the edit selects, and whether the edit removes it.
 pub fn key(n: u8) -> (u8, bool) {
     if n % 8 == 1 { (n / 8 % 2, true) } else { (n / 2 % 2, false) }
 }
 
-/// How many come to a stock, go, or are handed on.
+/// Returns the amount that the edit adds, takes or transfers in a bounded counter.
 pub fn amount(n: u8) -> u64 {
     u64::from(4 - n / 3 % 5)
 }
 
-/// Counts so many, which is no event if they are none.
+/// Calls `count` with `n`, and asserts that an amount of zero creates no event.
 fn counted(n: u64, cx: &mut Cx, count: impl FnOnce(u64, &mut Cx)) {
     let before = cx.used();
     count(n, cx);
     assert!(n > 0 || cx.used() == before, "adding zero must not create an event");
 }
 
-/// Takes all away, which is no event if nothing goes.
+/// Clears the store, and asserts that this creates an event exactly when the store changes.
 fn cleared(store: &mut impl DotStore, cx: &mut Cx) {
     let (before, used) = (store.clone(), cx.used());
     store.clear(cx);
@@ -118,7 +119,7 @@ fn cleared(store: &mut impl DotStore, cx: &mut Cx) {
     );
 }
 
-/// Writes a register, which then has the time of the edit.
+/// Writes the register, and asserts that it gets the timestamp of the edit.
 fn written(register: &mut LwwRegister<u8>, n: u8, cx: &mut Cx) {
     register.set(n, cx);
     assert_eq!(register.stamp(), Some(cx.stamp()), "a write has the wrong timestamp");
@@ -151,7 +152,7 @@ edited! {
     GMap<u8, PnCounter> => Vec<(u8, i64)> { |map| entries(map.iter()) }: |map, n, cx| map.update(n % 3, cx, |value, cx| value.add(i64::from(n / 3 % 5) - 2, cx)), answers::g_map;
 }
 
-/// What the nodes of a bare tree hold.
+/// The unit type is the payload of a tree whose nodes hold no data.
 impl Edited for () {
     type Shown = ();
 
@@ -206,7 +207,7 @@ impl<V: Edited> Edited for OrMap<u8, V> {
     }
 }
 
-/// The entries of a map that show anything.
+/// Returns the entries of a map whose view differs from that of an empty value.
 fn entries<'a, V: Edited>(all: impl Iterator<Item = (&'a u8, &'a V)>) -> Vec<(u8, V::Shown)> {
     let nothing = V::default().shown();
     all.map(|(key, value)| (*key, value.shown())).filter(|(_, shown)| *shown != nothing).collect()

@@ -1,5 +1,5 @@
-//! Bodies of the fuzz targets for files and documents that have forgotten, and for how two daemons of a fleet find what
-//! differs. As in `targets.rs` each takes any bytes.
+//! The fuzz targets for file formats, garbage collection, leases, and reconciliation between two daemons of a
+//! fleet. Like those in `targets.rs`, each accepts arbitrary bytes.
 
 use crdt::codec::{Decode, Encode, Reader, Writer, from_bytes, seal, to_bytes};
 use crdt::doc::AnyDoc;
@@ -11,8 +11,9 @@ use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 
 use crate::own::id;
 
-/// The content of a document's file, with its format in front, as it stands between the magic and the checksum. What
-/// loads can be read, edited, sent, forgotten and saved in every way.
+/// Loads the bytes as the part of a document file between the magic and the checksum, starting with the format
+/// byte. A document that loads must support reading, editing, sending, garbage collection and saving in every
+/// format.
 pub fn files(bytes: &[u8]) {
     let Some((format, content)) = bytes.split_first() else { return };
     let Ok(mut doc) = Doc::load(&seal(b"CRDT", *format, content), id(201)) else { return };
@@ -20,7 +21,7 @@ pub fn files(bytes: &[u8]) {
     let whole = Delta::from_bytes(&doc.delta_since(&nothing).to_bytes());
     assert!(whole.is_ok(), "an encoded value must decode: {whole:?}");
     let mut reader = Doc::new(id(203));
-    // The history of a forged file is found to be forged when it is read.
+    // A forged history is only detected when it is read, so applying it may fail.
     if whole.is_ok_and(|whole| reader.apply(&whole).is_ok()) && doc.forgotten().is_empty() {
         assert_eq!(reader.version(), doc.version());
     }
@@ -35,8 +36,8 @@ pub fn files(bytes: &[u8]) {
     can_be_written(&doc);
 }
 
-/// Every form of a file can be made and read, whatever the document: what is forged in its history is left out or refused
-/// when it is found, by each form at another time.
+/// Checks that saving and loading in every format does not panic. Loading may fail, because each format drops
+/// or rejects a forged history at a different point.
 fn can_be_written(doc: &Doc) {
     let _ = Doc::load_pieces(&doc.save_since(&VersionVector::new()), id(202));
     for saved in [doc.save(), doc.save_shallow()] {
@@ -44,7 +45,7 @@ fn can_be_written(doc: &Doc) {
     }
 }
 
-/// Every form of a file gives the document back.
+/// Checks that the document survives a round trip through every file format.
 fn can_be_kept(doc: &Doc) {
     let value = doc.value();
     let mut pieces = doc.save_since(&VersionVector::new());
@@ -62,8 +63,8 @@ fn can_be_kept(doc: &Doc) {
     }
 }
 
-/// A schedule, eight bytes for each step: three replicas edit, mark text, exchange differences, forget what all have, and
-/// are saved and loaded in every form; then all show the same.
+/// Runs a schedule with eight bytes for each step. Three replicas edit, mark text, exchange deltas, collect
+/// garbage, and are saved and loaded in every format. At the end, they must converge.
 pub fn forget(bytes: &[u8]) {
     let mut docs: Vec<Doc> = (0..3).map(|n| Doc::new(id(n))).collect();
     for (time, step) in bytes.chunks_exact(8).take(192).enumerate() {
@@ -107,7 +108,7 @@ pub fn forget(bytes: &[u8]) {
     }
 }
 
-/// What is causally stable for one of the replicas, if all told each other now what they have.
+/// Returns the version that would be causally stable at replica `at` if all replicas exchanged their versions now.
 fn stable(docs: &[Doc], at: u8) -> VersionVector {
     let mut seen = MatrixClock::new((0..3).map(id));
     for (n, doc) in (0..).zip(docs) {
@@ -122,7 +123,7 @@ fn catch_up(doc: &mut Doc, source: &Doc) {
     assert_eq!(taken, Ok(Ok(())), "a valid delta must be accepted");
 }
 
-/// Tables of leases from anywhere are merged, and what comes of it can be saved.
+/// Decodes and merges arbitrary lease tables. Merging must be idempotent, and the result must survive a round trip.
 pub fn leases(bytes: &[u8]) {
     let mut table = Leases::new(id(0), (0..3).map(id), 1_000);
     let ids: Vec<ReplicaId> = (0..4).map(id).collect();
@@ -152,8 +153,8 @@ pub fn leases(bytes: &[u8]) {
     }
 }
 
-/// Two daemons of a fleet with many documents meet, by cells of a sketch and digests; one message is damaged on the way if
-/// the bytes say so. Neither loses anything; and if all comes as it was sent, both have all.
+/// Lets two daemons of a fleet reconcile many documents by sketches and digests. The bytes may select one
+/// message to corrupt. Neither daemon may lose data, and without corruption they must converge.
 pub fn meet(bytes: &[u8]) {
     let &[damaged, at, mask, shared, ref names @ ..] = bytes else { return };
     let mut nodes = [0, 1].map(|n| {
@@ -196,7 +197,7 @@ pub fn meet(bytes: &[u8]) {
             }
         }
     }
-    assert!(a.written() >= held[0] && b.written() >= held[1], "nothing is lost");
+    assert!(a.written() >= held[0] && b.written() >= held[1], "a node lost events");
     if mask == 0 || damaged == 0 {
         assert!(
             open && a.fingerprint() == b.fingerprint(),

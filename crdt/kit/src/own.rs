@@ -43,7 +43,7 @@ pub fn types() -> Vec<Subject> {
     fn own<T: Edited + Situated>(name: &'static str, about: &'static str) -> Subject {
         Subject::new(name, about, kit::<T>())
     }
-    /// With a specification, too.
+    /// Like `own`, but also checks the type against its specification.
     fn meant<T: Edited + Situated>(name: &'static str, about: &'static str) -> Subject
     where
         Replica<T>: Spec,
@@ -189,7 +189,7 @@ pub(crate) fn id(me: u8) -> ReplicaId {
     ReplicaId::from_u128(u128::from(me) + 1)
 }
 
-/// In an invariant: returns what is wrong, unless an expression has the value that it should.
+/// Returns an error from the enclosing invariant unless the two expressions are equal.
 macro_rules! same {
     ($is:expr, $should:expr) => {
         match (&$is, &$should) {
@@ -215,7 +215,7 @@ fn members() -> MatrixClock {
     MatrixClock::new((0..MEMBERS).map(id))
 }
 
-/// Notes what a member has seen, and returns what is stable for it.
+/// Records the version that member `me` has seen, and returns the version that is causally stable for it.
 fn stable(told: &mut MatrixClock, me: u8, seen: &VersionVector) -> VersionVector {
     told.saw(id(me), seen);
     told.stable(seen)

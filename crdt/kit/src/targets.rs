@@ -1,6 +1,6 @@
-//! Bodies of the fuzz targets: each takes any bytes, and panics only if a promise is broken.
+//! The bodies of the fuzz targets. Each accepts arbitrary bytes, and panics only if a guarantee is violated.
 //!
-//! libFuzzer calls them from `fuzz/`, `cargo test` replays its corpora through them, and so may you:
+//! libFuzzer calls them from `fuzz/`, and `cargo test` replays the corpora through them. You can also call them directly:
 //!
 //! ```
 //! crdt_kit::targets::delta(b"any bytes");
@@ -55,7 +55,7 @@ pub const TARGETS: &[Target] = &[
     ("yjs", yjs),
 ];
 
-/// A delta from anywhere: it is refused and nothing changes, or taken, and the document is sound.
+/// Applies an arbitrary delta. A rejected delta must change nothing, and an accepted one must leave a valid document.
 pub fn delta(bytes: &[u8]) {
     let Ok(delta) = Delta::from_bytes(bytes) else { return };
     assert_eq!(Delta::from_bytes(&delta.to_bytes()).as_ref(), Ok(&delta));
@@ -64,11 +64,11 @@ pub fn delta(bytes: &[u8]) {
     let before = doc.save();
     match doc.apply(&delta) {
         Ok(_) => sound(&doc),
-        Err(_) => assert_eq!(doc.save(), before, "an error changes nothing"),
+        Err(_) => assert_eq!(doc.save(), before, "an error must change nothing"),
     }
 }
 
-/// A file of pieces from anywhere, and one of a single piece, with its checksum made right. Whole files are for [`files`].
+/// Loads the bytes as a file of pieces, and as the content of one piece with a valid checksum. [`files`] covers whole files.
 pub fn saved(bytes: &[u8]) {
     let piece = |bytes: &[u8]| {
         let mut w = Writer::new();
@@ -90,8 +90,8 @@ fn sound(doc: &Doc) {
     assert_eq!(copy.map(|copy| copy.save()).ok(), Some(saved));
 }
 
-/// A schedule, eight bytes for each step: three replicas edit and exchange differences; then all have the
-/// same, in the same bytes.
+/// Runs a schedule with eight bytes for each step, in which three replicas edit and exchange deltas. At the
+/// end, they must converge and encode to the same bytes.
 pub fn merge(bytes: &[u8]) {
     let mut docs: Vec<Doc> = (0..3).map(|n| Doc::new(id(n))).collect();
     for (time, step) in bytes.chunks_exact(8).take(256).enumerate() {
@@ -139,23 +139,26 @@ fn take(doc: &mut Doc, delta: &Delta) {
     }
 }
 
-/// A hostile peer: messages cut from the bytes, each with its length in front. The node lives and keeps what
-/// it had. A peer that may read one document, and write none, changes nothing and hears of no other.
+/// Sends the bytes to a node as length-prefixed messages from a hostile peer. The node must survive and keep
+/// its data. A peer with read-only access to one document must not change anything or learn of another
+/// document.
 ///
 /// # Panics
-/// When that is not so.
+/// Panics if one of these guarantees is violated.
 pub fn node(bytes: &[u8]) {
     let (Ok(doc), Ok(hidden)) = ("d".parse::<DocId>(), "hidden".parse::<DocId>()) else { return };
     let mut node = victim(&[&doc]);
     let written = node.version(&doc).cloned().unwrap_or_default();
     attack(&mut node, &Access::everything(), bytes);
-    // A peer may write and delete, as a member; without an event of its own it changes nothing.
-    let Some(held) = node.doc(&doc).and_then(AnyDoc::as_doc) else { unreachable!("the document is there") };
+    // This peer may write and delete, but the text must not change unless the version does.
+    let Some(held) = node.doc(&doc).and_then(AnyDoc::as_doc) else {
+        unreachable!("the document must still exist")
+    };
     assert!(held.version().covers(&written), "the node lost an edit");
     let text = held.text("t").map(ToString::to_string);
     assert!(
         *held.version() != written || text.as_deref() == Some("kept"),
-        "without an edit it became {text:?}"
+        "the text changed to {text:?} without an edit"
     );
     sound(held);
 
@@ -173,7 +176,7 @@ pub fn node(bytes: &[u8]) {
     );
 }
 
-/// The node of the target [`node`]: it has written a text in these documents.
+/// Returns the node that the [`node`] target tests. It has written a text in each of `docs`.
 pub fn victim(docs: &[&DocId]) -> Node<AnyDoc> {
     let mut node = Node::new(Config::new(id(50), "victim", Role::Daemon), 1);
     for doc in docs {
@@ -185,10 +188,10 @@ pub fn victim(docs: &[&DocId]) -> Node<AnyDoc> {
     node
 }
 
-/// Lets a peer that may do so much say these bytes, as the target [`node`] does; gives all that it was told.
+/// Sends the bytes to `node` from a peer with the given access, as the [`node`] target does. Returns all that the node sent.
 pub fn attack(node: &mut Node<AnyDoc>, access: &Access, bytes: &[u8]) -> Vec<u8> {
     let (mut rest, mut link, mut told) = (bytes, LinkId(0), Vec::new());
-    // An honest greeting, so that the bytes get past the first gate.
+    // Start with a valid greeting, so that the bytes get past the handshake.
     let mut peer: Node<AnyDoc> = Node::new(Config::new(id(51), "peer", Role::Daemon), 1);
     peer.handle(0, Input::LinkUp { link, dialed: true });
     let hello = peer.poll_transmit(0, link).unwrap_or_default();
@@ -216,11 +219,11 @@ pub fn attack(node: &mut Node<AnyDoc>, access: &Access, bytes: &[u8]) -> Vec<u8>
     told
 }
 
-/// A schedule for one of this crate's types: the first byte says which, the rest are the steps of the kit.
+/// Runs a schedule on one of this crate's subjects. The first byte selects the subject, and the rest encode the steps.
 ///
 /// # Panics
-/// When a law does not hold, with the story of it.
-#[allow(clippy::panic)] // It is how a target fails.
+/// Panics with a failure report if a law is violated.
+#[allow(clippy::panic)] // A fuzz target reports a failure by panicking.
 pub fn types(bytes: &[u8]) {
     thread_local! {
         static OWN: Vec<Subject> = crate::subjects().into_iter().filter(|subject| !subject.is_wrong()).collect();
@@ -234,11 +237,11 @@ pub fn types(bytes: &[u8]) {
     });
 }
 
-/// The kit on a type with a planted mistake: a fuzzer that does not stop here is broken.
+/// Runs the kit on a type with a planted bug. A fuzzer that finds no crash here is broken.
 ///
 /// # Panics
-/// When the schedule shows the mistake: two writes at one time.
-#[allow(clippy::panic)] // It is how a target fails.
+/// Panics if the schedule exposes the bug, which takes two writes with the same timestamp.
+#[allow(clippy::panic)] // A fuzz target reports a failure by panicking.
 pub fn canary(bytes: &[u8]) {
     thread_local! {
         static WRONG: Vec<Subject> = crate::gallery::all();
@@ -251,7 +254,7 @@ pub fn canary(bytes: &[u8]) {
     });
 }
 
-/// Every reader of the wire and the disk: what it takes, it writes again, and that reads as the same.
+/// Runs every decoder of the wire and disk formats. Each accepted value must survive a round trip.
 pub fn decode(bytes: &[u8]) {
     type Deep = OrMap<u8, OrMap<u8, (AwSet<String>, LwwRegister<String>)>>;
     replica::<PnCounter>(bytes);
@@ -277,13 +280,13 @@ pub fn decode(bytes: &[u8]) {
             Ok(cursor.clone()),
             "an encoded value must decode"
         );
-        // It may name what no document has.
+        // The cursor may refer to content that does not exist.
         assert_eq!(Doc::new(id(1)).position(&cursor), None);
     }
     let _ = frames(bytes);
 }
 
-/// An enum of every kind of variant; the one of which the format is frozen.
+/// An enum with every kind of variant. It matches the enum whose format is frozen.
 #[derive(crdt::Crdt, Clone, PartialEq, Debug)]
 enum Shape {
     Nothing,
@@ -296,10 +299,10 @@ enum Inner {
     Count(PnCounter),
 }
 
-/// A saved replica and a change, from anywhere; the checksum of the first is made right.
+/// Decodes the bytes as a change and as a saved replica, the latter also with a valid checksum.
 fn replica<T: DotStore + Encode + Decode>(bytes: &[u8]) {
     value::<Change<T>>(bytes);
-    // In the form of before, and in that of now.
+    // Try the legacy encoding and the current one.
     for bytes in [&[&[2], bytes].concat(), bytes] {
         if let Ok(change) = Change::<T>::from_bytes(bytes) {
             let again = change.to_bytes();
@@ -319,7 +322,7 @@ fn replica<T: DotStore + Encode + Decode>(bytes: &[u8]) {
     }
 }
 
-/// A value from anywhere, with the replicas that it names, and with a few that are known.
+/// Decodes the bytes as a value, first with their own table of replica ids and then with a fixed table.
 fn value<V: Encode + Decode + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
     if let Ok(value) = from_bytes::<V>(bytes) {
         assert_eq!(from_bytes::<V>(&to_bytes(&value)).as_ref(), Ok(&value), "an encoded value must decode");
@@ -334,7 +337,7 @@ fn value<V: Encode + Decode + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
     assert_eq!(again.as_ref(), Ok(&value), "an encoded value must decode");
 }
 
-/// A network of nodes with faults: all promises are kept.
+/// Simulates a network of nodes with faults, in which every guarantee must hold.
 pub fn network(bytes: &[u8]) {
     let &[nodes, topology, writers, docs, faults, ..] = bytes else { return };
     let nodes = 2 + usize::from(nodes % 7);
@@ -352,8 +355,8 @@ pub fn network(bytes: &[u8]) {
     assert!(result.is_ok(), "{plan:?}: {result:?}");
 }
 
-/// Automerge panics on some bytes, and `AutomergeDoc` catches that. libFuzzer would end at the panic itself, so its hook is
-/// replaced: a panic that nobody catches still ends the run, and says what it was.
+/// Replaces libFuzzer's panic hook, which would abort on the panics of automerge that `AutomergeDoc` catches.
+/// An uncaught panic still ends the run and is reported.
 #[cfg(feature = "automerge")]
 pub fn let_automerge_panic() {
     std::panic::set_hook(Box::new(|panic| {
@@ -363,7 +366,7 @@ pub fn let_automerge_panic() {
     }));
 }
 
-/// Automerge's bytes from anywhere, as a file and as a delta, also with their checksums made right.
+/// Loads the bytes as an automerge file and as a delta, both unchanged and with repaired checksums.
 #[cfg(feature = "automerge")]
 pub fn automerge(bytes: &[u8]) {
     use crdt::automerge::AutomergeDoc;
@@ -374,13 +377,14 @@ pub fn automerge(bytes: &[u8]) {
         if let Ok(delta) = Delta::from_bytes(bytes) {
             let mut doc = AutomergeDoc::new(id(1));
             if doc.apply(&delta).is_err() {
-                assert!(doc.version().is_empty(), "an error changes nothing");
+                assert!(doc.version().is_empty(), "an error must change nothing");
             }
         }
     }
 }
 
-/// The same bytes, in which each chunk of automerge that is not compressed has the right checksum: the beginning of its hash.
+/// Returns the bytes with a valid checksum in each uncompressed automerge chunk. The checksum is a prefix of
+/// the chunk's hash.
 #[cfg(feature = "automerge")]
 fn with_checksums(bytes: &[u8]) -> Vec<u8> {
     use sha2::{Digest, Sha256};
@@ -399,8 +403,9 @@ fn with_checksums(bytes: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A hostile client of Yjs: messages cut from the bytes, each with its length in front, in two bytes. Each is read as y-websocket
-/// sends it and as Hocuspocus does. Whatever a document has taken it can give to a replica and to a client.
+/// Treats the bytes as messages from a hostile Yjs client, each with a two-byte length prefix. Each is parsed
+/// in both the y-websocket and the Hocuspocus framing. The document must be able to pass on everything that it
+/// accepts, both to a replica and to a client.
 pub fn yjs(bytes: &[u8]) {
     use crdt::yjs::{Hocuspocus, Message, YjsDoc};
     let (nothing, mut rest) = (VersionVector::new(), bytes);
@@ -426,8 +431,8 @@ pub fn yjs(bytes: &[u8]) {
     client.value();
 }
 
-/// A hostile client of automerge-repo: messages cut from the bytes, each with its length in front, in two bytes. The document
-/// takes what is in order, and an error changes nothing.
+/// Treats the bytes as messages from a hostile automerge-repo client, each with a two-byte length prefix. The
+/// document applies valid changes, and an error must change nothing.
 #[cfg(feature = "automerge")]
 pub fn repo(bytes: &[u8]) {
     use crdt::automerge::AutomergeDoc;
@@ -444,7 +449,7 @@ pub fn repo(bytes: &[u8]) {
             let taken = doc.apply(&news).is_ok();
             assert!(
                 doc.version().covers(&before) && (*doc.version() != before) == taken,
-                "all of it or nothing"
+                "the version must advance exactly when a delta is accepted"
             );
         }
         let told = session.reply(&name, &mut doc);

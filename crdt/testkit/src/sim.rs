@@ -256,7 +256,7 @@ pub fn run(plan: &Plan, mut progress: impl FnMut(&str)) -> Result<Report, Violat
 }
 
 impl Plan {
-    /// What each node carries.
+    /// Chooses the documents that each node replicates.
     fn interests(&self, nodes: usize, docs: &[DocId]) -> Vec<Interest> {
         let mut rng = Rng::new(mix(self.seed));
         let narrow = rng.sample(nodes, nodes * self.narrow_percent.min(100) / 100);
@@ -315,7 +315,7 @@ impl Run<'_> {
         }
     }
 
-    /// Each writes in turn until its tree has grown; then lets all come in.
+    /// Lets the writers edit in turn so that their broadcast trees form, then waits for convergence.
     fn warm_up(&mut self) -> Result<(), Violation> {
         for _ in 0..3 {
             for writer in self.writers.clone() {
@@ -346,7 +346,7 @@ impl Run<'_> {
         }
     }
 
-    /// Every second a link fails, for three seconds, while edits go on. Then all is delivered.
+    /// Cuts one link every second for three seconds while edits continue, then waits for convergence.
     fn churn(&mut self) -> Result<Stage, Violation> {
         let (links, before) = (self.net.neighbours(), self.net.traffic());
         let mut down = Vec::new();
@@ -416,7 +416,7 @@ impl Run<'_> {
         }
     }
 
-    /// Breaks things at random while edits go on; then all that was not killed comes back.
+    /// Injects random faults while edits continue, then restores all links and all nodes that were not killed.
     fn faults(&mut self) -> Result<(), Violation> {
         let living = self.living();
         let mut down = BTreeSet::new();
@@ -474,7 +474,7 @@ impl Run<'_> {
         }
     }
 
-    /// Waits until all agree, and looks every so many milliseconds; gives how long it took.
+    /// Waits for convergence, checking every `every_ms`. Returns the time that it took, in milliseconds.
     fn settle(&mut self, every_ms: u64) -> Result<u64, Violation> {
         let start = self.net.now;
         while let Some((a, b)) = self.apart() {
@@ -490,7 +490,7 @@ impl Run<'_> {
         self.net.peers[p].node.doc(doc).map(|d| d.version().clone()).unwrap_or_default()
     }
 
-    /// Two linked nodes that differ.
+    /// Returns two linked nodes whose versions differ, if there are any.
     fn apart(&self) -> Option<(usize, usize)> {
         let ends = self.net.wires.iter().filter(|wire| wire.up).map(|wire| wire.ends);
         let differ = |[a, b]: &[usize; 2]| {
@@ -503,7 +503,7 @@ impl Run<'_> {
         ends.into_iter().find(differ).map(|[a, b]| (a, b))
     }
 
-    /// That nothing was invented, and that what a disk holds is held by all that it is connected to.
+    /// Checks that no live node has events that nobody wrote, or lacks events that it stored durably.
     fn check(&self) -> Result<(), Violation> {
         let nothing = VersionVector::new();
         for p in self.living() {
@@ -520,7 +520,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// How many events any living node has.
+    /// Returns the number of events that at least one live node has.
     fn kept(&self) -> u64 {
         let all = |doc| {
             self.living()
@@ -532,7 +532,7 @@ impl Run<'_> {
     }
 }
 
-/// A small generator of numbers (SplitMix64, Steele, Lea and Flood 2014): one seed, one run.
+/// A small deterministic random number generator (SplitMix64, Steele, Lea and Flood 2014).
 #[derive(Clone, Debug)]
 pub(crate) struct Rng(u64);
 
@@ -546,12 +546,12 @@ impl Rng {
         mix(self.0)
     }
 
-    /// A number below `n`; 0 when there is none.
+    /// Returns a number below `n`, or 0 if `n` is 0.
     pub(crate) fn below(&mut self, n: usize) -> usize {
         (self.next() % (n.max(1) as u64)) as usize
     }
 
-    /// `k` different numbers below `n`, or as many as there are.
+    /// Returns `k` distinct numbers below `n`, or all of them if `k` exceeds `n`.
     pub(crate) fn sample(&mut self, n: usize, k: usize) -> Vec<usize> {
         let mut all: Vec<usize> = (0..n).collect();
         for i in 0..k.min(n) {
@@ -563,7 +563,7 @@ impl Rng {
     }
 }
 
-/// Spreads the bits of a number.
+/// Scrambles the bits of a number with the finalizer of SplitMix64.
 pub(crate) fn mix(z: u64) -> u64 {
     let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -593,7 +593,7 @@ mod tests {
 
     #[test]
     #[ignore = "slow"]
-    fn every_topology_keeps_every_promise_at_the_least_cost() {
+    fn every_topology_meets_all_guarantees_at_minimum_cost() {
         on_each(&Topology::ALL, |topology| {
             let plan = Plan { topology, docs: 2, edits: 10, churn_s: 3, ..Plan::default() };
             let report = run(&plan, |_| ()).unwrap();
@@ -604,24 +604,24 @@ mod tests {
         });
     }
 
-    /// Such a run ended as if all were well: only after the stage of faults was looked at who agrees.
+    /// Convergence is checked after every stage, not only after the faults.
     #[test]
-    fn who_never_agrees_has_broken_a_promise() {
+    fn failure_to_converge_is_a_violation() {
         let latency_ms = (SETTLE_MS + 10_000, SETTLE_MS + 10_000);
         let plan = Plan { nodes: 2, topology: Topology::Line, latency_ms, faults: 0, ..Plan::default() };
         assert_eq!(run(&plan, |_| ()), Err(Violation::Apart(0, 1)));
     }
 
-    /// The record of what a disk holds was replaced by what the node had at the next sync: nothing could be found missing.
+    /// The record of durable events must not be overwritten by the next fsync, or a loss would go unnoticed.
     #[test]
-    fn what_a_disk_held_and_a_node_forgot_is_found_missing() {
+    fn losing_durable_events_is_a_violation() {
         let (plan, mut rng, doc) = (Plan::default(), Rng::new(1), "d".parse::<DocId>().unwrap());
         let net = Net::new(vec![Interest::everything()], &[], plan.hardware(), &mut rng);
         let mut run = Run { net, rng, docs: vec![doc], writers: vec![0], plan: &plan };
         run.edit(0, false);
         run.pass(100).unwrap();
         assert_eq!(run.check(), Ok(()));
-        // A start that reads nothing, and then writes.
+        // Restart the node without reading its disk, and let it write again.
         let held = std::mem::take(&mut run.net.peers[0].disk);
         run.net.stop(0);
         run.net.start(0, Crash::Honest);
@@ -631,7 +631,7 @@ mod tests {
         assert_eq!(run.check(), Err(Violation::Lost(0)));
     }
 
-    /// Each document numbers its events from 1: an edit of one was taken for that of another.
+    /// Each document numbers its events from 1, so a dot alone does not identify an edit.
     #[test]
     fn edits_of_many_documents_are_told_apart() {
         let plan = Plan { writers: 1, docs: 5, at_once: 5, churn_s: 0, faults: 0, ..Plan::default() };
@@ -639,15 +639,14 @@ mod tests {
         assert_eq!(quiet.delivered, 1.0, "{quiet:?}");
     }
 
-    /// Who is no time away was left out.
     #[test]
-    fn all_others_count_where_links_take_no_time() {
+    fn nodes_at_zero_latency_count_as_receivers() {
         let plan = Plan { latency_ms: (0, 0), churn_s: 0, faults: 0, ..Plan::default() };
         let quiet = run(&plan, |_| ()).unwrap().quiet;
         assert_eq!((quiet.least_frames, quiet.frames_per_edit), (19.0, 19.0));
     }
 
-    /// Everybody writes, twenty edits a second, while every second a link fails.
+    /// All nodes write, at twenty edits per second in total, while one link fails every second.
     #[test]
     #[ignore = "slow"]
     fn churn_costs_little_and_loses_nothing() {
@@ -660,7 +659,7 @@ mod tests {
         });
     }
 
-    /// A tree that was mended over a detour stayed as it was: after faults edits took a tenth longer and more, for ever.
+    /// A broadcast tree that was repaired over a detour must return to the shortest paths.
     #[test]
     #[ignore = "slow"]
     fn after_faults_edits_take_the_fastest_paths_again() {
@@ -673,7 +672,7 @@ mod tests {
         });
     }
 
-    /// On all at once, as each takes its time.
+    /// Runs `check` on all topologies in parallel, because each run is slow.
     fn on_each(topologies: &[Topology], check: impl Fn(Topology) + Sync) {
         std::thread::scope(|all| {
             for topology in topologies {

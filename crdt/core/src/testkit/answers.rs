@@ -15,7 +15,7 @@ use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 
 use super::Edited;
 
-/// What holds of every dot store, beside what its replica has seen and what was ended.
+/// Checks the invariants that relate any dot store to its replica's causal context and removal log.
 pub fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static str> {
     let (value, removals) = (replica.value(), replica.removals());
     let (mut is_bottom, mut are_live) = (true, true);
@@ -46,7 +46,7 @@ pub fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static str> {
     laws.into_iter().try_for_each(|(holds, broken)| holds.then_some(()).ok_or(broken))
 }
 
-/// What the parts of this crate ask of a context that has gaps, and of its version.
+/// Checks the crate's internal fast paths on a causal context and its version vector.
 fn takes_shortcuts(seen: &CausalContext) -> bool {
     let about = |late: Span| {
         let (mut version, end) = (seen.version().clone(), seen.version().get(late.replica));
@@ -58,13 +58,13 @@ fn takes_shortcuts(seen: &CausalContext) -> bool {
     matches!(seen.with(seen.iter_ranges()), Cow::Borrowed(_)) && seen.beyond().iter_ranges().all(about)
 }
 
-/// The events without some, or within a run, as documents and forgetting ask for them, against the public difference and meet.
+/// Checks the internal range operations that documents and garbage collection use against the public difference and meet.
 fn cuts_runs(seen: &CausalContext, ended: &DotRanges) -> bool {
     let events: DotRanges = seen.iter_ranges().collect();
     let but = |some: CausalContext| -> DotRanges { seen.since(&some).collect() };
     let mut within = DotRanges::new();
     events.iter_ranges().for_each(|span| within.extend_within(ended, span));
-    // A removal of all stands for no event that is forgotten.
+    // A removal of everything must not list events that were garbage collected.
     let forgotten: VersionVector = seen.version().iter().map(|(author, seq)| (author, seq / 2)).collect();
     let mut removals = RemovalLog::default();
     removals.record_after(Dot::new(ReplicaId::MIN, 1), events.clone(), &forgotten);
@@ -83,7 +83,7 @@ fn is_count(count: usize, len: usize, is_empty: bool) -> bool {
     len == count && is_empty == (count == 0)
 }
 
-/// Whether there is a share for each author of a counter, and these add up to its sum.
+/// Whether a counter has one share for each author, and the shares add up to `sum`.
 fn add_up(counter: &impl DotStore, shares: impl Iterator<Item = (ReplicaId, i64)>, sum: i64) -> bool {
     let mut authors: Vec<ReplicaId> = dots(counter).iter().map(|dot| dot.replica).collect();
     authors.dedup();
@@ -100,7 +100,7 @@ pub(super) fn pn_counter(count: &PnCounter) -> bool {
 }
 
 pub(super) fn bounded_counter<const MIN: i64>(stock: &BoundedCounter<MIN>) -> bool {
-    // A change that took may have overtaken the one that gave the rights to it.
+    // The sum can be negative, because a decrement may arrive before the change that granted the rights for it.
     let sum: i64 = stock.by_replica().map(|(_, share)| share).sum();
     add_up(stock, stock.by_replica(), sum) && stock.get() == MIN + sum.max(0)
 }

@@ -9,7 +9,7 @@ use super::situation::reach_if;
 use super::{Edited, Pick, cleared, is_clear};
 
 impl<V: Edited> Edited for Tree<V> {
-    /// The nodes in order with their depths, which each replica works out for itself, and all that they hold.
+    /// The view is the nodes in order with their depths, which each replica derives locally, and the whole tree.
     type Shown = (Vec<(usize, NodeId)>, Self);
 
     fn shown(&self) -> Self::Shown {

@@ -1,4 +1,4 @@
-//! Forms in bytes that lose something.
+//! Faulty encodings and decoders.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crdt::testkit::{Codec, Kit, Model, Subject};
 type TwoSets = (BTreeSet<u8>, BTreeSet<u8>);
 
 wrong! {
-    /// What is written is what is seen: the tombstones stay behind.
+    /// Only the view is encoded, so the tombstones are lost.
     WritesViewOnly(TwoSets) -> BTreeSet<u8>;
     command(_, pick) -> (u8, bool) { (pick.below(3) as u8, pick.below(3) == 2) }
     edit(s, _, _, (member, remove)) { if *remove { s.1.insert(*member) } else { s.0.insert(*member) }; }
@@ -30,7 +30,7 @@ impl Codec for WritesViewOnly {
 }
 
 wrong! {
-    /// Members are written in the order in which they came.
+    /// Elements are encoded in their order of arrival.
     OrderOfArrival(Vec<u8>) -> BTreeSet<u8>;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, _, _, member) { if !s.contains(member) { s.push(*member) } }
@@ -49,7 +49,7 @@ impl Codec for OrderOfArrival {
 }
 
 wrong! {
-    /// The reader believes the length that is written.
+    /// The decoder trusts the encoded length.
     BelievesLength(BTreeSet<u8>) -> BTreeSet<u8>;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, _, _, member) { s.insert(*member); }
@@ -69,7 +69,7 @@ impl Codec for BelievesLength {
 }
 
 wrong! {
-    /// Numbers are cut to what usually is enough.
+    /// The encoder truncates numbers to one byte.
     CutNumbers(BTreeSet<u16>) -> BTreeSet<u16>;
     command(_, pick) -> u16 { u16::from(pick.byte()) * 3 }
     edit(s, _, _, n) { s.insert(*n); }
@@ -88,7 +88,7 @@ impl Codec for CutNumbers {
 }
 
 wrong! {
-    /// The reader takes a number for which there is no name.
+    /// The decoder accepts an index that is out of range.
     TakesAnyNumber(BTreeSet<u8>) -> Vec<&'static str>;
     command(_, pick) -> u8 { pick.below(3) as u8 }
     edit(s, _, _, n) { s.insert(*n); }

@@ -14,7 +14,7 @@ fn take_max(s: &mut Slots, o: &Slots) {
     }
 }
 
-/// What a counter should show.
+/// Implements the specification of a counter: its value is the sum of all increments.
 macro_rules! counts {
     ($($name:ident),*) => {
         $(impl Spec for $name {
@@ -37,7 +37,7 @@ wrong! {
 }
 
 wrong! {
-    /// Ids are cut short: every other replica shares a slot.
+    /// Ids are truncated to one bit, so replicas share slots.
     ShortIds(Slots) -> i64;
     command(_, pick) -> i64 { 1 + pick.below(3) as i64 }
     edit(s, me, _, n) { *s.entry(me % 2).or_default() += n }
@@ -46,7 +46,7 @@ wrong! {
 }
 
 wrong! {
-    /// Merging adds.
+    /// A merge adds the two counts.
     SumOnMerge(i64) -> i64;
     command(_, pick) -> i64 { 1 + pick.below(3) as i64 }
     edit(s, _, _, n) { *s += n }
@@ -55,7 +55,7 @@ wrong! {
 }
 
 wrong! {
-    /// A count that may fall, in slots that are joined by their maximum.
+    /// Slots can decrease, but are merged by their maximum.
     FallingSlots(Slots) -> i64;
     command(_, pick) -> i64 { pick.below(5) as i64 - 2 }
     edit(s, me, _, n) { *s.entry(me).or_default() += n }
@@ -64,7 +64,7 @@ wrong! {
 }
 
 wrong! {
-    /// Right, until it starts on an old backup and counts on under its old number.
+    /// This counter is correct until a replica is restored from a backup and keeps its old id.
     OldNumberAfterBackup(Slots) -> i64;
     command(_, pick) -> i64 { 1 + pick.below(3) as i64 }
     edit(s, me, _, n) { *s.entry(me).or_default() += n }
@@ -73,7 +73,7 @@ wrong! {
 }
 
 wrong! {
-    /// Right, until a disk is copied and two count under one number.
+    /// This counter is correct until a disk is cloned and two replicas count under one id.
     CopiedNumber(Slots) -> i64;
     command(_, pick) -> i64 { 1 + pick.below(3) as i64 }
     edit(s, me, _, n) { *s.entry(me).or_default() += n }
@@ -82,7 +82,7 @@ wrong! {
 }
 
 wrong! {
-    /// A stock that each looks at before it takes from it: together they take what is not there.
+    /// Each replica checks the stock only locally, so concurrent decrements overdraw it.
     NoEscrow((Slots, Slots)) -> i64;
     command(_, pick) -> i64 { pick.below(5) as i64 - 2 }
     edit(s, me, _, n) {

@@ -1,4 +1,4 @@
-//! Deltas that bring too little, or too often.
+//! Deltas that are incomplete or not idempotent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ fn edit(s: &mut Entries, me: u8, member: Option<u8>) {
 }
 
 wrong! {
-    /// A delta has what was added since, and not what was removed since.
+    /// A delta contains new insertions, but omits removals of older elements.
     ForgetsRemovals(Entries) -> Vec<u8>;
     command(_, pick) -> Option<u8> { Some(pick.byte()).filter(|n| n % 3 != 2) }
     edit(s, me, _, member) { edit(s, me, *member) }
@@ -59,7 +59,7 @@ impl Deltas for ForgetsRemovals {
 }
 
 wrong! {
-    /// A delta has what its sender wrote, not what it heard from others.
+    /// A delta contains its sender's own edits, but not those received from other replicas.
     OwnEventsOnly(Entries) -> Vec<u8>;
     command(_, pick) -> Option<u8> { Some(pick.byte()) }
     edit(s, me, _, member) { edit(s, me, *member) }
@@ -83,7 +83,7 @@ impl Deltas for OwnEventsOnly {
 }
 
 wrong! {
-    /// A delta says how much more: taken twice, it counts twice.
+    /// A delta holds increments, so a duplicate counts twice.
     Increments(BTreeMap<u8, u64>) -> u64;
     command(_, pick) -> u64 { 1 + pick.below(3) as u64 }
     edit(s, me, _, n) { *s.entry(me).or_default() += n }
@@ -111,11 +111,11 @@ impl Deltas for Increments {
     }
 }
 
-/// Members, what was seen of each replica, and the members' dots.
+/// The elements by their dots, and a version vector.
 type Seen = (BTreeMap<(u8, u64), u8>, BTreeMap<u8, u64>);
 
 wrong! {
-    /// What is at most a counter counts as seen, though a delta that skips some has come.
+    /// Every dot up to a replica's counter is treated as seen, even if a delta skipped some of them.
     SkipsGaps(Seen) -> BTreeSet<u8>;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, me, _, member) {
@@ -138,7 +138,7 @@ impl Deltas for SkipsGaps {
 
     fn version(&self) {}
 
-    /// The last member of each replica: enough, if no delta is ever lost.
+    /// Returns only the last element of each replica, which is enough only if the receiver has all earlier ones.
     fn delta_since(&self, (): &()) -> Seen {
         let last = self.s.0.iter().filter(|(dot, _)| self.s.1.get(&dot.0) == Some(&dot.1));
         (last.map(|(dot, member)| (*dot, *member)).collect(), self.s.1.clone())

@@ -6,7 +6,7 @@ use super::wrong;
 use crdt::testkit::{History, Kit, Spec, Subject};
 
 wrong! {
-    /// Removing a key drops the counter below it; whoever still has it brings its old count back.
+    /// Removing a key drops its counter, so a merge with a replica that still has it restores the old count.
     NestedReset(BTreeMap<u8, BTreeMap<u8, u64>>) -> Vec<(u8, u64)>;
     command(_, pick) -> (u8, bool) { (pick.below(2) as u8, pick.below(3) == 2) }
     edit(s, me, _, (key, remove)) {
@@ -24,11 +24,11 @@ wrong! {
 }
 
 wrong! {
-    /// The whole map is one last-writer-wins value: keys that two people write at once are one conflict.
+    /// The whole map is one last-writer-wins value, so concurrent writes to different keys conflict.
     WholeMap((u64, u8, BTreeMap<u8, u8>)) -> BTreeMap<u8, u8>;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, me, now, value) {
-        // Everyone writes a key of their own: nothing is to be lost.
+        // Each replica writes its own key, so no write should be lost.
         s.2.insert(me, *value);
         s.0 = now.max(s.0 + 1);
         s.1 = me;
@@ -43,7 +43,7 @@ impl Spec for WholeMap {
     }
 }
 
-/// Nodes 1 to 3 below 0, each with its parent and the stamp of its last move.
+/// Maps the nodes 1 to 3 to the timestamp, author and parent of their last move. Node 0 is the root.
 type Parents = BTreeMap<u8, (u64, u8, u8)>;
 
 fn reaches_root(parents: &Parents, node: u8) -> bool {
@@ -58,7 +58,7 @@ fn reaches_root(parents: &Parents, node: u8) -> bool {
 }
 
 wrong! {
-    /// Each node's parent is a last write; each move is checked at home, two at once make a circle.
+    /// Each node's parent is a last-writer-wins value. Moves are only checked locally, so concurrent moves can form a cycle.
     MoveCycle(Parents) -> Vec<(u8, u8)>;
     command(_, pick) -> (u8, u8) { (1 + pick.below(3) as u8, pick.below(4) as u8) }
     edit(s, me, now, (node, parent)) {
@@ -78,7 +78,7 @@ wrong! {
 }
 
 wrong! {
-    /// A merge that would make a circle leaves the move out: then it matters in which order moves come.
+    /// A merge skips moves that would form a cycle, so the result depends on the order of arrival.
     RefusesLateMoves(Parents) -> Vec<(u8, u8)>;
     command(_, pick) -> (u8, u8) { (1 + pick.below(3) as u8, pick.below(4) as u8) }
     edit(s, me, now, (node, parent)) {

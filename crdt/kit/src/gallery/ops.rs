@@ -1,4 +1,4 @@
-//! Operations that count on a better network than there is.
+//! Operations that assume stronger delivery guarantees than the network gives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use super::wrong;
 use crdt::testkit::{Kit, Ops, Subject};
 
 wrong! {
-    /// Operations add, and some come twice.
+    /// Operations are increments, so a duplicate counts twice.
     CountsTwice(BTreeMap<u8, u64>) -> u64;
     command(_, pick) -> u64 { 1 + pick.below(3) as u64 }
     edit(s, me, _, n) { *s.entry(me).or_default() += n }
@@ -27,11 +27,11 @@ impl Ops for CountsTwice {
     }
 }
 
-/// Entries by stamp.
+/// Entries by timestamp.
 type Stamped = BTreeMap<u64, u64>;
 
 wrong! {
-    /// What has the same time as something known is taken for the same.
+    /// Operations with the same timestamp are mistaken for duplicates.
     SameTimeSameOp(Stamped) -> u64;
     command(_, pick) -> u64 { 1 + pick.below(3) as u64 }
     edit(s, _, now, n) { s.entry(now).or_insert(*n); }
@@ -39,11 +39,11 @@ wrong! {
     view(s) { s.values().sum() }
 }
 
-/// What each replica added, in order; and the last number of each.
+/// The added values with their authors and sequence numbers, and the last sequence number of each replica.
 type Numbered = (BTreeSet<(u8, u64, u8)>, BTreeMap<u8, u64>);
 
 wrong! {
-    /// What is not newer than the newest is dropped: operations that overtake others are the only ones taken.
+    /// An operation is dropped if a later one from the same replica has already arrived.
     DropsOvertaken(Numbered) -> Vec<u8>;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, me, _, value) { let next = s.1.entry(me).or_default(); *next += 1; s.0.insert((me, *next, *value)); }
@@ -72,7 +72,7 @@ impl Ops for DropsOvertaken {
 }
 
 wrong! {
-    /// A removal that comes before its insertion removes nothing.
+    /// A removal that arrives before its insertion removes nothing.
     NeedsCausalOrder((BTreeSet<u8>, BTreeSet<u8>)) -> BTreeSet<u8>;
     command(_, pick) -> (u8, bool) { (pick.below(3) as u8, pick.below(3) == 2) }
     edit(s, _, _, (member, remove)) { if *remove { if s.0.contains(member) { s.1.insert(*member); } } else { s.0.insert(*member); } }
@@ -84,7 +84,7 @@ impl Ops for NeedsCausalOrder {
     type Op = Option<(u8, bool)>;
     const CAUSAL: bool = false;
 
-    /// A removal that does nothing here does nothing elsewhere.
+    /// A removal that has no local effect is not sent.
     fn prepare(&mut self, now: u64, command: &(u8, bool)) -> Option<(u8, bool)> {
         crdt::testkit::Model::edit(self, now, command);
         Some(*command).filter(|(member, remove)| !remove || self.s.0.contains(member))
@@ -98,7 +98,7 @@ impl Ops for NeedsCausalOrder {
 }
 
 wrong! {
-    /// An operation says where, as an index: two at once mean different places.
+    /// An operation identifies its position by an index, which concurrent insertions shift.
     ByIndex(Vec<u8>) -> Vec<u8>;
     command(s, pick) -> (u8, u8) { (pick.below(s.len() + 1) as u8, pick.byte()) }
     edit(s, _, _, (at, value)) { s.insert(usize::from(*at).min(s.len()), *value) }

@@ -4,7 +4,7 @@ use super::wrong;
 use crdt::testkit::{History, Kit, Spec, Subject};
 
 wrong! {
-    /// The later write wins; of two at one time, whichever comes last.
+    /// The later write wins, but on equal timestamps the one that arrives last wins.
     NoTieBreak((u8, u64)) -> u8;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, _, now, value) { *s = (*value, now.max(s.1 + 1)) }
@@ -13,7 +13,7 @@ wrong! {
 }
 
 wrong! {
-    /// What comes last is taken, whatever it is.
+    /// The state that arrives last always wins.
     LastArrival(u8) -> u8;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, _, _, value) { *s = *value }
@@ -22,7 +22,7 @@ wrong! {
 }
 
 wrong! {
-    /// Stamps are the wall clock and nothing else: a write may lose against one it has seen.
+    /// Timestamps use only the wall clock, so a write can lose to one that happened before it.
     WallClock(Option<(u64, u8, u8)>) -> Option<u8>;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, me, now, value) { *s = (*s).max(Some((now, me, *value))) }
@@ -37,8 +37,7 @@ impl Spec for WallClock {
 }
 
 wrong! {
-    /// Two siblings of a multi-value register: the one with more writes behind it is kept, as if it had seen the
-    /// other.
+    /// This multi-value register keeps only the sibling with more writes in its history, as if it had seen the other.
     CountsInsteadOfCauses((u64, u8, Vec<u8>)) -> Vec<u8>;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, me, _, value) { *s = (s.0 + 1, me, vec![*value]) }
@@ -55,7 +54,7 @@ impl Spec for CountsInsteadOfCauses {
 }
 
 wrong! {
-    /// A hybrid clock that believes every time it hears: one clock that is ahead takes all with it.
+    /// This hybrid logical clock accepts every remote timestamp, so one fast clock drags all the others ahead.
     NoDriftBound((u64, u64)) -> ();
     command(_, pick) -> () { pick.byte(); }
     edit(s, _, now, _) { *s = (now.max(s.0 + 1), now) }
@@ -67,7 +66,7 @@ wrong! {
 }
 
 wrong! {
-    /// The greatest value, with a reset that forgets it.
+    /// This register keeps the maximum, but a reset lowers it, which is not monotonic.
     MaxWithReset(u8) -> u8;
     command(_, pick) -> Option<u8> { Some(pick.byte()).filter(|n| n % 3 != 0) }
     edit(s, _, _, value) { *s = value.map_or(0, |value| value.max(*s)) }
@@ -76,7 +75,7 @@ wrong! {
 }
 
 wrong! {
-    /// Two values meet in their mean.
+    /// A merge averages the two values.
     Average(f64) -> i64;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, _, _, value) { *s = f64::from(*value) }
@@ -85,7 +84,7 @@ wrong! {
 }
 
 wrong! {
-    /// The tie is broken by who asks: one's own write wins.
+    /// On equal timestamps, each replica keeps its own value.
     MineWins((u8, u64)) -> u8;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, _, now, value) { *s = (*value, now.max(s.1 + 1)) }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::wrong;
 use crdt::testkit::{Kit, Pick, Subject};
 
-/// Inserts a letter at a place, or removes one.
+/// Inserts or removes a character at an index.
 #[derive(Clone, Copy, Debug)]
 enum Do {
     Insert(u8, char),
@@ -22,7 +22,7 @@ fn choose(len: usize, pick: &mut Pick<'_>) -> Do {
 
 type Id = (u64, u8);
 
-/// A character after another, and whether it is removed.
+/// A character, the id of the character that it was inserted after, and whether it is deleted.
 #[derive(Clone, Debug)]
 struct Item {
     id: Id,
@@ -59,7 +59,7 @@ fn bury(items: &mut [Item], at: u8) {
 }
 
 wrong! {
-    /// Each letter after another one; of two after the same, the one that comes later stands first.
+    /// Characters that are inserted after the same anchor are ordered by arrival, with the latest first.
     NoSiblingOrder(Vec<Item>) -> String;
     command(s, pick) -> Do { choose(live(s), pick) }
     edit(s, me, _, what) { match what { Do::Insert(at, letter) => insert(s, me, *at, *letter), Do::Remove(at) => bury(s, *at) } }
@@ -75,8 +75,7 @@ wrong! {
 }
 
 wrong! {
-    /// A removed letter is taken out at once, and its id with it: what stands after it has no place, and it comes
-    /// back with the next merge.
+    /// A deleted character is dropped from the sequence at once, so insertions after it lose their anchor.
     TakenOut((Vec<Item>, BTreeSet<Id>)) -> String;
     command(s, pick) -> Do { choose(s.0.len(), pick) }
     edit(s, me, _, what) {
@@ -103,7 +102,7 @@ wrong! {
 }
 
 wrong! {
-    /// The place is a number between those of the neighbours; two who choose the same number write one letter.
+    /// Positions are fractional indexes. If two replicas choose the same index, each keeps only one of the characters.
     SamePlace(BTreeMap<u64, char>) -> String;
     command(s, pick) -> Do { choose(s.len(), pick) }
     edit(s, _, _, what) {
@@ -120,11 +119,11 @@ wrong! {
 }
 
 wrong! {
-    /// The same with the author behind the number: letters stay, but two words typed at one place are mixed.
+    /// Fractional indexes are made unique by their author. No character is lost, but concurrently typed words interleave.
     Interleaves(BTreeMap<(u64, u8), (char, Id)>) -> String;
     command(_, pick) -> u8 { pick.below(2) as u8 }
     edit(s, me, _, at) {
-        // A word of two letters, at the start or at the end.
+        // Type a word of two characters at the start or at the end.
         let word = (s.len() as u64, me);
         let mut low = if *at == 0 { 0 } else { s.keys().last().map_or(0, |key| key.0) };
         let high = if *at == 0 { s.keys().next().map_or(u64::MAX, |key| key.0) } else { u64::MAX };
@@ -143,13 +142,13 @@ wrong! {
 }
 
 wrong! {
-    /// A move is a removal and an insertion: who moves at the same time as another has two of it.
+    /// A move is a removal and an insertion, so concurrent moves duplicate the element.
     MoveCopies((BTreeMap<Id, u8>, BTreeSet<Id>)) -> Vec<u8>;
     command(_, pick) -> u8 { pick.below(2) as u8 }
     edit(s, me, _, thing) {
         let next = (s.0.len() as u64, me);
         let old: Vec<Id> = s.0.iter().filter(|(id, t)| *t == thing && !s.1.contains(id)).map(|(id, _)| *id).collect();
-        // The first time it comes from outside: everyone knows that `(0, 200)` is its place.
+        // The first move takes the element from an initial position that all replicas know, `(0, 200 + thing)`.
         s.1.extend(if old.is_empty() { vec![(0, 200 + thing)] } else { old });
         s.0.insert(next, *thing);
     }

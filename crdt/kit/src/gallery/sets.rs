@@ -1,4 +1,4 @@
-//! Sets where removed members come back, or added ones go.
+//! Sets in which removed elements reappear or added ones are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ fn choose(pick: &mut Pick<'_>) -> Do {
     if pick.below(3) == 2 { Do::Remove(member) } else { Do::Add(member) }
 }
 
-/// A member is in if some insertion of it was seen by no removal of it.
+/// An element is present if it has an insertion that no removal of it has seen.
 fn add_wins(history: &History<'_, Do>) -> BTreeSet<u8> {
     let removed =
         |member, add| history.events().any(|event| event.command == Do::Remove(member) && event.saw(add));
@@ -29,7 +29,7 @@ fn add_wins(history: &History<'_, Do>) -> BTreeSet<u8> {
 }
 
 wrong! {
-    /// A removal is only a lack: a merge with anyone who has the member brings it back.
+    /// A removal leaves no tombstone, so a merge with a replica that has the element restores it.
     NoTombstone(BTreeSet<u8>) -> BTreeSet<u8>;
     command(_, pick) -> Do { choose(pick) }
     edit(s, _, _, what) { match what { Do::Add(m) => s.insert(*m), Do::Remove(m) => s.remove(m) }; }
@@ -51,7 +51,7 @@ wrong! {
     view(s) { &s.0 - &s.1 }
 }
 
-/// Tags of insertions, and those that were removed.
+/// The tags of all insertions, and the tags that were removed.
 type Tagged = (BTreeSet<(u8, u64)>, BTreeSet<(u8, u64)>);
 
 fn untagged(s: &Tagged) -> BTreeSet<u8> {
@@ -59,7 +59,7 @@ fn untagged(s: &Tagged) -> BTreeSet<u8> {
 }
 
 wrong! {
-    /// Tags are counted by each replica and do not say whose they are.
+    /// Tags are local counts without a replica id, so two replicas can create the same tag.
     TagsWithoutOwner(Tagged) -> BTreeSet<u8>;
     command(_, pick) -> Do { choose(pick) }
     edit(s, _, _, what) {
@@ -78,7 +78,7 @@ impl Spec for TagsWithoutOwner {
     }
 }
 
-/// Live members with the dot that added them, and what was seen of each replica.
+/// The live elements with the dots that added them, and a version vector.
 #[derive(Clone, Default, Debug)]
 struct Dotted {
     live: BTreeMap<u8, (u8, u64)>,
@@ -95,7 +95,7 @@ impl Dotted {
         };
     }
 
-    /// What stays of mine: what the other has too, or has not `seen`.
+    /// Keeps the elements that both sides have, and those whose dot the other side has not `seen`.
     fn keep(&mut self, other: &Dotted, seen: impl Fn(&Dotted, (u8, u64)) -> bool) {
         let theirs = other.live.clone();
         let mut new: BTreeMap<u8, (u8, u64)> = BTreeMap::new();
@@ -119,7 +119,7 @@ impl Dotted {
 }
 
 wrong! {
-    /// A merge forgets to merge the contexts: what was seen is not known to be seen.
+    /// A merge does not join the causal contexts, so received dots are not recorded as seen.
     ContextNotMerged(Dotted) -> Vec<u8>;
     command(_, pick) -> Do { choose(pick) }
     edit(s, me, _, what) { s.edit(me, *what) }
@@ -128,7 +128,7 @@ wrong! {
 }
 
 wrong! {
-    /// Whether a dot was seen is asked of the highest counter, not of its own replica's.
+    /// A dot is compared with the highest counter of any replica, instead of its own replica's counter.
     HighestCounter(Dotted) -> Vec<u8>;
     command(_, pick) -> Do { choose(pick) }
     edit(s, me, _, what) { s.edit(me, *what) }
@@ -137,7 +137,7 @@ wrong! {
 }
 
 wrong! {
-    /// Last write of a member wins; of two at one time adding wins in a merge, and the later one at home.
+    /// The last write to an element wins. On equal timestamps, a merge prefers the insertion, but a local edit always wins.
     BiasOnlyInMerge(BTreeMap<u8, (u64, bool)>) -> Vec<u8>;
     command(_, pick) -> Do { choose(pick) }
     edit(s, _, now, what) { match what { Do::Add(m) => s.insert(*m, (now, true)), Do::Remove(m) => s.insert(*m, (now, false)) }; }
@@ -146,7 +146,7 @@ wrong! {
 }
 
 wrong! {
-    /// Members are told apart by a short hash.
+    /// Elements are identified by a short hash.
     ShortHash(BTreeMap<u8, u8>) -> Vec<u8>;
     command(_, pick) -> u8 { pick.byte() }
     edit(s, _, _, m) { s.entry(*m % 7).or_insert(*m); }
@@ -155,7 +155,7 @@ wrong! {
 }
 
 wrong! {
-    /// Tombstones are dropped after a minute: someone may still have the member.
+    /// Tombstones are dropped after a minute, although another replica may still have the element.
     TombstonesExpire((BTreeSet<u8>, BTreeMap<u8, u64>)) -> BTreeSet<u8>;
     command(_, pick) -> Do { choose(pick) }
     edit(s, _, now, what) {
@@ -174,7 +174,7 @@ wrong! {
 }
 
 wrong! {
-    /// `clear` starts from nothing, and so remembers nothing.
+    /// `clear` resets the state, which discards the tombstones.
     ClearForgets((BTreeSet<u8>, BTreeSet<u8>)) -> BTreeSet<u8>;
     command(_, pick) -> Option<Do> { Some(choose(pick)).filter(|_| !pick.flip()) }
     edit(s, _, _, what) {

@@ -1,4 +1,5 @@
-//! What keeps causality is replicated too: sets of events, siblings, who has seen what, and the time.
+//! Models of the types that track causality, which are CRDTs themselves: event sets, siblings, matrix clocks
+//! and hybrid logical clocks.
 
 use std::cmp::Ordering;
 use std::fmt::Debug;
@@ -12,7 +13,7 @@ use crdt::{Dot, Hlc, Span, VersionVector};
 
 use super::{id, same};
 
-/// How two compare, by what their join is.
+/// Derives the partial order of two values from their join.
 fn order<T: PartialEq>(a: &T, b: &T, join: &T) -> Option<Ordering> {
     match (join == a, join == b) {
         (true, true) => Some(Ordering::Equal),
@@ -22,17 +23,17 @@ fn order<T: PartialEq>(a: &T, b: &T, join: &T) -> Option<Ordering> {
     }
 }
 
-/// Reads bytes that may be damaged. What is accepted is in its one form: the same as if it were made `anew`.
+/// Decodes bytes that may be corrupt. An accepted value must be canonical, that is, equal to its copy rebuilt by `anew`.
 fn read<T: Encode + Decode + PartialEq + Debug>(bytes: &[u8], anew: impl Fn(&T) -> T) -> Result<T, String> {
     let read: T = from_bytes(bytes).map_err(|error| error.to_string())?;
     assert_eq!(read, anew(&read), "a non-canonical encoding was accepted");
     Ok(read)
 }
 
-/// So many that large sets are merged in one pass.
+/// There are enough authors to reach the single-pass merge of large sets.
 const AUTHORS: usize = 12;
 
-/// A set of events, plainly: a word for each author, with a bit for each of its first 32 events.
+/// A reference model of a set of events: one word for each author, with a bit for each of its first 32 events.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
 pub(crate) struct Bits([u32; AUTHORS]);
 
@@ -61,7 +62,7 @@ impl Bits {
     }
 }
 
-/// The same events in each type that is a set of them; the version vector also has all before them.
+/// The same events in each type that represents a set of events. The version vector also covers all earlier events.
 #[derive(Clone, Default, PartialEq, Debug)]
 pub(crate) struct Events {
     context: CausalContext,
@@ -72,7 +73,7 @@ pub(crate) struct Events {
 impl Events {
     fn insert(&mut self, spans: impl IntoIterator<Item = Span>) {
         for span in spans {
-            // No event has the number 0: as a dot or as a run, it changes nothing.
+            // No event has sequence number 0, so inserting it as a dot or as a span must change nothing.
             if span.len() == 1 || span.to == 0 {
                 self.context.insert(Dot::new(span.replica, span.to));
                 self.ranges.insert(Dot::new(span.replica, span.to));
@@ -87,7 +88,7 @@ impl Events {
         }
     }
 
-    /// All that is asked of two sets has the answer that their bits give.
+    /// Checks every binary operation on the two sets against the same operation on their bits.
     fn compare(&self, other: &Events) -> Result<(), String> {
         let (both, only, any) = (|a, b| a & b, |a: u32, b: u32| a & !b, |a, b| a | b);
         let (a, b) = (self.view(), other.view());
@@ -117,7 +118,7 @@ impl Model for Events {
         Events::default()
     }
 
-    /// A run of events, which may be empty; now and then many of one author, or one each of many.
+    /// Picks one span, which may be empty. Occasionally picks many spans of one author, or one span each for many authors.
     fn command(&self, pick: &mut Pick<'_>) -> Vec<Span> {
         let (after, len) = (pick.below(8) as u64, [1, 2, 5, 0][pick.below(4)]);
         let author = if pick.flip() { pick.below(AUTHORS) } else { pick.below(2) };
@@ -233,13 +234,13 @@ pub(crate) struct Siblings {
     values: DottedVersionVector<u8>,
 }
 
-/// What a client asks of [`Siblings`].
+/// A client's request to [`Siblings`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Request {
-    /// Having read all that is there.
+    /// Writes a value after reading all siblings.
     Write(u8),
     Discard,
-    /// Having read nothing.
+    /// Writes a value without reading first.
     WriteBlindly(u8),
 }
 
@@ -312,11 +313,11 @@ impl Spec for Siblings {
     }
 }
 
-/// What each of three members is known to have seen of each.
+/// A matrix clock of three members.
 #[derive(Clone)]
 pub(crate) struct Matrix(MatrixClock);
 
-/// That a member has seen so many events of each; the fourth is no member.
+/// A member, and how many events it has seen from each author. Replica 3 is not a member.
 type Report = (u8, [u64; 3]);
 
 fn version(seqs: [u64; 3]) -> VersionVector {
@@ -359,7 +360,7 @@ impl Model for Matrix {
             let stable = if lacks_nothing { by_all.clone() } else { VersionVector::new() };
             same!(self.0.stable(&version(delivered)), stable);
         }
-        // Clocks of other members are not comparable.
+        // Clocks with different memberships are incomparable.
         let mut other = self.0.clone();
         other.add(id(3));
         same!(self.0.partial_cmp(&other), None);
@@ -394,7 +395,7 @@ impl Spec for Matrix {
 pub(crate) struct Stamps(Hlc);
 
 impl Model for Stamps {
-    /// What the wall clock shows.
+    /// The time on the wall clock.
     type Command = u64;
     /// Milliseconds, and the counter.
     type View = (u64, u16);
@@ -430,7 +431,7 @@ impl Model for Stamps {
 }
 
 impl Spec for Stamps {
-    /// The latest time that a wall clock showed, and the longest chain of events since.
+    /// The clock holds the latest wall time of any event, and counts the longest chain of events since then.
     fn spec(history: &History<'_, u64>) -> (u64, u16) {
         let mut stamps: Vec<(u64, u16)> = Vec::new();
         for event in history.events() {

@@ -1,4 +1,4 @@
-//! [`Contested`]: what a document reports of insertions that met removals, held against the history.
+//! [`Contested`] checks a document's reports of conflicts between insertions and removals against the history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use crdt::{Doc, ReplicaId};
 use super::watched::changes;
 use super::{id, same};
 
-/// A document with a set of two members in it.
+/// A document that holds a set with two possible elements.
 #[derive(Clone)]
 pub(crate) struct Contested {
     doc: Doc,
-    /// What a subscriber was told.
+    /// The conflicts that were reported to a subscriber.
     heard: BTreeSet<Met>,
 }
 
@@ -23,7 +23,7 @@ pub(crate) struct Edit {
     is_removal: bool,
 }
 
-/// A member, who inserted it, and who removed it meanwhile.
+/// An element, the replica that inserted it, and the replica that removed it concurrently.
 type Met = (String, ReplicaId, ReplicaId);
 
 fn pairs(conflicts: impl IntoIterator<Item = Conflict>) -> BTreeSet<Met> {
@@ -39,7 +39,7 @@ impl Model for Contested {
     type View = BTreeSet<Met>;
 
     fn new(me: u8) -> Self {
-        // There is something to remove from the start.
+        // The set starts with both elements, so that the first edit can be a removal.
         let mut first = Doc::new(id(99));
         first.transact(0, |tx| (0..2).for_each(|member| tx.set("s").insert(member)));
         Contested { doc: first.fork(id(me)), heard: BTreeSet::new() }
@@ -83,7 +83,7 @@ impl Model for Contested {
 }
 
 impl Spec for Contested {
-    /// An insertion that stands has met each removal that it did not see, if both go back to the same insertion.
+    /// A live insertion conflicts with each removal that it did not see, if both supersede a common earlier insertion.
     fn spec(history: &History<'_, Edit>) -> BTreeSet<Met> {
         (0..2).flat_map(|member| met(history, member)).collect()
     }
@@ -92,7 +92,7 @@ impl Spec for Contested {
 fn met(history: &History<'_, Edit>, member: i64) -> Vec<Met> {
     let edits: Vec<&Event<Edit>> = history.events().filter(|event| event.command.member == member).collect();
     let all = || edits.iter().copied().enumerate();
-    // For each edit, the insertions that it ended and all that those had; `None` is the one from the start.
+    // For each edit, collect the insertions that it superseded, directly or transitively. `None` is the initial insertion.
     let mut ended: BTreeMap<usize, BTreeSet<Option<usize>>> = BTreeMap::new();
     for (n, edit) in all() {
         let seen = || all().filter(|(_, other)| edit.saw(other));

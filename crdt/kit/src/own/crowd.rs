@@ -1,5 +1,5 @@
-//! [`Crowd`]: a value with many authors and many keys. Small values are merged in one pass; large ones by an index, and a few
-//! events at a time.
+//! [`Crowd`] is a value with many authors and many keys. Small values are merged in one pass, so only large
+//! ones test the merge that uses an index and handles a few events at a time.
 
 use std::ops::Range;
 
@@ -19,22 +19,22 @@ use super::id;
 
 type Value = (OrMap<u8, (PnCounter, Log<u8>)>, (OrMap<u8, AwSet<u8>>, Tree<LwwRegister<u8>>));
 
-/// How many have counted and written before a schedule begins: so many that the map has an index.
+/// The number of replicas that have edited before a schedule begins. It is large enough for the map to build an index.
 const GUESTS: u8 = 17;
 
-/// A removal includes those before it as long as that adds no more than so many runs.
+/// A removal subsumes earlier removals as long as that adds at most this many runs of dots.
 const INCLUDED: usize = 8;
 
 #[derive(Clone)]
 pub(crate) struct Crowd {
     replica: Replica<Value>,
-    /// People do the same thing several times, which makes runs of dots in one place.
+    /// The previous edit. Repeating it, as users do, creates runs of dots in one place.
     last: Option<Edit>,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) enum Edit {
-    /// Puts members into the set at each key.
+    /// Inserts elements into the set at each key.
     Insert {
         keys: Vec<u8>,
         members: Range<u8>,
@@ -45,7 +45,7 @@ pub(crate) enum Edit {
         member: u8,
     },
     RemoveAll,
-    /// Counts so often, each time with something else between: what its removals include is in many runs.
+    /// Increments this many times with another event in between, so that the superseded dots form many runs.
     Churn(u8),
     Count(i64),
     Append {
@@ -54,7 +54,7 @@ pub(crate) enum Edit {
     },
     RemoveCount,
     Plant(usize),
-    /// As the subject `tree` does.
+    /// Edits the tree as the subject `tree` does.
     Tree(u8),
 }
 
@@ -85,7 +85,7 @@ fn make(edit: &Edit, (counts, (sets, tree)): &mut Value, cx: &mut Cx) {
 }
 
 thread_local! {
-    /// What all replicas have at first. The guests' numbers lie before and behind theirs.
+    /// The initial state of all replicas. The guests' ids sort both before and after the replicas' ids.
     static BEGINNING: Replica<Value> = {
         let mut all = Replica::new(id(0));
         for guest in (0..GUESTS).map(|n| u128::from(n) * 1_000) {
@@ -99,7 +99,7 @@ thread_local! {
     };
 }
 
-/// In how many runs the dots are that a change ends.
+/// Returns the number of runs of dots that a change removes.
 fn runs(change: &Change<Value>) -> usize {
     let mut alone = Replica::new(id(0));
     alone.apply(change);
@@ -188,7 +188,7 @@ impl Ops for Crowd {
             for _ in 1..*times {
                 let next = self.replica.edit(now, |value, cx| make(edit, value, cx));
                 before = if before <= INCLUDED { before + 1 } else { 1 };
-                assert_eq!(runs(&next), before, "the runs that a count ends");
+                assert_eq!(runs(&next), before, "an increment removes the wrong number of runs");
                 change.join(&next);
             }
         }

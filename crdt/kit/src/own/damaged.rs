@@ -1,4 +1,4 @@
-//! [`Damaged`]: changes and files that are nearly right. Each is refused, or is as good as one that somebody wrote.
+//! [`Damaged`] tests slightly corrupt changes and files. Each must be rejected, or behave like a valid one.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -22,12 +22,12 @@ type Value = (Map, (BoundedCounter<-3>, (Log<u8>, Tree<()>)));
 #[derive(Clone)]
 pub(crate) struct Damaged(Replica<Value>);
 
-/// A file without its frame, whose checksum would keep all damage from the readers behind it.
+/// Strips a file's header and checksum. The checksum would otherwise stop all corruption before it reaches the decoders.
 pub(super) fn content(file: &[u8]) -> &[u8] {
     &file[5..file.len() - 4]
 }
 
-/// Reads the [`content`] of a file. What is accepted is in its one form.
+/// Decodes the [`content`] of a file, and asserts that accepted bytes are canonical.
 pub(super) fn read<T: Edited>(me: u8, bytes: &[u8]) -> Result<Replica<T>, String> {
     let read: Replica<T> = Codec::from_bytes(me, &seal(b"CRDR", 2, bytes))?;
     assert_eq!(content(&read.save()), bytes, "a non-canonical encoding was accepted");
@@ -35,7 +35,7 @@ pub(super) fn read<T: Edited>(me: u8, bytes: &[u8]) -> Result<Replica<T>, String
     Ok(read)
 }
 
-/// What becomes of bytes by one fault, at every fourth place.
+/// Returns copies of `bytes` with `fault` applied at every fourth position, one position per copy.
 fn slips(bytes: &[u8], fault: u8) -> impl Iterator<Item = Vec<u8>> {
     (0..=255)
         .take(bytes.len())
@@ -50,7 +50,7 @@ fn has_no_dot_twice(store: &impl DotStore) -> bool {
     is_new
 }
 
-/// Whoever takes a change can still be saved and loaded.
+/// If the bytes decode as a change, checks that a replica can still be saved and loaded after applying it.
 fn take(bytes: &[u8]) {
     let Ok(change) = Change::<Value>::from_bytes(bytes) else { return };
     let mut replica = Replica::new(id(0));
@@ -62,13 +62,13 @@ fn take(bytes: &[u8]) {
     );
 }
 
-/// Whether two that differ are printed differently, so that the story of a failure shows it.
+/// Whether the two values are equal or print differently. A failure report must be able to show a difference.
 fn tells<T: PartialEq + Debug>(a: &T, b: &T) -> bool {
     a == b || format!("{a:?}") != format!("{b:?}")
 }
 
 impl Model for Damaged {
-    /// An edit, and the fault that its bytes meet.
+    /// An edit, and the corruption to apply to the encodings.
     type Command = ([u8; 5], u8);
     type View = <Value as Edited>::Shown;
 
@@ -89,7 +89,7 @@ impl Model for Damaged {
         let version = to_bytes(self.0.seen().version());
         let mut versions = slips(&version, *fault).flat_map(|bytes| from_bytes::<VersionVector>(&bytes));
         assert!(versions.all(|version| version.iter().all(|(_, seq)| (1..=Dot::MAX_SEQ).contains(&seq))));
-        // A map that is read by itself has nobody to look at it afterwards.
+        // A map that is decoded outside a replica gets no later validation, so its own decoder must reject duplicate dots.
         let alone = to_bytes(&self.0.value().0);
         let mut maps = slips(&alone, *fault).flat_map(|bytes| from_bytes::<Map>(&bytes));
         assert!(maps.all(|map| has_no_dot_twice(&map)));

@@ -1,4 +1,4 @@
-//! [`ForgetfulDoc`]: a document that forgets whatever all have seen.
+//! [`ForgetfulDoc`] is a document that garbage collects everything that is causally stable.
 
 use crdt::doc::Value;
 use crdt::matrix::MatrixClock;
@@ -19,7 +19,7 @@ pub(crate) struct ForgetfulDoc {
 
 impl Model for ForgetfulDoc {
     type Command = [u8; 4];
-    /// Without conflicts: those of removals are forgotten with them.
+    /// The view omits conflicts, because those that involve a removal are garbage collected with it.
     type View = Value;
     const SITUATIONS: &[&str] = &[EDIT_AFTER_GC, BEHIND];
 
@@ -27,7 +27,8 @@ impl Model for ForgetfulDoc {
         ForgetfulDoc { me, doc: Model::new(me), told: members() }
     }
 
-    /// Few kinds of edit at one name, which meet often: there are only a few rounds in which to forget.
+    /// Often picks one of a few edits at one key, so that edits conflict. A schedule has only a few rounds of
+    /// garbage collection.
     fn command(&self, pick: &mut Pick<'_>) -> [u8; 4] {
         let [kind, a, b, c] = self.doc.command(&mut Pick::new(&[(); 4].map(|()| pick.byte())));
         let removed = [0, 4, 24, 29, 36, 37, 34, 35];
@@ -48,7 +49,7 @@ impl Model for ForgetfulDoc {
         self.doc.value()
     }
 
-    /// What is left after forgetting is a document like any other.
+    /// A document must still survive a round trip after garbage collection.
     fn invariant(&self) -> Result<(), String> {
         if self.doc.forgotten().is_empty() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! [`Forgetting`]: a replica that forgets whatever all have seen, and must show the same as if it did not.
+//! [`Forgetting`] is a replica that garbage collects everything that is causally stable. This must not change its view.
 
 use crdt::codec::{from_bytes, to_bytes};
 use crdt::context::DotRanges;
@@ -13,7 +13,7 @@ use crdt::{Dot, VersionVector};
 
 use super::{MEMBERS, dots, id, members, same, stable};
 
-/// The types in which a removal leaves something behind.
+/// The types in which a removal leaves a tombstone.
 type Value = ((LwwSet<u8>, LwwMap<u8, u8>), OrMap<u8, (RwSet<u8>, DwFlag)>);
 
 #[derive(Clone)]
@@ -21,7 +21,7 @@ pub(crate) struct Forgetting {
     me: u8,
     replica: Replica<Value>,
     told: MatrixClock,
-    /// What its own edits ended since it started, whether that is forgotten or not.
+    /// The dots that this replica's own edits have removed since it started, including garbage collected ones.
     ended: Vec<(Dot, DotRanges)>,
 }
 
@@ -31,7 +31,8 @@ impl Forgetting {
         self.replica.forget(&stable);
     }
 
-    /// The change of an edit stands for the removals that its author has dropped for it, and for none that it does not bring.
+    /// Checks that an edit's change subsumes the removals that its author dropped in its favour, and that it
+    /// marks no removal as seen without carrying its dots.
     fn tells_all(&mut self, mut other: Replica<Value>, change: &Change<Value>) -> Result<(), String> {
         let (mut stranger, old) = (Replica::new(id(MEMBERS)), self.told.seen_by_all());
         other.apply(change);
@@ -71,7 +72,7 @@ impl Model for Forgetting {
         self.replica.view()
     }
 
-    /// Once all is stable and another edit is made, nothing is left of a removal.
+    /// Once all events are stable and another edit is made, no tombstone may remain.
     fn invariant(&self) -> Result<(), String> {
         self.replica.invariant()?;
         if !self.replica.seen().beyond().is_empty() {
@@ -85,7 +86,7 @@ impl Model for Forgetting {
         same!(later.view(), self.view());
         let ((set, map), maps) = later.value();
         same!([set.is_bottom(), map.is_bottom()], [set.is_empty(), map.is_empty()]);
-        // A flag that was raised and lowered at once stays so.
+        // A flag that was enabled and disabled concurrently keeps both dots, but a lone tombstone must be gone.
         same!(maps.iter().find(|(_, (_, flag))| !flag.is_enabled() && dots(flag) == 1), None);
         Ok(())
     }
@@ -127,7 +128,7 @@ impl Ops for Forgetting {
 }
 
 impl Codec for Forgetting {
-    /// Each forgets at its own time.
+    /// Replicas collect garbage at different times, so their encodings can differ.
     const CANONICAL: bool = false;
 
     fn to_bytes(&self) -> Vec<u8> {
@@ -141,7 +142,7 @@ impl Codec for Forgetting {
 }
 
 impl Spec for Forgetting {
-    /// What the types mean has no word for forgetting.
+    /// Garbage collection does not change the specification.
     fn spec(history: &History<'_, [u8; 5]>) -> Self::View {
         Replica::<Value>::spec(history)
     }

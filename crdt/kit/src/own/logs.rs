@@ -1,4 +1,4 @@
-//! [`Logs`]: the op-based types, with causal delivery and compaction, each held against its state-based [twin](super::twins).
+//! [`Logs`] tests the op-based types with causal delivery and compaction, each against its state-based [twin](super::twins).
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,28 +17,29 @@ use crdt::{Dot, Span, VersionVector};
 use super::twins::{ALL, Shown, Twins};
 use super::{MEMBERS, dots, id, members, same, stable};
 
-/// How many operations may wait in a log: so few that it is often full.
+/// The number of operations that a log can buffer. It is small, so that the buffer is often full.
 const WAITING: usize = 2;
 
-/// A replica of every type that was edited. They are one subject, so that the kit is compiled once for all.
+/// One replica of each type that has been edited. All types share one subject, so that the kit is compiled only once.
 #[derive(Clone)]
 pub(crate) struct Logs {
     me: u8,
     logs: BTreeMap<usize, Rc<dyn Logged>>,
 }
 
-/// A replica of some type in both forms.
+/// A replica of some type, in both its op-based and its state-based form.
 pub(crate) trait Logged: Any {
-    /// What it becomes by the edit that a number means, and the dot of that, if there is anything to do.
+    /// Returns the replica after the edit that `n` selects, and the edit's dot. Returns `None` if the edit would do nothing.
     fn edited(&self, now: u64, n: u8) -> Option<(Rc<dyn Logged>, Dot)>;
-    /// What it becomes that hears of one operation that another has, or of all.
+    /// Returns the replica after it receives the operation `only` from `other`, or all of its operations if
+    /// `only` is `None`.
     fn told(&self, other: &dyn Any, only: Option<Dot>) -> Rc<dyn Logged>;
     fn ops(&self) -> usize;
     fn view(&self) -> String;
     fn invariant(&self) -> Result<(), String>;
 }
 
-/// Makes a replica with this number.
+/// Creates the replica with the given index.
 pub(super) type Fresh = fn(u8) -> Rc<dyn Logged>;
 
 pub(super) fn fresh<T: Twins>(me: u8) -> Rc<dyn Logged> {
@@ -52,11 +53,11 @@ type Sent<T> = (Tagged<<T as Twins>::Op>, Change<<T as Twins>::State>);
 struct Both<T: Twins> {
     me: u8,
     log: PoLog<T::Op>,
-    /// It takes just what the log has delivered.
+    /// The state-based twin, which applies exactly the edits that the log has delivered.
     state: Replica<T::State>,
-    /// What a full log refuses is offered again, as its sender would.
+    /// All known operations. Those that a full log rejects are offered again, as if their sender had retransmitted them.
     heard: BTreeMap<Dot, Rc<Sent<T>>>,
-    /// What the log has taken and not delivered.
+    /// The operations that the log has buffered but not yet delivered.
     waiting: BTreeSet<Dot>,
     told: MatrixClock,
 }
@@ -68,7 +69,7 @@ impl<T: Twins> Both<T> {
         Both { me: *me, log: log.clone(), state: state.clone(), heard, waiting, told }
     }
 
-    /// What some operations wait for that is neither among them nor delivered.
+    /// Returns the causal dependencies of `waiting` that are neither waiting nor delivered.
     fn missing(&self, waiting: &BTreeSet<Dot>, delivered: &VersionVector) -> Vec<Span> {
         let wanted = waiting.iter().flat_map(|dot| self.heard[dot].0.past.since(delivered));
         let wanted =
@@ -76,7 +77,7 @@ impl<T: Twins> Both<T> {
         wanted.filter(|dot| !waiting.contains(dot)).collect::<DotRanges>().iter_ranges().collect()
     }
 
-    /// A newcomer with room for all operations gets all but one, and knows what it lacks.
+    /// Gives all operations but one to a new, unbounded buffer, and checks which operations it reports as missing.
     fn lose(&self, lost: usize) {
         let (mut buffer, mut waiting) = (CausalBuffer::new(usize::MAX), BTreeSet::new());
         for (_, (dot, sent)) in self.heard.iter().enumerate().filter(|(n, _)| *n != lost) {
@@ -87,7 +88,7 @@ impl<T: Twins> Both<T> {
         assert_eq!(buffer.missing(), self.missing(&waiting, buffer.seen()));
     }
 
-    /// Offers all that is not delivered, the latest first, until nothing more is; then compacts what is stable.
+    /// Offers the undelivered operations in reverse order until no more can be delivered, then compacts the stable ones.
     fn settled(mut self) -> Rc<dyn Logged> {
         loop {
             let before = self.log.version().clone();
@@ -124,7 +125,9 @@ impl<T: Twins> Logged for Both<T> {
     }
 
     fn told(&self, other: &dyn Any, only: Option<Dot>) -> Rc<dyn Logged> {
-        let Some(other) = other.downcast_ref::<Self>() else { unreachable!("one number is one type") };
+        let Some(other) = other.downcast_ref::<Self>() else {
+            unreachable!("logs with the same index must have the same type")
+        };
         let mut both = self.copy();
         let heard = other.heard.iter().filter(|(dot, _)| only.is_none_or(|only| only == **dot));
         both.heard.extend(heard.map(|(dot, sent)| (*dot, Rc::clone(sent))));
@@ -152,7 +155,7 @@ impl<T: Twins> Logged for Both<T> {
 
         let mut copy = log.fork(id(*me));
         same!(PoLog::load(&log.save(), id(*me), WAITING).as_ref(), Ok(&copy));
-        // Once all is stable, a log is no longer than its twin has dots.
+        // Once all operations are stable, the log has at most as many entries as its twin has dots.
         copy.compact(log.version());
         same!((copy.value(), copy.len() <= log.len()), (log.value(), true));
         let len = copy.len();
@@ -173,7 +176,7 @@ impl Logs {
 }
 
 impl Model for Logs {
-    /// A type, by its number and name, and what is done to it.
+    /// The index and name of a type, and the byte that selects its edit.
     type Command = (usize, &'static str, u8);
     type View = Vec<(&'static str, String)>;
 
@@ -181,7 +184,7 @@ impl Model for Logs {
         Logs { me, logs: BTreeMap::new() }
     }
 
-    /// An edit of the type with the most operations here, so that edits meet; at first of any.
+    /// Edits the type with the most local operations, so that edits conflict. The first edit picks any type.
     fn command(&self, pick: &mut Pick<'_>) -> Self::Command {
         let (n, any) = (pick.byte(), pick.below(ALL.len()));
         let busiest = self.logs.iter().max_by_key(|(kind, log)| (log.ops(), (**kind + any) % ALL.len()));
@@ -209,7 +212,7 @@ impl Model for Logs {
 }
 
 impl Ops for Logs {
-    /// The type, the log of the author, and which of its operations this is.
+    /// The index of the type, the author's log, and the dot of the operation in that log.
     type Op = Option<(usize, Rc<dyn Logged>, Dot)>;
     const CAUSAL: bool = false;
 

@@ -1,4 +1,4 @@
-//! [`Moves`]: a document with a small tree whose nodes all move at once, with patches and undo.
+//! [`Moves`] tests concurrent moves in a small tree of a document, with patches and undo.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::{id, same};
 const TREE: &str = "outline";
 const UNDO_AFTER_CYCLE: &str = "an undo followed a cycle";
 
-/// What stands right below each node, and at the top; no list is empty.
+/// The children of each node, and the top-level nodes under `None`. No list is empty.
 type Lists = BTreeMap<Option<NodeId>, Vec<NodeId>>;
 
 /// A document with a tree, and a screen that follows the tree by its patches alone.
@@ -41,7 +41,7 @@ impl Moves {
         Moves { undo: UndoManager::new(&mut doc, UndoOptions::default()), screen: lists(&doc), doc }
     }
 
-    /// The nodes that are shown, and those that were removed.
+    /// Returns the visible nodes and the removed ones.
     fn nodes(&self) -> Vec<NodeId> {
         let tree = self.doc.tree(TREE);
         tree.iter().flat_map(|tree| tree.walk().map(|(_, node)| node).chain(tree.trash())).collect()
@@ -169,7 +169,7 @@ impl Codec for Moves {
     }
 }
 
-/// Makes an edit of one node, which must then be where it was put, and all others where they were.
+/// Edits one node, and asserts that it ends up in the requested position and that no other node moves.
 fn make(tree: &mut TreeMut<'_>, edit: Edit, nodes: &[NodeId]) {
     let all = |tree: &TreeMut<'_>| -> Lists {
         nodes.iter().copied().map(Some).chain([None]).map(|parent| (parent, tree.children(parent))).collect()
@@ -194,7 +194,7 @@ fn make(tree: &mut TreeMut<'_>, edit: Edit, nodes: &[NodeId]) {
             list.insert(at.min(list.len()), node);
         }
     }
-    assert_eq!(all(tree), meant, "where the nodes are after {edit:?}");
+    assert_eq!(all(tree), meant, "the nodes are in the wrong positions after {edit:?}");
 }
 
 fn lists(doc: &Doc) -> Lists {
@@ -217,9 +217,9 @@ fn apply(screen: &mut Lists, patch: &TreePatch) {
     assert_eq!(
         is_shown(node),
         !matches!(patch, TreePatch::Create { .. }),
-        "whether the node of {patch:?} is there"
+        "the node of {patch:?} must exist unless the patch creates it"
     );
-    assert!(to.and_then(|(parent, _)| parent).is_none_or(is_shown), "the parent of {patch:?} is not there");
+    assert!(to.and_then(|(parent, _)| parent).is_none_or(is_shown), "the parent of {patch:?} does not exist");
     screen.retain(|_, list| {
         list.retain(|other| *other != node);
         !list.is_empty()

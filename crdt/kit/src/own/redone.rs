@@ -1,4 +1,4 @@
-//! [`Redone`]: what is made again, by an undo or a rescue, comes out as it was, whatever was merged before.
+//! [`Redone`] checks that an undo or a rebase reproduces the original content, whatever was merged before.
 
 use crdt::doc::{MapMut, UndoManager, UndoOptions, Value};
 use crdt::testkit::{Model, Pick};
@@ -22,10 +22,10 @@ pub(crate) enum Edit {
 
 const KEYS: [&str; 5] = ["log", "count", "value", "set", "text"];
 
-/// No replica of a schedule has this number.
+/// No replica in a schedule has this index.
 const OTHER: u8 = 200;
 
-/// No clock of a schedule is this late.
+/// No clock in a schedule reaches this time.
 const LATEST: u64 = 1 << 46;
 
 fn make(edit: Edit, mut map: MapMut<'_>) {
@@ -42,7 +42,7 @@ fn make(edit: Edit, mut map: MapMut<'_>) {
     }
 }
 
-/// What is at each key; a count of 0 is as good as none.
+/// Returns the value at each key. A count of 0 is treated as absent.
 fn shown(doc: &Doc) -> [Option<Value>; 5] {
     KEYS.map(|key| doc.get(&format!("/m/{key}")).filter(|value| *value != 0i64.into()))
 }
@@ -67,14 +67,18 @@ impl Model for Redone {
         }
     }
 
-    /// Rescued onto the document as it was before, an edit has the effect that it had; one that was held back for its stamp has none.
+    /// Rebasing an edit onto the previous state must reproduce it. A write that is held back for its future
+    /// timestamp must have no effect.
     fn edit(&mut self, now: u64, edit: &Edit) {
         let mut before = self.0.fork(id(OTHER));
         if let Edit::Put(_) = edit {
             let mut ahead = self.0.clone();
             ahead.transact(2 * LATEST, |tx| make(*edit, tx.map("m")));
             let taken = before.apply_until(&ahead.delta_since(before.version()), LATEST);
-            assert!(matches!(taken, Err(ApplyError::Early(_))), "a write from the future is {taken:?}");
+            assert!(
+                matches!(taken, Err(ApplyError::Early(_))),
+                "a write from the future must be held back: {taken:?}"
+            );
         }
         self.0.transact(now, |tx| make(*edit, tx.map("m")));
         let (rescued, left) = self.0.rescue(before).apply(now, |_| true);
@@ -89,7 +93,7 @@ impl Model for Redone {
         shown(&self.0)
     }
 
-    /// All that is removed comes back with an undo.
+    /// Undoing the removal of the whole map must restore all its content.
     fn invariant(&self) -> Result<(), String> {
         let mut doc = self.0.fork(id(OTHER));
         let mut undo = UndoManager::new(&mut doc, UndoOptions::default());

@@ -11,9 +11,9 @@ use crdt::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crdt::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crdt::tree::Tree;
 
-/// Of collections. In a counter or a register, an operation implies the earlier ones of its author.
+/// Only collections reach this situation. In a counter or a register, an operation implies its author's earlier ones.
 const GAP: &str = "an edit was made while an earlier operation was missing";
-/// Of every type with a specification.
+/// Every type with a specification must reach this situation.
 pub(super) const CLEARED: &str = "an edit was concurrent with a removal of the whole value";
 pub(super) const CYCLE: &str = "two moves made a cycle";
 const ELEMENT: &str = "an element was inserted and removed concurrently";

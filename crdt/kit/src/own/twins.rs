@@ -1,4 +1,4 @@
-//! Each op-based type beside its state-based twin: what a number does to both, and what both then show.
+//! Pairs each op-based type with its state-based twin, and defines the edits and the views of both.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -18,12 +18,12 @@ use crdt::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 
 use super::logs::{Fresh, fresh};
 
-/// A type in both forms.
+/// A type in both its op-based and its state-based form.
 pub(super) trait Twins: 'static {
     type State: DotStore;
     type Op: PureOp<Value: Shown> + Encode + Decode;
 
-    /// `None` when there is nothing to do.
+    /// Returns the operation that `n` selects, or `None` if it would do nothing.
     fn op(n: u8, state: &Self::State) -> Option<Self::Op>;
     fn edit(state: &mut Self::State, op: &Self::Op, cx: &mut Cx);
     fn shown(state: &Self::State) -> <Self::Op as PureOp>::Value;
@@ -40,7 +40,7 @@ macro_rules! twins {
             fn shown($v: &$state) -> $value { $shown }
         })*
 
-        /// All of them, by name.
+        /// The name and constructor of each type.
         pub(super) const ALL: &[(&str, Fresh)] = &[$((stringify!($name), fresh::<$name>)),*];
     };
 }
@@ -50,7 +50,7 @@ twins! {
         |n, _s| (n % 7 != 3).then(|| Add(i64::from(n % 7) - 3)),
         |state, op, cx| state.add(op.0, cx),
         |state| state.get();
-    Huge: Log<i64>, Add, i64, // in units so large that sums run over: no counter is a twin of that
+    Huge: Log<i64>, Add, i64, // The units are so large that sums overflow, so the twin is a log, not a counter.
         |n, _s| (n % 7 != 3).then(|| Add((i64::from(n % 7) - 3) << 61)),
         |state, op, cx| state.append(op.0 >> 61, cx),
         |state| state.iter().sum::<i64>().saturating_mul(1 << 61);
@@ -192,7 +192,7 @@ twins! {
         |map| map.iter().map(|(key, set)| (*key, Growing::shown(set))).collect();
 }
 
-/// Concurrent values stand in the order of events here and of stamps there.
+/// A view that can be sorted for comparison. One twin orders concurrent values by dot, and the other by timestamp.
 pub(super) trait Shown: Sized + PartialEq + Debug {
     fn sorted(self) -> Self {
         self

@@ -1,4 +1,4 @@
-//! [`Typed`]: a text of a document, held against the slow model of its order.
+//! [`Typed`] checks a document's text against the slow reference implementation of FugueMax.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ const INTO_DELETED: &str = "a replica typed into a range that another deleted co
 #[derive(Clone)]
 pub(crate) struct Typed(Doc);
 
-/// What a command does to a text of so many characters: what is deleted, and what is typed in its place.
+/// Returns the range that a command deletes in a text of `chars` characters, and the text that replaces it.
 fn meant([what, pos, len]: [u8; 3], chars: usize) -> (Range<usize>, &'static str) {
     let pos = usize::from(pos) % (chars + 1);
     match what % 8 {
@@ -97,7 +97,7 @@ fn note_situations((at, types): &Splice, (other, other_types): &Splice) {
 }
 
 impl Spec for Typed {
-    /// Every edit is done again by FugueMax in the text that its author saw.
+    /// Replays every edit with FugueMax on the text that its author saw.
     fn spec(history: &History<'_, [u8; 3]>) -> String {
         let mut all: Vec<(&Event<[u8; 3]>, Dot, FugueOp)> = Vec::new();
         let mut edits: Vec<(&Event<[u8; 3]>, String, Splice)> = Vec::new();
@@ -117,7 +117,7 @@ impl Spec for Typed {
                 note_situations(other, &edit);
             }
             edits.push((event, text.text(), edit));
-            // Later events have greater numbers: that is all that is asked of a dot.
+            // The reference only requires that later events have greater sequence numbers.
             let author = ReplicaId::from_u128(u128::from(event.me) + 1);
             let mut done = |op: Option<FugueOp>, text: &mut FugueMax| {
                 let dot = Dot::new(author, all.len() as u64 + 1);

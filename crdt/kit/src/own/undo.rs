@@ -16,7 +16,7 @@ use session::Session;
 #[derive(Clone)]
 pub(crate) struct Undo {
     doc: Doc,
-    /// How the first session that broke the law did so.
+    /// The failure of the first session that violated the law.
     failure: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! [`Watched`]: patches say what changed, all of it, and nothing else. Whoever applies them to what was shown shows what is.
+//! [`Watched`] checks that patches describe exactly what changed. Applying them to the old value must give the new value.
 
 use std::sync::mpsc;
 
@@ -20,9 +20,9 @@ pub(crate) struct Watched {
 pub(crate) enum Edit {
     Any([u8; 3]),
     Put(&'static str, i64),
-    /// Of one list.
+    /// Edits the list `todo`.
     List([u8; 2]),
-    /// Moves an element of that list, and perhaps another back.
+    /// Moves an element of that list, and optionally makes the reverse move.
     Move {
         from: u8,
         to: u8,
@@ -31,7 +31,7 @@ pub(crate) enum Edit {
     Undo,
 }
 
-/// What a subscriber is told while something is done to a document.
+/// Returns the changes that a subscriber receives while `act` runs.
 pub(super) fn changes(doc: &mut Doc, act: impl FnOnce(&mut Doc)) -> Vec<Change> {
     let (sender, changes) = mpsc::channel();
     let _subscription = doc.subscribe(move |change| _ = sender.send(change.clone()));
@@ -45,8 +45,9 @@ impl Watched {
             let before = self.screen.clone();
             for patch in &patches {
                 assert_eq!(self.screen.apply_patch(patch), Ok(()), "{patch:?}");
-                // Within a list an index may have meant another element before, and a text that came and went
-                // covered a value. A deleted key is reported with its whole value, even if that is the same.
+                // A patch must change its value, with three exceptions. A list index may have referred to
+                // another element, a text that was inserted and removed may have hidden the value, and a
+                // deleted key is reported with its whole value even if that is unchanged.
                 if let Patch::Value { path, value } = patch
                     && !patches.iter().any(|patch| matches!(patch, Patch::Text { .. }))
                     && !path.contains("/todo/")
@@ -71,7 +72,7 @@ impl Model for Watched {
 
     fn command(&self, pick: &mut Pick<'_>) -> Edit {
         let [what, kind, a, b] = [(); 4].map(|()| pick.byte());
-        // Once there is a list, several move its elements at once.
+        // Once the list exists, favour moves, so that replicas move its elements concurrently.
         match (what % 8, self.screen.pointer("/todo").is_some()) {
             (7, _) => Edit::Undo,
             (6, _) | (5, true) => Edit::List([a % 5, b]),
@@ -88,7 +89,7 @@ impl Model for Watched {
                 assert_eq!(
                     doc.get(&format!("/{key}")),
                     Some(n.into()),
-                    "a value takes the place of anything"
+                    "a put must replace a value of any type"
                 );
             }
             Edit::Any([kind, a, b]) => doc.transact(now, |tx| edit(tx, kind, a, b)),
@@ -116,8 +117,8 @@ impl Model for Watched {
     fn invariant(&self) -> Result<(), String> {
         let shown = self.view();
         same!(&self.screen, &shown);
-        // Moves that lost leave placeholders, which do not count. (Of a move that came in part an element may show that
-        // holds nothing yet.)
+        // Losing moves leave placeholders, which must not count towards indexes. Nulls are skipped, because a
+        // partly received move can show an element that has no content yet.
         let list = shown.pointer("/todo").and_then(Value::as_list).unwrap_or_default();
         let at = |index| self.doc.get(&format!("/todo/{index}"));
         for (index, value) in list.iter().enumerate().filter(|(_, value)| **value != Scalar::Null.into()) {

@@ -1,4 +1,4 @@
-//! Everything that fuzzing has found worth keeping goes through its target again.
+//! Replays the fuzz corpora through their targets.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -17,9 +17,9 @@ const CORPUS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/corpus");
 fn corpora_are_replayed() {
     let fuzz = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz");
     for (name, target) in crdt_kit::TARGETS {
-        assert!(fuzz.join(format!("fuzz_targets/{name}.rs")).exists(), "{name} has a libFuzzer target");
+        assert!(fuzz.join(format!("fuzz_targets/{name}.rs")).exists(), "{name} has no libFuzzer target");
         let corpus: Vec<_> = std::fs::read_dir(fuzz.join("corpus").join(name)).unwrap().collect();
-        assert!(!corpus.is_empty(), "{name} has a corpus");
+        assert!(!corpus.is_empty(), "{name} has no corpus");
         for file in corpus {
             let path = file.unwrap().path();
             println!("{}", path.display());
@@ -53,7 +53,7 @@ fn write_seeds_by_hand() {
     }
 }
 
-/// What an honest peer that has edited the document of the target says after its greeting, each message with its length in front.
+/// Returns the length-prefixed messages that an honest peer sends after its greeting, having edited the target's document.
 fn conversation() -> Vec<u8> {
     let (doc, link) = ("d".parse::<DocId>().unwrap(), LinkId(1));
     let mut node = victim(&[&doc]);
@@ -78,9 +78,9 @@ fn conversation() -> Vec<u8> {
     said[1..].iter().flat_map(with_length).collect()
 }
 
-/// The only seeds of these targets had forms of long ago: the first reader refused them, and replaying them tested nothing.
+/// A seed in an outdated format would be rejected by the first decoder, and replaying it would test nothing.
 #[test]
-fn seeds_get_past_the_readers() {
+fn seeds_get_past_the_decoders() {
     let seed = |name: &str| std::fs::read(Path::new(CORPUS).join(name)).unwrap();
     let applied = |name: &str| {
         let delta = Delta::from_bytes(&seed(name)).unwrap();
@@ -107,7 +107,7 @@ fn seeds_get_past_the_readers() {
     while let Some((len, after)) = rest.split_first() {
         let (message, after) = after.split_at(usize::from(*len));
         let written = frames(message);
-        assert_eq!(written.concat(), message, "all of it is frames");
+        assert_eq!(written.concat(), message, "the whole message must decode as frames");
         (read, rest) = (read + written.len(), after);
     }
     assert!(read >= 5, "{read} frames");
@@ -116,7 +116,7 @@ fn seeds_get_past_the_readers() {
     assert!(text.contains("new") && text.contains("kept"), "{text}");
 }
 
-/// The content of a file has to be right from its first byte to its last: no fuzzer comes to a format without a seed.
+/// A file must be valid from its first byte to its last, so a fuzzer cannot reach a format without a seed.
 #[test]
 fn every_frozen_document_is_a_seed() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -127,14 +127,14 @@ fn every_frozen_document_is_a_seed() {
     let seeds = all("fuzz/corpus/files");
     let (mut formats, mut newest) = (BTreeSet::new(), 0);
     for (path, file) in all("crdt/tests/golden") {
-        // Between the magic and the checksum.
+        // A seed is the content between the magic and the checksum.
         let Some(content) = file.strip_prefix(b"CRDT").and_then(|rest| rest.split_last_chunk::<4>()) else {
             continue;
         };
         let seed = seeds.iter().any(|(_, seed)| seed == content.0);
         assert!(
             seed,
-            "{}: without its first and last four bytes it is to be in fuzz/corpus/files",
+            "{}: add this file to fuzz/corpus/files, without its first and last four bytes",
             path.display()
         );
         formats.insert(content.0[0]);
@@ -164,7 +164,7 @@ proptest! {
 
     #[test]
     #[ignore = "slow"]
-    fn no_bytes_break_a_promise(bytes in prop::collection::vec(any::<u8>(), 0..512)) {
+    fn arbitrary_bytes_violate_no_guarantee(bytes in prop::collection::vec(any::<u8>(), 0..512)) {
         crdt_kit::TARGETS.iter().for_each(|(_, target)| target(&bytes));
     }
 }

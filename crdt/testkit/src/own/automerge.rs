@@ -1,4 +1,4 @@
-//! Automerge documents under the kit.
+//! The kit's model of automerge documents.
 
 use std::cell::OnceCell;
 
@@ -28,7 +28,7 @@ impl Model for AutomergeDoc {
         assert!(result.is_ok(), "{result:?}");
     }
 
-    /// By what automerge saves of the other.
+    /// Merges through automerge's own saved form of `other`.
     fn merge(&mut self, other: &Self) {
         self.apply_delta(&saved(other));
     }
@@ -79,7 +79,7 @@ impl Model for AutomergeDoc {
 by_deltas!(AutomergeDoc);
 
 impl Codec for AutomergeDoc {
-    /// The order of what automerge saves is not promised.
+    /// Automerge does not guarantee the order in which it saves changes.
     const CANONICAL: bool = false;
 
     fn to_bytes(&self) -> Vec<u8> {
@@ -93,7 +93,7 @@ impl Codec for AutomergeDoc {
     }
 }
 
-/// All that is in what automerge saves.
+/// Saves and reloads the document with automerge, and returns all of it as a delta.
 fn saved(doc: &AutomergeDoc) -> Delta {
     let whole = AutomergeDoc::load(&doc.automerge().clone().save(), id(255));
     assert!(whole.is_ok(), "a saved document must load: {whole:?}");
@@ -101,7 +101,7 @@ fn saved(doc: &AutomergeDoc) -> Delta {
     whole.unwrap_or_else(|_| Replicated::delta_since(doc, &VersionVector::new()))
 }
 
-/// The object under a root key, made if it is not there.
+/// Returns the object under a root key, and creates it if there is none of this kind.
 fn under(doc: &mut automerge::AutoCommit, key: &str, kind: ObjType) -> Result<ObjId, AutomergeError> {
     match doc.get(ROOT, key)? {
         Some((value, object)) if value.to_objtype() == Some(kind) => Ok(object),
@@ -109,7 +109,7 @@ fn under(doc: &mut automerge::AutoCommit, key: &str, kind: ObjType) -> Result<Ob
     }
 }
 
-/// Makes the edit that these bytes mean.
+/// Makes the edit that these bytes select.
 fn edit(doc: &mut automerge::AutoCommit, kind: u8, a: u8, b: u8) -> Result<(), AutomergeError> {
     let key = if a.is_multiple_of(2) { "k" } else { "l" };
     match kind % 8 {

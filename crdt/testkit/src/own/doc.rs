@@ -1,4 +1,4 @@
-//! Documents under the kit: [`edit_doc`] edits everything that one can hold.
+//! The kit's model of documents. [`edit_doc`] edits every type that a document can hold.
 
 use std::cell::OnceCell;
 
@@ -21,7 +21,7 @@ impl Model for Doc {
 
     fn command(&self, pick: &mut Pick<'_>) -> [u8; 4] {
         let [kind, a, b, c] = [(); 4].map(|()| pick.byte());
-        // The first few are all that small scopes have: a text, its removal, and two other types.
+        // Small scopes use only the first few kinds: a text, its removal, and two other types.
         let kind = [0, 19, 8, 12].get(usize::from(kind)).copied().unwrap_or(kind);
         // Edits spread over so many values that they rarely meet. Half of them therefore return to what exists.
         let nodes = self.tree("t").map_or(0, |tree| tree.walk().count());
@@ -34,7 +34,7 @@ impl Model for Doc {
         }
     }
 
-    /// One transaction; some make two edits.
+    /// Runs one transaction, which makes one or two edits.
     fn edit(&mut self, now: u64, [kind, a, b, c]: &[u8; 4]) {
         self.transact(now, |tx| {
             edit_doc(tx, *kind, *a, *b, *c);
@@ -62,7 +62,7 @@ impl Model for Doc {
         }
     }
 
-    /// All of it, texts with their marks, and what lost.
+    /// The view is the whole value, the texts with their marks, and the conflicts.
     fn view(&self) -> Self::View {
         let elements = match self.get("/v") {
             Some(Value::List(all)) => all.len(),
@@ -95,12 +95,12 @@ fn note_situation(conflict: &Conflict) {
     });
 }
 
-/// Whether a document is taken in whole, and not event by event: of two that merge, one does this and one that.
+/// Whether `from` is sent as a snapshot instead of as events. The two directions of a merge use different forms.
 fn goes_whole(from: &Doc, to: &Doc) -> bool {
     from.author() < to.author()
 }
 
-/// All that one who has nothing lacks.
+/// Returns all events of the document as a delta.
 fn events(doc: &Doc) -> Delta {
     Replicated::delta_since(doc, &VersionVector::new())
 }
@@ -174,7 +174,7 @@ fn create(map: &mut MapMut<'_>, key: &str, kind: u8) {
     }
 }
 
-/// Types into a text, deletes or replaces.
+/// Inserts, deletes or replaces text.
 fn edit_text(text: &mut TextMut<'_>, kind: u8, b: u8, c: u8) {
     let pos = usize::from(b) % (text.len() + 1);
     match kind % 2 {
@@ -184,7 +184,7 @@ fn edit_text(text: &mut TextMut<'_>, kind: u8, b: u8, c: u8) {
     }
 }
 
-/// Marks a range of a text, or takes a mark away.
+/// Marks or unmarks a range of a text.
 fn mark(text: &mut TextMut<'_>, b: u8, c: u8) {
     let from = usize::from(b) % (text.len() + 1);
     let range = from..from + usize::from(c % 7);
@@ -195,7 +195,7 @@ fn mark(text: &mut TextMut<'_>, b: u8, c: u8) {
     text.mark(range, key, value.map_or(Scalar::Null, Scalar::from), expand);
 }
 
-/// Edits what a map holds, of every type.
+/// Edits a value of any type in a map.
 fn edit_map(mut map: MapMut<'_>, a: u8, b: u8, c: u8) {
     match a % 19 {
         0 => map.put("p", i64::from(b)),
@@ -227,7 +227,7 @@ fn edit_map(mut map: MapMut<'_>, a: u8, b: u8, c: u8) {
     }
 }
 
-/// Inserts into a list, moves, overwrites, edits, removes what it holds.
+/// Inserts, moves, overwrites, edits or removes a list element.
 fn edit_list(mut list: ListMut<'_>, kind: u8, a: u8, b: u8, c: u8) {
     let (at, to) = (usize::from(b) % (list.len() + 1), usize::from(c));
     match kind % 8 {
@@ -251,7 +251,7 @@ fn edit_list(mut list: ListMut<'_>, kind: u8, a: u8, b: u8, c: u8) {
     }
 }
 
-/// Makes, moves, fills, takes away nodes of a tree.
+/// Creates, moves, edits or removes tree nodes.
 fn edit_tree(tree: &mut TreeMut<'_>, kind: u8, b: u8, c: u8) {
     let mut nodes = tree.children(None);
     nodes.extend(nodes.clone().into_iter().flat_map(|node| tree.children(Some(node))));
@@ -282,9 +282,10 @@ mod tests {
     use crdt_doc::text::TextPatch;
     use crdt_doc::{Patch, TreePatch};
 
-    /// So is each type of which a patch does not say which it is: alone at its name it comes into view, and goes.
+    /// Covers the types that patches do not distinguish. Each must appear when it is added, and disappear when
+    /// it is removed.
     #[test]
-    fn each_type_of_value_comes_and_goes() {
+    fn each_value_type_can_be_added_and_removed() {
         for (add, take) in
             [(8, 19), (9, 10), (11, 19), (17, 18), (32, 19), (33, 19), (34, 35), (36, 37), (38, 19)]
         {
@@ -296,9 +297,9 @@ mod tests {
         }
     }
 
-    /// All that `Tx` offers is edited, on the way in and on the way out: a law that says "documents" speaks of all of it.
+    /// The random edits must add and remove every kind of content, so that the laws cover all that `Tx` offers.
     #[test]
-    fn everything_that_a_document_holds_is_edited() {
+    fn random_edits_cover_every_kind_of_content() {
         let (sender, changes) = mpsc::channel();
         for a in 0..24u8 {
             let mut doc = Doc::new(ReplicaId::from_u128(1));

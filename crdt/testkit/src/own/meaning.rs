@@ -1,4 +1,4 @@
-//! What the types of this crate mean, written down a second time: of a history, what is to be seen.
+//! Independent specifications of the library's types. Each computes the expected view from a history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,12 +14,12 @@ use crdt_core::testkit::{Edited, amount, is_clear, key, member, takes};
 
 use crate::model::{Event, History, Spec};
 
-/// An edit of a value, which may be within another: the choices that are left for it, or nothing where all of it was taken
-/// away from above.
+/// An edit of a possibly nested value. It holds the remaining choices, or `None` if an enclosing map removed
+/// the whole value.
 type Edit = Event<Option<[u8; 5]>>;
 type Edits<'a> = History<'a, Option<[u8; 5]>>;
 
-/// A type whose meaning is written down a second time; see [`Spec`].
+/// A type with an independent specification; see [`Spec`].
 trait Specified: Edited {
     fn spec(history: &Edits<'_>) -> Self::Shown;
 }
@@ -30,7 +30,7 @@ impl<T: Specified> Spec for Replica<T> {
     }
 }
 
-/// What a part of a value is to show, by what its edits leave for it; see [`History::part`].
+/// Returns the expected view of a part of a value. `of` projects each edit onto that part; see [`History::part`].
 fn meant<T: Specified, C>(history: &History<'_, C>, of: impl Fn(&C) -> Option<Option<[u8; 5]>>) -> T::Shown {
     let (all, known) = history.part(of);
     let part = History { all: &all, known };
@@ -41,7 +41,7 @@ fn meant<T: Specified, C>(history: &History<'_, C>, of: impl Fn(&C) -> Option<Op
     T::spec(&part)
 }
 
-/// Whether two concurrent edits did what `test` asks for.
+/// Whether two concurrent edits satisfy `test`.
 fn are_concurrent(history: &Edits<'_>, test: impl Fn(u8, u8) -> bool) -> bool {
     history.events().any(|a| history.events().any(|b| history.concurrent(a, b) && test(what(a), what(b))))
 }
@@ -57,17 +57,18 @@ fn note_enabling_and_disabling(history: &Edits<'_>) {
     reach_if(are_concurrent(history, meet), "the flag was enabled and disabled concurrently");
 }
 
-/// The byte that says what an event did.
+/// Returns the byte that selects the event's edit.
 fn what(event: &Edit) -> u8 {
     event.command.map_or(15, |choices| choices[0]) // see `is_clear`
 }
 
-/// Of each replica what it added; it begins anew after a clear that saw all it had added, and has nothing if a clear saw
-/// its last addition. Who adds while another clears keeps all.
+/// Sums the additions of each replica. A replica's share resets when a clear has seen all its additions so far,
+/// and its next addition, if any, has seen that clear. A replica that adds concurrently with a clear keeps its
+/// whole share.
 fn sum(history: &Edits<'_>, amount: impl Fn(u8) -> i64) -> i64 {
     let clears = || history.events().filter(|event| is_clear(what(event)));
     let mut by_replica: BTreeMap<u8, Vec<&Edit>> = BTreeMap::new();
-    // Adding nothing is no event.
+    // Adding zero creates no event.
     for add in history.events().filter(|event| !is_clear(what(event)) && amount(what(event)) != 0) {
         by_replica.entry(add.me).or_default().push(add);
     }
@@ -100,7 +101,7 @@ impl Specified for GCounter {
 }
 
 impl Specified for EwFlag {
-    /// Some enabling was seen by no disabling.
+    /// The flag is enabled if there is an enable that no disable has seen.
     fn spec(history: &Edits<'_>) -> bool {
         note_enabling_and_disabling(history);
         let enables = |event: &Edit| what(event).is_multiple_of(2);
@@ -110,7 +111,7 @@ impl Specified for EwFlag {
 }
 
 impl Specified for AwSet<u8> {
-    /// A member is in if some insertion of it was seen by no removal of it.
+    /// An element is present if it has an insertion that no removal of it has seen.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
         note_insertion_and_removal(history);
         let member = |event| member(what(event));
@@ -127,7 +128,7 @@ impl Specified for AwSet<u8> {
 }
 
 impl Specified for MvRegister<u8> {
-    /// The writes that nothing else saw.
+    /// The register holds the writes that no other edit has seen.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
         let mut values: Vec<u8> = history.latest().map(what).filter(|n| !is_clear(*n)).collect();
         reach_if(values.len() > 2, "three writes were concurrent");
@@ -137,7 +138,7 @@ impl Specified for MvRegister<u8> {
 }
 
 impl Specified for Log<u8> {
-    /// Every entry that no clear saw, whatever the order.
+    /// The log holds every entry that no clear has seen. The order is not checked.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
         let cleared = |entry| history.events().any(|event| is_clear(what(event)) && event.saw(entry));
         let mut all: Vec<u8> =
@@ -147,14 +148,15 @@ impl Specified for Log<u8> {
     }
 }
 
-/// What each place holds: the edits there that no later one there saw, and no clear. `acts` says of an edit whether it does
-/// anything, given what its author saw there: one that does not is no event.
+/// Returns the live edits at each place: those that no later edit of that place, and no clear, has seen. `acts`
+/// decides whether an edit has an effect, given the live edits that its author saw there. An edit without
+/// effect is ignored.
 fn held<'a>(
     history: &Edits<'a>,
     place: impl Fn(u8) -> u8,
     acts: impl Fn(u8, &[&Edit]) -> bool,
 ) -> BTreeMap<u8, Vec<&'a Edit>> {
-    /// Of these, which `known` says are known, those that stand at a place. A clear has no place: it ends all.
+    /// Returns the live edits at `at`, among those that `known` accepts. A clear has no place, and applies to all of them.
     fn standing<'a>(all: &[(Option<u8>, &'a Edit)], at: u8, known: impl Fn(&Edit) -> bool) -> Vec<&'a Edit> {
         let there =
             || all.iter().filter(|(place, event)| place.is_none_or(|place| place == at) && known(event));
@@ -173,18 +175,19 @@ fn held<'a>(
     places.into_iter().map(|at| (at, standing(&all, at, |_| true))).collect()
 }
 
-/// The places whose edits say that something is in.
+/// Returns the places whose live edits satisfy `is_in`.
 fn members(held: BTreeMap<u8, Vec<&Edit>>, is_in: impl Fn(&[&Edit]) -> bool) -> Vec<u8> {
     held.into_iter().filter(|(_, edits)| is_in(edits)).map(|(member, _)| member).collect()
 }
 
-/// Something was put in, and nothing took it away at the same time.
+/// Whether the live edits include an insertion and no removal.
 fn untaken(edits: &[&Edit], takes: fn(u8) -> bool) -> bool {
     !edits.is_empty() && !edits.iter().any(|edit| takes(what(edit)))
 }
 
 impl Specified for DwFlag {
-    /// Of the last edits some enable, and none disables. To disable what nobody enabled is no event.
+    /// The flag is enabled if the live edits include an enable and no disable. A disable that sees no live
+    /// enable is ignored.
     fn spec(history: &Edits<'_>) -> bool {
         note_enabling_and_disabling(history);
         let disables = |n: u8| !n.is_multiple_of(2);
@@ -194,7 +197,7 @@ impl Specified for DwFlag {
 }
 
 impl Specified for RwSet<u8> {
-    /// As a flag for each member.
+    /// Each element behaves like a disable-wins flag.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
         note_insertion_and_removal(history);
         let acts = |n: u8, seen: &[&Edit]| !takes(n) || seen.iter().any(|edit| !takes(what(edit)));
@@ -203,7 +206,7 @@ impl Specified for RwSet<u8> {
 }
 
 impl Specified for TwoPhaseSet<u8> {
-    /// Only what never was can be put in, and only what is in can be taken away.
+    /// An element can be inserted only if it was never present, and removed only while it is present.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
         note_insertion_and_removal(history);
         let acts = |n: u8, seen: &[&Edit]| if takes(n) { untaken(seen, takes) } else { seen.is_empty() };
@@ -212,14 +215,14 @@ impl Specified for TwoPhaseSet<u8> {
 }
 
 impl Specified for GSet<u8> {
-    /// Every member that somebody put in, and no clear saw.
+    /// The set holds every element with an insertion that no clear has seen.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
         members(held(history, |n| n % 4, |_, seen| seen.is_empty()), |edits| !edits.is_empty())
     }
 }
 
 impl Specified for MaxRegister<u8> {
-    /// The greatest value; one that is not greater than what its author saw is no event.
+    /// The register holds the greatest value. A write is ignored unless it exceeds the values that its author saw.
     fn spec(history: &Edits<'_>) -> Option<u8> {
         let acts = |n: u8, seen: &[&Edit]| seen.iter().all(|edit| n > what(edit));
         held(history, |_| 0, acts).values().flatten().map(|edit| what(edit)).max()
@@ -227,19 +230,19 @@ impl Specified for MaxRegister<u8> {
 }
 
 impl Specified for MinRegister<u8> {
-    /// The least value, likewise.
+    /// The register holds the least value. A write is ignored unless it is below the values that its author saw.
     fn spec(history: &Edits<'_>) -> Option<u8> {
         let acts = |n: u8, seen: &[&Edit]| seen.iter().all(|edit| n < what(edit));
         held(history, |_| 0, acts).values().flatten().map(|edit| what(edit)).min()
     }
 }
 
-/// When each edit was made: a time, and how many edits came before at that time. A clock follows the latest edit that it has
-/// seen, unless that is more than a minute ahead.
+/// The hybrid timestamp of each edit: a time and a logical counter. A clock follows the latest edit that it has
+/// seen, unless that edit is more than a minute ahead.
 struct Stamps(BTreeMap<usize, (u64, u64)>);
 
 impl Stamps {
-    /// Clocks tick for edits elsewhere in the value, too.
+    /// Computes the timestamps from all events, because clocks also tick for edits elsewhere in the value.
     fn of(history: &Edits<'_>) -> Self {
         let mut stamps: Vec<(&Edit, (u64, u64))> = Vec::new();
         for event in history.all {
@@ -252,7 +255,7 @@ impl Stamps {
         Stamps(stamps.into_iter().map(|(event, stamp)| (event.id, stamp)).collect())
     }
 
-    /// What the last of these did.
+    /// Returns the byte of the edit with the latest timestamp. The replica id breaks ties.
     fn last(&self, edits: &[&Edit]) -> Option<u8> {
         let is_tie = |a: &&Edit| edits.iter().any(|b| a.id != b.id && self.0.get(&a.id) == self.0.get(&b.id));
         reach_if(edits.iter().any(is_tie), "concurrent writes had the same timestamp");
@@ -268,7 +271,7 @@ impl Specified for LwwRegister<u8> {
 }
 
 impl Specified for LwwSet<u8> {
-    /// What the last edit of a member says. To take away what is not in is no event.
+    /// The latest edit of an element decides whether it is present. Removing an absent element is ignored.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
         note_insertion_and_removal(history);
         let stamps = Stamps::of(history);
@@ -287,7 +290,7 @@ impl Specified for LwwMap<u8, u8> {
     }
 }
 
-/// Rights that came from one replica to another, or from nowhere, or went.
+/// A transfer of rights. An increment has no `from`, and a decrement has no `to`.
 struct Move<'a> {
     by: &'a Edit,
     from: Option<u8>,
@@ -295,15 +298,15 @@ struct Move<'a> {
     amount: u64,
 }
 
-/// What one has after some moves; `None` has all that is nowhere, and owes it.
+/// Returns the rights that replica `who` holds after `moves`. For `None`, returns the negated total of all replicas.
 fn balance<'a>(moves: impl Iterator<Item = &'a Move<'a>>, who: Option<u8>) -> i64 {
     let change = |step: &Move<'_>| i64::from(step.to == who) - i64::from(step.from == who);
     moves.map(|step| change(step) * step.amount as i64).sum()
 }
 
 impl Specified for BoundedCounter<-3> {
-    /// To add gives rights, to take uses them up, and they can be handed on; who has too few, as far as it saw, does nothing.
-    /// Nothing else takes them away.
+    /// An increment creates rights, a decrement spends them, and a transfer moves them. An edit does nothing if
+    /// its author saw too few rights of its own. A clear does not affect rights.
     fn spec(history: &Edits<'_>) -> (i64, [u64; 4]) {
         let mut moves: Vec<Move<'_>> = Vec::new();
         for by in history.events().filter(|event| !is_clear(what(event))) {
@@ -332,21 +335,21 @@ impl Specified for BoundedCounter<-3> {
 }
 
 impl Specified for GMap<u8, PnCounter> {
-    /// A counter for each key.
+    /// Each key holds an independent counter.
     fn spec(history: &Edits<'_>) -> Vec<(u8, i64)> {
         let of = |key| sum(history, |n| if n % 3 == key { i64::from(n / 3 % 5) - 2 } else { 0 });
         (0..3).map(|key| (key, of(key))).filter(|(_, sum)| *sum != 0).collect()
     }
 }
 
-/// What the first choice leaves for what is within.
+/// Drops the first choice, and returns the remaining ones for the nested value.
 fn rest([_, rest @ ..]: [u8; 5]) -> [u8; 5] {
     let [a, b, c, d] = rest;
     [a, b, c, d, 0]
 }
 
 impl<V: Specified> Specified for OrMap<u8, V> {
-    /// Under each key what its edits make; to remove the key takes away all that was seen there.
+    /// Each key holds the result of its own edits. Removing a key clears everything that the removal has seen under it.
     fn spec(history: &Edits<'_>) -> Vec<(u8, V::Shown)> {
         let under = |here| {
             meant::<V, _>(history, |choices| {
@@ -361,7 +364,7 @@ impl<V: Specified> Specified for OrMap<u8, V> {
 }
 
 impl<A: Specified, B: Specified> Specified for (A, B) {
-    /// Each edit is of one of them.
+    /// Each edit applies to one of the two fields.
     fn spec(history: &Edits<'_>) -> (A::Shown, B::Shown) {
         let of = |side: u8| {
             move |choices: &Option<[u8; 5]>| match *choices {

@@ -108,14 +108,14 @@ impl Topology {
     }
 }
 
-/// As many columns as rows, or one more row that may be short.
+/// Returns the links of a grid with `isqrt(n)` columns. The last row may be short.
 fn grid(n: usize) -> Vec<(usize, usize)> {
     let columns = n.isqrt().max(1);
     let beside = (1..n).filter(|i| i % columns > 0).map(|i| (i - 1, i));
     beside.chain((columns..n).map(|i| (i - columns, i))).collect()
 }
 
-/// Rings in random order: each gives every node two links, save where two have the same.
+/// Returns the union of `count` random rings. Each ring gives every node two links, except where rings share a link.
 fn rings(n: usize, count: usize, rng: &mut Rng) -> Vec<(usize, usize)> {
     let mut edges = BTreeSet::new();
     for _ in 0..count {
@@ -127,8 +127,7 @@ fn rings(n: usize, count: usize, rng: &mut Rng) -> Vec<(usize, usize)> {
     edges.into_iter().collect()
 }
 
-/// A link chosen at random leads to a node in proportion to its links: so newcomers choose among the
-/// ends of those there are.
+/// Each new node links to the ends of randomly chosen links, which selects nodes in proportion to their degree.
 fn scale_free(n: usize, rng: &mut Rng) -> Vec<(usize, usize)> {
     let mut ends = vec![0];
     let mut edges = Vec::new();
@@ -151,7 +150,7 @@ impl FromStr for Topology {
     }
 }
 
-/// The shortest time from one node to each other, over weighted links; `None` where there is no path.
+/// Returns the shortest distance from `from` to each node over weighted links, or `None` if there is no path.
 pub(super) fn distances(links: &[Vec<(usize, u64)>], from: usize) -> Vec<Option<u64>> {
     let mut best = vec![None; links.len()];
     let mut queue = BinaryHeap::from([Reverse((0, from))]);
@@ -170,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_topology_is_connected_and_names_no_link_twice() {
+    fn every_topology_is_connected_and_has_no_duplicate_links() {
         for topology in Topology::ALL {
             for n in [1, 2, 3, 17, 60] {
                 let edges = topology.edges(n, 7);

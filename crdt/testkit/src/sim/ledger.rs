@@ -1,5 +1,5 @@
-//! The document of a simulation: events whose content follows from their names, so that invented content
-//! is seen, and each of which builds on another, so that order matters.
+//! The document type of the simulator. An event's content is derived from its dot, which exposes invented
+//! content. Each event depends on an earlier one, so that the order of delivery matters.
 
 use std::collections::BTreeMap;
 
@@ -9,19 +9,19 @@ use crdt_sync::{Document, Kind};
 
 use super::mix;
 
-/// Its kind; not one of a real document.
+/// The kind of a ledger. No real document uses it.
 pub(super) const LEDGER: Kind = Kind(200);
 
 #[derive(Clone, Debug)]
 pub(super) struct Ledger {
     author: ReplicaId,
     version: VersionVector,
-    /// For each replica, what each of its events builds on.
+    /// The dependency of each event, by replica.
     events: BTreeMap<ReplicaId, Vec<Option<Dot>>>,
     newest: Option<Dot>,
 }
 
-/// The only content that an event can have.
+/// Returns the only valid content for an event.
 fn content(dot: Dot) -> [u8; 4] {
     let [a, b, c, d, ..] =
         mix(u128::from_be_bytes(*dot.replica.as_bytes()) as u64 ^ mix(dot.seq)).to_be_bytes();
@@ -29,7 +29,7 @@ fn content(dot: Dot) -> [u8; 4] {
 }
 
 impl Ledger {
-    /// Writes an event that builds on the newest that was seen.
+    /// Writes an event that depends on the most recently seen one.
     pub(super) fn write(&mut self) -> Dot {
         let dot = Dot::new(self.author, self.version.get(self.author) + 1);
         self.push(dot, self.newest);
@@ -42,7 +42,7 @@ impl Ledger {
         self.newest = Some(dot);
     }
 
-    /// What a restart from a disk that holds `version` gives, written by `author` from now on.
+    /// Returns the ledger after a restart from a disk that holds `version`. New events are written as `author`.
     pub(super) fn restored(&self, author: ReplicaId, version: &VersionVector) -> Self {
         let mut events = self.events.clone();
         for (replica, list) in &mut events {

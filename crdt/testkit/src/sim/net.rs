@@ -13,9 +13,9 @@ use super::{Rng, Violation};
 /// Microseconds of virtual time.
 pub(super) type Micros = u64;
 
-/// How long a disk takes to make safe what it was given.
+/// The time that a disk takes to make a write durable.
 const FSYNC: Micros = 4_000;
-/// How many messages of one direction of a link may be on their way: as many as sockets hold.
+/// The most messages in flight in one direction of a link. This models the socket buffers.
 const WINDOW: usize = 8;
 /// How long a byte occupies a link: 100 Mbit/s.
 const NANOS_PER_BYTE: u64 = 80;
@@ -33,7 +33,7 @@ pub(super) struct Peer {
     pub(super) node: Node<Ledger>,
     pub(super) alive: bool,
     pub(super) wires: Vec<usize>,
-    /// What the disk holds for certain.
+    /// The versions that are durable on the disk.
     pub(super) disk: BTreeMap<DocId, VersionVector>,
     /// A copy of the disk from some time ago.
     backup: BTreeMap<DocId, VersionVector>,
@@ -43,7 +43,7 @@ pub(super) struct Peer {
     past: Traffic,
 }
 
-/// A processor: it works on one message at a time, for whichever of its nodes.
+/// A processor, which handles one message at a time for all the nodes that share it.
 #[derive(Debug, Default)]
 struct Processor {
     inbox: VecDeque<Arrived>,
@@ -59,7 +59,7 @@ struct Arrived {
     bytes: Vec<u8>,
 }
 
-/// What a network is made of.
+/// The performance parameters of a network.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hardware {
     /// The least and the greatest latency of a link.
@@ -76,12 +76,12 @@ pub(super) struct Wire {
     pub(super) latency: Micros,
     pub(super) up: bool,
     generation: u64,
-    /// For each direction: when the socket can take the next message, and whether that is scheduled.
+    /// For each direction: when the socket can take the next message. `sending` says whether that send is scheduled.
     free_at: [Micros; 2],
     sending: [bool; 2],
-    /// For each direction: how many messages are on their way.
+    /// For each direction: the number of messages in flight.
     flying: [usize; 2],
-    /// For each direction: whether it takes everything and delivers nothing.
+    /// For each direction: whether it accepts messages without delivering them.
     silent: [bool; 2],
     held: [Vec<Vec<u8>>; 2],
 }
@@ -101,16 +101,16 @@ pub(super) struct Spread {
     pub(super) doc: DocId,
     pub(super) origin: usize,
     pub(super) at: Micros,
-    /// For each node: when it came, and over how many links.
+    /// For each node: when the edit arrived, and after how many hops.
     pub(super) reached: Vec<Option<(Micros, u32)>>,
 }
 
 /// How a node goes down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Crash {
-    /// What was not yet safe is gone.
+    /// Only writes that were not yet durable are lost.
     Honest,
-    /// The disk had lied: it comes back as it was at the last backup.
+    /// Durable writes are lost too: the disk reverts to its last backup.
     Rollback,
 }
 
@@ -122,7 +122,7 @@ pub(super) struct Net {
     hardware: Hardware,
     processors: Vec<Processor>,
     pub(super) spreads: Vec<Spread>,
-    /// By document and event: each document numbers its own from 1.
+    /// The index in `spreads` of each tracked edit. The key includes the document, because dots are unique only within one.
     tracked: BTreeMap<(DocId, Dot), usize>,
     /// Everything that was ever written.
     pub(super) truth: BTreeMap<DocId, VersionVector>,
@@ -142,7 +142,7 @@ fn new_node(peer: usize, life: u64, interest: Interest) -> Node<Ledger> {
 }
 
 impl Net {
-    /// Nodes that carry these documents, with these links, all down.
+    /// Creates one node for each interest, and the given links. All links start down.
     pub(super) fn new(
         interests: Vec<Interest>,
         edges: &[(usize, usize)],
@@ -210,7 +210,7 @@ impl Net {
         LinkId(w as u64 * GENERATIONS + self.wires[w].generation)
     }
 
-    /// Connects the ends of a wire, when both live.
+    /// Connects a wire if both of its nodes are alive.
     pub(super) fn heal(&mut self, w: usize) {
         let ends = self.wires[w].ends;
         if self.wires[w].up || ends.iter().any(|p| !self.peers[*p].alive) {
@@ -243,12 +243,12 @@ impl Net {
         }
     }
 
-    /// From now on one direction of a wire takes what it is given and delivers nothing, and nobody is told.
+    /// Stalls one direction of a wire: it accepts messages but holds them back, and neither node is notified.
     pub(super) fn silence(&mut self, w: usize, end: usize) {
         self.wires[w].silent[end] = self.wires[w].up;
     }
 
-    /// Delivers what a silent wire has held, and what comes from now on.
+    /// Delivers the messages that a stalled wire has held back, and resumes normal delivery.
     pub(super) fn unsilence(&mut self, w: usize) {
         self.wires[w].silent = [false; 2];
         let generation = self.wires[w].generation;
@@ -268,7 +268,7 @@ impl Net {
         self.peers[p].alive = false;
     }
 
-    /// Starts a node that is down from its disk, under a new name, with its links.
+    /// Restarts a stopped node from its disk with a new replica id, and reconnects its links.
     pub(super) fn start(&mut self, p: usize, how: Crash) {
         let peer = &mut self.peers[p];
         peer.past += peer.node.traffic(Role::Daemon);
@@ -301,12 +301,12 @@ impl Net {
         }
     }
 
-    /// Copies the disk of a node, to come back to.
+    /// Backs up a node's disk for a later rollback.
     pub(super) fn back_up(&mut self, p: usize) {
         self.peers[p].backup = self.peers[p].disk.clone();
     }
 
-    /// Writes one event and follows it when asked to.
+    /// Writes one event, and tracks its spread if `follow` is set.
     pub(super) fn edit(&mut self, p: usize, doc: &DocId, follow: bool) {
         let now = self.now / 1_000;
         let Ok(dot) = self.peers[p].node.edit(now, doc, LEDGER, Ledger::write) else { return };
@@ -320,7 +320,7 @@ impl Net {
         self.drain(p);
     }
 
-    /// Follows no edit any more.
+    /// Stops tracking edits, and returns how the tracked ones spread.
     pub(super) fn forget_spreads(&mut self) -> Vec<Spread> {
         self.tracked.clear();
         std::mem::take(&mut self.spreads)
@@ -334,7 +334,7 @@ impl Net {
         }
     }
 
-    /// Carries out what a node wants.
+    /// Handles all pending outputs of a node.
     fn drain(&mut self, p: usize) {
         while let Some(output) = self.peers[p].node.poll_output() {
             match output {
@@ -411,7 +411,7 @@ impl Net {
         self.drain(p);
     }
 
-    /// Lets time pass until nothing happens before `end`.
+    /// Runs all events up to `end`, and advances the clock to that time.
     pub(super) fn run_until(&mut self, end: Micros) -> Result<(), Violation> {
         while let Some(Reverse((at, ..))) = self.queue.peek() {
             if *at > end {
@@ -465,7 +465,7 @@ impl Net {
         }
     }
 
-    /// Has a processor work on the message that waits longest.
+    /// Lets a processor handle the oldest message in its inbox.
     fn take(&mut self, p: usize) {
         let done = self.now + self.hardware.service;
         let processor = &mut self.processors[p];
@@ -490,14 +490,14 @@ impl Net {
         for (doc, version) in safe {
             let held = self.peers[p].disk.entry(doc.clone()).or_default();
             if *held != version {
-                // What a node has lost since stays in this record, and so is found missing.
+                // Merge instead of replacing, so that events which the node has lost stay on record and are detected.
                 held.merge(&version);
                 self.give(p, Input::Durable { doc, version });
             }
         }
     }
 
-    /// What all nodes have sent and received together.
+    /// Returns the total traffic of all nodes.
     pub(super) fn traffic(&self) -> Traffic {
         let mut sum = Traffic::default();
         for peer in &self.peers {
@@ -511,7 +511,7 @@ impl Net {
         self.peers[p].node.config().carries(doc)
     }
 
-    /// For each living node, its living neighbours and how far they are.
+    /// Returns each node's connected neighbours, with the latency to each.
     pub(super) fn neighbours(&self) -> Vec<Vec<(usize, Micros)>> {
         let mut links = vec![vec![]; self.peers.len()];
         for wire in self.wires.iter().filter(|wire| wire.up) {

@@ -1,12 +1,12 @@
-//! Grouped bars as SVG.
+//! Draws grouped bar charts as SVG.
 
 use std::fmt::Write as _;
 
-/// Bars that belong together.
+/// A group of adjacent bars.
 pub(crate) struct Group {
-    /// What stands below them, in two lines.
+    /// The two lines of the label below the group.
     pub(crate) names: [String; 2],
-    /// One for each series; `None` where there is no figure.
+    /// One value for each series, or `None` if it was not measured.
     pub(crate) bars: Vec<Option<f64>>,
 }
 
@@ -15,7 +15,7 @@ const HEIGHT: f64 = 260.0;
 const BASE: f64 = 310.0;
 const BAR: usize = 24;
 
-/// A plot of bars. What is over four times the median of all is cut off, and its number says what it is.
+/// Draws a bar chart. Bars above four times the median are clipped, but their labels show the true value.
 pub(crate) fn svg(title: &str, series: &[&str], groups: &[Group]) -> String {
     let mut all: Vec<f64> = groups.iter().flat_map(|group| group.bars.iter().flatten().copied()).collect();
     all.sort_unstable_by(f64::total_cmp);

@@ -1,4 +1,4 @@
-//! What an edit costs on many graphs, with every node writing, beside what others need there.
+//! Measures the cost of an edit on many topologies, and compares it with flooding and Plumtree.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -7,15 +7,15 @@ use crate::bars::{self, Group};
 use crate::{Row, csv, ratio, stages, write_files};
 use crdt::testkit::sim::{Plan, Topology, run};
 
-/// A graph, and what others cost on one like it: content messages over the least possible, and stretch.
+/// A topology, and Plumtree's results on a similar one: content messages relative to the minimum, and stretch.
 struct Graph {
     topology: Topology,
     nodes: usize,
     plumtree: Option<(&'static str, f64)>,
 }
 
-/// The figures of Plumtree are those of the state machine of iroh-gossip 0.101, run with 2,000 edits at 20 a
-/// second on links of 5 to 60 ms, every node writing; the second number of a range has its timers at 1 s.
+/// The Plumtree figures come from the state machine of iroh-gossip 0.101, run with 2,000 edits at 20 per second
+/// on links of 5 to 60 ms, with every node writing.
 const GRAPHS: [Graph; 10] = [
     Graph { topology: Topology::Line, nodes: 16, plumtree: None },
     Graph { topology: Topology::Ring, nodes: 16, plumtree: Some(("1.10, 1.6", 1.10)) },
@@ -29,7 +29,7 @@ const GRAPHS: [Graph; 10] = [
     Graph { topology: Topology::ScaleFree, nodes: 128, plumtree: None },
 ];
 
-/// Graphs of ten thousand nodes. Where paths are long the links are short, so that an edit arrives within a minute.
+/// The topologies for ten thousand nodes. Those with long paths get low latencies, so that an edit arrives within a minute.
 const LARGE: [(Topology, (u64, u64)); 5] = [
     (Topology::Random, (1, 30)),
     (Topology::ScaleFree, (1, 30)),
@@ -38,7 +38,7 @@ const LARGE: [(Topology, (u64, u64)); 5] = [
     (Topology::Line, (0, 3)),
 ];
 
-/// Runs all and writes the tables and the plot into a folder.
+/// Runs all simulations, and writes the tables and plots to `folder`.
 pub(crate) fn table(folder: &str) -> ExitCode {
     let mut rows = Vec::new();
     for graph in &GRAPHS {
@@ -102,13 +102,13 @@ fn add(rows: &mut Vec<Row>, plan: Plan) -> Result<(), ExitCode> {
     }
 }
 
-/// Content messages over the least possible when everything goes over every link but the one it came by.
+/// Returns the content messages of flooding, relative to the minimum. Each node forwards on all links but the incoming one.
 fn flood(row: &Row) -> f64 {
     let least = (row.plan.nodes - 1) as f64;
     (2.0 * row.report.links as f64 - least) / least
 }
 
-/// The rows in which something was not delivered.
+/// Returns a sentence that names the rows with undelivered edits, if there are any.
 fn undelivered<'a>(rows: impl Iterator<Item = &'a Row>) -> String {
     let lacks = |row: &&Row| stages(&row.report).any(|(_, stage)| stage.delivered < 1.0);
     let names = rows.filter(lacks).map(|row| format!("{} {}", row.plan.topology.name(), row.plan.nodes));

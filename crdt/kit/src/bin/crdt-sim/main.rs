@@ -202,7 +202,7 @@ fn simulate(options: &Options) -> ExitCode {
     if options.reach_all && situations.unreached().next().is_some() { ExitCode::FAILURE } else { status }
 }
 
-/// Writes files; the exit code says whether all could be.
+/// Writes the files, and returns a failure code at the first error.
 fn write_files(files: impl IntoIterator<Item = (String, String)>) -> ExitCode {
     for (file, text) in files {
         if let Err(error) = std::fs::write(&file, text) {
@@ -216,7 +216,7 @@ fn write_files(files: impl IntoIterator<Item = (String, String)>) -> ExitCode {
 fn progress(options: &Options, plan: &Plan, stage: &str) {
     if !options.quiet {
         let mut out = std::io::stderr();
-        // Where progress cannot be shown it is not needed.
+        // Progress output is optional, so write errors are ignored.
         let _ = write!(
             out,
             "\r{} of {}, seed {}: {stage}          \r",
@@ -249,7 +249,7 @@ fn heading() -> String {
     )
 }
 
-/// A line for each stage.
+/// Formats one table row for each stage.
 fn lines(plan: &Plan, report: &Report) -> String {
     let mut out = String::new();
     for (name, stage) in stages(report) {
@@ -279,7 +279,7 @@ fn lines(plan: &Plan, report: &Report) -> String {
     out
 }
 
-/// The stages in which edits are followed; those that were left out have none.
+/// Returns the stages in which edits are measured. The churn stage is omitted if it had no edits.
 fn stages(report: &Report) -> impl Iterator<Item = (&'static str, &Stage)> {
     let all = [
         ("quiet", &report.quiet),
@@ -327,7 +327,7 @@ fn csv(rows: &[Row]) -> String {
     out
 }
 
-/// Bars for each run: frames over the least possible, in each stage.
+/// Plots the content frames relative to the minimum, for each run and stage.
 fn svg(rows: &[Row]) -> String {
     let groups = rows.iter().map(|Row { plan, report }| Group {
         names: [plan.topology.name().to_owned(), plan.nodes.to_string()],

@@ -1,4 +1,4 @@
-//! What it costs two repositories to find which of their documents differ.
+//! Measures the cost for two repositories to find which of their documents differ.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -9,12 +9,12 @@ use crdt::sync::reconcile::{Index, Item, VersionHash, rehearse, rehearse_sketch}
 use crdt::sync::sketch::Sketch;
 use crdt::sync::{DocId, Fleet, Kind, Lane};
 
-/// How many lanes a daemon has.
+/// The number of lanes in a daemon.
 const LANES: u8 = 8;
-/// How often other documents are changed for a row.
+/// The number of trials for each row. Each trial changes different documents.
 const TIMES: u64 = 200;
 
-/// A repository, or a lane of one, as daemons keep track of it.
+/// The index and sketch that a daemon keeps for a repository or for one lane.
 #[derive(Clone)]
 struct Repository {
     index: Index,
@@ -26,7 +26,7 @@ impl Repository {
         Repository { index: Index::default(), sketch: Sketch::new(Fleet::of("fleet")) }
     }
 
-    /// Puts an item in, in place of another.
+    /// Inserts `item`, replacing `old`.
     fn put(&mut self, old: Option<Item>, item: Item) {
         self.index.set(item);
         old.into_iter().for_each(|old| self.sketch.remove(old));
@@ -34,7 +34,7 @@ impl Repository {
     }
 }
 
-/// The whole of a repository, and its lanes.
+/// A repository, both as a whole and split into lanes.
 #[derive(Clone)]
 struct Lanes {
     whole: Repository,
@@ -42,7 +42,7 @@ struct Lanes {
 }
 
 impl Lanes {
-    /// Puts a document in, in one of two versions; it was not there, or in the other.
+    /// Sets document `n` to one of its two versions. `was` is its previous version, if it existed.
     fn put(&mut self, n: usize, version: bool, was: Option<bool>) {
         let Some((doc, item)) = item(n, version) else { return };
         let old = was.and_then(|was| self::item(n, was)).map(|(_, old)| old);
@@ -52,7 +52,7 @@ impl Lanes {
     }
 }
 
-/// Bytes and round trips of each time.
+/// The bytes and round trips of each trial, sorted by bytes.
 #[derive(Default)]
 struct Costs(Vec<(usize, f64)>);
 
@@ -62,12 +62,12 @@ impl Costs {
         self.0.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
     }
 
-    /// The bytes in the middle, and the most.
+    /// Returns the median and the maximum of the bytes.
     fn bytes(&self) -> Option<(usize, usize)> {
         Some((self.0.get(self.0.len() / 2)?.0, self.0.last()?.0))
     }
 
-    /// The same of the round trips.
+    /// Returns the median and the maximum of the round trips.
     fn trips(&self) -> Option<(f64, f64)> {
         let mut trips: Vec<f64> = self.0.iter().map(|cost| cost.1).collect();
         trips.sort_by(f64::total_cmp);
@@ -75,12 +75,12 @@ impl Costs {
     }
 }
 
-/// What it cost two repositories of `documents` of which `changed` differ.
+/// The costs for two repositories with `documents` documents, of which `changed` differ.
 struct Row {
     documents: usize,
     changed: usize,
     sketch: Costs,
-    /// In eight lanes that do it beside each other, as two daemons do.
+    /// The cost when eight lanes reconcile in parallel, as they do between two daemons.
     sketch_in_lanes: Costs,
     ranges: Costs,
     ranges_in_lanes: Costs,
@@ -88,7 +88,8 @@ struct Row {
     least: f64,
 }
 
-/// Prints the cost for each size and number of changed documents; into a folder when the first is one.
+/// Prints the cost for each size and number of changed documents. If the first argument is a folder, also
+/// writes files there.
 pub(crate) fn table(arguments: &[String]) -> ExitCode {
     let (folder, sizes) = match arguments.split_first() {
         Some((first, rest)) if first.parse::<usize>().is_err() => (Some(first), rest),
@@ -134,14 +135,14 @@ fn by_sketch(a: &Repository, b: &Repository) -> Option<(usize, f64)> {
     Some((cost.bytes, cost.turns as f64 / 2.0))
 }
 
-/// What all lanes cost, and the round trips of the slowest.
+/// Returns the total bytes of all lanes, and the round trips of the slowest lane.
 fn together(costs: impl Iterator<Item = (usize, f64)>) -> (usize, f64) {
     costs.fold((0, 0.0), |sum, cost| (sum.0 + cost.0, cost.1.max(sum.1)))
 }
 
 fn compare(before: &Lanes, after: &mut Lanes, documents: usize, changed: usize) -> Row {
     let (n, k) = (documents as f64, changed as f64);
-    // To say which k of n: log2 of the binomial coefficient, by Stirling; and for each which of two versions.
+    // Identifying k of n documents takes log2 of the binomial coefficient in bits. This is Stirling's approximation.
     let least = if changed == 0 { 0.0 } else { k * ((n / k).log2() + std::f64::consts::LOG2_E) / 8.0 };
     let mut row = Row {
         documents,
@@ -167,7 +168,7 @@ fn compare(before: &Lanes, after: &mut Lanes, documents: usize, changed: usize) 
     row
 }
 
-/// Which documents are changed, other ones each time.
+/// Chooses the documents to change. Each trial gets a different choice.
 fn choose(time: u64, documents: usize, changed: usize) -> BTreeSet<usize> {
     let mut state = time;
     let mut chosen = BTreeSet::new();
@@ -178,7 +179,7 @@ fn choose(time: u64, documents: usize, changed: usize) -> BTreeSet<usize> {
     chosen
 }
 
-/// A document of a made-up repository, in its first version or its second.
+/// Returns the id and item of a synthetic document, in its first or second version.
 fn item(n: usize, changed: bool) -> Option<(DocId, Item)> {
     let doc: DocId = format!("folder/document-{n}").parse().ok()?;
     let version = [(crdt::ReplicaId::from_u128(7), 1 + u64::from(changed))].into_iter().collect();
@@ -245,7 +246,7 @@ const COLOURS: [(&str, &str); 5] = [
     ("least", "#4f9d69"),
 ];
 
-/// Bytes over changed documents, both logarithmic, for the largest repository.
+/// Plots bytes against changed documents for the largest repository, on logarithmic axes.
 fn plot(rows: &[Row]) -> String {
     let most = rows.iter().map(|row| row.documents).max().unwrap_or(1);
     let rows: Vec<&Row> = rows.iter().filter(|row| row.documents == most && row.changed > 0).collect();

@@ -6,7 +6,7 @@ use crdt::tree::Position;
 /// A stream of choices from a seed.
 pub(super) struct Choices {
     state: u64,
-    /// The container that gets most edits, so that they meet each other.
+    /// The container that gets most edits, so that they interact.
     focus: usize,
 }
 
@@ -80,7 +80,7 @@ fn edit_map(mut map: MapMut<'_>, choices: &mut Choices) {
     }
 }
 
-/// Takes a key away by one of the two kinds of removal.
+/// Removes a key with one of the two kinds of removal.
 fn remove(map: &mut MapMut<'_>, key: &str, choices: &mut Choices) {
     if choices.below(2) == 0 { map.remove(key) } else { map.delete(key) }
 }

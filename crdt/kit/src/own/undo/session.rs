@@ -129,7 +129,7 @@ impl User<'_> {
     }
 }
 
-/// What the user sees. The ids of tree nodes are left out, because a restored node has a new one.
+/// Returns the state that the user sees. The ids of tree nodes are left out, because a restored node has a new one.
 pub(super) fn state(doc: &Doc) -> State {
     let (mut value, mut texts) = (doc.value(), Vec::new());
     visit(&mut value, "", &mut |pointer, value| match value {
