@@ -92,6 +92,7 @@ pub struct Coverage {
     edits: u8,
     /// The same for schedules with one detour, if there were detours. See [`search`].
     edits_with_detour: Option<u8>,
+    commands: u8,
     has_fingerprints: bool,
     has_skipped_op: bool,
 }
@@ -133,6 +134,10 @@ impl Coverage {
         if self.has_skipped_op {
             all.push("operations that overtake four or more others".to_owned());
         }
+        all.push(format!(
+            "every command whose first choice is not among the first {}, or that has a later choice other than the first",
+            self.commands
+        ));
         all.push("restarts, backups and the passing of time".to_owned());
         all
     }
@@ -166,7 +171,7 @@ impl<T: Model + 'static> Kit<T> {
 
         let mut space = Space::new(self.faces(), replicas);
         let mut search = Search::new(&mut space, scope, &mut more);
-        let mut coverage = Coverage::default();
+        let mut coverage = Coverage { commands: scope.commands, ..Coverage::default() };
         let no_sides: &[(&str, String)] = &[];
         let found =
             caught(|| search.run(&mut coverage).map_or(Ok(()), |law| Err(Broken::new(law, &[], no_sides))));

@@ -6,10 +6,22 @@ use std::path::{Path, PathBuf};
 use super::kit::ReplayError;
 use super::story::{self, Story};
 use super::subject::Play;
+use super::trace::Mark;
+
+const EDIT: &str = "# edit ";
 
 /// Returns the start of the names of a test's files.
 fn prefix(name: &str) -> String {
     String::from_iter(name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' })) + "-"
+}
+
+/// One comment for each edit. A replay holds only choices, which mean other edits once the type's `command` changes.
+fn edits(story: &Story) -> String {
+    let labels = story.trace.marks.iter().filter_map(|(mark, _)| match mark {
+        Mark::Edit { label, .. } => Some(label.replace(['\n', '\r'], " ")),
+        _ => None,
+    });
+    labels.map(|label| format!("{EDIT}{}\n", label.trim())).collect()
 }
 
 /// Writes the diagram, the HTML page, the replay and a regression test into `dir`, and returns a message with
@@ -28,7 +40,7 @@ pub(super) fn write(
     let mut files = vec![
         (path("svg"), failure.svg()),
         (path("html"), failure.html(name)),
-        (path("replay"), format!("# {name}: {}\n{}\n", law, failure.replay())),
+        (path("replay"), format!("# {name}: {law}\n{}{}\n", edits(failure), failure.replay())),
     ];
     files.extend(source.map(|source| (path("rs"), failure.regression_test(short, source))));
     let written = std::fs::create_dir_all(dir)
@@ -63,13 +75,22 @@ pub(super) fn retry(kit: &dyn Play, name: &str, dir: &Path) -> Result<Option<Box
             format!("the saved failure {} cannot be read, so mend or delete it: {error}", path.display())
         };
         let text = std::fs::read_to_string(&path).map_err(|error| unreadable(&error))?;
-        let (schedule, _) = story::parse(&text).map_err(|error| unreadable(&error))?;
+        let (schedule, choices) = story::parse(&text).map_err(|error| unreadable(&error))?;
         // The test may no longer ask for the faults or the size with which it has failed.
-        if kit.allows(&schedule)
-            && let Err(ReplayError::Failed(mut failure)) = kit.replay(&text)
-        {
+        if !kit.allows(&schedule) {
+            continue;
+        }
+        if let Err(ReplayError::Failed(mut failure)) = kit.replay(&text) {
             failure.remark = Some(format!("an earlier run has saved this failure in {}", path.display()));
             return Ok(Some(failure));
+        }
+        let saved = text.lines().filter(|line| line.starts_with(EDIT)).map(|line| format!("{line}\n"));
+        // The edits of a live system depend on timing.
+        if !kit.is_live() && !edits(&kit.draw(schedule, choices)).starts_with(&String::from_iter(saved)) {
+            eprintln!(
+                "warning: the saved failure {} now makes other edits, so it may no longer test its bug",
+                path.display()
+            );
         }
     }
     Ok(None)

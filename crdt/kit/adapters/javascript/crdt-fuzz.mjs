@@ -211,6 +211,20 @@ function checkEditsShow(call) {
 }
 
 /**
+ * The kit counts the positions of a text in code points, and JavaScript in UTF-16 code units.
+ * @param {any} Crdt
+ * @param {any} command
+ * @param {() => any} view
+ */
+function inCodeUnits(Crdt, command, view) {
+  if (typeof Crdt.spec !== 'string' || Crdt.spec.trim().toLowerCase() !== 'text') return command
+  const [verb, index, argument] = command
+  const characters = [...view()]
+  const units = (/** @type {number} */ from, /** @type {number} */ to) => characters.slice(from, to).join('').length
+  return [verb, units(0, index), verb === 'delete' ? units(index, index + argument) : argument]
+}
+
+/**
  * The functions of the protocol. Each works on a copy, so the methods may change `this`.
  * @param {any} Crdt
  * @returns {Record<string, Call>}
@@ -228,13 +242,14 @@ function functionsOf(Crdt) {
     if (result === undefined || typeof result === 'boolean') return save(replica)
     return fail(`${method} returned a value of the type ${result?.constructor?.name}; it must change this and return nothing, or return a ${Crdt.name}`)
   }
-  /** A command of the class is chosen again where it is used, which keeps its identity. @param {any} command */
-  const choose = (command) => (command.choices ? load(command.state).command(new Pick(command.choices)) : command)
+  /** A command of the class is chosen again where it is used, which keeps its identity. @param {any} command @param {string} [state] */
+  const choose = (command, state = command.state) =>
+    command.choices ? load(command.state).command(new Pick(command.choices)) : inCodeUnits(Crdt, command, () => load(state).view())
   let mergesToCheck = 200 // checking all of them would be slow
   /** @type {Record<string, Call>} */
   const methods = {
     command: (state, choices) => ({ state, choices, $label: plain(choose({ state, choices })) ?? null }),
-    edit: (state, now, command) => change('edit', state, now, choose(command)),
+    edit: (state, now, command) => change('edit', state, now, choose(command, state)),
     merge(state, otherState) {
       const other = load(otherState)
       const merged = change('merge', state, other)
@@ -248,7 +263,7 @@ function functionsOf(Crdt) {
     // The protocol's `prepare` cannot change the state, so the operation carries the change to its author's `effect`.
     prepare(state, now, command) {
       const replica = load(state)
-      const [op, after] = [pack(replica.prepare(now, choose(command))), save(replica)]
+      const [op, after] = [pack(replica.prepare(now, choose(command, state))), save(replica)]
       return after === state ? [op] : [op, state, after]
     },
     effect: (state, [op, before, after]) => change('effect', state === before ? after : state, unpack(op)),
@@ -294,7 +309,7 @@ function liveFunctionsOf(Replica) {
       // Without an `await` between the two calls, no message can change the replica.
       const view = replicas[replica].view()
       if (show(view instanceof Promise ? await view : view) !== show(expected)) return false
-      await replicas[replica].edit('command' in Replica.prototype ? chosen : command)
+      await replicas[replica].edit('command' in Replica.prototype ? chosen : inCodeUnits(Replica, command, () => expected))
       return true
     },
     saved: (replica) => replicas[replica].saved(),

@@ -29,9 +29,9 @@ import sys
 import threading
 import traceback
 from binascii import a2b_base64, b2a_base64
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from contextlib import suppress
+from contextlib import contextmanager
 from enum import Enum
 from pathlib import Path
 from types import FunctionType
@@ -98,6 +98,16 @@ def check(crdt: type, *options: str) -> None:
 def _fail(message: str) -> NoReturn:
     """Ends the run because the class cannot be tested. No schedule is to blame, so there is nothing to shrink."""
     sys.exit(f"crdt_fuzz: {message}")
+
+
+@contextmanager
+def _ignoring_errors() -> Iterator[None]:
+    try:
+        yield
+    except (SystemExit, KeyboardInterrupt):
+        raise
+    except BaseException:  # noqa: BLE001 - a panic in a Rust extension is no Exception
+        return
 
 
 def _load_lambda(code: bytes, module: str, defaults: Any) -> FunctionType:
@@ -265,7 +275,7 @@ def _functions(crdt: Any) -> _Functions:
         if checked_merges < 200:  # checking all of them would be slow
             checked_merges += 1
             count = len(_reached)
-            with suppress(Exception):  # the kit reports it when it asks for the view
+            with _ignoring_errors():  # the kit reports it when it asks for the view
                 if _plain(other.view()) != _plain(_unpack(other_state).view()):
                     _fail("merge must not change the other replica")
             del _reached[count:]
@@ -282,7 +292,7 @@ def _functions(crdt: Any) -> _Functions:
 
     def describe(_protocol: int) -> object:
         _check_members(crdt, methods)
-        with suppress(Exception):  # the kit finds it again, and shrinks its schedule
+        with _ignoring_errors():  # the kit finds it again, and shrinks its schedule
             for name in ("situations", "spec"):
                 if not hasattr(crdt, name) and hasattr(crdt(0), name):
                     _fail(f"{name} must be a class attribute")
@@ -369,7 +379,9 @@ def _answer(functions: _Functions, request: dict[str, Any]) -> str:
     _reached.clear()
     try:
         reply = '{"result":' + _encode(functions[request["call"]](*request["args"]))
-    except Exception as error:  # noqa: BLE001 - the kit shrinks the schedule that caused it
+    except (SystemExit, KeyboardInterrupt):
+        raise
+    except BaseException as error:  # noqa: BLE001 - a panic in a Rust extension is no Exception, and is shrunk like one
         frame = traceback.extract_tb(error.__traceback__)[-1]
         place = f"{Path(frame.filename).name}:{frame.lineno}, in {frame.name}"
         return _encode({"error": f"{type(error).__name__}: {error} ({place})"})

@@ -89,6 +89,17 @@ class FailsOnLateChoice(Tally):
         self.counts[self.replica] += 1
 
 
+class PanicException(BaseException):
+    pass
+
+
+class Panics(Tally):
+    def merge(self, other):
+        if any(other.counts.values()) and any(self.counts.values()) and other.counts != self.counts:
+            raise PanicException("index out of bounds")
+        super().merge(other)
+
+
 class CrashesOnBlue(Tally):
     def edit(self, now, command):
         if command.color is Color.BLUE:
@@ -135,3 +146,8 @@ def test_a_failure_begins_with_the_law(fuzz):
 def test_a_command_can_make_many_choices(fuzz):
     with pytest.raises(AssertionError, match=r"(?s)no-panic.*shrunk to 1\n.*● 1: 7"):
         fuzz(FailsOnLateChoice)
+
+
+def test_a_panic_of_a_rust_extension_breaks_a_law(fuzz):
+    with pytest.raises(AssertionError, match=r"(?s)no-panic.*PanicException: index out of bounds"):
+        fuzz(Panics)

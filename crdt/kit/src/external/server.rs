@@ -14,6 +14,9 @@ use super::process::Group;
 const POLL: Duration = Duration::from_millis(5);
 /// How many of the last lines of the server's output an error shows.
 const SHOWN_LINES: usize = 10;
+/// Runs the command in `$1`, and kills its process group when standard input ends. That happens even if the kit itself
+/// gets `SIGKILL`.
+const WATCHED: &str = r#"exec 3<&0 </dev/null; ( (read -r _ <&3; kill -s KILL 0) & ); exec sh -c "$1" 3<&-"#;
 
 pub(super) struct Server {
     command: String,
@@ -64,10 +67,11 @@ impl Server {
 
     fn spawn(&self) -> io::Result<Group> {
         let log = File::create(&self.log)?;
-        let (shell, flag) = if cfg!(windows) { ("cmd", "/C") } else { ("sh", "-c") };
+        let (shell, flags): (_, &[_]) =
+            if cfg!(windows) { ("cmd", &["/C"]) } else { ("sh", &["-c", WATCHED, "sh"]) };
         let mut command = Command::new(shell);
-        command.args([flag, &self.command]).env("PORT", self.port.to_string()).env("DATA_DIR", &self.data);
-        Group::start(command.stdin(std::process::Stdio::null()).stdout(log.try_clone()?).stderr(log))
+        command.args(flags).arg(&self.command).env("PORT", self.port.to_string()).env("DATA_DIR", &self.data);
+        Group::start(command.stdin(std::process::Stdio::piped()).stdout(log.try_clone()?).stderr(log))
     }
 
     /// Kills the server, and waits until its port is free.

@@ -232,7 +232,9 @@ fn the_search_says_what_it_has_left_out() {
     let scope = Scope::new(2, 2, 1);
     let (_, all) = Kit::<Replica<AwSet<u8>>>::new().deltas().ops().codec().exhaust(scope, |_| true);
     assert!(all.has_every_order());
-    assert_eq!(all.left_out(), ["restarts, backups and the passing of time"]);
+    let [commands, faults] = &all.left_out()[..] else { panic!("{all:?}") };
+    assert!(commands.starts_with("every command whose first choice is not among the first 1, or"));
+    assert_eq!(faults, "restarts, backups and the passing of time");
 
     let (_, opaque) = Kit::<Assigned<false>>::new().exhaust(scope, |_| true);
     assert!(opaque.is_complete() && !opaque.has_every_order());

@@ -122,6 +122,15 @@ fn a_saved_failure_is_tried_first() {
     assert_eq!(user.python("--schedules 0 --fresh", "StaysBelowFive").0, 0);
 
     let file = user.0.path().join("target/crdt-fuzz/StaysBelowFive-invariant.replay");
+    // The same choices meant another edit when this file was saved.
+    let saved = std::fs::read_to_string(&file).unwrap();
+    let passing = user.0.path().join("target/crdt-fuzz/Counter-invariant.replay");
+    for (text, warns) in [(saved.clone(), false), (saved.replace("# edit ", "# edit 7"), true)] {
+        std::fs::write(&passing, text).unwrap();
+        let (status, _, err) = user.python("--schedules 0", "Counter");
+        assert_eq!((status, err.contains("now makes other edits")), (0, warns), "{err}");
+    }
+
     std::fs::write(file, "<<<<<<< HEAD").unwrap();
     let (status, _, err) = user.python("", "StaysBelowFive");
     assert!(status == 2 && err.contains("StaysBelowFive-invariant.replay cannot be read"), "{err}");

@@ -106,7 +106,10 @@ impl Ledger {
         trusts_saved: bool,
     ) -> Result<(), Violation> {
         let record = |entry: &Entry| {
-            let is_optional = entry.fate == Fate::Uncertain || !trusts_saved && !entry.is_in_memory;
+            // A client may keep nothing itself, like that of a database.
+            let relies_on_disk =
+                !entry.is_in_memory || entry.fate == Fate::Saved && self.has_killed_after_save;
+            let is_optional = entry.fate == Fate::Uncertain || !trusts_saved && relies_on_disk;
             Some(Record { is_optional, ..entry.record.clone()? })
         };
         let records = Vec::from_iter(self.entries.iter().filter_map(record));

@@ -67,7 +67,7 @@ impl ListCommand {
     }
 }
 
-/// A command of a text. Positions count characters.
+/// A command of a text. Positions count Unicode scalar values, as `str::chars` does.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TextCommand {
     /// Inserts characters at a position. No character may be inserted twice.
@@ -77,8 +77,8 @@ pub enum TextCommand {
 }
 
 impl TextCommand {
-    /// Chooses a command for a text of `len` characters. Each character is a single UTF-16 code unit, and most are
-    /// ASCII.
+    /// Chooses a command for a text of `len` characters. The third character of an insertion is an emoji, which exposes a
+    /// type that counts bytes or UTF-16 code units.
     pub fn pick(pick: &mut Pick<'_>, len: usize) -> Self {
         match ListCommand::pick(pick, len) {
             ListCommand::Delete(at) => TextCommand::Delete(at, 1 + pick.below(RUN.min(len - at))),
@@ -93,6 +93,11 @@ impl TextCommand {
 }
 
 fn character(number: usize) -> char {
+    if number % RUN == RUN - 1
+        && let Some(emoji) = ('\u{1f400}'..='\u{1f64f}').nth(number / RUN)
+    {
+        return emoji;
+    }
     let latin = ('a'..='z').chain('A'..='Z').chain('0'..='9').chain('à'..='ö').chain('ø'..='ɏ');
     latin.chain('\u{4e00}'..='\u{9fff}').nth(number).unwrap_or(char::REPLACEMENT_CHARACTER)
 }
