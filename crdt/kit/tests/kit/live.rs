@@ -68,6 +68,19 @@ fn a_server_that_does_not_start_is_an_error_with_its_output() {
     assert!(status == 2 && err.contains("ended before it listened (exit status: 3)\n  no config"), "{err}");
 }
 
+#[test]
+fn the_server_ends_even_if_the_kit_is_killed() {
+    let (user, temporary) = (User::new(), tempfile::tempdir().unwrap());
+    let mut fuzz = user.command(crate::external::PROGRAM);
+    fuzz.args(["external", "live", "--server", "echo $$ >> pids; exec sleep 600"]);
+    fuzz.args(["--", "python3", ADAPTER, SYSTEMS, "Set"]).env("TMPDIR", temporary.path());
+    let mut fuzz = fuzz.spawn().unwrap();
+    assert!(eventually(|| !user.pids().is_empty()));
+    fuzz.kill().unwrap();
+    fuzz.wait().unwrap();
+    user.assert_nothing_runs();
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn detached_processes_and_folders_are_gone_afterwards() {
