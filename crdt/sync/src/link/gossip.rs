@@ -180,7 +180,13 @@ impl Link {
         ours: &Interest,
     ) {
         wanted.retain(|(author, _)| version.get(*author) > 0);
-        self.queue.push_live(doc);
+        let lacking = wanted.iter().map(|(author, seq)| version.get(*author).saturating_sub(*seq));
+        let lacking = lacking.fold(0, u64::saturating_add);
+        if lacking <= NEARLY_CAUGHT_UP && lacking < version.total() {
+            self.queue.push_live(doc);
+        } else {
+            self.queue.push_requested(doc);
+        }
         self.infer_version(ours, doc, version, &[]);
         self.docs.charge(doc, |state| {
             for (author, seq) in wanted {

@@ -3,12 +3,15 @@
 //! Live changes go before the backlog, so that a keystroke does not wait for the ten thousand documents of a
 //! first sync. The backlog still gets a third of a busy link. Within each group, documents take turns.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use crate::DocId;
 use crate::link::send_queue::SMALL_BYTES_PER_TURN;
 use crate::link::transfer::FRAGMENT_BYTES;
+
+/// How many new documents count as urgent. More of them are an import.
+const MAX_CREATED: usize = 8;
 
 /// Documents that take turns.
 #[derive(Clone, Debug, Default)]
@@ -36,6 +39,10 @@ impl RoundRobin {
 pub(crate) struct Scheduler {
     live: RoundRobin,
     backlog: RoundRobin,
+    /// The last few documents that were created here. They are urgent under a bandwidth limit, wherever they wait.
+    created: VecDeque<DocId>,
+    /// The live documents that the peer has asked for and lacks much of. They are not urgent under a bandwidth limit.
+    requested: BTreeSet<DocId>,
     /// Whether it is the backlog's turn.
     is_backlog_turn: bool,
 }
@@ -64,7 +71,23 @@ impl Scheduler {
         }
     }
 
+    /// Marks a document that has just been created. It counts as backlog, so that an import does not delay typing.
+    pub(crate) fn push_created(&mut self, doc: &DocId) {
+        self.push_backlog(doc);
+        self.created.push_front(doc.clone());
+        self.created.truncate(MAX_CREATED);
+    }
+
+    /// Marks a document that the peer has asked for and lacks much of. It counts as live, as a user may be waiting.
+    pub(crate) fn push_requested(&mut self, doc: &DocId) {
+        if !self.contains(doc) {
+            self.live.docs.insert(doc.clone());
+            self.requested.insert(doc.clone());
+        }
+    }
+
     pub(crate) fn remove(&mut self, doc: &DocId) {
+        self.requested.remove(doc);
         self.live.docs.remove(doc);
         self.backlog.docs.remove(doc);
     }
@@ -73,7 +96,26 @@ impl Scheduler {
     pub(crate) fn next(&mut self) -> Option<DocId> {
         self.is_backlog_turn = self.live.docs.is_empty()
             || self.live.bytes >= SMALL_BYTES_PER_TURN && !self.backlog.docs.is_empty();
-        if self.is_backlog_turn { self.backlog.next() } else { self.live.next() }
+        let next = if self.is_backlog_turn { self.backlog.next() } else { self.live.next() }?;
+        self.requested.remove(&next);
+        Some(next)
+    }
+
+    pub(crate) fn has_urgent(&self) -> bool {
+        self.live.docs.len() > self.requested.len() || self.next_created().is_some()
+    }
+
+    fn next_created(&self) -> Option<&DocId> {
+        self.created.iter().rfind(|doc| self.contains(doc))
+    }
+
+    /// The next document that has just been changed or created, even if the backlog is due.
+    pub(crate) fn next_urgent(&mut self) -> Option<DocId> {
+        let changed = self.live.docs.difference(&self.requested).next();
+        self.is_backlog_turn = changed.is_none();
+        let next = changed.or_else(|| self.next_created())?.clone();
+        self.remove(&next);
+        Some(next)
     }
 
     /// Passes a turn when no document is dirty. Bytes sent until the next turn count towards the backlog.
@@ -94,6 +136,8 @@ impl Scheduler {
     #[cfg(feature = "testkit")]
     pub(crate) fn normalize(&mut self) {
         (self.live.bytes, self.backlog.bytes, self.is_backlog_turn) = (0, 0, false);
+        self.created.clear();
+        self.requested.clear();
     }
 }
 

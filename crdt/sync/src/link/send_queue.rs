@@ -29,6 +29,8 @@ pub(crate) struct SendQueue {
     small_bytes: usize,
     /// The bytes of presence and broadcasts sent since the last delta or fragment.
     ephemeral_bytes: usize,
+    /// Whether the backlog and large deltas are left out of the message that is being filled.
+    holds_bulk: bool,
 }
 
 impl SendQueue {
@@ -42,13 +44,38 @@ impl SendQueue {
         self.dirty.push_backlog(doc);
     }
 
+    /// Marks a document that has just been created.
+    pub(crate) fn push_created(&mut self, doc: &DocId) {
+        self.dirty.push_created(doc);
+    }
+
+    /// Marks a document that the peer has asked for and lacks much of.
+    pub(crate) fn push_requested(&mut self, doc: &DocId) {
+        self.dirty.push_requested(doc);
+    }
+
     pub(crate) fn has_dirty(&self) -> bool {
         !self.dirty.is_empty()
     }
 
+    pub(crate) fn hold_bulk(&mut self, holds: bool) {
+        self.holds_bulk = holds;
+    }
+
+    /// Whether the backlog and large deltas may be sent.
+    pub(crate) fn sends_bulk(&self) -> bool {
+        !self.holds_bulk
+    }
+
+    /// Whether a dirty document may be sent.
+    pub(crate) fn can_send_dirty(&self) -> bool {
+        if self.holds_bulk { self.dirty.has_urgent() } else { self.has_dirty() }
+    }
+
     /// Takes the dirty document whose turn it is; `None` if that one already waits among the large ones.
     pub(crate) fn next_dirty(&mut self) -> Option<DocId> {
-        self.dirty.next().filter(|doc| !self.large.contains(doc))
+        let next = if self.holds_bulk { self.dirty.next_urgent() } else { self.dirty.next() };
+        next.filter(|doc| !self.large.contains(doc))
     }
 
     /// Passes the turn of dirty documents when there are none.
@@ -77,7 +104,7 @@ impl SendQueue {
 
     /// Whether small deltas have used up their share, so that large ones go next.
     pub(crate) fn is_large_turn(&self) -> bool {
-        self.small_bytes >= SMALL_BYTES_PER_TURN
+        self.sends_bulk() && self.small_bytes >= SMALL_BYTES_PER_TURN
     }
 
     /// Ends the turn of large deltas, if it is theirs. They cannot save up a turn that they do not use.

@@ -72,7 +72,7 @@ tasks! { |link|
     // Small deltas precede large ones, except that large ones get a turn after every so many bytes.
     link.queue.is_large_turn() && (link.transfers.is_sending() || link.queue.has_large()) => LargeTurn
         else link.queue.end_large_turn();
-    link.queue.has_dirty() => Dirty
+    link.queue.can_send_dirty() => Dirty
         else link.queue.skip_dirty_turn();
 
     // These two create more dirty documents, so they wait until the earlier ones have been sent.
@@ -80,9 +80,9 @@ tasks! { |link|
     link.differences.has_backlog() && link.has_room_for_differences() => AnnounceDifferences;
 
     // Large deltas get whatever bandwidth is left.
-    link.transfers.is_sending() => Fragment;
-    link.queue.has_large() => Large;
+    link.queue.sends_bulk() && link.transfers.is_sending() => Fragment;
+    link.queue.sends_bulk() && link.queue.has_large() => Large;
 
     // A cursor vouches for everything sent before it, so it goes last.
-    link.cursor.has_work() => Cursor;
+    link.queue.sends_bulk() && link.cursor.has_work() => Cursor;
 }

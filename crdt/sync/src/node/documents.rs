@@ -28,7 +28,7 @@ impl<D: Document> Node<D> {
     pub(super) fn open_slot(&mut self, id: &DocId, kind: Kind) -> Result<&mut DocSlot<D>, OpenError> {
         if !self.docs.contains_key(id) {
             self.docs.get_or_create(id, kind, &self.config)?;
-            self.links.for_each_wanting(id, None, |link| link.queue.push_backlog(id));
+            self.links.for_each_wanting(id, None, |link| link.queue.push_created(id));
         }
         let slot = self.docs.get_or_create(id, kind, &self.config)?;
         slot.mark_opened();

@@ -26,6 +26,17 @@ impl<D: Document> Node<D> {
         }
     }
 
+    /// Like [`poll_transmit`](Self::poll_transmit), but leaves out large deltas and the backlog of a first sync. A transport
+    /// with a bandwidth limit calls this while it has no allowance, so that small edits do not wait for those.
+    pub fn poll_transmit_urgent(&mut self, now: Millis, link: LinkId) -> Option<Vec<u8>> {
+        self.links.get_mut(&link)?.queue.hold_bulk(true);
+        let message = self.poll_transmit(now, link);
+        if let Some(link) = self.links.get_mut(&link) {
+            link.queue.hold_bulk(false);
+        }
+        message
+    }
+
     /// Whether there is something to send on a link now.
     pub fn owes(&self, link: LinkId) -> bool {
         self.links.get(&link).is_some_and(|link| link.has_work())
