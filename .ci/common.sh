@@ -97,7 +97,7 @@ start_daemon() {
     scratch=$(mktemp -d)
     cd "$scratch"
     token=$("$daemon" access-token --keys keys --admin --write '*' --sub operator)
-    "$daemon" run --listen 127.0.0.1:0 --data-dir data --keys keys --cluster-size 1 >daemon.log 2>&1 &
+    "$daemon" run --listen 127.0.0.1:0 --data-dir data --keys keys --cluster-size 1 --pair-listen 127.0.0.1:0 >daemon.log 2>&1 &
     pid=$!
     trap 'kill $pid 2>/dev/null || true; wait $pid || true; rm -rf "$scratch"' EXIT
     until address=$(grep -o -m 1 '127\.0\.0\.1:[1-9][0-9]*' daemon.log); do

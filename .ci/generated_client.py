@@ -93,6 +93,10 @@ def administration() -> None:
     itself = sys.argv[1].replace("http", "ws")
     call(201, "add_peer", body=models.AddPeerBody(url=itself))
     call(200, "remove_peer", url_query=itself)
+    ticket = call(201, "create_ticket", body=models.NewTicket(write=["notes/*"])).ticket
+    call(400, "join_device", body=models.Joining(ticket=ticket))  # its own ticket
+    assert call(200, "list_devices").devices == []
+    call(404, "unpair_device", device="laptop")
     call(200, "revoke", body=models.RevocationTarget(user="eve"))
     assert call(200, "list_revocations").revocations[0].user == "eve"
     call(200, "recheck_access", body=models.RecheckAccessBody(user="eve", document="a"))

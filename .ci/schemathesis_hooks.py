@@ -17,7 +17,8 @@ choices = random.Random(1)
 
 @schemathesis.hook
 def before_call(_context: HookContext, case: Case[Any], _kwargs: dict[str, object]) -> None:
-    assert (case.method.upper(), case.path) != ("POST", "/v1/peers"), "the daemon must not dial generated addresses"
+    dials = case.method.upper() == "POST" and case.path in ("/v1/peers", "/v1/devices")
+    assert not dials, "the daemon must not dial generated addresses"
     if case.method.upper() == "DELETE":
         # The other requests still need what the script has created.
         if case.query.get("id") == VERSION:

@@ -54,6 +54,8 @@ pages! {
     migrating: "docs/migrating.md",
     monitoring: "docs/monitoring.md",
     operations: "docs/operations.md",
+    pairing: "docs/pairing.md",
+    peers: "docs/peers.md",
     quotas: "docs/quotas.md",
     retention: "docs/retention.md",
     rich_text_format: "docs/rich-text-format.md",

@@ -43,6 +43,7 @@
 //! | show "offline" or "syncing" | [`Peer::progress`] |
 //! | show who is online | [`Peer::set_presence`], [`Peer::presence`] |
 //! | keep offline edits across restarts | [`PeerConfig::data_dir`] |
+//! | link to another device | [`Peer::pair`], [`Peer::join`], [`Peer::connect_stream`] |
 //! | authenticate users | [`PeerConfig::keys`], [`Keys`], [`Grant`] |
 //!
 //! See [`crdt::Doc`] for the types that a document can contain, and for undo and history.
@@ -90,7 +91,7 @@ pub use sync_daemon_engine::net::tls::Certificate;
 pub use sync_daemon_engine::peers::ReconfigureError;
 pub use sync_daemon_engine::quota::{Quota, QuotaScope};
 pub use sync_daemon_engine::status::{
-    BusStatus, DocStatus, FleetStatus, LinkStatus, PeerStatus, Phase, Progress, Status,
+    BusStatus, DeviceStatus, DocStatus, FleetStatus, LinkStatus, PeerStatus, Phase, Progress, Status,
 };
 pub use sync_daemon_engine::store_handle::DroppedEdits;
 pub use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
@@ -98,6 +99,7 @@ pub use sync_daemon_services::auth::{
     AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights, SeparateRights,
 };
 pub use sync_daemon_services::decision::conditional::Condition;
+pub use sync_daemon_services::devices::{BadTicket, DeviceOptions, PairError, Ticket};
 pub use sync_daemon_store::embedded::Compaction;
 pub use sync_daemon_store::error::{PeerError, StartError};
 pub use sync_daemon_store::platform::wall_clock_ms;
@@ -110,8 +112,10 @@ pub use sync_daemon_store::version_token::{
 
 #[doc(hidden)] // for the program, tests and benchmarks
 pub use {
+    sync_daemon_engine::net::{greeting::cluster_name, size},
     sync_daemon_server::{ReloadReport, ReloadRequest},
     sync_daemon_services::auth::read_text,
+    sync_daemon_services::devices::{check_address as check_device_address, forget as forget_devices},
     sync_daemon_services::{backup, builtin, command, content},
     sync_daemon_store::embedded::{Reclaimed, compact_store, renew_store_id},
     sync_daemon_store::{backoff, lanes::lane, platform::free_address},

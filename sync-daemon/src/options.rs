@@ -62,6 +62,13 @@ pub struct PeerOptions {
     /// Keeps a link to only one of the [`peers`](crate::PeerConfig::peers), and moves to the next when that fails or does not answer. The first is tried
     /// first. They should carry the same documents, since what one does not carry counts as not carried.
     pub failover: bool,
+    /// The name of the cluster. Peers with different names refuse each other; one without a name links to any.
+    pub cluster: Option<String>,
+    /// The most bytes per second that each link to a daemon carries in each direction, at least 1,000. Small edits go before
+    /// large ones. `?bandwidth_limit=RATE` in the address of a peer overrides it for that link.
+    pub bandwidth_limit: Option<u64>,
+    /// How this daemon and its [paired](crate::Peer::pair) devices reach each other.
+    pub devices: crate::DeviceOptions,
     /// Receives the requests of `POST /v1/reload`.
     #[doc(hidden)] // for the program
     pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,

@@ -1,6 +1,7 @@
 //! [`Peer`]: the handle through which an app uses a running peer. It owns the engine, the services and the server,
 //! and passes each call to one of them.
 
+mod devices;
 mod documents;
 mod services;
 mod start;
@@ -17,7 +18,9 @@ use sync_daemon_engine::engine::Engine;
 use sync_daemon_engine::status::DEFAULT_LISTED;
 use sync_daemon_server::Server;
 use sync_daemon_services::accounting::Accountant;
+use sync_daemon_services::auth::Authenticator;
 use sync_daemon_services::changes::Feed;
+use sync_daemon_services::devices::Devices;
 use sync_daemon_services::jobs::Jobs;
 use sync_daemon_services::lease::Leases;
 use sync_daemon_services::metrics::Instruments;
@@ -46,6 +49,8 @@ struct Inner {
     engine: Engine,
     server: Option<Server>,
     accountant: Accountant,
+    authenticator: Authenticator,
+    devices: Devices,
     feed: Feed,
     instruments: Arc<Instruments>,
     jobs: Jobs,
@@ -99,7 +104,7 @@ impl Peer {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn status(&self) -> Result<Status, PeerError> {
-        self.0.engine.monitor().status("", DEFAULT_LISTED).await
+        Ok(self.0.devices.complete(self.0.engine.monitor().status("", DEFAULT_LISTED).await?))
     }
 
     /// Whether no task of this peer has died, and every lane still takes work. A watchdog can call this often,

@@ -1,5 +1,6 @@
 //! Access tokens, and the permissions that a connection has been granted.
 
+pub mod belonging;
 pub(crate) mod link;
 
 use std::fmt;
@@ -26,6 +27,15 @@ pub struct AccessToken(String);
 impl From<&str> for AccessToken {
     fn from(text: &str) -> Self {
         AccessToken(text.trim().to_owned())
+    }
+}
+
+impl AccessToken {
+    /// The value of an `Authorization` header.
+    pub(crate) fn bearer(&self) -> Option<http::HeaderValue> {
+        let mut value = http::HeaderValue::try_from(format!("Bearer {self}")).ok()?;
+        value.set_sensitive(true);
+        Some(value)
     }
 }
 

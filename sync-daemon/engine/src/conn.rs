@@ -210,9 +210,14 @@ impl<R: Unpin> AsyncWrite for Pipe<R> {
     }
 }
 
-/// Serves a link until either side closes it. `ticket` is its admission slot, which a dialed connection does
-/// not need.
-pub async fn serve<R>(ws: WebSocketStream<Pipe<R>>, dialed: bool, ticket: Option<Ticket>, lanes: Lanes)
+/// Serves a link until either side closes it, and returns the reason. `ticket` is its admission slot, which a dialed
+/// connection does not need.
+pub async fn serve<R>(
+    ws: WebSocketStream<Pipe<R>>,
+    dialed: bool,
+    ticket: Option<Ticket>,
+    lanes: Lanes,
+) -> String
 where
     R: AsyncRead + Unpin,
 {
@@ -221,7 +226,7 @@ where
         for lane in lanes.all() {
             let up = Command::LinkUp { link, dialed, wire: Arc::clone(&wire) };
             if lane.send(up).await.is_err() {
-                return;
+                return "stopped".to_owned();
             }
         }
     }
@@ -255,14 +260,19 @@ where
     for lane in lanes.all() {
         let _ = lane.send(Command::LinkDown { link }).await;
     }
+    reason
 }
 
 /// Writes what lanes could not write, until the connection ends; returns the reason.
 async fn flush(wire: &Wire, link: LinkId, lanes: &Lanes) -> String {
     loop {
-        let writable = match wire.write_backlog().await {
-            Ok(writable) => writable,
-            Err(reason) => return reason,
+        let writable = tokio::select! {
+            biased;
+            written = wire.write_backlog() => match written {
+                Ok(writable) => writable,
+                Err(reason) => return reason,
+            },
+            waiting = wire.throttle().until_paid() => waiting,
         };
         for (number, lane) in lanes.all().enumerate().filter(|(number, _)| writable & (1 << number) != 0) {
             if lane.send(Command::Writable { link }).await.is_err() {

@@ -1,16 +1,16 @@
 //! [`Dialer`]: opens TCP and TLS streams, and WebSocket connections to daemons.
 
-mod happy_eyeballs;
+pub mod happy_eyeballs;
+mod proxy;
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use http::StatusCode;
-use http::header::{self, HeaderValue};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use sync_daemon_store::backoff::jitter;
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::platform::TcpStream;
@@ -22,11 +22,12 @@ use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
 
-use crate::access::AccessToken;
+use crate::access::{AccessToken, Granted};
 use crate::conn::{self, Pipe, Reader};
 use crate::net::address::Target;
 use crate::net::tls;
 use crate::wire::{Wire, Writer};
+pub use proxy::Proxy;
 
 /// The longest delay that a peer may ask for before the next attempt, in seconds.
 const AGAIN_AT_MOST: u64 = 3600;
@@ -58,7 +59,23 @@ pub struct Stream {
 
 /// Opens connections. Clones share their credentials.
 #[derive(Clone, Debug)]
-pub struct Dialer(Arc<Mutex<State>>);
+pub struct Dialer {
+    state: Arc<Mutex<State>>,
+    route: Route,
+}
+
+/// How a dialer gets to a host.
+#[derive(Clone, Copy, Debug)]
+enum Route {
+    /// Through the proxy that the environment names for it, if any.
+    Usual,
+    Direct,
+    /// To this one of its addresses.
+    Pinned(IpAddr),
+}
+
+/// A WebSocket connection, and the headers of the response that has accepted it.
+pub(crate) type Upgraded = (WebSocketStream<Pipe<Reader>>, HeaderMap);
 
 #[derive(Clone, Debug)]
 struct State {
@@ -73,13 +90,23 @@ impl Dialer {
     /// A dialer for any target. It fails now if it could not be used for these.
     pub fn new(credentials: &Credentials, targets: &[Target]) -> Result<Self, StartError> {
         let state = State { credentials: credentials.clone(), tls: None, suspects: VecDeque::new() };
-        let dialer = Dialer(Arc::new(Mutex::new(state)));
+        let dialer = Dialer { state: Arc::new(Mutex::new(state)), route: Route::Usual };
         targets.iter().try_for_each(|target| dialer.prepare(target))?;
         Ok(dialer)
     }
 
+    /// The same dialer, which uses no proxy.
+    pub fn direct(self) -> Self {
+        Dialer { route: Route::Direct, ..self }
+    }
+
+    /// The same dialer, for one target. If that is one of several daemons behind a name, it connects to no other.
+    pub fn only_for(&self, target: &Target) -> Self {
+        Dialer { route: target.pinned().map_or(self.route, Route::Pinned), ..self.clone() }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Loads the authorities to trust, if this target needs them.
@@ -112,12 +139,13 @@ impl Dialer {
         self.state().credentials.access_token = token;
     }
 
+    pub(crate) fn token(&self) -> Option<AccessToken> {
+        self.state().credentials.access_token.clone()
+    }
+
     /// The `Authorization` header.
     pub fn authorization(&self) -> Option<HeaderValue> {
-        let bearer = format!("Bearer {}", self.state().credentials.access_token.as_ref()?);
-        let mut value = HeaderValue::try_from(bearer).ok()?;
-        value.set_sensitive(true);
-        Some(value)
+        self.token()?.bearer()
     }
 
     /// Connects to the address of the host that accepts first. That address is tried last from now on, until
@@ -129,10 +157,18 @@ impl Dialer {
         } else {
             None
         };
-        let mut addresses = happy_eyeballs::resolve(host, port).await?;
+        let mut addresses = match (self.route, Proxy::of(host, port, is_tls)) {
+            (Route::Usual, Some(proxy)) => return finish(proxy.tunnel(host, port).await?, tls).await,
+            (Route::Pinned(address), _) => vec![SocketAddr::new(address, port)],
+            _ => happy_eyeballs::resolve(host, port).await?,
+        };
         let suspects = self.state().suspects.clone();
         addresses.sort_by_key(|address| suspects.iter().position(|suspect| suspect == address));
-        let stream = happy_eyeballs::race(addresses, |address| open_address(address, tls.clone())).await?;
+        let open = |address| {
+            let tls = tls.clone();
+            async move { finish(TcpStream::connect(address).await?, tls).await }
+        };
+        let stream = happy_eyeballs::race(addresses, open).await?;
 
         let suspects = &mut self.state().suspects;
         suspects.retain(|suspect| *suspect != stream.address);
@@ -148,42 +184,52 @@ impl Dialer {
         self.state().suspects.retain(|suspect| *suspect != address);
     }
 
-    /// Opens a WebSocket connection. A path such as `/crdt` may be the endpoint itself or a prefix, so it is
-    /// tried as both.
-    pub(super) async fn connect(&self, target: &Target) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
-        match (self.connect_to(target, target.url()).await, target.url_under_prefix()) {
+    /// Opens a WebSocket connection with these further headers. A path such as `/crdt` may be the endpoint itself or a
+    /// prefix, so it is tried as both.
+    pub(crate) async fn connect(&self, target: &Target, headers: &HeaderMap) -> Result<Upgraded, Error> {
+        match (self.connect_to(target, target.url(), headers).await, target.url_under_prefix()) {
             (Err(Error::Http(reply)), Some(url)) if is_not_an_endpoint(reply.status()) => {
-                self.connect_to(target, url).await
+                self.connect_to(target, url, headers).await
             }
             (result, _) => result,
         }
     }
 
-    async fn connect_to(&self, target: &Target, url: String) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
+    async fn connect_to(&self, target: &Target, url: String, headers: &HeaderMap) -> Result<Upgraded, Error> {
         let Stream { address, reader, writer } =
-            self.open(target.name(), target.port(), target.is_tls()).await?;
-        let mut request = url.into_client_request()?;
-        request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
-        let pipe = Pipe::new(reader, Wire::dialed(writer));
-        let handshake = tokio_tungstenite::client_async_with_config(request, pipe, Some(conn::settings()));
-        let (socket, _) = handshake.await?;
+            self.only_for(target).open(target.name(), target.port(), target.is_tls()).await?;
+        let upgraded = upgrade(reader, writer, Granted::everything(), &url, headers).await?;
         self.note_answer(address);
-        Ok(socket)
+        Ok(upgraded)
     }
+}
+
+/// Makes the dialing side's WebSocket handshake. The other side gets the permissions in `granted`.
+pub(crate) async fn upgrade(
+    reader: Reader,
+    writer: Writer,
+    granted: Granted,
+    url: &str,
+    headers: &HeaderMap,
+) -> Result<Upgraded, Error> {
+    let mut request = url.into_client_request()?;
+    request.headers_mut().extend(headers.clone());
+    let pipe = Pipe::new(reader, Wire::dialed(writer, granted));
+    let handshake = tokio_tungstenite::client_async_with_config(request, pipe, Some(conn::settings()));
+    let (socket, response) = handshake.await?;
+    Ok((socket, response.into_parts().0.headers))
 }
 
 pub const NOT_HTTP: &str = "the server does not speak plain HTTP; try wss:// in place of ws://";
 
 /// Whether this answer to an upgrade comes from something other than a daemon's WebSocket endpoint.
 fn is_not_an_endpoint(status: StatusCode) -> bool {
-    !status.is_server_error() && ![401, 403, 429].contains(&status.as_u16())
+    !status.is_server_error() && ![401, 403, 409, 429].contains(&status.as_u16())
 }
 
-async fn open_address(
-    address: SocketAddr,
-    tls: Option<(TlsConnector, ServerName<'static>)>,
-) -> io::Result<Stream> {
-    let stream = TcpStream::connect(address).await?;
+/// Makes the TLS handshake on a new connection, if it needs one.
+async fn finish(stream: TcpStream, tls: Option<(TlsConnector, ServerName<'static>)>) -> io::Result<Stream> {
+    let address = stream.peer_addr()?;
     stream.set_nodelay(true)?;
     let Some((tls, name)) = tls else {
         let (reader, writer) = stream.into_split();
@@ -270,7 +316,7 @@ mod tests {
     #[test]
     fn a_peer_has_one_come_again_neither_at_once_nor_never() {
         for (told, least, most) in [(0, 1, 2), (7, 7, 9), (u64::MAX, 3600, 4500)] {
-            let reply = Response::builder().status(503).header(header::RETRY_AFTER, told);
+            let reply = Response::builder().status(503).header(http::header::RETRY_AFTER, told);
             let again = retry_after(&Error::Http(Box::new(reply.body(None).unwrap()))).unwrap();
             assert!((least..=most).contains(&again.as_secs()), "{told}: {again:?}");
         }

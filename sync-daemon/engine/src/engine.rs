@@ -21,6 +21,7 @@ use crate::monitor::Monitor;
 use crate::peers::Peers;
 use crate::status::Progress;
 use crate::store_handle::DroppedEdits;
+use crate::streams::Streams;
 use crate::tasks::Tasks;
 use crate::wire::sockets::Sockets;
 pub use start::{Launch, Settings};
@@ -39,6 +40,7 @@ pub struct Engine {
     documents: Documents,
     peers: Peers,
     sockets: Sockets,
+    streams: Streams,
     tasks: Tasks,
     /// Describes the edits that an app has lost while it stopped, other than by a failure of its store.
     dropped_edits: Arc<OnceLock<String>>,
@@ -55,6 +57,10 @@ impl Engine {
 
     pub fn sockets(&self) -> &Sockets {
         &self.sockets
+    }
+
+    pub fn streams(&self) -> &Streams {
+        &self.streams
     }
 
     pub fn tasks(&self) -> &Tasks {

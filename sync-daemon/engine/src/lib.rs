@@ -23,6 +23,7 @@ pub mod peers;
 pub mod quota;
 pub mod status;
 pub mod store_handle;
+pub mod streams;
 pub mod tasks;
 #[cfg(any(test, feature = "test-support"))]
 pub mod testing;

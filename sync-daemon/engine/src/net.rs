@@ -3,4 +3,6 @@
 pub mod address;
 pub mod admission;
 pub mod budget;
+pub mod greeting;
+pub mod size;
 pub mod tls;

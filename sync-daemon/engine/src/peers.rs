@@ -2,6 +2,8 @@
 
 mod connection;
 mod dialed;
+mod handshake;
+mod names;
 mod rotation;
 mod saved;
 
@@ -23,6 +25,7 @@ use crate::net::tls;
 use crate::status::PeerStatus;
 pub(crate) use connection::Connector;
 use dialed::Dialed;
+pub(crate) use handshake::Handshake;
 pub(crate) use rotation::Rotation;
 use saved::SavedPeers;
 
@@ -154,27 +157,40 @@ impl Peers {
         &self.0.dialer
     }
 
+    /// The peers that are dialed, without this daemon itself.
     pub fn targets(&self) -> Vec<Target> {
-        self.0.dialed.targets()
+        self.0.dialed.targets(|status| !status.is_own())
     }
 
     /// The peers to which there is a link now.
     pub fn connected(&self) -> Vec<Target> {
-        let statuses = self.statuses();
-        let mut targets = self.targets();
-        targets.retain(|target| {
-            statuses.iter().any(|status| status.connected && status.url == target.status().url)
-        });
-        targets
+        self.0.dialed.targets(|status| status.connected)
     }
 
     /// The state of each connection, without the figures that only the lanes know.
     pub fn statuses(&self) -> Vec<PeerStatus> {
-        self.statuses_with_sources().into_iter().map(|(status, _)| status).collect()
+        let all = self.statuses_with_sources().into_iter().map(|(status, _)| status);
+        all.filter(|status| !status.is_own()).collect()
     }
 
+    /// These include the daemon's own addresses.
     pub fn statuses_with_sources(&self) -> Vec<(PeerStatus, Source)> {
         self.0.dialed.statuses()
+    }
+
+    /// Keeps a link to each address of a name, and tells the lanes how many peers that makes. It never returns.
+    pub(crate) async fn follow_names(self) {
+        loop {
+            let has_names = names::resolve(&self.0.dialed).await;
+            let turn = self.0.saved.lock().await;
+            self.update_count().await;
+            drop(turn);
+            if has_names {
+                let _ = tokio::time::timeout(names::RESOLVE_EVERY, self.0.dialed.changed()).await;
+            } else {
+                self.0.dialed.changed().await;
+            }
+        }
     }
 
     /// Dials each peer without a link at once, however long its pause has grown.
@@ -182,9 +198,15 @@ impl Peers {
         self.0.dialed.redial_unconnected();
     }
 
-    /// Whether this peer dials nobody, and no daemon has linked to it since it started.
+    /// Whether this peer has no address to dial, and no daemon has linked to it since it started. A name that leads only to
+    /// this daemon counts as an address, because other daemons may be starting behind it.
     pub fn is_alone(&self) -> bool {
-        !self.0.has_met_daemon.load(Ordering::SeqCst) && self.targets().is_empty()
+        !self.0.has_met_daemon.load(Ordering::SeqCst) && self.0.dialed.members().is_empty()
+    }
+
+    /// Records that this peer shares documents with another daemon, even if they have not linked since it started.
+    pub fn mark_not_alone(&self) {
+        self.0.has_met_daemon.store(true, Ordering::SeqCst);
     }
 
     /// Starts to dial another peer. Returns `false` if it is dialed already.
@@ -235,8 +257,12 @@ impl Peers {
     }
 
     async fn dial_only(&self, members: Vec<Member>) {
-        let count = members.len();
         self.0.dialed.replace(members);
+        self.update_count().await;
+    }
+
+    async fn update_count(&self) {
+        let count = self.targets().len();
         // This fails only for a lane that has stopped, and needs no count.
         let _ = self.0.lanes.with_each(move |driver| driver.set_configured_peers(count)).await;
     }

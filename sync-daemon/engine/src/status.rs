@@ -1,5 +1,6 @@
 //! The status of a peer, in Rust and as JSON.
 
+mod devices;
 mod fleet;
 mod peers;
 
@@ -15,6 +16,7 @@ use sync_daemon_store::reserved::{self, is_reserved};
 use sync_daemon_store::storage::kind_name;
 
 use crate::metrics::backlog::Lag;
+pub use devices::DeviceStatus;
 pub use fleet::{BusStatus, FleetStatus};
 pub use peers::PeerStatus;
 pub(crate) use peers::Reached;
@@ -78,6 +80,15 @@ pub struct Status {
     /// The peers that it is configured to connect to.
     #[serde(default)]
     pub peers: Vec<PeerStatus>,
+    /// The name of its cluster, if it has one.
+    #[serde(default)]
+    pub cluster: Option<String>,
+    /// Its device id, once it has made a ticket or joined with one.
+    #[serde(default)]
+    pub device: Option<String>,
+    /// The devices that it is paired with.
+    #[serde(default)]
+    pub devices: Vec<DeviceStatus>,
     /// What the lanes know about the configured peers that have answered, by URL, and the lag of the others.
     #[serde(skip)]
     pub(crate) reached: BTreeMap<String, Reached>,
@@ -378,6 +389,9 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         read_only: false,
         failure: None,
         peers: Vec::new(),
+        cluster: None,
+        device: None,
+        devices: Vec::new(),
         reached: BTreeMap::new(),
         unreached: Lag::default(),
         clients: BTreeMap::new(),

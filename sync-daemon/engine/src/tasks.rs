@@ -42,6 +42,10 @@ impl Tasks {
         });
     }
 
+    pub fn has_stopped(&self) -> bool {
+        self.running.has_changed().is_err()
+    }
+
     /// Waits until all lanes have ended and the store is closed.
     pub async fn stopped(&self) {
         let mut running = self.running.clone();

@@ -6,6 +6,7 @@ mod liveness;
 pub(crate) mod meter;
 mod refusal;
 pub mod sockets;
+pub mod throttle;
 
 use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
@@ -29,6 +30,7 @@ pub(crate) use liveness::Liveness;
 use liveness::Probe;
 use meter::Meter;
 pub use refusal::{Code, Refusal};
+use throttle::Throttle;
 
 /// How often a connection's time limits are checked.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -170,6 +172,7 @@ pub struct Wire {
     /// When the next of the connection's tokens expires, in milliseconds since 1970.
     next_expiry: Mutex<Option<u64>>,
     meter: Meter,
+    throttle: Throttle,
     /// Where a client's messages that exceed a limit are counted.
     pub metrics: OnceLock<Metrics>,
 }
@@ -185,8 +188,8 @@ impl std::fmt::Debug for Wire {
 
 impl Wire {
     /// The outgoing half of a dialed connection: this side must mask what it sends.
-    pub(crate) fn dialed(sink: Writer) -> Arc<Self> {
-        Self::new(sink, Some(Default::default()), Granted::everything())
+    pub(crate) fn dialed(sink: Writer, granted: Granted) -> Arc<Self> {
+        Self::new(sink, Some(Default::default()), granted)
     }
 
     /// The outgoing half of an accepted connection.
@@ -225,12 +228,17 @@ impl Wire {
             ticket: Mutex::default(),
             allowance: OnceLock::new(),
             meter,
+            throttle: Throttle::default(),
             metrics: OnceLock::new(),
         })
     }
 
     pub fn meter(&self) -> &Meter {
         &self.meter
+    }
+
+    pub fn throttle(&self) -> &Throttle {
+        &self.throttle
     }
 
     /// Waits for an admission slot, and holds it until it is [released](Self::release_admission) or times
@@ -335,6 +343,7 @@ impl Wire {
         self.meter.sent(1, message);
         scratch.clear();
         self.frame(BINARY, &[message, &[lane as u8]], scratch);
+        self.throttle.charge(scratch.len());
         let mut out = self.out();
         out.put(scratch);
         if !out.waiting.is_empty() {

@@ -22,6 +22,7 @@ mod clients;
 mod cluster;
 mod command;
 mod console;
+mod devices;
 pub(crate) mod docs;
 mod etag;
 mod forward;
@@ -75,6 +76,7 @@ fn routes() -> impl Iterator<Item = &'static Route> {
         backup::ROUTES,
         maintenance::ROUTES,
         peers::ROUTES,
+        devices::ROUTES,
         revocations::ROUTES,
         authors::ROUTES,
         console::ROUTES,
@@ -123,7 +125,7 @@ const ROUTES: &[Route] = &[
     route(Post, Prefix(sync_daemon_services::command::ROUTE), Token, |r| command::post(r).boxed())
         .taking(&["lease", "fence"]),
     // WebSocket endpoints. Hocuspocus clients send their tokens after the upgrade.
-    route(Get, Endpoint("/sync"), Token, |r| sync::connect(r).boxed()).taking_any(),
+    route(Get, Endpoint(sync::ROUTE), Token, |r| sync::connect(r).boxed()).taking_any(),
     route(Get, Endpoint("/automerge-repo"), Gateway, |r| gateways::connect_automerge_repo(r).boxed())
         .taking_any(),
     route(Get, Endpoint("/hocuspocus"), Public, |r| gateways::connect_hocuspocus(r).boxed()).taking_any(),

@@ -56,6 +56,10 @@ impl Caller {
         self.refused("permission", reason);
     }
 
+    pub(crate) fn refused_cluster(&self, reason: &dyn Display) {
+        self.refused("cluster", reason);
+    }
+
     pub(crate) fn refused_origin(&self, origin: Option<&HeaderValue>) {
         self.refused("origin", &format_args!("the origin {} is not allowed by --origin", lossy(origin)));
     }

@@ -6,11 +6,13 @@ use crdt::sync::DocId;
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::monitor::Monitor;
+use sync_daemon_engine::net::greeting::Greeting;
 use sync_daemon_engine::peers::Peers;
 use sync_daemon_engine::tasks::Tasks;
 use sync_daemon_engine::wire::sockets::Sockets;
 use sync_daemon_services::auth::Authenticator;
 use sync_daemon_services::changes::Feed;
+use sync_daemon_services::devices::Devices;
 use sync_daemon_services::lease::Leases;
 use sync_daemon_services::metrics::Instruments;
 use sync_daemon_services::topology::Topology;
@@ -23,6 +25,8 @@ pub struct Services {
     pub documents: Documents,
     pub monitor: Monitor,
     pub peers: Peers,
+    pub greeting: Greeting,
+    pub devices: Devices,
     pub sockets: Sockets,
     pub tasks: Tasks,
     pub authenticator: Authenticator,

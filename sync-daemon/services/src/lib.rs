@@ -16,6 +16,7 @@ pub mod changes;
 pub mod command;
 pub mod content;
 pub mod decision;
+pub mod devices;
 pub mod http_client;
 pub mod jobs;
 pub mod lease;

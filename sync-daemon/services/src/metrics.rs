@@ -43,6 +43,7 @@ const CAUSES: &[&str] = &[
     "backend",
     "bad_claims",
     "bad_signature",
+    "cluster",
     "expired",
     "host",
     "issuer",

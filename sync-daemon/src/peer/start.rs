@@ -11,6 +11,7 @@ use sync_daemon_services::accounting::Accountant;
 use sync_daemon_services::attachments;
 use sync_daemon_services::auth::Authenticator;
 use sync_daemon_services::changes::Feed;
+use sync_daemon_services::devices::{self, Devices};
 use sync_daemon_services::jobs::Jobs;
 use sync_daemon_services::lease::Leases;
 use sync_daemon_services::lease::decider::Choice;
@@ -32,6 +33,7 @@ struct Checked {
     decider: Choice,
     authenticator: Authenticator,
     webhooks: Webhooks,
+    devices: devices::Prepared,
 }
 
 impl Checked {
@@ -47,7 +49,10 @@ impl Checked {
         let webhooks =
             Webhooks::new(&options.webhooks, data_dir.is_some() || options.has_shared_store(), authority)?;
         check_store(config, options)?;
-        Ok(Checked { instruments, metrics, launch, decider, authenticator, webhooks })
+        let devices =
+            devices::Prepared::new(&options.devices, data_dir, obstacle_to_pairing(config, options))?;
+        let launch = launch.requiring_tokens(authenticator.is_required());
+        Ok(Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices })
     }
 }
 
@@ -77,7 +82,7 @@ impl Peer {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
-        let Checked { instruments, metrics, launch, decider, authenticator, webhooks } =
+        let Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices } =
             Checked::new(&config, &options)?;
         let data_dir = config.data_dir.as_deref();
         let listener =
@@ -91,6 +96,22 @@ impl Peer {
         let store = documents.store();
         let peers = engine.peers();
         let tasks = engine.tasks();
+
+        let host = devices::Host {
+            name: config.name.clone(),
+            longest_pause: config.dial_backoff_max,
+            authenticator: authenticator.clone(),
+            peers: peers.clone(),
+            streams: engine.streams().clone(),
+            tasks: tasks.clone(),
+        };
+        let devices = match Devices::start(devices, host).await {
+            Ok(devices) => devices,
+            Err(error) => {
+                engine.shutdown().await; // frees the data directory for another attempt
+                return Err(error);
+            }
+        };
 
         // An app's interest can grow, so its feed has everything that it has stored.
         let served =
@@ -118,7 +139,9 @@ impl Peer {
                 peers: peers.clone(),
                 sockets: engine.sockets().clone(),
                 tasks: tasks.clone(),
-                authenticator,
+                greeting: engine.streams().greeting().clone(),
+                devices: devices.clone(),
+                authenticator: authenticator.clone(),
                 feed: feed.clone(),
                 instruments: Arc::clone(&instruments),
                 leases: leases.clone(),
@@ -128,7 +151,18 @@ impl Peer {
                 reload_requests: options.reload_requests,
             })
         });
-        Ok(Peer(Arc::new(Inner { engine, server, accountant, feed, instruments, jobs, leases, versions })))
+        Ok(Peer(Arc::new(Inner {
+            engine,
+            server,
+            accountant,
+            authenticator,
+            devices,
+            feed,
+            instruments,
+            jobs,
+            leases,
+            versions,
+        })))
     }
 }
 
@@ -139,6 +173,8 @@ fn engine_settings(config: &PeerConfig, options: &PeerOptions, metrics: Metrics)
         interest: config.interest.clone(),
         peers: config.peers.clone(),
         failover: options.failover,
+        cluster: options.cluster.clone(),
+        bandwidth_limit: options.bandwidth_limit,
         credentials: config.credentials.clone(),
         dial_backoff_max: config.dial_backoff_max,
         data_dir: config.data_dir.clone(),
@@ -176,6 +212,16 @@ fn server_settings(
         database_sockets: options.store.as_ref().map_or(0, crate::fleet::StoreUrl::max_sockets),
         #[cfg(not(feature = "fleet"))]
         database_sockets: 0,
+    }
+}
+
+fn obstacle_to_pairing(config: &PeerConfig, options: &PeerOptions) -> Option<&'static str> {
+    if config.role != Role::Daemon {
+        Some("only daemons pair, because devices relay edits; start the peer with PeerConfig::new")
+    } else if options.has_shared_store() {
+        Some("a member of a fleet does not pair or discover; link to it with --peer and an access token")
+    } else {
+        None
     }
 }
 

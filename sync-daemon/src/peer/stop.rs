@@ -14,12 +14,12 @@ impl Peer {
     /// If some edits cannot be saved, it logs that, and [`has_dropped_edits`](Self::has_dropped_edits) is true
     /// afterwards. [`try_shutdown`](Self::try_shutdown) returns the error.
     pub async fn shutdown(&self) {
-        let Inner { engine, server, accountant, jobs, .. } = &*self.0;
+        let Inner { engine, server, accountant, devices, jobs, .. } = &*self.0;
         engine.begin_stopping();
         if let Some(server) = server {
             server.stop().await;
         }
-        tokio::join!(jobs.stop(), accountant.leave_fleet());
+        tokio::join!(devices.stop(), jobs.stop(), accountant.leave_fleet());
         engine.stop_lanes().await;
         accountant.stop().await;
         engine.tasks().stopped().await;

@@ -89,6 +89,12 @@ pub enum StartError {
         /// What is wrong. It never contains a password.
         reason: String,
     },
+    /// A setting for the links to other daemons, or the file of paired devices, cannot be used.
+    #[error("{reason}")]
+    Links {
+        /// What cannot be used, and why.
+        reason: String,
+    },
     /// The decider is not valid, or does not fit the other settings.
     #[error("{reason}")]
     Decider {

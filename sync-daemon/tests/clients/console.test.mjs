@@ -315,3 +315,24 @@ test('a limited token sees only its documents, even huge and deep ones', async t
   await other.setContent(`<iframe src="${page.url()}"></iframe>`)
   await refusal
 })
+
+test('devices are paired, shown and unpaired', async t => {
+  const [desktop, laptop] = await Promise.all([MARKUP, 'laptop'].map(name => Daemon.start(t, '--name', name, '--pair-listen', '127.0.0.1:0')))
+  const [first, second] = await Promise.all([desktop, laptop].map(({ port }) => open(t, `http://127.0.0.1:${port}/#/devices`)))
+  await first.getByLabel('Documents to share').fill('notes/*')
+  await first.getByRole('button', { name: 'Make a ticket' }).click()
+  await sees(first, '#ticket', 'sync1')
+  const ticket = await first.locator('#ticket').textContent()
+  for (const [text, result] of [[ticket.slice(0, 50), 'incomplete or mistyped'], [ticket, `Paired with ${MARKUP}`]]) {
+    await second.getByLabel('Ticket of another device').fill(text)
+    await second.getByRole('button', { name: 'Join' }).click()
+    await sees(second, '#devices-result', result)
+  }
+  await sees(first, '#device-table', 'connected')
+  await look(first, 'devices')
+
+  await first.locator('#device-table').getByRole('button', { name: 'Unpair' }).click()
+  await first.locator('#unpair').click()
+  await sees(first, '#device-table', 'not paired with any device')
+  await sees(second, '#device-table', 'the devices are not paired')
+})

@@ -104,6 +104,7 @@ impl World {
             PeerConfig { keys: Some(keys.clone()), data_dir: data_dir.map(Into::into), ..daemon("d", &[]) };
         let mut options = PeerOptions::default();
         options.decider = data_dir.map(|_| Decider::ThisDaemon);
+        options.devices.listen = Some("127.0.0.1:0".parse().unwrap());
         let peer = Peer::start_with(config, options).await.unwrap();
         let [plan, room, board] = TARGETS.map(id);
         let in_lane = |prefix: &str| {
@@ -354,6 +355,10 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /v1/peers", "", "", NOBODY),
     ("POST /v1/peers", "", r#"{"url":"SILENT/new"}"#, NOBODY),
     ("DELETE /v1/peers", "?url=SILENT/old", "", NOBODY),
+    ("POST /v1/tickets", "", r#"{"write":["*"]}"#, NOBODY),
+    ("GET /v1/devices", "", "", NOBODY),
+    ("POST /v1/devices", "", r#"{"ticket":"sync1"}"#, NOBODY),
+    ("DELETE /v1/devices", "?device=laptop", "", NOBODY),
     ("POST /v1/reload", "", "", NOBODY),
     ("GET /v1/revocations", "", "", NOBODY),
     ("POST /v1/revocations", "", r#"{"user":"ada"}"#, NOBODY),
@@ -390,9 +395,13 @@ async fn routes() {
     }
     for (route, rest, body, _) in ROUTES {
         let (status, received) = world.request(Token::Operator, &request(route, rest), body).await;
-        // An embedded peer has no configuration file to reload.
-        let has_reached_handler =
-            status < 300 || status == 426 || *route == "POST /v1/reload" && status > 405;
+        let has_reached_handler = match *route {
+            // An embedded peer has no configuration file to reload.
+            "POST /v1/reload" => status > 405,
+            // There is no other device.
+            "POST /v1/devices" | "DELETE /v1/devices" => [400, 404].contains(&status),
+            _ => status < 300 || status == 426,
+        };
         assert!(has_reached_handler, "{route}: {status} {}", String::from_utf8_lossy(&received));
     }
     let rows: BTreeSet<String> = ROUTES.iter().map(|(route, ..)| route.to_string()).collect();

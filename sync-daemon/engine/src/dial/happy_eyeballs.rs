@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// The addresses of a host, with IPv6 and IPv4 taking turns.
-pub(super) async fn resolve(name: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+pub async fn resolve(name: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     #[cfg(feature = "simulation")]
     let found = [SocketAddr::new(turmoil::lookup(name), port)];
     #[cfg(not(feature = "simulation"))]
@@ -24,9 +24,9 @@ pub(super) async fn resolve(name: &str, port: u16) -> io::Result<Vec<SocketAddr>
 }
 
 /// Returns the first attempt that succeeds. Each one starts when the one before has failed or is slow.
-pub(super) async fn race<T, F: Future<Output = io::Result<T>>>(
-    addresses: Vec<SocketAddr>,
-    attempt: impl Fn(SocketAddr) -> F,
+pub async fn race<A, T, F: Future<Output = io::Result<T>>>(
+    addresses: Vec<A>,
+    attempt: impl Fn(A) -> F,
 ) -> io::Result<T> {
     let (mut waiting, mut running) = (addresses.into_iter(), FuturesUnordered::new());
     let mut failure = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");

@@ -28,9 +28,11 @@ use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
 use crate::lane::suspects::Suspects;
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
-use crate::peers::{Connector, Initial, Peers, Rotation};
+use crate::net::greeting::Greeting;
+use crate::peers::{Connector, Handshake, Initial, Peers, Rotation};
 use crate::quota::{Quota, Quotas};
 use crate::store_handle::StoreHandle;
+use crate::streams::Streams;
 use crate::tasks::Tasks;
 use crate::wire::sockets::Sockets;
 
@@ -45,6 +47,8 @@ pub struct Settings {
     pub interest: Interest,
     pub peers: Vec<String>,
     pub failover: bool,
+    pub cluster: Option<String>,
+    pub bandwidth_limit: Option<u64>,
     pub credentials: Credentials,
     pub dial_backoff_max: Duration,
     pub data_dir: Option<PathBuf>,
@@ -74,6 +78,8 @@ impl Settings {
             interest,
             peers: Vec::new(),
             failover: false,
+            cluster: None,
+            bandwidth_limit: None,
             credentials: Credentials::default(),
             dial_backoff_max: Self::DIAL_BACKOFF_MAX,
             data_dir: None,
@@ -96,6 +102,8 @@ impl Settings {
 pub struct Launch {
     settings: Settings,
     peers: Initial,
+    greeting: Greeting,
+    requires_tokens: bool,
 }
 
 impl Launch {
@@ -116,7 +124,13 @@ impl Launch {
                 ),
             }
         }
-        Ok(Launch { settings, peers })
+        let greeting = Greeting::new(settings.cluster.as_deref(), settings.bandwidth_limit)?;
+        Ok(Launch { settings, peers, greeting, requires_tokens: false })
+    }
+
+    /// A peer that requires tokens links only to dialed peers that [belong](crate::access::belonging) with it.
+    pub fn requiring_tokens(self, requires_tokens: bool) -> Self {
+        Launch { requires_tokens, ..self }
     }
 
     pub fn dialer(&self) -> &Dialer {
@@ -131,7 +145,7 @@ impl Launch {
 
     /// Starts the engine. It tells its peers that it can be reached at `url`, which may be empty.
     pub async fn start(self, backend: Backend, url: String) -> Result<Engine, StartError> {
-        let Launch { settings, peers } = self;
+        let Launch { settings, peers, greeting, requires_tokens } = self;
         let metrics = settings.metrics.clone();
         let has_met_daemon = Arc::new(AtomicBool::new(false));
         let dropped_edits = Arc::default();
@@ -181,8 +195,12 @@ impl Launch {
         let tasks = Tasks::new(supervisor.clone(), backend.close_after(drivers));
 
         let sockets = Sockets::default();
+        let greeting =
+            if settings.role == Role::Daemon { greeting.of_daemon(node_config.id) } else { greeting };
+        let streams = Streams::new(greeting.clone(), lanes.downgrade(), sockets.clone());
         let connector = Connector {
-            dialer: peers.dialer.clone(),
+            handshake: Handshake { dialer: peers.dialer.clone(), greeting, requires_tokens },
+            changed: Arc::default(),
             longest_pause: settings.dial_backoff_max,
             lanes: lanes.downgrade(),
             events: events.clone(),
@@ -204,7 +222,11 @@ impl Launch {
             tasks: tasks.clone(),
             upload_turns: Default::default(),
         });
-        let engine = Engine { documents, peers, sockets, tasks, dropped_edits };
+        let engine = Engine { documents, peers, sockets, streams, tasks, dropped_edits };
+        // An app needs only one daemon, and so does a peer that fails over.
+        if settings.role == Role::Daemon && !settings.failover {
+            engine.tasks.spawn(engine.peers.clone().follow_names());
+        }
         engine.set_author_rules(&settings).await;
         if let Some(state) = store.embedded().filter(|_| settings.role == Role::Daemon) {
             engine.tasks.spawn(copies::check(engine.documents.clone(), Arc::clone(state)).map(drop));

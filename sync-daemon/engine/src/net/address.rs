@@ -1,11 +1,13 @@
 //! [`Target`]: a daemon's address, parsed from the ways in which people write it.
 
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 
 use http::uri::{PathAndQuery, Uri};
+use percent_encoding::percent_decode_str;
 use sync_daemon_store::error::StartError;
 use tokio_rustls::rustls::pki_types::ServerName;
 
+use super::size;
 use crate::status::PeerStatus;
 
 /// The port of an address that has neither a scheme nor a port.
@@ -14,7 +16,7 @@ const DAEMON_PORT: u16 = 7420;
 const ENDPOINT: &str = "/sync";
 
 /// A daemon's address.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Target {
     is_tls: bool,
     /// A host name in lower case, or an IP address without brackets.
@@ -24,15 +26,41 @@ pub struct Target {
     path: String,
     /// It may hold an access token.
     query: Option<String>,
+    /// `?allow_open=true`: the daemon need not show that it belongs.
+    allows_open: bool,
+    /// `?bandwidth_limit=RATE`, in bytes per second.
+    limit: Option<u64>,
+    /// Which of the name's addresses to connect to.
+    pinned: Option<IpAddr>,
 }
 
 impl Target {
     /// Parses `[scheme://]host[:port][/path]`. The scheme is `ws`, `wss`, `http` or `https`.
     pub fn parse(address: &str) -> Result<Target, StartError> {
-        Target::try_parse(address.trim()).ok_or_else(|| {
+        let mut target = Target::try_parse(address.trim()).ok_or_else(|| {
             let address = address.split_once('?').map_or(address, |(address, _)| address);
             StartError::Address { address: address.to_owned() }
-        })
+        })?;
+        let invalid = |reason: &str| StartError::Links { reason: reason.to_owned() };
+        target.allows_open = match target.take_parameter("allow_open").map(|it| it.to_lowercase()).as_deref()
+        {
+            None | Some("false" | "0") => false,
+            Some("true" | "1" | "") => true,
+            Some(_) => return Err(invalid("allow_open is either true or false")),
+        };
+        let limit = target.take_parameter("bandwidth_limit");
+        target.limit = limit.as_deref().map(size::parse_rate).transpose().map_err(invalid)?;
+        Ok(target)
+    }
+
+    /// Removes a parameter from the query, and returns its value.
+    pub(crate) fn take_parameter(&mut self, name: &str) -> Option<String> {
+        let pairs = self.query.as_deref()?.split('&');
+        let (named, others): (Vec<_>, Vec<_>) = pairs.partition(|pair| pair.split('=').next() == Some(name));
+        let value = named.first()?.split_once('=').map_or("", |(_, value)| value);
+        let value = percent_decode_str(value).decode_utf8_lossy().into_owned();
+        self.query = (!others.is_empty()).then(|| others.join("&"));
+        Some(value)
     }
 
     fn try_parse(address: &str) -> Option<Target> {
@@ -57,6 +85,9 @@ impl Target {
             port: port.map_or(Some(default_port), |port| port.parse().ok())?,
             path: if matches!(path, "" | "/") { ENDPOINT } else { path }.to_owned(),
             query: query.map(str::to_owned),
+            allows_open: false,
+            limit: None,
+            pinned: None,
         };
         target.with_query(target.path.clone()).parse::<PathAndQuery>().ok()?;
         let can_match_certificate = ServerName::try_from(target.name()).is_ok();
@@ -77,6 +108,23 @@ impl Target {
 
     pub fn path(&self) -> &str {
         &self.path
+    }
+
+    pub(crate) fn allows_open(&self) -> bool {
+        self.allows_open
+    }
+
+    pub(crate) fn limit(&self) -> Option<u64> {
+        self.limit
+    }
+
+    pub(crate) fn pinned(&self) -> Option<IpAddr> {
+        self.pinned
+    }
+
+    /// The daemon at one of the addresses of this name.
+    pub(crate) fn pinned_to(&self, address: IpAddr) -> Target {
+        Target { pinned: Some(address), ..self.clone() }
     }
 
     /// `host:port`.
@@ -146,9 +194,11 @@ impl Target {
         format!("{}{}", self.host_header(), self.prefix())
     }
 
-    /// The status of this target before the first attempt to connect. It omits the query.
+    /// The status of this target before the first attempt to connect. Its URL omits the query, and has a pinned address as
+    /// its fragment.
     pub fn status(&self) -> PeerStatus {
-        PeerStatus::new(self.url_of(&self.path))
+        let fragment = self.pinned.map(|address| format!("#{address}")).unwrap_or_default();
+        PeerStatus::new(self.url_of(&self.path) + &fragment)
     }
 }
 
@@ -191,6 +241,7 @@ mod tests {
             ("https://a/Crdt/", "wss://a:443/Crdt/", "/Crdt/v1/status"),
             ("ws://a:1/crdt/sync/", "ws://a:1/crdt/sync/", "/crdt/v1/status"),
             ("ws://a:1/resync", "ws://a:1/resync", "/resync/v1/status"),
+            ("a:1?allow_open=true&k=v&bandwidth_limit=1MB", "ws://a:1/sync?k=v", "/v1/status?k=v"),
             ("a:1?access_token=x", "ws://a:1/sync?access_token=x", "/v1/status?access_token=x"),
         ] {
             let target = Target::parse(address).unwrap();
@@ -208,6 +259,8 @@ mod tests {
             "u:p@a:1",
             "a:1/b c",
             "[::1]x",
+            "a:1?allow_open=perhaps",
+            "a:1?bandwidth_limit=0",
         ] {
             assert!(Target::parse(bad).is_err(), "{bad}");
         }

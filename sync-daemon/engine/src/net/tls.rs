@@ -138,7 +138,7 @@ fn acceptor(files: &Certificate, chain: Vec<CertificateDer<'static>>) -> Result<
     deprecated,
     reason = "the alternative needs CMake and minutes to build; this one lacks post-quantum key exchange"
 )]
-fn provider() -> Arc<CryptoProvider> {
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 

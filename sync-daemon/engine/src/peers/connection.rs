@@ -8,14 +8,14 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use sync_daemon_store::backoff::{Backoff, jitter};
-use tokio::sync::{broadcast, watch};
+use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+use super::handshake::{Failure, Handshake};
 use super::rotation::{Place, Rotation};
 use crate::conn::{self, Pipe, Reader};
-use crate::dial::{self, Dialer};
 use crate::event::Event;
 use crate::lane::{Lanes, WeakLanes};
 use crate::net::address::Target;
@@ -46,7 +46,7 @@ pub(super) enum Order {
 /// What the tasks of all dialed peers share.
 #[derive(Clone, Debug)]
 pub(crate) struct Connector {
-    pub(crate) dialer: Dialer,
+    pub(crate) handshake: Handshake,
     pub(crate) longest_pause: Duration,
     /// Weak, so that dialing does not keep a stopped peer alive.
     pub(crate) lanes: WeakLanes,
@@ -56,13 +56,8 @@ pub(crate) struct Connector {
     pub(crate) standby: Option<watch::Receiver<bool>>,
     /// Present if only one of the peers is linked at a time.
     pub(crate) rotation: Option<Rotation>,
-}
-
-/// A failed attempt to connect.
-struct Failure {
-    reason: String,
-    /// The delay that a busy peer asked for.
-    retry_after: Option<Duration>,
+    /// Notified when the dialed peers change, or one of them turns out to be this daemon or no longer is.
+    pub(crate) changed: Arc<Notify>,
 }
 
 impl Connector {
@@ -76,7 +71,17 @@ impl Connector {
         mut orders: watch::Receiver<Order>,
     ) {
         let url = target.status().url;
-        let report = |error: Option<String>| status.send_modify(|status| status.set(error));
+        let mark_own = |is_own| {
+            let is_news = status.send_if_modified(|status| status.mark_own(is_own));
+            if is_news {
+                self.changed.notify_one();
+            }
+            is_news
+        };
+        let report = |error: Option<String>| {
+            mark_own(false);
+            status.send_modify(|status| status.set(error));
+        };
         // The tasks of the current link and of the one that it replaces. Each returns its wire.
         let mut tasks = FuturesUnordered::<BoxFuture<'_, Arc<Wire>>>::new();
         let mut current: Option<(Arc<Wire>, Instant)> = None;
@@ -122,7 +127,16 @@ impl Connector {
                         (logged, next_attempt) = (None, None);
                     }
                     Err(_) if self.running_lanes().is_none() => break,
-                    Err(Failure { reason, retry_after }) => {
+                    Err(Failure::Itself) => {
+                        if mark_own(true) {
+                            tracing::info!(peer = %url, "ignoring a peer, because this is the daemon's own address");
+                        }
+                        place.iter().for_each(Place::give_way);
+                        // Behind a load balancer, the next attempt may reach another daemon.
+                        next_attempt = Some(jitter(backoff.advance(), JITTER));
+                    }
+                    Err(failure) => {
+                        let (reason, retry_after) = (failure.to_string(), failure.retry_after());
                         let is_news = logged.replace(reason.clone()).as_ref() != Some(&reason);
                         if is_news && current.is_some() {
                             tracing::warn!(peer = %url, %reason, "cannot connect with the new access token; keeping the old link");
@@ -164,25 +178,17 @@ impl Connector {
             place.wait_for_turn().await;
         }
         if self.running_lanes().is_none() {
-            return Some(Err(Failure { reason: "this peer is stopping".to_owned(), retry_after: None }));
+            return Some(Err(Failure::Other("this peer is stopping".to_owned(), None)));
         }
         if self.standby.as_ref().is_some_and(|standby| *standby.borrow()) {
-            let reason = "this daemon is a standby".to_owned();
-            return Some(Err(Failure { reason, retry_after: Some(STANDBY_PAUSE) }));
+            return Some(Err(Failure::Other("this daemon is a standby".to_owned(), Some(STANDBY_PAUSE))));
         }
-        Some(match tokio::time::timeout(CONNECT_WITHIN, self.dialer.connect(target)).await {
-            Ok(Ok(ws)) => Ok(ws),
-            Ok(Err(error)) => {
-                let (refusal, retry_after) = (dial::refusal_reason(&error), dial::retry_after(&error));
-                if let Some(reason) = refusal.clone().filter(|_| retry_after.is_none()) {
-                    let _ = self.events.send(Event::TurnedAway { peer: target.url(), reason });
-                }
-                Err(Failure { reason: refusal.unwrap_or_else(|| dial::describe(&error)), retry_after })
-            }
-            Err(_) => {
-                Err(Failure { reason: format!("no answer within {CONNECT_WITHIN:?}"), retry_after: None })
-            }
-        })
+        let late = || Failure::Other(format!("no answer within {CONNECT_WITHIN:?}"), None);
+        let result = tokio::time::timeout(CONNECT_WITHIN, self.handshake.connect(target)).await;
+        if let Ok(Err(Failure::Refused(reason))) = &result {
+            let _ = self.events.send(Event::TurnedAway { peer: target.url(), reason: reason.clone() });
+        }
+        Some(result.unwrap_or_else(|_| Err(late())))
     }
 
     async fn serve(&self, ws: WebSocketStream<Pipe<Reader>>, lanes: Lanes) -> Arc<Wire> {

@@ -1,5 +1,7 @@
 //! [`Dialed`]: the tasks that keep a link to each dialed peer.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -17,79 +19,127 @@ use crate::status::PeerStatus;
 pub(super) struct Dialed {
     connector: Connector,
     supervisor: Supervisor,
-    entries: Mutex<Vec<Entry>>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    members: Vec<Member>,
+    /// What the names of the members resolve to.
+    addresses: BTreeMap<String, Vec<IpAddr>>,
+    /// One for each member or, if its name has several addresses, for each of those.
+    entries: Vec<Entry>,
 }
 
 #[derive(Debug)]
 struct Entry {
-    member: Member,
+    target: Target,
+    source: Source,
     status: watch::Receiver<PeerStatus>,
     orders: watch::Sender<Order>,
+}
+
+impl State {
+    fn targets_of(&self, member: &Member) -> Vec<Target> {
+        match self.addresses.get(member.target.name()) {
+            Some(all) if all.len() > 1 => {
+                all.iter().map(|address| member.target.pinned_to(*address)).collect()
+            }
+            _ => vec![member.target.clone()],
+        }
+    }
 }
 
 impl Dialed {
     /// Starts to dial these peers.
     pub(super) fn start(members: Vec<Member>, connector: Connector, supervisor: Supervisor) -> Dialed {
-        let peers = Dialed { connector, supervisor, entries: Mutex::default() };
-        let entries = members.into_iter().map(|member| peers.dial(member)).collect();
-        Dialed { entries: Mutex::new(entries), ..peers }
+        let peers = Dialed { connector, supervisor, state: Mutex::default() };
+        let entries = members.iter().map(|member| peers.dial(member.target.clone(), member.source)).collect();
+        Dialed { state: Mutex::new(State { members, entries, ..State::default() }), ..peers }
     }
 
-    fn entries(&self) -> MutexGuard<'_, Vec<Entry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn members(&self) -> Vec<Member> {
-        self.entries().iter().map(|entry| entry.member.clone()).collect()
+        self.state().members.clone()
     }
 
-    pub(super) fn targets(&self) -> Vec<Target> {
-        self.entries().iter().map(|entry| entry.member.target.clone()).collect()
+    /// The targets whose status passes a test.
+    pub(super) fn targets(&self, is_wanted: impl Fn(&PeerStatus) -> bool) -> Vec<Target> {
+        let state = self.state();
+        let entries = state.entries.iter().filter(|entry| is_wanted(&entry.status.borrow()));
+        entries.map(|entry| entry.target.clone()).collect()
     }
 
     /// The state of the connection to each peer, and why it is dialed.
     pub(super) fn statuses(&self) -> Vec<(PeerStatus, Source)> {
-        self.entries().iter().map(|entry| (entry.status.borrow().clone(), entry.member.source)).collect()
+        self.state().entries.iter().map(|entry| (entry.status.borrow().clone(), entry.source)).collect()
+    }
+
+    /// Waits until the members have changed, or which of them are this daemon.
+    pub(super) async fn changed(&self) {
+        self.connector.changed.notified().await;
     }
 
     /// Dials the peers that are new, and closes the links to those that are gone. All other links stay up.
     pub(super) fn replace(&self, members: Vec<Member>) {
-        let mut entries = self.entries();
-        let mut old = std::mem::take(&mut *entries);
-        for member in members {
-            entries.push(match old.iter().position(|entry| entry.member.target == member.target) {
-                Some(index) => Entry { member, ..old.remove(index) },
-                None => {
-                    tracing::info!(peer = %member.target.status().url, "added a peer");
-                    self.dial(member)
-                }
-            });
+        let mut state = self.state();
+        state.addresses.retain(|name, _| members.iter().any(|member| member.target.name() == name));
+        state.members = members;
+        self.update(&mut state);
+        self.connector.changed.notify_one();
+    }
+
+    /// Does the same for the daemons behind a name.
+    pub(super) fn set_addresses(&self, name: &str, addresses: Vec<IpAddr>) {
+        let mut state = self.state();
+        if state.addresses.get(name) != Some(&addresses) {
+            state.addresses.insert(name.to_owned(), addresses);
+            self.update(&mut state);
+        }
+    }
+
+    fn update(&self, state: &mut State) {
+        let mut old = std::mem::take(&mut state.entries);
+        for member in &state.members {
+            for target in state.targets_of(member) {
+                let entry = match old.iter().position(|entry| entry.target == target) {
+                    Some(index) => Entry { source: member.source, ..old.remove(index) },
+                    None => {
+                        tracing::info!(peer = %target.status().url, "added a peer");
+                        self.dial(target, member.source)
+                    }
+                };
+                state.entries.push(entry);
+            }
         }
         for entry in old {
-            tracing::info!(peer = %entry.member.target.status().url, "removed a peer");
+            tracing::info!(peer = %entry.target.status().url, "removed a peer");
             entry.orders.send_replace(Order::Leave);
         }
     }
 
     /// Connects to every peer again, with the current access token. Each old link stays until then.
     pub(super) fn renew_links(&self) {
-        for entry in self.entries().iter() {
+        for entry in &self.state().entries {
             entry.orders.send_replace(Order::Connect);
         }
     }
 
     /// Ends the pause of each peer whose last attempt has failed.
     pub(super) fn redial_unconnected(&self) {
-        for entry in self.entries().iter().filter(|entry| entry.status.borrow().error.is_some()) {
+        for entry in self.state().entries.iter().filter(|entry| entry.status.borrow().error.is_some()) {
             entry.orders.send_replace(Order::Connect);
         }
     }
 
-    fn dial(&self, member: Member) -> Entry {
-        let (report, status) = watch::channel(member.target.status());
+    fn dial(&self, target: Target, source: Source) -> Entry {
+        let (report, status) = watch::channel(target.status());
         let (orders, receiver) = watch::channel(Order::Connect);
         let place = self.connector.rotation.as_ref().map(Rotation::join);
-        let task = self.connector.clone().stay_connected(member.target.clone(), place, report, receiver);
+        let task = self.connector.clone().stay_connected(target.clone(), place, report, receiver);
         // The task may end, when its peer is removed, so only a panic counts as its death.
         let supervisor = self.supervisor.clone();
         tokio::spawn(AssertUnwindSafe(task).catch_unwind().map(move |result| {
@@ -97,6 +147,6 @@ impl Dialed {
                 supervisor.record_panic("the dialer of a peer".to_owned(), &*panic);
             }
         }));
-        Entry { member, status, orders }
+        Entry { target, source, status, orders }
     }
 }

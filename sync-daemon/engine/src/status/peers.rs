@@ -33,6 +33,9 @@ pub struct PeerStatus {
     /// The age of the oldest of these events, in milliseconds; 0 if there is none.
     #[serde(default)]
     pub lag_ms: u64,
+    /// Whether the address has turned out to be this daemon's own.
+    #[serde(skip)]
+    is_own: bool,
 }
 
 /// The daemon that last answered at the address of a configured peer.
@@ -56,7 +59,21 @@ impl PeerStatus {
             name: None,
             behind: 0,
             lag_ms: 0,
+            is_own: false,
         }
+    }
+
+    #[doc(hidden)] // for the server
+    pub fn is_own(&self) -> bool {
+        self.is_own
+    }
+
+    /// Returns whether that is a change.
+    pub(crate) fn mark_own(&mut self, is_own: bool) -> bool {
+        if is_own {
+            self.error = None;
+        }
+        std::mem::replace(&mut self.is_own, is_own) != is_own
     }
 
     /// Records why there is no connection or, with `None`, that there is one.

@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = embed![
     "chart.js",
     "clients.js",
     "console.css",
+    "devices.js",
     "document.js",
     "dom.js",
     "format.js",

@@ -34,6 +34,8 @@ struct Listed {
     connected: bool,
     error: Option<String>,
     source: Source,
+    /// Whether this is the daemon's own address.
+    ignored: bool,
 }
 
 #[derive(Deserialize)]
@@ -97,18 +99,20 @@ async fn reload(request: Request) -> Response {
 }
 
 fn listed(peers: &Peers) -> impl Iterator<Item = Listed> + use<> {
-    peers
-        .statuses_with_sources()
-        .into_iter()
-        .map(|(PeerStatus { url, connected, error, .. }, source)| Listed { url, connected, error, source })
+    peers.statuses_with_sources().into_iter().map(|(status, source)| {
+        let (ignored, PeerStatus { url, connected, error, .. }) = (status.is_own(), status);
+        Listed { url, connected, error, source, ignored }
+    })
 }
 
+/// If the name has several addresses, this describes the link to the first.
 fn find(peers: &Peers, address: &str) -> Option<Listed> {
     let url = Target::parse(address.trim()).ok()?.status().url;
-    listed(peers).find(|listed| listed.url == url)
+    let listed = listed(peers).find(|listed| listed.url.split('#').next() == Some(&url))?;
+    Some(Listed { url, ..listed })
 }
 
-fn json_response(status: StatusCode, body: &serde_json::Value) -> Response {
+pub(super) fn json_response(status: StatusCode, body: &serde_json::Value) -> Response {
     let mut response = response::ok("application/json", body.to_string());
     *response.status_mut() = status;
     response

@@ -299,7 +299,7 @@ impl Request {
 }
 
 /// The access token in the `Authorization` header or, without one, in the query.
-fn access_token<B>(request: &hyper::Request<B>) -> Option<String> {
+pub(super) fn access_token<B>(request: &hyper::Request<B>) -> Option<String> {
     let header = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer = header.and_then(|value| value.split_once(' '));
     let bearer = bearer.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));

@@ -24,7 +24,7 @@ use super::policy::{self, Page};
 use super::problem::Form;
 use super::response::{self, LimitHit, Response, text};
 use super::{
-    Api, Auth, Method, Path, Request, Route, docs, gateways, health, no_route, question, routes, write,
+    Api, Auth, Method, Path, Request, Route, docs, gateways, health, no_route, question, routes, sync, write,
 };
 use crate::caller::Caller;
 use crate::limits::ConnectionSlot;
@@ -212,6 +212,12 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         );
     }
     let is_socket = upgrade::is_requested(http.headers());
+    if is_socket
+        && matches!(matched, Match::Route(Route { path: Path::Endpoint(sync::ROUTE), .. }))
+        && let Some(refusal) = sync::screen(&context.api.services, &context.caller, &http)
+    {
+        return refusal;
+    }
     // Native clients report a 404 themselves, and those in Rust need one to find `/sync` below a proxy's prefix. Unlike
     // browsers and Node, they send neither of these headers. The console is no endpoint for sockets.
     let is_foreign = [header::ORIGIN, header::SEC_WEBSOCKET_EXTENSIONS]

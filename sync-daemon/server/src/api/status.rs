@@ -13,7 +13,10 @@ pub(super) async fn get(request: Request) -> Response {
     let prefix = request.query("within").unwrap_or_default();
     let list = request.query("list").and_then(|list| list.parse().ok()).unwrap_or(DEFAULT_LISTED);
     match request.services().monitor.status(&prefix, list.min(MAX_LISTED)).await {
-        Ok(status) => response::json(serde_json::to_string(&status).unwrap_or_default(), &BUDGET),
+        Ok(status) => {
+            let status = request.services().devices.complete(status);
+            response::json(serde_json::to_string(&status).unwrap_or_default(), &BUDGET)
+        }
         Err(error) => response::unavailable(error),
     }
 }

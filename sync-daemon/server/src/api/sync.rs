@@ -1,10 +1,41 @@
 //! `/sync`: the WebSocket endpoint for daemons and apps that speak the native sync protocol.
 
+use hyper::StatusCode;
+use sync_daemon_engine::access::belonging::{PROBE, PROOFS};
 use sync_daemon_engine::conn;
 use sync_daemon_engine::net::admission::RetryAfter;
+use sync_daemon_engine::net::greeting::{Conflict, Greeting};
+use sync_daemon_services::auth::Denied;
 
 use super::Request;
-use super::response::{self, Response};
+use super::request::access_token;
+use super::response::{self, Response, text};
+use crate::caller::Caller;
+use crate::services::Services;
+
+pub(super) const ROUTE: &str = "/sync";
+
+/// Answers the upgrades that need no check of their token: those of this daemon itself or of another cluster, and
+/// [probes](sync_daemon_engine::access::belonging).
+pub(super) fn screen<B>(services: &Services, caller: &Caller, http: &hyper::Request<B>) -> Option<Response> {
+    if let Err(conflict) = services.greeting.check(&Greeting::read(http.headers())) {
+        if conflict != Conflict::Itself {
+            caller.refused_cluster(&conflict);
+        }
+        let mut response = text(StatusCode::CONFLICT, &format!("{conflict}\n"));
+        services.greeting.write(response.headers_mut());
+        return Some(response);
+    }
+    if !http.headers().contains_key(PROBE) || !services.authenticator.is_required() {
+        return None;
+    }
+    let mut response = response::unauthorized(Denied::Unknown);
+    let proofs = access_token(http).and_then(|probe| services.authenticator.proofs(&probe));
+    if let Some(proofs) = proofs.and_then(|proofs| proofs.try_into().ok()) {
+        response.headers_mut().insert(PROOFS, proofs);
+    }
+    Some(response)
+}
 
 /// Upgrades the connection to a link. Answers 503 with `Retry-After` while too many clients are connecting.
 pub(super) async fn connect(request: Request) -> Response {
@@ -20,8 +51,14 @@ pub(super) async fn connect(request: Request) -> Response {
     };
     let lanes = request.documents().lanes().clone();
     let granted = request.granted().cloned().unwrap_or_default();
-    request.upgrade(granted, |socket| async move {
+    let theirs = Greeting::read(request.headers());
+    let own = request.services().greeting.answer_to(&theirs);
+    let limit = own.limit_with(&theirs);
+    let mut response = request.upgrade(granted, move |socket| async move {
+        socket.wire().throttle().limit_to(limit);
         let ws = socket.into_websocket(conn::settings()).await;
         conn::serve(ws, false, Some(ticket), lanes).await;
-    })
+    });
+    own.write(response.headers_mut());
+    response
 }

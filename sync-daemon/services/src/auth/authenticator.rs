@@ -7,7 +7,7 @@ use std::time::Duration;
 use crdt::sync::Role;
 use hyper::HeaderMap;
 use jsonwebtoken::Algorithm;
-use sync_daemon_engine::access::{Granted, Withdrawable};
+use sync_daemon_engine::access::{Granted, Withdrawable, belonging};
 use sync_daemon_engine::peers::Peers;
 use sync_daemon_engine::tasks::Tasks;
 use sync_daemon_store::error::StartError;
@@ -21,7 +21,9 @@ use super::key_cache::KeyCache;
 use super::options::MAX_LEEWAY;
 use super::provider::Providers;
 use super::revocations::{self, Revocations};
-use super::{AuthOptions, Denied, Keys, Question, Verified, invalid};
+use super::{
+    AuthOptions, Denied, Grant, Keys, Question, Rights, SeparateRights, Statement, Verified, invalid,
+};
 use crate::metrics::Instruments;
 
 /// Checks the credentials of clients. Clones share their state.
@@ -140,6 +142,28 @@ impl Authenticator {
             return Err(Denied::Revoked);
         }
         Ok(granted.depending_on(holder))
+    }
+
+    /// The permissions of a peer that the caller has authenticated itself. Revoking the grant's subject ends them.
+    pub fn grant(&self, grant: &Grant) -> Result<Granted, Denied> {
+        let statement = Statement {
+            grant: grant.clone(),
+            separate: SeparateRights::default(),
+            rights: Rights::default(),
+        };
+        let granted = super::permissions(&statement, Duration::ZERO, None)?;
+        let holder = self.0.revocations.holder(grant.sub.as_deref(), None);
+        if holder.is_withdrawn() { Err(Denied::Revoked) } else { Ok(granted.depending_on(holder)) }
+    }
+
+    /// The [proofs](belonging) for a daemon's probe. There are none if more than the keys could accept its token.
+    pub fn proofs(&self, probe: &str) -> Option<String> {
+        let token = Jwt::parse(probe).filter(|token| token.algorithm() == Some(Algorithm::HS256))?;
+        let signatures = self.0.keys.as_ref().filter(|_| !self.has_backend())?.signatures(&token);
+        Some(
+            Vec::from_iter(signatures.iter().map(|signature| belonging::proof(signature.as_ref(), probe)))
+                .join(","),
+        )
     }
 
     /// A token that a known key has signed is accepted or refused here. Everything else is up to the backend.

@@ -30,6 +30,11 @@ impl<'a> Jwt<'a> {
         Some(Jwt { signed, signature, header, payload })
     }
 
+    /// The header and the claims, as they are signed.
+    pub(super) fn signed(&self) -> &str {
+        self.signed
+    }
+
     pub(super) fn header(&self, name: &str) -> Option<&Value> {
         self.header.get(name)
     }

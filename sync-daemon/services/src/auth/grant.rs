@@ -101,6 +101,11 @@ struct Claims<'a> {
 }
 
 impl Grant {
+    /// Checks the names and prefixes.
+    pub(crate) fn check(&self) -> Result<(), BadGrant> {
+        SeparateRights::default().with(self, Rights::default()).map(drop)
+    }
+
     /// The claims of a token with this grant, as JSON.
     pub(super) fn to_claims(
         &self,

@@ -212,6 +212,11 @@ impl Keys {
         if token.len() > MAX_TOKEN { Err(BadGrant::TooLong) } else { Ok(AccessToken::from(&*token)) }
     }
 
+    /// The signature that each key would give a token.
+    pub(super) fn signatures(&self, token: &Jwt<'_>) -> Vec<hmac::Tag> {
+        self.all().iter().map(|key| hmac::sign(&key.key, token.signed().as_bytes())).collect()
+    }
+
     /// Verifies a token and returns what it allows.
     pub(super) fn verify(&self, token: &Jwt<'_>, leeway: Duration) -> Result<Verified, Denied> {
         let has_signed = |key: &&Key| token.is_signed_by(&key.verifies, Algorithm::HS256);

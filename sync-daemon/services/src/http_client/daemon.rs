@@ -74,5 +74,5 @@ pub(crate) async fn send_once(
     target: &Target,
     request: Request<Full<Bytes>>,
 ) -> io::Result<Response<Incoming>> {
-    DaemonClient::new(dialer.clone()).send(target, request).await
+    DaemonClient::new(dialer.only_for(target)).send(target, request).await
 }

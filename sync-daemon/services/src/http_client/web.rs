@@ -96,7 +96,7 @@ impl WebClient {
     /// `authority` is a file with further certificates to trust.
     pub(crate) fn new(authority: Option<&Path>) -> Result<Self, StartError> {
         let credentials = Credentials { access_token: None, authority: authority.map(Path::to_owned) };
-        let dialer = Dialer::new(&credentials, &[])?;
+        let dialer = Dialer::new(&credentials, &[])?.direct();
         dialer.load_authorities()?;
         Ok(WebClient(HttpClient::new(dialer, KEEP_IDLE)))
     }

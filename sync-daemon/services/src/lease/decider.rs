@@ -57,6 +57,7 @@ fn parse_url(url: &str) -> Result<Target, StartError> {
 }
 
 /// Where a peer's strong operations are decided.
+#[allow(clippy::large_enum_variant, reason = "it is never stored")]
 pub enum Authority {
     Local,
     Remote(Remote),

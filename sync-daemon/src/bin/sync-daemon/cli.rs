@@ -6,6 +6,7 @@ mod backup;
 mod client;
 mod convergence;
 mod daemon;
+mod devices;
 mod docs;
 mod edit;
 mod editor;
@@ -99,6 +100,8 @@ enum Command {
     #[command(flatten)]
     Maintenance(maintenance::Command),
     #[command(flatten)]
+    Devices(devices::Command),
+    #[command(flatten)]
     Peers(peers::Command),
     #[command(flatten)]
     Revoke(revoke::Command),
@@ -138,6 +141,7 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Transfer(command) => transfer::run(command).await,
         Command::Backup(command) => backup::run(command).await,
         Command::Maintenance(command) => maintenance::run(command).await,
+        Command::Devices(command) => devices::run(command).await,
         Command::Peers(command) => peers::run(command).await,
         Command::Revoke(command) => revoke::run(command).await,
         Command::Authors(command) => authors::run(command).await,

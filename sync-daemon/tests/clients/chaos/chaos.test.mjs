@@ -8,7 +8,6 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Random } from '../support/random.mjs'
 import { ACTIONS } from './actions.mjs'
-import { Deployment } from './deployment.mjs'
 import { FAULTS } from './faults.mjs'
 import { judge } from './verdict.mjs'
 import { World } from './world.mjs'
@@ -16,6 +15,9 @@ import { World } from './world.mjs'
 const [FIRST, LAST = FIRST] = (process.env.SEED ?? '1-10').split('-').map(Number)
 const JOBS = Number(process.env.CHAOS_JOBS ?? 3)
 const STEPS = 14
+const SHARED_STORES = ['an active daemon and a standby', 'a fleet', 'a fleet with edges']
+/** Any ten seeds in a row cover all forms of deployment. */
+const FORMS = ['one daemon', 'a mesh', ...SHARED_STORES, 'one daemon', 'paired daemons', ...SHARED_STORES]
 const DECK = [...FAULTS, ...ACTIONS].flatMap(step => Array(step.weight).fill(step))
 
 /** Each step draws from a generator of its own, so that the timing of one step cannot change the following ones. */
@@ -40,10 +42,9 @@ async function play(world, random) {
 
 test('saved means saved', { concurrency: JOBS }, async t => {
   assert.ok(FIRST <= LAST, 'SEED is a number, or a range such as 1-200')
-  const [forms, runs] = [Object.keys(Deployment.FORMS), []]
+  const runs = []
   for (let seed = FIRST; seed <= LAST; seed++) {
-    // Any five seeds in a row cover all forms.
-    const form = forms[seed % forms.length]
+    const form = FORMS[seed % FORMS.length]
     runs.push(t.test(`seed ${seed}: ${form}`, async t => {
       const random = new Random(t, seed)
       const world = new World(t, random)

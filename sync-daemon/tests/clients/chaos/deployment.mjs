@@ -1,4 +1,4 @@
-// The five forms of deployment.
+// The forms of deployment.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defer } from '../support/cleanup.mjs'
 import { Redis, url } from '../support/servers.mjs'
@@ -44,6 +44,8 @@ export class Deployment {
   bus
   #t
   #settings
+  /** The pairs of sites that are paired devices. */
+  #pairs = []
 
   static FORMS = {
     async 'one daemon'(deployment) {
@@ -52,6 +54,10 @@ export class Deployment {
 
     async 'a mesh'(deployment) {
       await deployment.#startMesh(3)
+    },
+
+    async 'paired daemons'(deployment) {
+      await deployment.#startPaired(3)
     },
 
     async 'an active daemon and a standby'(deployment) {
@@ -90,6 +96,7 @@ export class Deployment {
 
   async supervise() {
     await Promise.all(this.sites.map(site => site.supervise()))
+    for (const [first, second] of this.#pairs) await this.#pair(first, second)
   }
 
   /** Returns the content of a document, `{}` if the entrance does not have it, and undefined if it cannot answer now. */
@@ -118,6 +125,32 @@ export class Deployment {
   async #startMesh(size) {
     for (let number = 1; number <= size; number++) await this.#startLinked(`daemon${number}`, [...this.sites])
     this.entrances.push(...this.sites)
+  }
+
+  /** Each daemon is paired with the one before. */
+  async #startPaired(size) {
+    for (let number = 1; number <= size; number++) {
+      const site = await Site.create(this.#t, `daemon${number}`, this.#settings)
+      await site.start(['--pair-listen', '127.0.0.1:0'])
+      if (number > 1) this.#pairs.push([this.sites.at(-1), site])
+      this.sites.push(site)
+    }
+    this.entrances.push(...this.sites)
+    await this.supervise()
+  }
+
+  /** Pairs two daemons unless they are paired, or one does not answer. A lost or restored disk has lost its device key. */
+  async #pair(first, second) {
+    const call = async (site, path, json) => {
+      const content = json && { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(json) }
+      const answer = await request(site, path, { token: this.#settings.operatorToken, patienceMs: json ? 4000 : 1000, ...content })
+      return answer?.status < 300 ? JSON.parse(answer.text) : undefined
+    }
+    const [one, other] = await Promise.all([first, second].map(site => call(site, '/v1/devices')))
+    const knows = (list, { id }) => list.devices.some(device => device.id === id)
+    if (!one || !other || (knows(one, other) && knows(other, one))) return
+    const made = await call(first, '/v1/tickets', { write: ['*'] })
+    if (made) await call(second, '/v1/devices', { ticket: made.ticket })
   }
 
   async #startLinked(name, peers) {

@@ -9,6 +9,7 @@ use super::Node;
 use crate::access::link::LinkAccess;
 use crate::quota::{Exceeded, Quotas};
 use crate::wire::Wire;
+use crate::wire::throttle::Pace;
 
 /// A lane's view of a connection.
 struct Connection {
@@ -163,13 +164,23 @@ impl Connections {
         for link in std::mem::take(&mut self.ready) {
             let wire = self.all.get(&link).map(|connection| &connection.wire);
             let Some(wire) = wire.filter(|wire| wire.has_room(self.lane)) else { continue };
-            if let Some(message) = node.poll_transmit(now, link) {
-                wire.send(self.lane, &message, &mut self.scratch);
+            let pace = wire.throttle().pace();
+            let message = match pace {
+                Pace::Anything => node.poll_transmit(now, link),
+                Pace::Urgent => node.poll_transmit_urgent(now, link),
+                Pace::Nothing => None,
+            };
+            if let Some(message) = &message {
+                wire.send(self.lane, message, &mut self.scratch);
             }
-            // If more is pending, the link gets another turn after the others, or when its socket is writable
-            // again.
+            // If more is pending, the link gets another turn after the others, when its socket is writable again, or
+            // when its bandwidth limit allows it.
             if node.owes(link) && wire.has_room(self.lane) {
-                self.ready.insert(link);
+                if pace == Pace::Anything || message.is_some() {
+                    self.ready.insert(link);
+                } else {
+                    wire.throttle().wake_when_paid(self.lane);
+                }
             }
         }
     }

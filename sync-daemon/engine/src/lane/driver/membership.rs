@@ -67,16 +67,18 @@ impl Membership {
             .collect();
         let own = self.has_store;
         // A peer that this one is configured to stay connected to also counts while it is away.
-        let dialed = |link: &LinkId| connections.dialed(*link) == Some(true);
+        let url = |link: &LinkId| connections.wire(*link).and_then(|wire| wire.meter().url());
+        let dialed = |link: &LinkId| url(link).is_some();
         let stores = |dialed_here| {
             let these = daemons.iter().filter(move |(link, _)| dialed(link) == dialed_here);
             these.map(|(_, id)| platform::store_of(*id)).collect::<BTreeSet<_>>()
         };
         // Both sides may have dialed.
         let came = stores(false).difference(&stores(true)).count();
-        // Several configured peers may be members of one fleet.
-        let reached = BTreeSet::from_iter(daemons.iter().filter(|(link, _)| dialed(link)).map(|(_, id)| id));
-        let configured = self.configured_peers.saturating_sub(reached.len() - stores(true).len());
+        // Several configured peers may be members of one fleet, or addresses of one daemon.
+        let reached = BTreeSet::from_iter(daemons.iter().filter_map(|(link, _)| url(link)));
+        let configured =
+            self.configured_peers.saturating_sub(reached.len().saturating_sub(stores(true).len()));
         let carries = |link| node.peer_interest(link).is_none_or(|interest| interest.includes(doc));
         let strangers =
             daemons.iter().filter(|(link, _)| !carries(*link)).map(|(_, id)| platform::store_of(*id));

@@ -127,6 +127,14 @@ export async function post(path, json) {
 
 /**
  * @param {string} path
+ * @throws {Refused | Unreachable}
+ */
+export async function remove(path) {
+  await send(path, { method: 'DELETE' })
+}
+
+/**
+ * @param {string} path
  * @param {RequestInit} options
  * @param {number} [limit]
  */

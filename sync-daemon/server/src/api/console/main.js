@@ -1,6 +1,7 @@
 // The console's entry point: signing in, choosing the view, and refreshing it once a second.
 import { Refused, Unreachable, hasToken, setToken } from './api.js'
 import { refreshClients } from './clients.js'
+import { refreshDevices } from './devices.js'
 import { openDocument, refreshDocument } from './document.js'
 import { byId, find, setText, showText } from './dom.js'
 import { refreshNetwork } from './network.js'
@@ -13,7 +14,7 @@ const HIDDEN_REFRESH_MS = 10_000
  * What each view refreshes, besides the network, whose charts need samples all the time.
  * @type {Record<string, ((signal: AbortSignal) => Promise<void>)[]>}
  */
-const VIEWS = { network: [], clients: [refreshClients], documents: [refreshList, refreshDocument] }
+const VIEWS = { network: [], clients: [refreshClients], devices: [refreshDevices], documents: [refreshList, refreshDocument] }
 
 const tokenField = find('token', HTMLInputElement)
 let view = 'network'

@@ -79,16 +79,16 @@ pub async fn answer(
 
 /// Polls every linked peer and saves what arrives, until the peer stops.
 pub(in crate::auth) async fn run(revocations: Revocations, peers: Peers, requires_tokens: bool) {
-    let (mut tasks, mut polled) = (JoinSet::new(), BTreeMap::<String, AbortHandle>::new());
+    let (mut tasks, mut polled) = (JoinSet::new(), BTreeMap::<Target, AbortHandle>::new());
     let mut changes = revocations.0.list.subscribe();
     loop {
         let mut unlinked = std::mem::take(&mut polled);
         let partners = if uses_tokens(&peers, requires_tokens) { peers.connected() } else { Vec::new() };
         for target in partners {
-            let url = target.url();
-            let start = || tasks.spawn(follow(revocations.clone(), peers.dialer().clone(), target));
-            let task = unlinked.remove(&url).unwrap_or_else(start);
-            polled.insert(url, task);
+            let start =
+                || tasks.spawn(follow_peer(revocations.clone(), peers.dialer().clone(), target.clone()));
+            let task = unlinked.remove(&target).unwrap_or_else(start);
+            polled.insert(target, task);
         }
         unlinked.values().for_each(AbortHandle::abort);
         while tasks.try_join_next().is_some() {}
@@ -103,9 +103,16 @@ pub(in crate::auth) fn uses_tokens(peers: &Peers, requires_tokens: bool) -> bool
     requires_tokens || peers.dialer().authorization().is_some()
 }
 
-/// Keeps the list equal to that of one peer.
-async fn follow(revocations: Revocations, dialer: Dialer, target: Target) {
-    let (mut changes, peer) = (revocations.0.list.subscribe(), target.status().url);
+async fn follow_peer(revocations: Revocations, dialer: Dialer, target: Target) {
+    follow(&revocations, target.status().url, |poll| send(&dialer, &target, poll)).await;
+}
+
+/// Keeps the list equal to that of one peer, to which `send` takes a poll. It never returns.
+pub(crate) async fn follow<F>(revocations: &Revocations, peer: String, send: impl Fn(Poll) -> F)
+where
+    F: Future<Output = Result<Reply, String>>,
+{
+    let mut changes = revocations.0.list.subscribe();
     // The digest in the last reply, and that of the list that the peer was offered since.
     let (mut seen, mut offered) = (None::<String>, None::<String>);
     let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
@@ -119,7 +126,7 @@ async fn follow(revocations: Revocations, dialer: Dialer, target: Target) {
         let poll = Poll { digest: digest.clone(), seen: seen.clone(), entries };
         let result = tokio::select! {
             biased;
-            result = tokio::time::timeout(POLL_WITHIN, send(&dialer, &target, &poll)) => result,
+            result = tokio::time::timeout(POLL_WITHIN, send(poll)) => result,
             // Until there is a reply, changes must not start the exchange over.
             _ = changes.changed(), if seen.is_some() => {
                 tokio::time::sleep(PAUSE).await;
@@ -131,7 +138,7 @@ async fn follow(revocations: Revocations, dialer: Dialer, target: Target) {
                 if reply.read_only {
                     warn_throttled!(
                         peer,
-                        "a peer does not take revocations from this daemon, whose token may not write every document"
+                        "a peer does not take revocations from this daemon, which may not write every document there"
                     );
                 }
                 offered = (seen.as_ref() == Some(&reply.digest)).then_some(digest);
@@ -153,8 +160,8 @@ async fn follow(revocations: Revocations, dialer: Dialer, target: Target) {
     }
 }
 
-async fn send(dialer: &Dialer, target: &Target, poll: &Poll) -> Result<Reply, String> {
-    let body = serde_json::to_vec(poll).map_err(|error| error.to_string())?;
+async fn send(dialer: &Dialer, target: &Target, poll: Poll) -> Result<Reply, String> {
+    let body = serde_json::to_vec(&poll).map_err(|error| error.to_string())?;
     let request = Request::post(ROUTE).header(header::CONTENT_TYPE, "application/json").body(body.into());
     let response = send_once(dialer, target, request.map_err(|error| error.to_string())?).await;
     let response = response.map_err(|error| error.to_string())?;

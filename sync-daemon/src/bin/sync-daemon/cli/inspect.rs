@@ -101,6 +101,12 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     let store =
         if status.store == "ok" && !status.quarantined.is_empty() { "damaged" } else { &status.store };
     outln!("{} at {}, uptime {} s, store {store}", status.name, status.address, status.uptime_ms / 1000)?;
+    if let Some(cluster) = &status.cluster {
+        outln!("cluster {cluster}")?;
+    }
+    if let Some(device) = &status.device {
+        outln!("device id {device}")?;
+    }
     if let Some(fleet) = &status.fleet {
         outln!("{}", describe_fleet(fleet))?;
     }
@@ -144,6 +150,7 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     };
     let header = ["peer", "role", "address", "direction", "behind", "sent", "received"];
     output::table(&header, status.links.iter().map(row))?;
+    super::devices::show(&status.devices)?;
     if let Some(clients) = describe_clients(&status) {
         outln!("{clients}")?;
     }

@@ -104,6 +104,9 @@ fn new_identity(dir: &Path) -> anyhow::Result<u8> {
     let (old, new) =
         sync_daemon::renew_store_id(dir).map_err(|error| explain(error, dir, "stop it first"))?;
     outln!("the store in {} now has the id {new:016x} instead of {old:016x}", dir.display())?;
+    if sync_daemon::forget_devices(dir).context("cannot remove the device key")? {
+        outln!("its device key and its pairings are removed too, so pair it again")?;
+    }
     Ok(SUCCESS)
 }
 

@@ -49,7 +49,7 @@ pub(super) struct Options {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    client: Client,
+    pub(super) client: Client,
 }
 
 #[derive(Deserialize)]
@@ -58,6 +58,8 @@ struct DialedPeer {
     connected: bool,
     error: Option<String>,
     source: String,
+    #[serde(default)]
+    ignored: bool,
 }
 
 #[derive(Deserialize)]
@@ -94,6 +96,7 @@ async fn list(options: &Options) -> anyhow::Result<()> {
     let rows = peers.into_iter().map(|peer| {
         let state = match peer.error {
             _ if peer.connected => "connected".to_owned(),
+            _ if peer.ignored => "ignored: this daemon's own address".to_owned(),
             Some(error) => format!("down: {error}"),
             None => "connecting".to_owned(),
         };
@@ -151,7 +154,10 @@ async fn reload(options: &Options) -> anyhow::Result<()> {
 
 impl Options {
     /// Parses a successful answer. With `--json`, prints it instead and returns `None`.
-    fn read<T: DeserializeOwned>(&self, (status, body): (StatusCode, String)) -> anyhow::Result<Option<T>> {
+    pub(super) fn read<T: DeserializeOwned>(
+        &self,
+        (status, body): (StatusCode, String),
+    ) -> anyhow::Result<Option<T>> {
         if !status.is_success() {
             bail!(self.client.refused(status, &body));
         }

@@ -23,6 +23,7 @@ const MAX_CLUSTER_SIZE: u16 = 1000;
 const NETWORK: &str = "Network";
 const STORAGE: &str = "Storage";
 const REPLICATION: &str = "Replication";
+const PAIRING: &str = "Paired devices";
 const SECURITY: &str = "Authentication and TLS";
 const YJS: &str = "Yjs";
 const SHUTDOWN: &str = "Shutdown";
@@ -124,10 +125,20 @@ pub(super) struct Settings {
     #[arg(value_parser = retention, help_heading = STORAGE)]
     pub(super) retention: Vec<(String, Duration)>,
 
-    /// Sync with the daemon at ws://host:port or wss://host, reconnecting as needed. Can be repeated
+    /// Sync with the daemon at ws://host:port or wss://host, or with each one if the name has several addresses. This
+    /// daemon's own address is ignored. Can be repeated
     #[arg(long = "peer", value_name = "URL", env = "SYNC_PEERS", value_delimiter = ',')]
     #[arg(help_heading = REPLICATION)]
     pub(super) peers: Vec<String>,
+    /// Name of the cluster. Daemons with different names refuse each other [default: none, which links to any]
+    #[arg(long, value_name = "NAME", env = "SYNC_CLUSTER", help_heading = REPLICATION)]
+    #[arg(value_parser = sync_daemon::cluster_name)]
+    pub(super) cluster: Option<String>,
+    /// Bytes per second on each link to another daemon, in each direction, such as 500kB. Small edits go first
+    /// [default: no limit]
+    #[arg(long, value_name = "RATE", env = "SYNC_BANDWIDTH_LIMIT", help_heading = REPLICATION)]
+    #[arg(value_parser = sync_daemon::size::parse_rate)]
+    pub(super) bandwidth_limit: Option<u64>,
     /// Replicate only documents whose names start with this prefix, such as notes/. Other documents are
     /// neither accepted nor relayed; any already on disk are kept, but not served. Can be repeated [default:
     /// all documents]
@@ -161,6 +172,23 @@ pub(super) struct Settings {
     /// File that contains the access token for --peer. It is read again on a reload
     #[arg(long, value_name = "FILE", help_heading = REPLICATION)]
     pub(super) access_token_file: Option<PathBuf>,
+
+    /// Find paired devices on the local network by multicast DNS, and announce this one's id and port there
+    #[arg(long, help_heading = PAIRING)]
+    pub(super) discover: bool,
+    /// IP address and port for paired devices. It opens with the first `pair` or `join`, or with --discover
+    /// [default: all interfaces, port 7430 if it is free]
+    #[arg(long, value_name = "ADDRESS", env = "SYNC_PAIR_LISTEN", value_parser = listen_address, help_heading = PAIRING)]
+    pub(super) pair_listen: Option<SocketAddr>,
+    /// Tell devices that they can also reach this one here, such as at a forwarded port. Can be repeated
+    #[arg(
+        long = "pair-address",
+        value_name = "HOST:PORT",
+        env = "SYNC_PAIR_ADDRESSES",
+        value_delimiter = ','
+    )]
+    #[arg(value_parser = sync_daemon::check_device_address, help_heading = PAIRING)]
+    pub(super) pair_addresses: Vec<String>,
 
     /// Require access tokens signed with a key in this file (see `access-token`). The file is reloaded when
     /// it changes; removing a key revokes its tokens [default: no authentication]

@@ -175,6 +175,10 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     options.decider =
         decider.map(str::parse).transpose().map_err(|error| values.invalid("decider", error))?;
     options.read_only = settings.read_only;
+    (options.cluster, options.bandwidth_limit) = (settings.cluster.clone(), settings.bandwidth_limit);
+    options.devices.listen = settings.pair_listen;
+    options.devices.addresses.clone_from(&settings.pair_addresses);
+    options.devices.discover = settings.discover;
     settings.quotas.apply(&mut options)?;
     settings.webhooks.apply(&mut options)?;
     settings.versions.apply(&mut options)?;

@@ -53,7 +53,7 @@ fn set(quota: &mut Quota, key: &str, value: &str) -> anyhow::Result<()> {
     let (key, value) = (key.to_ascii_lowercase(), value.to_ascii_lowercase());
     let (limit, number) = match key.as_str() {
         "documents" | "docs" => (&mut quota.documents, value.parse().ok()),
-        "bytes" => (&mut quota.bytes, size(&value)),
+        "bytes" => (&mut quota.bytes, sync_daemon::size::parse(&value)),
         "connections" => (&mut quota.connections, value.parse().ok()),
         "edits" => {
             (&mut quota.edits_per_second, value.trim_end_matches("/s").parse().ok().filter(|rate| *rate > 0))
@@ -68,16 +68,6 @@ fn set(quota: &mut Quota, key: &str, value: &str) -> anyhow::Result<()> {
     let number = if value == "unlimited" { Some(u64::MAX) } else { number };
     *limit = Some(number.ok_or_else(|| anyhow!("{key} must be {expected}, or `unlimited`"))?);
     Ok(())
-}
-
-/// Parses a lowercase size: `kb`, `mb`, `gb` and `tb` are powers of 1000, and `kib` and so on of 1024.
-fn size(text: &str) -> Option<u64> {
-    let (number, unit) = text.split_at_checked(text.find(char::is_alphabetic).unwrap_or(text.len()))?;
-    let unit = unit.strip_suffix('b').unwrap_or(unit);
-    let (unit, base) = unit.strip_suffix('i').map_or((unit, 1000.0_f64), |unit| (unit, 1024.0));
-    let power = ["", "k", "m", "g", "t"].iter().position(|known| *known == unit)?;
-    let number = number.trim().parse::<f64>().ok().filter(|number| *number >= 0.0)?;
-    Some((number * base.powi(power as i32)) as u64)
 }
 
 fn prefix(text: &str) -> anyhow::Result<QuotaScope> {

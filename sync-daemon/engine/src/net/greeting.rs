@@ -1,0 +1,117 @@
+//! [`Greeting`]: what a peer says about itself in the headers of the WebSocket handshake.
+//!
+//! Earlier releases send none of these headers and ignore them, so a missing one never causes a refusal.
+
+use crdt::ReplicaId;
+use http::{HeaderMap, HeaderValue};
+use sync_daemon_store::error::StartError;
+use thiserror::Error;
+
+use super::size::MIN_RATE;
+
+const DAEMON: &str = "sync-daemon-id";
+const CLUSTER: &str = "sync-cluster";
+const LIMIT: &str = "sync-bandwidth-limit";
+const MAX_CLUSTER_NAME: usize = 64;
+
+/// The default says nothing.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Greeting {
+    /// The replica id of a daemon.
+    daemon: Option<String>,
+    cluster: Option<String>,
+    /// In bytes per second, for each direction.
+    limit: Option<u64>,
+}
+
+/// Why two peers do not link.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+pub enum Conflict {
+    #[error("this is the daemon's own address")]
+    Itself,
+    #[error("the peer belongs to the cluster {theirs:?}, and this daemon to {own:?}")]
+    Cluster { own: String, theirs: String },
+}
+
+/// Returns a cluster's name in lower case.
+pub fn cluster_name(text: &str) -> Result<String, StartError> {
+    let name = text.trim().to_ascii_lowercase();
+    if name.len() <= MAX_CLUSTER_NAME && super::address::is_host_name(&name) {
+        return Ok(name);
+    }
+    let reason =
+        format!("a cluster's name has 1 to {MAX_CLUSTER_NAME} ASCII letters, digits, '-', '.' and '_'");
+    Err(StartError::Links { reason })
+}
+
+impl Greeting {
+    pub(crate) fn new(cluster: Option<&str>, limit: Option<u64>) -> Result<Self, StartError> {
+        if limit.is_some_and(|limit| limit < MIN_RATE) {
+            let reason = format!("a bandwidth limit must be at least {MIN_RATE} bytes per second");
+            return Err(StartError::Links { reason });
+        }
+        Ok(Greeting { daemon: None, cluster: cluster.map(cluster_name).transpose()?, limit })
+    }
+
+    pub(crate) fn of_daemon(self, id: ReplicaId) -> Self {
+        Greeting { daemon: Some(id.to_string()), ..self }
+    }
+
+    /// Replaces the bandwidth limit, if one is given.
+    pub(crate) fn with_limit(&self, limit: Option<u64>) -> Self {
+        Greeting { limit: limit.or(self.limit), ..self.clone() }
+    }
+
+    pub fn read(headers: &HeaderMap) -> Self {
+        let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+        Greeting {
+            daemon: text(DAEMON).map(str::to_owned),
+            cluster: text(CLUSTER).and_then(|name| cluster_name(name).ok()),
+            limit: text(LIMIT).and_then(|limit| limit.parse().ok()).map(|limit: u64| limit.max(MIN_RATE)),
+        }
+    }
+
+    pub fn write(&self, headers: &mut HeaderMap) {
+        let limit = self.limit.map(|limit| limit.to_string());
+        for (name, text) in [(DAEMON, &self.daemon), (CLUSTER, &self.cluster), (LIMIT, &limit)] {
+            if let Some(value) = text.as_ref().and_then(|text| HeaderValue::try_from(text).ok()) {
+                headers.insert(name, value);
+            }
+        }
+    }
+
+    /// What this peer says to one that has dialed it. Its bandwidth limit is for daemons, not for clients.
+    pub fn answer_to(&self, dialer: &Greeting) -> Greeting {
+        match (&dialer.daemon, &dialer.cluster) {
+            (Some(_), _) => self.clone(),
+            (None, Some(_)) => Greeting { limit: None, ..self.clone() },
+            (None, None) => Greeting::default(),
+        }
+    }
+
+    pub fn cluster(&self) -> Option<&str> {
+        self.cluster.as_deref()
+    }
+
+    pub fn check(&self, other: &Greeting) -> Result<(), Conflict> {
+        if self.daemon.is_some() && self.daemon == other.daemon {
+            return Err(Conflict::Itself);
+        }
+        self.check_cluster(other.cluster())
+    }
+
+    /// A peer without a cluster links to any other, so that a running mesh can be named one daemon at a time.
+    pub fn check_cluster(&self, theirs: Option<&str>) -> Result<(), Conflict> {
+        match self.cluster().zip(theirs) {
+            Some((own, theirs)) if own != theirs => {
+                Err(Conflict::Cluster { own: own.to_owned(), theirs: theirs.to_owned() })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The bandwidth limit of a link, which is the lower of the two.
+    pub fn limit_with(&self, other: &Greeting) -> Option<u64> {
+        self.limit.into_iter().chain(other.limit).min()
+    }
+}

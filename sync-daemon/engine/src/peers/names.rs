@@ -1,0 +1,36 @@
+//! Follows the addresses of the peers' names, so that a daemon links to each of the daemons behind one name.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::timeout;
+
+use super::MAX_PEERS;
+use super::dialed::Dialed;
+use crate::dial::{Proxy, happy_eyeballs};
+
+/// The pause between two lookups of a name, and the time limit of one.
+pub(super) const RESOLVE_EVERY: Duration = Duration::from_secs(5);
+
+/// Looks up each name once, and returns whether there is any. A name whose lookup fails keeps its addresses.
+pub(super) async fn resolve(dialed: &Dialed) -> bool {
+    let targets = dialed.members().into_iter().map(|member| member.target);
+    // A proxy resolves names itself.
+    let direct = targets.filter(|target| Proxy::of(target.name(), target.port(), target.is_tls()).is_none());
+    let mut names = BTreeSet::from_iter(direct.map(|target| target.name().to_owned()));
+    names.retain(|name| name.parse::<IpAddr>().is_err() && !name.contains(':'));
+    let lookups = names.iter().map(|name| async move {
+        if let Ok(Ok(found)) = timeout(RESOLVE_EVERY, happy_eyeballs::resolve(name, 0)).await {
+            dialed.set_addresses(name, of_one_family(found.iter().map(|address| address.ip())));
+        }
+    });
+    !join_all(lookups).await.is_empty()
+}
+
+/// A machine often has an address of each family, so only one family is counted.
+fn of_one_family(addresses: impl Iterator<Item = IpAddr>) -> Vec<IpAddr> {
+    let (ipv4, ipv6): (BTreeSet<_>, BTreeSet<_>) = addresses.partition(IpAddr::is_ipv4);
+    if ipv4.is_empty() { ipv6 } else { ipv4 }.into_iter().take(MAX_PEERS).collect()
+}

@@ -1,0 +1,251 @@
+//! [`Devices`]: daemons that pair with a ticket, and from then on know each other by their keys.
+//!
+//! Devices link on a port of their own, so that the port for clients can stay on loopback or keep its certificate. A
+//! connection goes through three steps:
+//!
+//! 1. TLS, in which both sides prove their [`key`]. An address is only a hint, so the dialing side stops here unless
+//!    the key is the expected one.
+//! 2. A [`hello`] from each side, which the accepting side refuses unless the other is paired or has a [`ticket`].
+//! 3. An ordinary link, limited to the documents that the two have agreed on.
+//!
+//! [`dialing`] and [`accepting`] take these steps, [`device`] has what is known about one paired device, and [`saved`]
+//! keeps it. [`addresses`] and [`discovery`] supply the hints.
+
+mod accepting;
+mod addresses;
+mod device;
+mod dialing;
+mod discovery;
+mod error;
+mod hello;
+mod invitations;
+mod key;
+mod registry;
+mod revocations;
+mod saved;
+mod ticket;
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::status::{DeviceStatus, Status};
+use sync_daemon_engine::streams::Streams;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::StartError;
+use tokio::sync::OnceCell;
+
+use crate::auth::{Authenticator, Grant};
+use accepting::Port;
+pub use addresses::check as check_address;
+use device::Device;
+pub use error::PairError;
+use hello::Hello;
+use invitations::Invitations;
+use registry::Registry;
+pub use saved::forget;
+use saved::{Record, Saved};
+pub use ticket::{BadTicket, Ticket};
+
+/// How long a ticket is valid by default, and at most.
+pub const TICKET_LIFETIME: Duration = Duration::from_secs(600);
+const MAX_TICKET_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
+
+/// How a daemon and its paired devices reach each other. More options may be added, so start from the default.
+///
+/// ```
+/// let mut options = sync_daemon::PeerOptions::default();
+/// options.devices.discover = true;
+/// options.devices.addresses.push("home.example:7430".into());
+/// ```
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct DeviceOptions {
+    /// Where to listen for devices. The default is all interfaces, and port 7430 if that is free. Nothing listens
+    /// until the daemon makes a ticket, joins with one, or has [`discover`](Self::discover) set.
+    pub listen: Option<SocketAddr>,
+    /// Further addresses at which devices reach this one, as `host:port`, such as a forwarded port of a router.
+    pub addresses: Vec<String>,
+    /// Whether to announce this device and look for paired ones on the local network, by multicast DNS.
+    pub discover: bool,
+}
+
+/// The settings and the saved devices, which have been checked. Nothing runs yet.
+pub struct Prepared {
+    options: DeviceOptions,
+    saved: Saved,
+    /// Why this peer cannot pair.
+    obstacle: Option<&'static str>,
+}
+
+impl Prepared {
+    pub fn new(
+        options: &DeviceOptions,
+        data_dir: Option<&Path>,
+        obstacle: Option<&'static str>,
+    ) -> Result<Self, StartError> {
+        let invalid = |reason: &str| StartError::Links { reason: reason.to_owned() };
+        let addresses = options.addresses.iter().map(|address| addresses::check(address));
+        let addresses = addresses.collect::<Result<_, _>>().map_err(invalid)?;
+        if let Some(obstacle) = obstacle.filter(|_| options.discover) {
+            return Err(invalid(obstacle));
+        }
+        let saved = Saved::load(data_dir.filter(|_| obstacle.is_none()))?;
+        Ok(Prepared { options: DeviceOptions { addresses, ..options.clone() }, saved, obstacle })
+    }
+}
+
+/// The parts of a running peer that devices use.
+#[derive(Debug)]
+pub struct Host {
+    pub name: String,
+    pub longest_pause: Duration,
+    pub authenticator: Authenticator,
+    pub peers: Peers,
+    pub streams: Streams,
+    pub tasks: Tasks,
+}
+
+/// The paired devices of a daemon. Clones share their state.
+#[derive(Clone)]
+pub struct Devices(Arc<Inner>);
+
+struct Inner {
+    host: Host,
+    options: DeviceOptions,
+    obstacle: Option<&'static str>,
+    registry: Registry,
+    invitations: Invitations,
+    /// Opened when it is first needed.
+    port: OnceCell<Port>,
+}
+
+impl std::fmt::Debug for Devices {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Devices").finish_non_exhaustive()
+    }
+}
+
+impl Devices {
+    /// Starts to link to the devices that were paired in earlier runs.
+    pub async fn start(prepared: Prepared, host: Host) -> Result<Devices, StartError> {
+        let Prepared { options, saved, obstacle } = prepared;
+        let (registry, invitations) = (Registry::new(saved), Invitations::default());
+        let devices = Devices(Arc::new(Inner {
+            host,
+            options,
+            obstacle,
+            registry,
+            invitations,
+            port: OnceCell::new(),
+        }));
+        let paired = devices.0.registry.all();
+        if devices.0.options.discover || !paired.is_empty() {
+            devices.port().await.map_err(|error| StartError::Links { reason: error.to_string() })?;
+        }
+        paired.into_iter().for_each(|device| devices.keep_linked(device));
+        Ok(devices)
+    }
+
+    /// Closes the port, so that it is free when this returns.
+    pub async fn stop(&self) {
+        if let Some(port) = self.0.port.get() {
+            port.close().await;
+        }
+    }
+
+    /// Makes a ticket with which one device can join, unless the permissions of its `maker` are withdrawn first.
+    pub async fn pair(&self, grant: &Grant, lifetime: Duration, maker: Granted) -> Result<Ticket, PairError> {
+        grant.check()?;
+        if grant.read.is_empty() && grant.write.is_empty() {
+            return Err(PairError::Invalid("a ticket must grant some documents; \"*\" stands for all"));
+        } else if grant.sub.is_some() || grant.nbf.is_some() || grant.exp.is_some() {
+            return Err(PairError::Invalid("the grant of a ticket cannot have sub, nbf or exp"));
+        } else if lifetime.is_zero() || lifetime > MAX_TICKET_LIFETIME {
+            return Err(PairError::Invalid("the lifetime of a ticket must be above zero and at most 7 days"));
+        }
+        let port = self.port().await?;
+        let ticket = Ticket::new(port.key().id(), self.own_addresses(port), grant, lifetime)?;
+        self.0.invitations.add(&ticket, maker)?;
+        Ok(ticket)
+    }
+
+    /// Pairs with the device that has made a ticket. This goes on even if the caller stops waiting.
+    pub async fn join(&self, ticket: &Ticket) -> Result<DeviceStatus, PairError> {
+        let task = tokio::spawn(dialing::join(self.clone(), ticket.clone()));
+        task.await.unwrap_or(Err(PairError::Stopped))
+    }
+
+    /// Forgets a device and ends its link. It is named by its name, its id or the start of its id.
+    pub async fn unpair(&self, name: &str) -> Result<DeviceStatus, PairError> {
+        let device = self.0.registry.find(name)?;
+        // Otherwise the device could repeat its `join`.
+        self.0.invitations.withdraw_from(device.id());
+        let (devices, id) = (self.clone(), device.id());
+        let task = tokio::spawn(async move { devices.0.registry.remove(id).await });
+        task.await.unwrap_or(Err(PairError::Stopped))?;
+        tracing::info!(device = %id, "unpaired a device");
+        Ok(device.status())
+    }
+
+    /// This daemon's device id, if it has one yet.
+    pub fn id(&self) -> Option<String> {
+        self.0.registry.id().map(|id| id.to_string())
+    }
+
+    pub fn statuses(&self) -> Vec<DeviceStatus> {
+        self.0.registry.all().iter().map(|device| device.status()).collect()
+    }
+
+    /// Adds the cluster and the devices to a peer's status.
+    pub fn complete(&self, mut status: Status) -> Status {
+        status.cluster = self.0.host.streams.greeting().cluster().map(str::to_owned);
+        (status.device, status.devices) = (self.id(), self.statuses());
+        status
+    }
+
+    /// Creates the key and opens the port, unless that has been done.
+    async fn port(&self) -> Result<&Port, PairError> {
+        if let Some(obstacle) = self.0.obstacle {
+            return Err(PairError::Invalid(obstacle));
+        } else if self.0.host.tasks.has_stopped() {
+            return Err(PairError::Stopped);
+        }
+        self.0.port.get_or_try_init(|| Port::open(self.clone())).await
+    }
+
+    fn own_addresses(&self, port: &Port) -> Vec<String> {
+        addresses::own(&self.0.options.addresses, port.address())
+    }
+
+    fn hello(&self, port: &Port) -> Hello {
+        let cluster = self.0.host.streams.greeting().cluster().map(str::to_owned);
+        let (name, addresses) = (self.0.host.name.clone(), self.own_addresses(port));
+        Hello { name, cluster, port: port.address().port(), addresses, secret: None, polls: false }
+    }
+
+    /// Saves a new pairing, which replaces an earlier one with the same device.
+    async fn add(&self, record: Record) -> Result<Arc<Device>, PairError> {
+        let device = self.0.registry.insert(record).await?;
+        tracing::info!(device = %device.id(), name = device.status().name, "paired with a device");
+        self.keep_linked(Arc::clone(&device));
+        Ok(device)
+    }
+
+    fn keep_linked(&self, device: Arc<Device>) {
+        self.0.host.peers.mark_not_alone();
+        self.0.host.tasks.spawn(dialing::keep_linked(self.clone(), device));
+    }
+
+    /// Remembers the name that a device has given, and where it can be reached.
+    async fn update(&self, device: &Device, hello: &Hello, reached_at: String) {
+        if device.update(hello, reached_at)
+            && let Err(error) = self.0.registry.save().await
+        {
+            tracing::warn!(%error, "cannot save the new addresses of a device");
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! [`Port`]: the accepting side, which admits paired devices and those with a ticket.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use sync_daemon_store::platform::{self, TcpListener, TcpStream};
+use sync_daemon_store::throttle::warn_throttled;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+
+use super::addresses::{self, DEFAULT_PORT};
+use super::device::Device;
+use super::hello::{self, Hello, Reply, printable};
+use super::key::{DeviceId, DeviceKey};
+use super::saved::Record;
+use super::{Devices, PairError, dialing, discovery, revocations};
+
+/// How long a connection may take to become a link, and how many may be on that way at once.
+const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
+const MAX_HANDSHAKES: usize = 128;
+const POLL_WITHIN: Duration = Duration::from_secs(40);
+/// The pause after `accept` has failed.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+const CHECK_INTERFACES_EVERY: Duration = Duration::from_secs(1);
+
+/// The open port for devices, and the key that it answers with.
+pub(super) struct Port {
+    key: DeviceKey,
+    address: SocketAddr,
+    task: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl Port {
+    /// The future is boxed because its type would contain itself: a handshake asks for the port.
+    pub(super) fn open(devices: Devices) -> BoxFuture<'static, Result<Port, PairError>> {
+        Box::pin(Port::listen(devices))
+    }
+
+    async fn listen(devices: Devices) -> Result<Port, PairError> {
+        let (listener, address) = bind(devices.0.options.listen, devices.0.registry.port().await).await?;
+        let key = devices.0.registry.open(address.port()).await?;
+        tracing::info!(%address, device = %key.id(), "listening for devices");
+        let (id, tasks) = (key.id(), devices.0.host.tasks.clone());
+        let task = tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = tasks.stopped() => {}
+                () = accept(&listener, &devices) => {}
+                () = follow_interfaces(&devices) => {}
+                () = discovery::run(&devices.0.registry, id, address), if devices.0.options.discover => {}
+            }
+        });
+        Ok(Port { key, address, task: Mutex::new(Some(task)) })
+    }
+
+    pub(super) fn key(&self) -> &DeviceKey {
+        &self.key
+    }
+
+    pub(super) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    pub(super) async fn close(&self) {
+        let task = self.task.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(task) = task.inspect(JoinHandle::abort) {
+            let _ = task.await;
+        }
+    }
+}
+
+/// Unless a port is configured, this prefers that of the last run, which the paired devices remember.
+async fn bind(
+    configured: Option<SocketAddr>,
+    last: Option<u16>,
+) -> Result<(TcpListener, SocketAddr), PairError> {
+    let ports = match configured.map(|address| address.port()) {
+        None => vec![last.unwrap_or(DEFAULT_PORT), 0],
+        Some(0) => last.into_iter().chain([0]).collect(),
+        Some(port) => vec![port],
+    };
+    // Elsewhere than on Windows, a socket for IPv6 also accepts IPv4.
+    let ips = match configured {
+        Some(address) => vec![address.ip()],
+        None if cfg!(windows) => vec![Ipv4Addr::UNSPECIFIED.into()],
+        None => vec![Ipv6Addr::UNSPECIFIED.into(), Ipv4Addr::UNSPECIFIED.into()],
+    };
+    let mut failure = PairError::Stopped;
+    let addresses =
+        Vec::from_iter(ports.iter().flat_map(|port| ips.iter().map(|ip| SocketAddr::new(*ip, *port))));
+    for address in addresses {
+        match platform::listen(address).await.and_then(|socket| Ok((socket.local_addr()?, socket))) {
+            Ok((address, socket)) => return Ok((socket, address)),
+            Err(cause) => failure = PairError::Listen { address, cause },
+        }
+    }
+    Err(failure)
+}
+
+async fn follow_interfaces(devices: &Devices) {
+    let mut known = addresses::of_interfaces();
+    loop {
+        sleep(CHECK_INTERFACES_EVERY).await;
+        let current = addresses::of_interfaces();
+        if current != known {
+            let lost = &known - &current;
+            devices.0.registry.all().iter().for_each(|device| device.follow_interfaces(&lost));
+            known = current;
+        }
+    }
+}
+
+async fn accept(listener: &TcpListener, devices: &Devices) {
+    let mut handshakes = JoinSet::new();
+    loop {
+        let accepted = listener.accept().await;
+        while handshakes.try_join_next().is_some() {}
+        match accepted {
+            Ok(_) if handshakes.len() >= MAX_HANDSHAKES => {
+                warn_throttled!("too many devices are connecting at once; dropped a connection");
+            }
+            Ok((stream, address)) => {
+                let devices = devices.clone();
+                handshakes.spawn(async move {
+                    // A device that has raced several addresses drops all connections but one.
+                    if let Ok(Err(error)) = timeout(HANDSHAKE_WITHIN, handshake(&devices, stream)).await {
+                        tracing::debug!(%address, %error, "a device's handshake has failed");
+                    }
+                });
+            }
+            Err(error) => {
+                warn_throttled!(%error, "cannot accept a device's connection");
+                sleep(ACCEPT_BACKOFF).await;
+            }
+        }
+    }
+}
+
+async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let (port, host) = (devices.port().await.map_err(io::Error::other)?, &devices.0.host);
+    let (mut stream, id) = port.key().accept(stream).await?;
+    let connection = dialing::connection(&stream, id < port.key().id())?;
+    let theirs: Hello = hello::receive(&mut stream, hello::MAX_HELLO).await?;
+    let polls = theirs.polls;
+    let mut reached_at = connection.remote;
+    reached_at.set_port(theirs.port);
+
+    // Saving a pairing must not be cut short by the time limit.
+    let admission = tokio::spawn(admit(devices.clone(), id, theirs, reached_at.to_string()));
+    let admitted = admission.await?.and_then(|device| Ok((device.granted(&host.authenticator)?, device)));
+    let (granted, device) = match admitted {
+        Ok(admitted) => admitted,
+        Err(reason) => {
+            warn_throttled!(address = %connection.remote, device = %id, reason, "refused a device");
+            return hello::send(&mut stream, &Reply::Refused(reason)).await;
+        }
+    };
+    hello::send(&mut stream, &Reply::Welcome(devices.hello(port))).await?;
+    if polls {
+        let answer = revocations::answer(host.authenticator.clone(), stream, granted);
+        // A poll waits for longer than a handshake may take.
+        if device.record().may_write_all() {
+            host.tasks.spawn(async move { drop(timeout(POLL_WITHIN, answer).await) });
+        }
+        return Ok(());
+    }
+    let link = host.streams.accept(stream, granted).await?;
+    if let Some(held) = device.hold(connection, link.run()) {
+        host.tasks.spawn(held);
+    }
+    Ok(())
+}
+
+/// Returns the paired device with this id, or the reason to give to it.
+async fn admit(
+    devices: Devices,
+    id: DeviceId,
+    theirs: Hello,
+    reached_at: String,
+) -> Result<Arc<Device>, String> {
+    let greeting = devices.0.host.streams.greeting();
+    if greeting.check_cluster(theirs.cluster.as_deref()).is_err() {
+        // The device may be a stranger, so it is not told this cluster's name.
+        let other = printable(&theirs.cluster.unwrap_or_default());
+        return Err(format!("the devices belong to different clusters; one of them is {other:?}"));
+    }
+    let Some(secret) = &theirs.secret else {
+        let device =
+            devices.0.registry.get(id).ok_or("the devices are not paired; pair again, or unpair here too")?;
+        devices.update(&device, &theirs, reached_at).await;
+        return Ok(device);
+    };
+    let grant = devices.0.invitations.redeem(secret, id)?;
+    let addresses = addresses::merge([reached_at].into_iter().chain(theirs.addresses));
+    let record =
+        Record { id, name: printable(&theirs.name), read: grant.read, write: grant.write, addresses };
+    devices.add(record).await.map_err(|error| error.to_string())
+}

@@ -1,0 +1,62 @@
+//! [`Hello`]: the message that each device sends once both have proved their keys.
+//!
+//! A message is JSON after its length in four bytes, big-endian. The accepting side answers with a [`Reply`].
+
+use std::io;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sync_daemon_engine::streams::ByteStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::ticket::Secret;
+
+/// How many characters of another device's text are kept.
+const MAX_TEXT: usize = 200;
+/// The longest greeting, in bytes.
+pub(super) const MAX_HELLO: usize = 64 << 10;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Hello {
+    pub(super) name: String,
+    pub(super) cluster: Option<String>,
+    /// The port on which the device listens.
+    pub(super) port: u16,
+    pub(super) addresses: Vec<String>,
+    /// The secret of a ticket, from a device that joins.
+    pub(super) secret: Option<Secret>,
+    /// Whether a [poll for revocations](super::revocations) follows instead of a link.
+    #[serde(default)]
+    pub(super) polls: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Reply {
+    Welcome(Hello),
+    Refused(String),
+}
+
+pub(super) async fn send(stream: &mut impl ByteStream, message: &impl Serialize) -> io::Result<()> {
+    let json = serde_json::to_vec(message)?;
+    let length = u32::try_from(json.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&length.to_be_bytes()[..], &json].concat()).await?;
+    stream.flush().await
+}
+
+/// Receives a message of at most `limit` bytes.
+pub(super) async fn receive<T: DeserializeOwned>(
+    stream: &mut impl ByteStream,
+    limit: usize,
+) -> io::Result<T> {
+    let (length, invalid) =
+        (stream.read_u32().await? as usize, || io::Error::other("the device's message is not valid"));
+    let mut json = vec![0; Some(length).filter(|length| *length <= limit).ok_or_else(invalid)?];
+    stream.read_exact(&mut json).await?;
+    serde_json::from_slice(&json).map_err(|_| invalid())
+}
+
+/// Shortens another device's text, and removes its control characters.
+pub(super) fn printable(text: &str) -> String {
+    text.chars().filter(|character| !character.is_control()).take(MAX_TEXT).collect()
+}

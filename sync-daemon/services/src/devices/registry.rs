@@ -1,0 +1,119 @@
+//! [`Registry`]: the set of paired devices. A change takes effect only once it is on disk.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use super::PairError;
+use super::device::Device;
+use super::key::{DeviceId, DeviceKey};
+use super::saved::{Content, Record, Saved};
+
+const MAX_DEVICES: usize = 1_000;
+/// How much of an id names a device.
+const MIN_PREFIX: usize = 4;
+
+type Paired = BTreeMap<DeviceId, Arc<Device>>;
+
+pub(super) struct Registry {
+    /// Changes take turns with this lock.
+    saved: tokio::sync::Mutex<Saved>,
+    devices: Mutex<Paired>,
+    id: OnceLock<DeviceId>,
+}
+
+impl Registry {
+    pub(super) fn new(saved: Saved) -> Self {
+        let records = saved.content().into_iter().flat_map(|content| content.devices.clone());
+        let devices = records.map(|record| (record.id, Arc::new(Device::new(record)))).collect();
+        let key = saved.content().and_then(|content| content.key().ok());
+        let id = key.map_or_else(OnceLock::new, |key| key.id().into());
+        Registry { saved: saved.into(), devices: Mutex::new(devices), id }
+    }
+
+    fn devices(&self) -> MutexGuard<'_, Paired> {
+        self.devices.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn id(&self) -> Option<DeviceId> {
+        self.id.get().copied()
+    }
+
+    pub(super) fn all(&self) -> Vec<Arc<Device>> {
+        self.devices().values().cloned().collect()
+    }
+
+    pub(super) fn get(&self, id: DeviceId) -> Option<Arc<Device>> {
+        self.devices().get(&id).cloned()
+    }
+
+    /// Finds a device by its name, its id or the start of its id.
+    pub(super) fn find(&self, name: &str) -> Result<Arc<Device>, PairError> {
+        let name = name.trim().to_lowercase();
+        let has_id =
+            |device: &Arc<Device>| name.len() >= MIN_PREFIX && device.id().to_string().starts_with(&name);
+        // A device chooses its own name, and must not be able to hide another one's id with it.
+        let (mut found, others): (Vec<_>, Vec<_>) = self.all().into_iter().partition(has_id);
+        if found.is_empty() {
+            found.extend(others.into_iter().filter(|device| device.status().name.to_lowercase() == name));
+        }
+        match &found[..] {
+            [] => Err(PairError::Unknown),
+            [device] => Ok(Arc::clone(device)),
+            _ => Err(PairError::Invalid("several paired devices match; name one by its whole id")),
+        }
+    }
+
+    /// The port of the last run, if there was one.
+    pub(super) async fn port(&self) -> Option<u16> {
+        self.saved.lock().await.content().map(|content| content.port)
+    }
+
+    /// Saves the port, and a new key if there is none. Returns the key.
+    pub(super) async fn open(&self, port: u16) -> Result<DeviceKey, PairError> {
+        let mut saved = self.saved.lock().await;
+        let mut content =
+            saved.content().cloned().map_or_else(Content::with_new_key, Ok).map_err(PairError::Save)?;
+        let key = content.key().map_err(PairError::Save)?;
+        if std::mem::replace(&mut content.port, port) != port {
+            saved.replace(content).await.map_err(PairError::Save)?;
+        }
+        self.id.get_or_init(|| key.id());
+        Ok(key)
+    }
+
+    pub(super) async fn insert(&self, record: Record) -> Result<Arc<Device>, PairError> {
+        let device = Arc::new(Device::new(record));
+        self.change(|devices| {
+            devices.insert(device.id(), Arc::clone(&device));
+        })
+        .await?;
+        Ok(device)
+    }
+
+    pub(super) async fn remove(&self, id: DeviceId) -> Result<(), PairError> {
+        self.change(|devices| drop(devices.remove(&id))).await
+    }
+
+    /// Saves the devices as they are now.
+    pub(super) async fn save(&self) -> Result<(), PairError> {
+        self.change(|_| ()).await
+    }
+
+    async fn change(&self, change: impl FnOnce(&mut Paired)) -> Result<(), PairError> {
+        let mut saved = self.saved.lock().await;
+        let mut devices = self.devices().clone();
+        change(&mut devices);
+        if devices.len() > MAX_DEVICES.max(self.devices().len()) {
+            return Err(PairError::Invalid("this daemon is paired with 1,000 devices already"));
+        }
+        let mut content = saved.content().cloned().ok_or(PairError::Unknown)?;
+        content.devices = devices.values().map(|device| device.record()).collect();
+        saved.replace(content).await.map_err(PairError::Save)?;
+
+        let old = std::mem::replace(&mut *self.devices(), devices.clone());
+        let is_kept =
+            |device: &Arc<Device>| devices.get(&device.id()).is_some_and(|new| Arc::ptr_eq(new, device));
+        old.values().filter(|device| !is_kept(device)).for_each(|device| device.end());
+        Ok(())
+    }
+}

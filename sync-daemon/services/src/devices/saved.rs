@@ -1,0 +1,131 @@
+//! The file in the data directory that keeps the device key and the paired devices. Backups leave it out.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use data_encoding::BASE64;
+use serde::{Deserialize, Serialize};
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform;
+
+use super::key::{DeviceId, DeviceKey};
+use crate::auth::Grant;
+
+const FILE: &str = "devices.json";
+const FORMAT: u32 = 1;
+
+/// What is saved about a paired device.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) id: DeviceId,
+    pub(super) name: String,
+    pub(super) read: Vec<String>,
+    pub(super) write: Vec<String>,
+    pub(super) addresses: Vec<String>,
+}
+
+impl Record {
+    pub(super) fn may_write_all(&self) -> bool {
+        self.write.iter().any(|pattern| pattern == "*")
+    }
+
+    /// A device relays the edits of others, so it links as a daemon.
+    pub(super) fn grant(&self) -> Grant {
+        let (read, write) = (self.read.clone(), self.write.clone());
+        Grant { sub: Some(self.id.to_string()), read, write, daemon: true, ..Grant::default() }
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Content {
+    format: u32,
+    /// The private key, in PKCS #8 and base64.
+    key: String,
+    /// The port on which this device last listened.
+    pub(super) port: u16,
+    pub(super) devices: Vec<Record>,
+}
+
+impl Content {
+    pub(super) fn with_new_key() -> io::Result<Self> {
+        Ok(Content {
+            format: FORMAT,
+            key: BASE64.encode(&DeviceKey::generate()?),
+            port: 0,
+            devices: Vec::new(),
+        })
+    }
+
+    pub(super) fn key(&self) -> io::Result<DeviceKey> {
+        DeviceKey::parse(&BASE64.decode(self.key.as_bytes()).unwrap_or_default())
+    }
+}
+
+/// The file, and what it holds. A daemon without a data directory keeps that in memory.
+pub(super) struct Saved {
+    path: Option<PathBuf>,
+    content: Option<Content>,
+}
+
+impl Saved {
+    pub(super) fn load(data_dir: Option<&Path>) -> Result<Saved, StartError> {
+        let path = data_dir.map(|dir| dir.join(FILE));
+        let content = path.as_deref().map(|path| {
+            read(path).map_err(|error| StartError::Links {
+                reason: format!(
+                    "cannot use {}: {error}; mend it, or delete it and pair again",
+                    path.display()
+                ),
+            })
+        });
+        Ok(Saved { content: content.transpose()?.flatten(), path })
+    }
+
+    pub(super) fn content(&self) -> Option<&Content> {
+        self.content.as_ref()
+    }
+
+    /// Replaces the file atomically and durably. Only its owner can read it.
+    pub(super) async fn replace(&mut self, content: Content) -> io::Result<()> {
+        if let Some(path) = self.path.clone() {
+            let json = serde_json::to_vec_pretty(&content)?;
+            platform::offload(move || platform::fs::replace(&path, &json))
+                .await
+                .ok_or(ErrorKind::Interrupted)??;
+        }
+        self.content = Some(content);
+        Ok(())
+    }
+}
+
+fn read(path: &Path) -> io::Result<Option<Content>> {
+    #[derive(Deserialize)]
+    struct Head {
+        format: u32,
+    }
+    let text = match std::fs::read_to_string(path) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            return Ok(None);
+        }
+        text => text?,
+    };
+    let text = text.trim_start_matches('\u{feff}');
+    if serde_json::from_str::<Head>(text)?.format != FORMAT {
+        return Err(io::Error::other("a later version has written it"));
+    }
+    let content: Content = serde_json::from_str(text)?;
+    content.key()?;
+    content.devices.iter().try_for_each(|record| record.grant().check()).map_err(io::Error::other)?;
+    Ok(Some(content))
+}
+
+/// Removes the device key and the pairings from the data directory of a stopped daemon. Returns whether it had any.
+///
+/// # Errors
+/// If the file cannot be removed.
+pub fn forget(data_dir: &Path) -> io::Result<bool> {
+    match std::fs::remove_file(data_dir.join(FILE)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        result => result.map(|()| true),
+    }
+}

@@ -1,0 +1,221 @@
+//! The commands that pair daemons: `pair`, `join` and `unpair`.
+
+use std::io::{IsTerminal, Read};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use clap::{Args, Subcommand};
+use hyper::Method;
+use qrcode::render::unicode::Dense1x2;
+use qrcode::{EcLevel, QrCode};
+use serde::Deserialize;
+use serde_json::json;
+use sync_daemon::{DeviceStatus, Ticket, http};
+
+use super::SUCCESS;
+use super::peers::Options;
+use crate::output::{self, errln, outln};
+
+const ROUTE: &str = "/v1/devices";
+/// The least time for the daemon to try all addresses of a ticket.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_INPUT: u64 = 64 << 10;
+/// How much of a device id a table shows. `unpair` accepts that much.
+const SHOWN_ID: usize = 12;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Command {
+    /// Print a ticket with which a daemon on another machine can join this one
+    Pair(PairArgs),
+    /// Pair with the daemon that has printed a ticket, and sync with it from now on
+    Join(JoinArgs),
+    /// Forget a paired device, and end the link to it
+    Unpair(UnpairArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sync-daemon pair                      Share all documents
+  sync-daemon pair --write 'notes/*'    Share only these
+  sync-daemon join TICKET               On the other machine
+
+Only the ticket goes to standard output.")]
+pub(super) struct PairArgs {
+    /// Let the device read a document, but not change it. A trailing * matches all names with that prefix. Can be
+    /// repeated
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    read: Vec<String>,
+    /// Let the device read, change and delete documents. Can be repeated [default: *, unless --read is given]
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    write: Vec<String>,
+    /// Lifetime of the ticket, at most 7d. The pairing itself does not expire
+    #[arg(long = "for", value_name = "DURATION", value_parser = super::duration, default_value = "10m")]
+    lifetime: Duration,
+    /// Show the QR code even if standard error is not a terminal
+    #[arg(long)]
+    qr: bool,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct JoinArgs {
+    /// The ticket that `pair` has printed, or - to read it from standard input
+    #[arg(required = true)]
+    ticket: Vec<String>,
+    /// Also look for the other device here, such as at a forwarded port. Can be repeated
+    #[arg(long = "address", value_name = "HOST:PORT", value_parser = sync_daemon::check_device_address)]
+    addresses: Vec<String>,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct UnpairArgs {
+    /// Name or id of the device, as `status` shows it
+    device: String,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Deserialize)]
+struct Made {
+    ticket: String,
+    addresses: Vec<String>,
+    saved: bool,
+}
+
+#[derive(Deserialize)]
+struct Changed {
+    device: DeviceStatus,
+    saved: bool,
+}
+
+pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
+    match command {
+        Command::Pair(args) => pair(args).await,
+        Command::Join(args) => join(args).await,
+        Command::Unpair(args) => unpair(args).await,
+    }?;
+    Ok(SUCCESS)
+}
+
+async fn pair(PairArgs { read, mut write, lifetime, qr, options }: PairArgs) -> anyhow::Result<()> {
+    if read.is_empty() && write.is_empty() {
+        write.push("*".to_owned());
+    }
+    let body = json!({ "read": read, "write": write, "lifetime": lifetime.as_secs_f64() });
+    let answer =
+        options.client.send_json(Method::POST, "/v1/tickets", &body, options.client.timeout()).await?;
+    let Some(Made { ticket, addresses, saved }) = options.read(answer)? else { return Ok(()) };
+    if qr || std::io::stderr().is_terminal() {
+        show_qr_code(&ticket)?;
+    }
+    errln!(
+        "On the other machine, run `sync-daemon join` with this ticket within {}:",
+        describe_time(lifetime)
+    );
+    outln!("{ticket}")?;
+    errln!("It works once, for whoever has it. That device may then {},", describe_grant(&read, &write));
+    errln!(
+        "and is trusted to pass on the edits of others. It will look for this one at {}.",
+        addresses.join(", ")
+    );
+    note_unless_saved(saved);
+    Ok(())
+}
+
+fn show_qr_code(ticket: &str) -> anyhow::Result<()> {
+    // Capital letters take less room in a QR code.
+    let code = QrCode::with_error_correction_level(ticket.to_uppercase(), EcLevel::L)
+        .map_err(|error| anyhow!("cannot make a QR code: {error}"))?;
+    // The blocks are the light modules, as on a dark terminal. Colours make that right on any other.
+    let picture = code.render().dark_color(Dense1x2::Light).light_color(Dense1x2::Dark).build();
+    let (start, end) = if output::stderr_supports_ansi() { ("\x1b[97;40m", "\x1b[0m") } else { ("", "") };
+    let lines = String::from_iter(picture.lines().map(|line| format!("{start}{line}{end}\n")));
+    let _ = std::io::Write::write_all(&mut std::io::stderr(), lines.as_bytes());
+    Ok(())
+}
+
+async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Result<()> {
+    // A ticket that a mail program has wrapped arrives as several arguments.
+    let mut text = ticket.concat();
+    if text == "-" {
+        std::io::stdin().take(MAX_INPUT).read_to_string(&mut text).context("cannot read the ticket")?;
+    }
+    let ticket: Ticket = text.parse()?;
+    let body = json!({ "ticket": ticket.to_string(), "addresses": addresses });
+    let answer = options
+        .client
+        .send_json(Method::POST, ROUTE, &body, options.client.timeout().max(JOIN_TIMEOUT))
+        .await?;
+    let Some(Changed { device, saved }) = options.read(answer)? else { return Ok(()) };
+    let grant = ticket.grant();
+    outln!("paired with {} ({})", device.name, short_id(&device.id))?;
+    outln!("this daemon may {} there", describe_grant(&grant.read, &grant.write))?;
+    outln!("{} may {} here", device.name, describe_grant(&device.read, &device.write))?;
+    if grant.write != ["*"] {
+        errln!("note: this replaces whatever the two have shared before");
+    }
+    if !grant.read.is_empty() {
+        errln!(
+            "warning: edits and deletions that are made here to {} stay here, until a later pairing allows them",
+            grant.read.join(", ")
+        );
+    }
+    note_unless_saved(saved);
+    Ok(())
+}
+
+async fn unpair(UnpairArgs { device, options }: UnpairArgs) -> anyhow::Result<()> {
+    let path = format!("{ROUTE}?device={}", http::encode_percent(&device));
+    let answer = options.client.request(Method::DELETE, &path, options.client.timeout()).await?;
+    let Some(Changed { device, .. }) = options.read(answer)? else { return Ok(()) };
+    outln!("unpaired {} ({})", device.name, short_id(&device.id))?;
+    errln!("note: it keeps its documents, and still syncs through other devices that it is paired with");
+    Ok(())
+}
+
+/// The part of `status` about paired devices.
+pub(super) fn show(devices: &[DeviceStatus]) -> anyhow::Result<()> {
+    let row = |device: &DeviceStatus| {
+        let state = match &device.error {
+            _ if device.connected => "connected".to_owned(),
+            Some(error) => format!("down: {error}"),
+            None => "connecting".to_owned(),
+        };
+        let access = describe_grant(&device.read, &device.write);
+        vec![device.name.clone(), short_id(&device.id), access, device.addresses.join(" "), state]
+    };
+    if !devices.is_empty() {
+        output::table(&["device", "id", "may", "addresses", "state"], devices.iter().map(row))?;
+    }
+    Ok(())
+}
+
+fn short_id(id: &str) -> String {
+    id.chars().take(SHOWN_ID).collect()
+}
+
+fn describe_grant(read: &[String], write: &[String]) -> String {
+    let documents =
+        |names: &[String]| if names == ["*"] { "all documents".to_owned() } else { names.join(", ") };
+    let rights =
+        [("read and write", write), ("read", read)].into_iter().filter(|(_, names)| !names.is_empty());
+    Vec::from_iter(rights.map(|(right, names)| format!("{right} {}", documents(names)))).join(", and ")
+}
+
+fn describe_time(time: Duration) -> String {
+    let units = [("day", 86_400), ("hour", 3_600), ("minute", 60)];
+    let seconds = time.as_secs().max(1);
+    let (unit, size) =
+        units.into_iter().find(|(_, size)| seconds.is_multiple_of(*size)).unwrap_or(("second", 1));
+    super::backup::progress::count(seconds / size, unit)
+}
+
+fn note_unless_saved(saved: bool) {
+    if !saved {
+        errln!("note: the daemon has no data directory, so it forgets its pairings when it stops");
+    }
+}
