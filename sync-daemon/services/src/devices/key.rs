@@ -211,7 +211,8 @@ impl ClientCertVerifier for Verifier {
     }
 }
 
-#[cfg(all(test, not(feature = "simulation")))]
+#[cfg(test)]
+#[cfg(not(feature = "simulation"))]
 mod tests {
     use tokio::net::TcpListener;
 
