@@ -144,7 +144,10 @@ async fn the_commands_pair_show_and_unpair() {
         status.contains("device id ") && status.contains("connected") && !status.contains('\x1b'),
         "{status}"
     );
+    write(&laptop, "private", "x").await;
+    until_says(address(&laptop), &["status", "--cluster"], 0, "only that link and its lag are checked").await;
     program(&["unpair", "laptop"]).to(address(&desktop)).run().await.says(0, "unpaired laptop");
+    until_says(address(&laptop), &["status", "--cluster"], 3, "not connected to the device desktop").await;
     program(&["unpair", "laptop"]).to(address(&desktop)).run().await.fails(1, "no paired device");
 }
 

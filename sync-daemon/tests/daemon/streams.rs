@@ -81,6 +81,7 @@ async fn a_limit_holds_in_both_directions_and_small_edits_go_first() {
             receiver.wait_covers(&doc, &written.version).await.unwrap();
             assert!(edited.elapsed() < Duration::from_millis(500), "{documents}: {:?}", edited.elapsed());
         }
+        assert!(sender.status().await.unwrap().links[0].behind > 0);
         for (version, doc) in &bulk {
             receiver.wait_covers(doc, version).await.unwrap();
         }

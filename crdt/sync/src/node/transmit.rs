@@ -42,6 +42,11 @@ impl<D: Document> Node<D> {
         self.links.get(&link).is_some_and(|link| link.has_work())
     }
 
+    /// Whether a delta that is too large for one message is being sent on a link.
+    pub fn is_sending_large(&self, link: LinkId) -> bool {
+        self.links.get(&link).is_some_and(|link| link.transfers.is_sending())
+    }
+
     /// Stages frames, in order of priority, until the message is full or no work is left.
     fn fill_message(&mut self, now: Millis, id: LinkId) -> Result<Vec<u8>, Fault> {
         let mut message = Vec::new();

@@ -80,6 +80,10 @@ impl Follower {
     /// Sends a probe if one is due and the links have sent everything.
     fn probe(&mut self, now: Millis, node: &Node, metrics: &Metrics) {
         self.collect_answers();
+        // A new document is announced first, and a probe may confirm its edits before the daemon has asked for them.
+        if !self.backlog.needs_probe() && self.links.keys().any(|link| node.is_sending_large(*link)) {
+            self.backlog.add(now, 1);
+        }
         let is_due = self.backlog.needs_probe() && self.backlog.may_probe(now, self.sample.is_some());
         if !is_due || self.links.keys().any(|link| node.owes(*link)) {
             return;

@@ -35,6 +35,7 @@ pub(super) async fn check(client: &Client, share_token: bool, json: bool) -> any
     let mut survey = Survey::discover(first, &others).await;
     survey.check_size();
     survey.check_configured_peers(&others).await;
+    survey.check_devices();
     survey.check_health();
     let daemons = serde_json::to_value(survey.statuses().collect::<Vec<_>>())?;
     survey.narrow_fleet_members();
@@ -64,7 +65,9 @@ impl Survey {
         let mut survey = Survey { members: Vec::new(), unreachable: BTreeSet::new(), problems: Vec::new() };
         let mut found = vec![first];
         while !found.is_empty() {
-            let links = found.iter().flat_map(|member| daemon_links(&member.status));
+            let links = found.iter().flat_map(|Member { status, .. }| {
+                daemon_links(status).filter(|link| !is_to_device(status, link))
+            });
             let links: Vec<LinkStatus> = links.filter(|link| seen.insert(link.id.clone())).cloned().collect();
             survey.members.append(&mut found);
             let answers = join_all(links.iter().map(|link| query_neighbour(link, others))).await;
@@ -126,6 +129,21 @@ impl Survey {
             }
         }
         self.problems.extend(problems);
+    }
+
+    /// A paired device has no port at which to ask it, and may share only some documents. So its link is all that is checked.
+    fn check_devices(&mut self) {
+        for Member { status, .. } in &self.members {
+            let name = &status.name;
+            for device in status.devices.iter().filter(|device| !device.connected) {
+                let error = device.error.as_deref().unwrap_or("connecting");
+                self.problems.push(format!("{name}: not connected to the device {}: {error}", device.name));
+            }
+            for link in daemon_links(status).filter(|link| is_to_device(status, link) && link.behind > 0) {
+                self.problems
+                    .push(format!("{name}: the device {} is {} events behind", link.name, link.behind));
+            }
+        }
     }
 
     fn check_health(&mut self) {
@@ -231,6 +249,13 @@ impl Survey {
                     status.name
                 )?;
             }
+            for device in &status.devices {
+                outln!(
+                    "{} is paired with {}: only that link and its lag are checked, not the device's documents",
+                    status.name,
+                    device.name
+                )?;
+            }
             for warning in &status.copies {
                 outln!("warning from {}: {warning}", status.name)?;
             }
@@ -279,6 +304,10 @@ async fn query_neighbour(link: &LinkStatus, others: &Client) -> Result<Member, S
 
 fn daemon_links(status: &Status) -> impl Iterator<Item = &LinkStatus> {
     status.links.iter().filter(|link| link.role == "daemon")
+}
+
+fn is_to_device(status: &Status, link: &LinkStatus) -> bool {
+    link.url.is_none() && status.devices.iter().any(|device| device.connected && device.name == link.name)
 }
 
 fn lists_all(status: &Status) -> bool {
