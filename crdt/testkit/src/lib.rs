@@ -91,6 +91,7 @@ mod schedule;
 pub mod semantics;
 mod shrink;
 pub mod sim;
+mod specified;
 mod story;
 mod subject;
 mod tester;

@@ -197,7 +197,7 @@ class _Internals(reprlib.Repr):
     def repr_instance(self, value: Any, level: int) -> str:
         if isinstance(value, Mapping):
             return self.repr_dict(dict(value), level)
-        if type(value).__repr__ is object.__repr__ and level > 0:
+        if getattr(type(value), "__repr__", None) is object.__repr__ and level > 0:
             return f"{type(value).__name__}({self.attributes(value, level)})"
         return super().repr_instance(value, level)
 

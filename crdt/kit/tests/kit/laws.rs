@@ -142,8 +142,8 @@ fn every_bug_in_the_gallery_is_found_and_shrunk() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn the_default_run_finds_each_bug_in_the_gallery_with_19_of_20_seeds() {
+#[ignore = "takes minutes in a debug build"]
+fn release_only_the_default_run_finds_each_bug_in_the_gallery_with_19_of_20_seeds() {
     for subject in gallery::all() {
         let misses = |seed: &u64| subject.run_while(*seed, &mut |report| report.schedules < 10_000).passed();
         assert!((1..=20).filter(misses).count() <= 1, "{}", subject.name());

@@ -43,7 +43,9 @@ impl Settings {
             .build()
             .ok()?;
         // The library knows neither ports nor spaces, and applies `*` only to names.
-        let entries = self.exceptions.split([',', ' ']).map(split_port);
+        let entries = self.exceptions.split([',', ' ']);
+        let entries =
+            entries.map(|entry| if entry.contains('/') { (entry, None) } else { split_port(entry) });
         let entries = entries.filter(|(_, only)| only.is_none_or(|only| only.parse() == Ok(port)));
         let hosts = Vec::from_iter(
             entries.map(|(host, _)| host.trim_start_matches("*.")).filter(|it| !it.is_empty()),

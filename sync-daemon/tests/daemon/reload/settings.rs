@@ -70,6 +70,7 @@ fn every_flag_works_in_the_file_and_the_environment() {
     let values = [
         "7",
         "7s",
+        "7kB",
         "secret",
         "127.0.0.1:7",
         "https://127.0.0.1:7",

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use sync_daemon::{LinkStatus, Status};
+use sync_daemon::{DeviceStatus, LinkStatus, Status};
 
 use super::client::{Client, Refused, Unreachable};
 use super::{NOT_CONVERGED, SUCCESS};
@@ -307,7 +307,10 @@ fn daemon_links(status: &Status) -> impl Iterator<Item = &LinkStatus> {
 }
 
 fn is_to_device(status: &Status, link: &LinkStatus) -> bool {
-    link.url.is_none() && status.devices.iter().any(|device| device.connected && device.name == link.name)
+    // Links and devices clean up a name in different ways.
+    let letters = |name: &str| String::from_iter(name.chars().filter(|it| it.is_alphanumeric()));
+    let is_it = |device: &DeviceStatus| device.connected && letters(&device.name) == letters(&link.name);
+    link.url.is_none() && status.devices.iter().any(is_it)
 }
 
 fn lists_all(status: &Status) -> bool {
