@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use super::files;
 use super::kit::ReplayError;
 use super::report::Report;
+use super::schedule::Choices;
 use super::story::Story;
 use super::subject::Subject;
-use super::world::Choices;
 use options::{HELP, Options};
 use output::{clear, print_search, print_summary, progress, quoted, say};
 

@@ -13,12 +13,12 @@ use super::guide::{BATCH, Batch, Guides, Outcome};
 use super::law::{Broken, Law};
 use super::model::{Codec, Deltas, Model, Ops, Spec};
 use super::report::{Counts, Report};
-use super::schedule::{Kind, Schedule};
+use super::schedule::{Choices, Kind, Schedule};
 use super::semantics::{Action, Semantics, Shown};
 use super::sim::Rng;
 use super::story::{BadReplay, Story};
 use super::trace::Trace;
-use super::world::{Checked, Choices, World};
+use super::world::{Checked, World};
 
 /// See [`Kit::rehearse`].
 type Rehearse = fn(&dyn Fn());

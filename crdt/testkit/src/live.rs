@@ -18,14 +18,13 @@ use crate::guide::{Batch, Outcome};
 use crate::kit::ReplayError;
 use crate::law::{Broken, Law};
 use crate::report::Report;
-use crate::schedule::{Form, Schedule, Step};
+use crate::schedule::{Choices, Form, Schedule, Step};
 use crate::semantics::{Action, Semantics, Shown};
 use crate::shrink::shrink;
 use crate::sim::{Rng, mix};
 use crate::story::{self, Story};
 use crate::subject::{More, Play, Subject};
 use crate::trace::Trace;
-use crate::world::Choices;
 use run::Finished;
 
 /// How often a failing schedule is run before it counts as one that does not repeat.

@@ -464,3 +464,11 @@ impl fmt::Display for Form {
         })
     }
 }
+
+/// How many choices a command can make.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Choices {
+    /// Further ones are zero. The first format of replay files means this.
+    Five,
+    Unlimited,
+}

@@ -8,9 +8,8 @@ use crdt_core::messages;
 
 use super::law::Law;
 use super::picture;
-use super::schedule::Schedule;
+use super::schedule::{Choices, Schedule};
 use super::trace::Trace;
-use super::world::Choices;
 
 /// The trace of one run, usually a shrunk counterexample to a law. `Display` draws it as text.
 #[derive(Clone, Debug)]

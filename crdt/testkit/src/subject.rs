@@ -7,9 +7,8 @@ use super::guide::{Batch, Outcome};
 use super::kit::{Kit, ReplayError};
 use super::model::Model;
 use super::report::Report;
-use super::schedule::Schedule;
+use super::schedule::{Choices, Schedule};
 use super::story::Story;
-use super::world::Choices;
 
 /// A named [`Kit`] for [`cli`](super::cli()) to list and run.
 ///

@@ -11,7 +11,7 @@ use super::faces::{Faces, Packet};
 use super::law::{Broken, Law, letter};
 use super::model::{Event, History, Known, Model};
 use super::report::Counts;
-use super::schedule::{Form, Schedule, Step};
+use super::schedule::{Choices, Form, Schedule, Step};
 use super::semantics::{Record, Violation};
 use super::trace::{End, Mark, Snapshot, Trace};
 
@@ -28,14 +28,6 @@ pub(super) fn clock(step: usize) -> u64 {
 /// Returns [`Pick::unique`] for a replica that has made `edits` edits. It does not depend on the other replicas' edits.
 pub(super) fn unique_number(at: u8, edits: usize, replicas: u8) -> u32 {
     edits as u32 * u32::from(replicas) + u32::from(at) + 1
-}
-
-/// How many choices a command can make.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Choices {
-    /// Further ones are zero. The first format of replay files means this.
-    Five,
-    Unlimited,
 }
 
 pub(super) type Checked<R = ()> = Result<R, Box<Broken>>;
