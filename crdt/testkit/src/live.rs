@@ -1,6 +1,6 @@
 //! Tests live systems, whose replicas cannot be copied or rewound. `crdt-fuzz external live` is built on this.
 //!
-//! A run uses a [`Schedule`] like any other, so it is shrunk, drawn and replayed in the same way. [`run`] says what the
+//! A run uses a [`Schedule`] like any other, so it is shrunk, drawn and replayed in the same way. `run.rs` says what the
 //! steps mean here.
 
 mod ledger;
