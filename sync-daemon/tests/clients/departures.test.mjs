@@ -1,6 +1,7 @@
 // What a client has sent is stored even if it leaves before the daemon has read it, or else the client is told.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
 import * as Y from 'yjs'
 import { keys, noticesFor, open, reasonsFor, repoOf, sign, startWith, value } from './support/authors.mjs'
@@ -12,9 +13,19 @@ import { hocuspocus, PROVIDERS, Socket, synced, upload, yWebsocket } from './sup
 /** Waits until the daemon has stopped reading from a client. */
 const paused = daemon => until('the daemon pauses a client', () => /quota exceeded/.test(daemon.log))
 
-/** Ends a connection as the exit of a program does, once everything has been handed to the kernel. */
+/** How many bytes of a connection the other side's kernel has not acknowledged. */
+function unacknowledged({ localPort, remotePort }) {
+  const portOf = address => parseInt(address.split(':')[1], 16)
+  const rows = readFileSync('/proc/net/tcp', 'utf8').trim().split('\n').slice(1).map(row => row.trim().split(/\s+/))
+  const [, , , , queues] = rows.find(([, local, remote]) => portOf(local) === localPort && portOf(remote) === remotePort)
+  return parseInt(queues, 16)
+}
+
+/** Ends a connection as the exit of a program does, once everything has reached the daemon's machine. */
 async function exit(socket) {
   await new Promise(resolve => socket.ping(undefined, undefined, resolve))
+  // A reset discards what the client's own kernel has not sent yet, and no server can store that.
+  await until('the bytes have left the client', () => unacknowledged(socket._socket) === 0)
   socket.terminate()
 }
 
