@@ -15,7 +15,7 @@ pub const MAX_FREEING_DELTA: usize = LARGE_VALUE / 4;
 /// Decides whether a client may add to a document, for example within a quota. See
 /// [`Node::set_gate`](crate::Node::set_gate).
 pub trait Gate: Debug + Send + Sync {
-    /// Called before a delta of this size with new events is applied. Deleting a document is always allowed.
+    /// Called before a delta of this size with new events is applied. It is not called for the deletion of a document.
     ///
     /// # Errors
     /// The reason for the refusal. The node reports it on both sides as [`Output::Refused`](crate::Output::Refused), and takes no
@@ -28,5 +28,14 @@ pub trait Gate: Debug + Send + Sync {
     fn has_room(&self, doc: &DocId, bytes: usize) -> bool {
         let _ = (doc, bytes);
         true
+    }
+
+    /// Called before any change to a document, also one that deletes it or frees room.
+    ///
+    /// # Errors
+    /// The reason why the document cannot be changed at all. It is reported as for [`admit`](Self::admit).
+    fn check_writable(&self, doc: &DocId) -> Result<(), String> {
+        let _ = doc;
+        Ok(())
     }
 }

@@ -136,8 +136,9 @@ impl Documents {
     /// [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
     ///
     /// # Errors
-    /// [`PeerError::Stopped`].
+    /// [`PeerError::Stopped`]; [`PeerError::Mirrored`].
     pub async fn delete(&self, doc: &DocId) -> Result<Option<VersionVector>, PeerError> {
+        self.check_writable(doc)?;
         let id = doc.clone();
         let delete = move |driver: &mut Driver, now| {
             driver.node.delete(now, &id).then(|| driver.node.version(&id).cloned().unwrap_or_default())

@@ -6,12 +6,14 @@
 //! | [`ledger`] | keeps the usage of each account, without I/O |
 //! | [`keeper`] | shares the ledger among lanes and connections, and logs and counts refusals |
 //! | [`allowance`] | charges one connection |
+//! | [`mirrored`] | names the documents that may not be changed here at all |
 //! | [`reservation`] | holds room for the write of one HTTP request |
 //! | [`totals`] | estimates what a fleet has stored for each account, without I/O |
 
 mod allowance;
 pub mod keeper;
 mod ledger;
+mod mirrored;
 mod reservation;
 mod rules;
 pub mod totals;
@@ -20,6 +22,7 @@ pub use allowance::Allowance;
 pub use keeper::Quotas;
 pub use ledger::fleet::Counts;
 pub use ledger::{Exceeded, Limit};
+pub use mirrored::Mirrored;
 pub use reservation::Reservation;
 
 /// Limits for the clients of a daemon. `None` sets no limit; [`u64::MAX`] also lifts one that a wider scope

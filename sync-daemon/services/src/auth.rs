@@ -44,6 +44,7 @@ use sync_daemon_store::platform;
 pub use authenticator::Authenticator;
 use claims::Claims;
 pub use denied::Denied;
+pub(crate) use grant::interest;
 pub use grant::{BadGrant, Grant, Rights};
 use key_set::PublicKey;
 use keys::KeyId;

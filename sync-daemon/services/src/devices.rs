@@ -27,18 +27,21 @@ mod ticket;
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crdt::sync::Interest;
 use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::quota::Mirrored;
 use sync_daemon_engine::status::{DeviceStatus, Status};
 use sync_daemon_engine::streams::Streams;
 use sync_daemon_engine::tasks::Tasks;
 use sync_daemon_store::error::StartError;
 use tokio::sync::OnceCell;
 
-use crate::auth::{Authenticator, Grant};
+use crate::auth::{Authenticator, Grant, interest};
 use accepting::Port;
 pub use addresses::check as check_address;
 use device::Device;
@@ -101,7 +104,7 @@ impl Prepared {
 /// The parts of a running peer that devices use.
 #[derive(Debug)]
 pub struct Host {
-    pub name: String,
+    pub documents: Documents,
     pub longest_pause: Duration,
     pub authenticator: Authenticator,
     pub peers: Peers,
@@ -119,6 +122,9 @@ struct Inner {
     obstacle: Option<&'static str>,
     registry: Registry,
     invitations: Invitations,
+    /// See [`Hello::run`].
+    run: u64,
+    publishing: Mutex<()>,
     /// Opened when it is first needed.
     port: OnceCell<Port>,
 }
@@ -135,6 +141,8 @@ impl Devices {
         let Prepared { options, saved, obstacle } = prepared;
         let (registry, invitations) = (Registry::new(saved), Invitations::default());
         let devices = Devices(Arc::new(Inner {
+            run: fastrand::u64(1..),
+            publishing: Mutex::default(),
             host,
             options,
             obstacle,
@@ -142,6 +150,7 @@ impl Devices {
             invitations,
             port: OnceCell::new(),
         }));
+        devices.publish_mirrored();
         let paired = devices.0.registry.all();
         if devices.0.options.discover || !paired.is_empty() {
             devices.port().await.map_err(|error| StartError::Links { reason: error.to_string() })?;
@@ -167,6 +176,7 @@ impl Devices {
         } else if lifetime.is_zero() || lifetime > MAX_TICKET_LIFETIME {
             return Err(PairError::Invalid("the lifetime of a ticket must be above zero and at most 7 days"));
         }
+        self.check_carried(grant)?;
         let port = self.port().await?;
         let ticket = Ticket::new(port.key().id(), self.own_addresses(port), grant, lifetime)?;
         self.0.invitations.add(&ticket, maker)?;
@@ -185,7 +195,10 @@ impl Devices {
         // Otherwise the device could repeat its `join`.
         self.0.invitations.withdraw_from(device.id());
         let (devices, id) = (self.clone(), device.id());
-        let task = tokio::spawn(async move { devices.0.registry.remove(id).await });
+        let task =
+            tokio::spawn(
+                async move { devices.0.registry.remove(id).await.map(|()| devices.publish_mirrored()) },
+            );
         task.await.unwrap_or(Err(PairError::Stopped))?;
         tracing::info!(device = %id, "unpaired a device");
         Ok(device.status())
@@ -223,13 +236,45 @@ impl Devices {
 
     fn hello(&self, port: &Port) -> Hello {
         let cluster = self.0.host.streams.greeting().cluster().map(str::to_owned);
-        let (name, addresses) = (self.0.host.name.clone(), self.own_addresses(port));
-        Hello { name, cluster, port: port.address().port(), addresses, secret: None, polls: false }
+        let name = self.0.host.documents.config().name.clone();
+        let addresses = self.own_addresses(port);
+        Hello {
+            name,
+            cluster,
+            port: port.address().port(),
+            addresses,
+            run: self.0.run,
+            secret: None,
+            polls: false,
+        }
+    }
+
+    fn check_carried(&self, grant: &Grant) -> Result<(), PairError> {
+        let granted = interest(&grant.read)?.join(&interest(&grant.write)?);
+        if self.0.host.documents.config().interest.meet(&granted) == Interest::default() {
+            return Err(PairError::Invalid(
+                "this daemon carries none of the ticket's documents; see its --only",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Makes the daemon refuse the changes that its devices would not accept.
+    fn publish_mirrored(&self) {
+        // The lock keeps an older list from replacing a newer one.
+        let _turn = self.0.publishing.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut read, mut written) = (Interest::default(), Interest::default());
+        for record in self.0.registry.all().iter().map(|device| device.record()) {
+            read = read.join(&interest(&record.mirrored).unwrap_or_default());
+            written = written.join(&interest(&Vec::from_iter(record.shared().cloned())).unwrap_or_default());
+        }
+        self.0.host.documents.quotas().set_mirrored(Mirrored::new(read, written));
     }
 
     /// Saves a new pairing, which replaces an earlier one with the same device.
     async fn add(&self, record: Record) -> Result<Arc<Device>, PairError> {
         let device = self.0.registry.insert(record).await?;
+        self.publish_mirrored();
         tracing::info!(device = %device.id(), name = device.status().name, "paired with a device");
         self.keep_linked(Arc::clone(&device));
         Ok(device)

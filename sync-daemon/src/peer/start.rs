@@ -98,7 +98,7 @@ impl Peer {
         let tasks = engine.tasks();
 
         let host = devices::Host {
-            name: config.name.clone(),
+            documents: documents.clone(),
             longest_pause: config.dial_backoff_max,
             authenticator: authenticator.clone(),
             peers: peers.clone(),

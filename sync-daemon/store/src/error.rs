@@ -135,6 +135,9 @@ pub enum PeerError {
         /// What this peer may write to.
         writable: String,
     },
+    /// This daemon has the document from a paired device that lets it only read; nothing changed.
+    #[error("this device is paired to only read the document; change it on the other device")]
+    Mirrored,
     /// The app's closure panicked. What it had written before is kept and replicated, except in a typed
     /// document, which is unchanged.
     #[error(

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use sync_daemon::{Grant, PairError, Peer, PeerConfig, PeerOptions, StartError};
+use sync_daemon::{Grant, PairError, Peer, PeerConfig, PeerError, PeerOptions, StartError};
 
 use crate::support::*;
 
@@ -60,6 +60,54 @@ async fn devices_share_only_what_the_ticket_grants() {
     arrives(&desktop, "news/a", "laptop").await;
     arrives(&laptop, "private/a", "desktop").await;
     assert_eq!(desktop.devices().len(), 1);
+}
+
+/// The reader's changes stayed on it, and a deletion took effect on the other device when a later pairing allowed it.
+#[tokio::test]
+async fn a_device_that_may_only_read_refuses_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (desktop, laptop) =
+        (start("desktop").await, try_start("laptop", Some(dir.path()), None).await.unwrap());
+    write(&desktop, "news/a", "desktop").await;
+    let grant = Grant { read: vec!["*".into()], write: vec!["notes/*".into()], ..Grant::default() };
+    laptop.join(&desktop.pair(&grant).await.unwrap()).await.unwrap();
+    arrives(&laptop, "news/a", "desktop").await;
+    laptop.shutdown().await;
+    let laptop = try_start("laptop", Some(dir.path()), None).await.unwrap();
+
+    let news = id("news/a");
+    assert!(matches!(laptop.transact(&news, |tx| tx.put("k", 1)).await, Err(PeerError::Mirrored)));
+    assert!(matches!(laptop.delete(&news).await, Err(PeerError::Mirrored)));
+    for command in [&["put", "news/a", "k=1"][..], &["put", "news/new", "k=1"], &["delete", "news/a"]] {
+        program(command).to(address(&laptop)).run().await.fails(1, "paired to only read");
+    }
+    let app = app(address(&laptop), crdt::sync::Interest::everything()).await;
+    app.open(&news, crdt::sync::Kind::DOC).await.unwrap();
+    arrives(&app, "news/a", "desktop").await;
+    let deletion = app.delete(&news).await.unwrap().unwrap();
+    let refused = app.wait_durable(&news, &deletion).await.unwrap_err();
+    assert!(refused.to_string().contains("paired to only read"), "{refused}");
+    app.shutdown().await;
+    write(&laptop, "notes/a", "laptop").await;
+    arrives(&desktop, "notes/a", "laptop").await;
+
+    laptop.join(&desktop.pair(&everything()).await.unwrap()).await.unwrap();
+    write(&laptop, "news/a", "laptop").await;
+    arrives(&desktop, "news/a", "laptop").await;
+    assert!(!holds(&desktop, "news/a", "k").await);
+}
+
+#[tokio::test]
+async fn one_of_two_copies_of_a_device_is_refused_with_the_reason() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (desktop, laptop) =
+        (start("desktop").await, try_start("laptop", Some(dirs[0].path()), None).await.unwrap());
+    laptop.join(&desktop.pair(&everything()).await.unwrap()).await.unwrap();
+    std::fs::copy(dirs[0].path().join("devices.json"), dirs[1].path().join("devices.json")).unwrap();
+    let copy = try_start("laptop", Some(dirs[1].path()), None).await.unwrap();
+    let is_told =
+        |peer: &Peer| peer.devices()[0].error.as_ref().is_some_and(|it| it.contains("new-identity"));
+    until("one of them is told", async || is_told(&laptop) || is_told(&copy)).await;
 }
 
 #[tokio::test]

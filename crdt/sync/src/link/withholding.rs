@@ -138,6 +138,14 @@ impl Link {
         self.gate = Some(gate);
     }
 
+    /// Why the peer may not delete a document that its access lets it write to.
+    pub(crate) fn refusal_of_deletion(&self, doc: &DocId) -> Option<String> {
+        if self.scope.may_edit_but_not_delete(doc) {
+            return Some("the access token does not allow deleting the document".into());
+        }
+        self.gate.as_ref().filter(|_| !self.handshake.is_daemon())?.check_writable(doc).err()
+    }
+
     /// Asks the link's gate about a delta, and refuses the document if the gate does.
     pub(crate) fn ask_gate<D: Document>(
         &mut self,
@@ -154,6 +162,9 @@ impl Link {
         let (slot, bytes) = (docs.get(doc), delta.body.len());
         if kind == Kind::DELETED || slot.is_some_and(|slot| delta.is_known_to(slot.version())) {
             return Verdict::Pass;
+        } else if let Err(reason) = gate.check_writable(doc) {
+            self.refuse_and_tell(doc, &reason, our_role, outputs);
+            return Verdict::Drop;
         }
         // A delta is postponed only once, in case the document is gone again when it comes back.
         let was_postponed = self.withholding.postponed.remove(doc);

@@ -412,9 +412,9 @@ impl<D: Document> Node<D> {
     pub(super) fn admit_doc(&mut self, id: LinkId, doc: &DocId, kind: Kind) -> bool {
         if kind == Kind::DELETED
             && self.docs.kind(doc) != Some(Kind::DELETED)
-            && let Some(link) = self.links.get_mut(&id).filter(|link| link.scope.may_edit_but_not_delete(doc))
+            && let Some(link) = self.links.get_mut(&id)
+            && let Some(reason) = link.refusal_of_deletion(doc)
         {
-            let reason = "the access token does not allow deleting the document";
             link.refuse_and_tell(doc, &reason, self.config.role, &mut self.outputs);
             return false;
         }

@@ -11,6 +11,11 @@ use crate::documents::{Documents, Written};
 use crate::lane::driver::{Driver, Publish};
 
 impl Documents {
+    /// Fails with [`PeerError::Mirrored`] for a document that may not be changed here.
+    pub fn check_writable(&self, doc: &DocId) -> Result<(), PeerError> {
+        self.quotas().check_writable(doc).map_err(|_| PeerError::Mirrored)
+    }
+
     /// Edits a document in one transaction, and creates the document if this peer does not have it.
     ///
     /// When this returns, the edit is visible locally, and is being saved and replicated in the background.
@@ -72,6 +77,7 @@ impl Documents {
         kind: Kind,
         edit: impl FnOnce(&mut AnyDoc, u64) -> R + Send + 'static,
     ) -> Result<Written<R>, PeerError> {
+        self.check_writable(doc)?;
         let (id, (answer, written)) = (doc.clone(), oneshot::channel());
         let begin = move |driver: &mut Driver, now| {
             let wall = platform::wall_clock_ms();
@@ -99,6 +105,7 @@ impl Documents {
     /// [`PeerError::Edit`] if the new part of the delta cannot be split into steps of at most
     /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
+        self.check_writable(doc)?;
         if delta.encoded_len() > MAX_TRANSFER {
             // Whether it can be divided shows only once it is applied, so it may have to be rolled back.
             let apply = move |doc: &mut AnyDoc, _| doc.verify(&delta).and_then(|()| doc.apply(&delta));

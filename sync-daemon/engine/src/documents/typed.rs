@@ -132,6 +132,7 @@ impl Documents {
                 Err(error) => (Err(error), Publish::AtOnce),
             }
         };
+        self.check_writable(doc)?;
         self.with_doc(doc, move |driver, now| driver.edit(now, &id, Kind::TYPED, edit, answer)).await??;
         written.await.map_err(|_| PeerError::Stopped)??
     }

@@ -69,6 +69,7 @@ impl Allowance {
 
     /// Reserves room for a write. Returns the quota that it would exceed, without reporting it.
     pub fn try_reserve(&self, subject: Option<&Arc<str>>, doc: &DocId, bytes: usize) -> Result<(), Exceeded> {
+        self.quotas.check_writable(doc)?;
         let Some(mut ledger) = self.quotas.active() else { return Ok(()) };
         ledger.reserve(Instant::now(), subject, doc, bytes as u64)?;
         self.state().refused_docs.remove(doc);
@@ -141,6 +142,7 @@ impl Allowance {
         self.state()
             .refused
             .iter()
+            .filter(|it| self.quotas.check_writable(&it.doc).is_ok())
             .any(|it| ledger.check_room(it.subject.as_ref(), &it.doc, it.bytes).is_ok())
     }
 }
@@ -149,6 +151,13 @@ impl Allowance {
 impl Gate for Allowance {
     fn admit(&self, doc: &DocId, bytes: usize) -> Result<(), String> {
         self.charge(doc, bytes).map_err(|exceeded| exceeded.to_string())
+    }
+
+    fn check_writable(&self, doc: &DocId) -> Result<(), String> {
+        let checked = self.quotas.check_writable(doc);
+        checked
+            .inspect_err(|it| self.record_refusal(it, self.subject.as_ref(), doc, 0))
+            .map_err(|it| it.to_string())
     }
 
     fn has_room(&self, doc: &DocId, bytes: usize) -> bool {

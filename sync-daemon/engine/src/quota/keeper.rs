@@ -1,7 +1,7 @@
 //! [`Quotas`]: shares a peer's ledger among its lanes and connections, and logs and counts refusals.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use crdt::sync::{DocId, Kind};
@@ -9,9 +9,9 @@ use sync_daemon_store::storage::shared::SharedStore;
 use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::{Instant, timeout};
 
-use super::Quota;
 use super::ledger::{Exceeded, Ledger, Limit};
 use super::rules::Rules;
+use super::{Mirrored, Quota};
 use crate::metrics::Metrics;
 
 /// How long a request waits for the owner of its document, and a stopping daemon for its last count.
@@ -28,6 +28,7 @@ struct Inner {
     ledger: Mutex<Ledger>,
     /// Whether a refusal has asked for a recount, which may find room that the ledger does not know of.
     wants_recount: AtomicBool,
+    mirrored: RwLock<Mirrored>,
     metrics: Metrics,
 }
 
@@ -41,6 +42,16 @@ impl Quotas {
     pub fn replace(&self, quotas: &[Quota]) {
         self.ledger().set_rules(Rules::new(quotas));
         self.0.is_active.store(!quotas.is_empty(), Ordering::Relaxed);
+    }
+
+    pub fn set_mirrored(&self, mirrored: Mirrored) {
+        *self.0.mirrored.write().unwrap_or_else(PoisonError::into_inner) = mirrored;
+    }
+
+    /// Fails for a document that may not be changed or deleted here, whatever room there is.
+    pub fn check_writable(&self, doc: &DocId) -> Result<(), Exceeded> {
+        let is_mirrored = self.0.mirrored.read().unwrap_or_else(PoisonError::into_inner).includes(doc);
+        if is_mirrored { Err(Exceeded::mirrored(doc)) } else { Ok(()) }
     }
 
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -151,6 +162,7 @@ impl Quotas {
             Limit::Bytes => "quota_bytes",
             Limit::Connections => "quota_connections",
             Limit::Edits => "quota_edits",
+            Limit::Mirrored => return self.0.metrics.refused("read_only"),
         });
         let subject = subject.map(|subject| &**subject);
         // A flood of edits must not hide the refusals, so each has its own throttle.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::DocId;
+use sync_daemon_store::error::PeerError;
 use sync_daemon_store::reserved;
 use sync_daemon_store::storage::accounts::{Account, Amount};
 use thiserror::Error;
@@ -31,6 +32,8 @@ pub enum Limit {
     Bytes,
     Connections,
     Edits,
+    /// Any change to a [mirrored](super::Mirrored) document.
+    Mirrored,
 }
 
 impl Limit {
@@ -40,13 +43,14 @@ impl Limit {
             Limit::Bytes => "bytes",
             Limit::Connections => "connections",
             Limit::Edits => "edits per second",
+            Limit::Mirrored => "edits",
         }
     }
 }
 
 /// A quota that does not allow something. The account comes last, because a close frame cuts the text short.
 #[derive(Clone, Debug, Error)]
-#[error("quota exceeded: {}", self.allowed())]
+#[error("{}", self.explain("quota exceeded:"))]
 pub struct Exceeded {
     pub limit: Limit,
     most: u64,
@@ -54,9 +58,16 @@ pub struct Exceeded {
 }
 
 impl Exceeded {
-    /// What the quota allows, in words.
-    pub fn allowed(&self) -> String {
-        format!("at most {} {} for {}", self.most, self.limit.unit(), self.account)
+    pub(super) fn mirrored(doc: &DocId) -> Self {
+        Exceeded { limit: Limit::Mirrored, most: 0, account: Account::Prefix(doc.as_str().into()) }
+    }
+
+    /// The reason in words. If it is a quota, it starts with `introduction`.
+    pub fn explain(&self, introduction: &str) -> String {
+        match self.limit {
+            Limit::Mirrored => PeerError::Mirrored.to_string(),
+            limit => format!("{introduction} at most {} {} for {}", self.most, limit.unit(), self.account),
+        }
     }
 }
 

@@ -28,6 +28,7 @@ impl Reservation {
 
     /// Reserves the document and this many more bytes. After a refusal, nothing is reserved.
     pub fn add(&mut self, bytes: usize) -> Result<(), Exceeded> {
+        self.quotas.check_writable(&self.doc)?;
         let Some(mut ledger) = self.quotas.active() else { return Ok(()) };
         if let Some(batch) = self.batch.take() {
             ledger.release(&self.doc, batch, self.bytes);

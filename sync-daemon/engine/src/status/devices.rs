@@ -14,6 +14,9 @@ pub struct DeviceStatus {
     pub read: Vec<String>,
     /// The documents that it may read and write here.
     pub write: Vec<String>,
+    /// The documents that this daemon may only read there. It refuses changes to them.
+    #[serde(default)]
+    pub mirrored: Vec<String>,
     /// Whether there is a link to it.
     pub connected: bool,
     /// Where it is looked for, the likeliest address first.

@@ -101,7 +101,10 @@ impl fmt::Display for Refusal {
 
 impl From<Exceeded> for Refusal {
     fn from(exceeded: Exceeded) -> Self {
-        let code = if exceeded.limit == Limit::Connections { Code::NoRoom } else { Code::OverLimit };
+        let code = match exceeded.limit {
+            Limit::Connections => Code::NoRoom,
+            Limit::Documents | Limit::Bytes | Limit::Edits | Limit::Mirrored => Code::OverLimit,
+        };
         code.because(exceeded)
     }
 }

@@ -315,6 +315,7 @@ pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<R
 /// The document in the path of a request, if the client may delete it and its versions.
 pub(super) fn deletable_doc(request: &Request) -> Result<DocId, Box<Response>> {
     let doc = readable_doc(request, request.tail())?;
+    request.documents().check_writable(&doc).map_err(Problem::from)?;
     let reason = match request.access().writes(&doc) {
         true if request.may_delete(&doc) => return Ok(doc),
         true => "you may edit it but not delete it; that takes the right `sync_delete`",

@@ -103,6 +103,7 @@ impl From<PeerError> for Problem {
             }
             PeerError::Fenced => (StatusCode::PRECONDITION_FAILED, "fenced"),
             PeerError::Open(OpenError::Deleted) => (StatusCode::GONE, "deleted"),
+            PeerError::Mirrored => (StatusCode::FORBIDDEN, "read_only"),
             PeerError::Open(OpenError::NotCarried) => (StatusCode::MISDIRECTED_REQUEST, "not_carried"),
             PeerError::Open(OpenError::UnknownKind(_) | OpenError::OtherKind(_)) | PeerError::OtherKind => {
                 (StatusCode::CONFLICT, "wrong_kind")

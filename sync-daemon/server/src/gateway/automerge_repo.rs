@@ -518,7 +518,7 @@ impl Client {
                 told = self.answer(&mut session, doc.clone(), outcome.is_saved, outcome.reply).await;
             }
             if let Some(exceeded) = outcome.exceeded {
-                let reason = format!("the edits are not saved: a quota allows {}", exceeded.allowed());
+                let reason = format!("the edits are not saved: {}", exceeded.explain("a quota allows"));
                 self.tell_refusal(&session, &doc, exceeded, &reason).await;
             }
             self.follow_up(&session, &doc).await;

@@ -120,7 +120,7 @@ impl Grant {
     }
 }
 
-pub(super) fn interest(named: &[String]) -> Result<Interest, BadGrant> {
+pub(crate) fn interest(named: &[String]) -> Result<Interest, BadGrant> {
     let mut interest = Interest::default();
     for name in named {
         match name.strip_suffix('*').or_else(|| name.ends_with('/').then_some(name)) {

@@ -191,12 +191,19 @@ async fn admit(
     let Some(secret) = &theirs.secret else {
         let device =
             devices.0.registry.get(id).ok_or("the devices are not paired; pair again, or unpair here too")?;
+        if device.is_copy(theirs.run) {
+            return Err(
+                "another daemon with this device's key is linked; if this data directory is a copy, \
+                        run `sync-daemon new-identity` on it"
+                    .to_owned(),
+            );
+        }
         devices.update(&device, &theirs, reached_at).await;
         return Ok(device);
     };
     let grant = devices.0.invitations.redeem(secret, id)?;
     let addresses = addresses::merge([reached_at].into_iter().chain(theirs.addresses));
-    let record =
-        Record { id, name: printable(&theirs.name), read: grant.read, write: grant.write, addresses };
+    let name = printable(&theirs.name);
+    let record = Record { id, name, read: grant.read, write: grant.write, mirrored: Vec::new(), addresses };
     devices.add(record).await.map_err(|error| error.to_string())
 }

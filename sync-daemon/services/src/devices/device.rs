@@ -37,6 +37,8 @@ struct State {
     link: Option<Connection>,
     error: Option<String>,
     since_ms: u64,
+    /// The [run](Hello::run) that the device has named last, and the one before.
+    runs: [u64; 2],
 }
 
 /// The connection under a link.
@@ -81,8 +83,14 @@ impl State {
 
 impl Device {
     pub(super) fn new(record: Record) -> Self {
-        let state =
-            State { record, announced: VecDeque::new(), link: None, error: None, since_ms: wall_clock_ms() };
+        let state = State {
+            record,
+            announced: VecDeque::new(),
+            link: None,
+            error: None,
+            since_ms: wall_clock_ms(),
+            runs: [0; 2],
+        };
         Device { state: watch::Sender::new(state), has_ended: Ended::default(), news: Notify::new() }
     }
 
@@ -96,7 +104,8 @@ impl Device {
 
     pub(super) fn status(&self) -> DeviceStatus {
         let (state, mut status) = (self.state.borrow(), DeviceStatus::default());
-        let Record { id, name, read, write, .. } = state.record.clone();
+        let Record { id, name, read, write, mirrored, .. } = state.record.clone();
+        status.mirrored = mirrored;
         (status.id, status.name, status.read, status.write) = (id.to_string(), name, read, write);
         (status.connected, status.since_ms) = (state.link.is_some(), state.since_ms);
         (status.addresses, status.error) = (state.addresses(), state.error.clone());
@@ -121,9 +130,18 @@ impl Device {
         self.has_ended.is_withdrawn()
     }
 
+    /// Whether a run is back although another has replaced it and is linked. A restarted daemon never does that.
+    pub(super) fn is_copy(&self, run: u64) -> bool {
+        let state = self.state.borrow();
+        state.link.is_some() && run != 0 && state.runs[1] == run
+    }
+
     /// Takes over what the device has said about itself. Returns whether the record has changed.
     pub(super) fn update(&self, hello: &Hello, reached_at: String) -> bool {
-        self.state.send_if_modified(|State { record, .. }| {
+        self.state.send_if_modified(|State { record, runs, .. }| {
+            if runs[0] != hello.run {
+                *runs = [hello.run, runs[0]];
+            }
             let addresses = [&[reached_at][..], &hello.addresses, &record.addresses].concat();
             let new = Record {
                 name: printable(&hello.name),

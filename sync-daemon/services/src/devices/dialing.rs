@@ -37,6 +37,7 @@ pub(super) async fn join(devices: Devices, ticket: Ticket) -> Result<DeviceStatu
              join on the other machine, or run `sync-daemon new-identity` on the copy",
         ));
     }
+    devices.check_carried(&ticket.grant())?;
     let (addresses, secret) = (addresses::merge(ticket.addresses().to_vec()), Some(ticket.secret()));
     let welcomed =
         greet(&devices, ticket.device(), addresses.clone(), |hello| Hello { secret, ..hello }).await?;
@@ -47,6 +48,7 @@ pub(super) async fn join(devices: Devices, ticket: Ticket) -> Result<DeviceStatu
             id: ticket.device(),
             name: printable(&welcomed.hello.name),
             read: Vec::new(),
+            mirrored: grant.read.iter().filter(|it| !grant.write.contains(it)).cloned().collect(),
             write: [grant.write, grant.read].concat(),
             addresses: addresses::merge([welcomed.address.clone()].into_iter().chain(addresses)),
         })

@@ -23,6 +23,9 @@ pub(super) struct Hello {
     /// The port on which the device listens.
     pub(super) port: u16,
     pub(super) addresses: Vec<String>,
+    /// Differs between the starts of a daemon, and so between copies of its data directory.
+    #[serde(default)]
+    pub(super) run: u64,
     /// The secret of a ticket, from a device that joins.
     pub(super) secret: Option<Secret>,
     /// Whether a [poll for revocations](super::revocations) follows instead of a link.

@@ -21,12 +21,20 @@ pub(super) struct Record {
     pub(super) name: String,
     pub(super) read: Vec<String>,
     pub(super) write: Vec<String>,
+    /// The patterns of `write` under which this daemon may only read there.
+    #[serde(default)]
+    pub(super) mirrored: Vec<String>,
     pub(super) addresses: Vec<String>,
 }
 
 impl Record {
     pub(super) fn may_write_all(&self) -> bool {
         self.write.iter().any(|pattern| pattern == "*")
+    }
+
+    /// The patterns under which both sides may write.
+    pub(super) fn shared(&self) -> impl Iterator<Item = &String> {
+        self.write.iter().filter(|pattern| !self.mirrored.contains(pattern))
     }
 
     /// A device relays the edits of others, so it links as a daemon.

@@ -9,6 +9,7 @@ import { byId, find, setText, showText, table } from './dom.js'
  * @property {string} name
  * @property {string[]} read
  * @property {string[]} write
+ * @property {string[]} mirrored
  * @property {boolean} connected
  * @property {string[]} addresses
  * @property {string | null} error
@@ -21,7 +22,10 @@ const grantField = find('ticket-grant', HTMLInputElement)
 const ticketField = find('join-ticket', HTMLInputElement)
 
 /** @param {Device} device */
-const describeGrant = ({ read, write }) => [...write, ...read.map(name => `${name} (read only)`)].join(', ')
+const describeGrant = ({ read, write, mirrored }) => [
+  ...write.map(name => (mirrored.includes(name) ? `${name} (read only here)` : name)),
+  ...read.map(name => `${name} (read only)`),
+].join(', ')
 
 const showDevices = table(byId('device-table'), device => device.id, /** @type {Column<Device>[]} */ ([
   { title: 'Device', text: device => device.name },

@@ -181,6 +181,7 @@ pub(in crate::api) fn writable_doc(request: &Request) -> Result<DocId, Box<Respo
         let detail = "only daemons run commands and writes, and this peer is an app";
         return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", detail).into());
     }
+    request.documents().check_writable(&doc).map_err(Problem::from)?;
     Ok(doc)
 }
 

@@ -158,11 +158,8 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
     if grant.write != ["*"] {
         errln!("note: this replaces whatever the two have shared before");
     }
-    if !grant.read.is_empty() {
-        errln!(
-            "warning: edits and deletions that are made here to {} stay here, until a later pairing allows them",
-            grant.read.join(", ")
-        );
+    if !device.mirrored.is_empty() {
+        errln!("note: this daemon now refuses changes to {}", device.mirrored.join(", "));
     }
     note_unless_saved(saved);
     Ok(())
@@ -185,7 +182,10 @@ pub(super) fn show(devices: &[DeviceStatus]) -> anyhow::Result<()> {
             Some(error) => format!("down: {error}"),
             None => "connecting".to_owned(),
         };
-        let access = describe_grant(&device.read, &device.write);
+        let mut access = describe_grant(&device.read, &device.write);
+        if !device.mirrored.is_empty() {
+            access += &format!("; this daemon only reads {}", device.mirrored.join(", "));
+        }
         vec![device.name.clone(), short_id(&device.id), access, device.addresses.join(" "), state]
     };
     if !devices.is_empty() {

@@ -34,7 +34,8 @@ impl Setting {
         let field = arg.get_id().as_str().replace('_', "-");
         let flag = arg.get_long().unwrap_or(&field);
         // A list has a singular flag and a plural key, such as `--peer` and `peers`.
-        let key = if field.strip_suffix('s') == Some(flag) { &field } else { flag }.to_owned();
+        let is_plural = matches!(field.strip_prefix(flag), Some("s" | "es"));
+        let key = if is_plural { &field } else { flag }.to_owned();
         Setting { arg, key }
     }
 
