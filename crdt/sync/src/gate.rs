@@ -30,7 +30,7 @@ pub trait Gate: Debug + Send + Sync {
         true
     }
 
-    /// Called before any change to a document, also one that deletes it or frees room.
+    /// Called before any change to a document, also one that deletes it, frees room or comes from a daemon.
     ///
     /// # Errors
     /// The reason why the document cannot be changed at all. It is reported as for [`admit`](Self::admit).

@@ -234,6 +234,9 @@ pub struct LinkStatus {
     pub url: Option<String>,
     /// Between daemons, the events that the peer has not confirmed. Otherwise, those that have not been sent to it.
     pub behind: u64,
+    /// Whether the two are still exchanging what differed when they linked.
+    #[serde(default)]
+    pub catching_up: bool,
     /// Between daemons, the age of the oldest of these events, in milliseconds. Otherwise 0.
     #[serde(default)]
     pub lag_ms: u64,
@@ -275,6 +278,7 @@ impl Status {
         self.links.dedup_by(|link, known| {
             if link.link == known.link {
                 known.behind = known.behind.saturating_add(link.behind);
+                known.catching_up |= link.catching_up;
                 known.lag_ms = known.lag_ms.max(link.lag_ms);
                 known.traffic += link.traffic;
             }
@@ -373,6 +377,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         dialed: false,
         url: None,
         behind: node.behind(link),
+        catching_up: !node.has_caught_up(link),
         lag_ms: 0,
         traffic: *traffic,
         link: link.0,

@@ -263,12 +263,13 @@ impl Devices {
     fn publish_mirrored(&self) {
         // The lock keeps an older list from replacing a newer one.
         let _turn = self.0.publishing.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut read, mut written) = (Interest::default(), Interest::default());
-        for record in self.0.registry.all().iter().map(|device| device.record()) {
-            read = read.join(&interest(&record.mirrored).unwrap_or_default());
-            written = written.join(&interest(&Vec::from_iter(record.shared().cloned())).unwrap_or_default());
+        let mut mirrored = Mirrored::default();
+        let records = self.0.registry.all().into_iter().map(|device| device.record());
+        for record in records.filter(|record| !record.mirrored.is_empty()) {
+            let written = interest(&Vec::from_iter(record.shared().cloned())).unwrap_or_default();
+            mirrored.add(record.id.to_string(), interest(&record.mirrored).unwrap_or_default(), written);
         }
-        self.0.host.documents.quotas().set_mirrored(Mirrored::new(read, written));
+        self.0.host.documents.quotas().set_mirrored(mirrored);
     }
 
     /// Saves a new pairing, which replaces an earlier one with the same device.

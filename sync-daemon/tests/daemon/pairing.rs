@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use sync_daemon::{Grant, PairError, Peer, PeerConfig, PeerError, PeerOptions, StartError};
+use sync_daemon::{Event, Grant, PairError, Peer, PeerConfig, PeerError, PeerOptions, StartError};
 
 use crate::support::*;
 
@@ -88,8 +88,21 @@ async fn a_device_that_may_only_read_refuses_changes() {
     let refused = app.wait_durable(&news, &deletion).await.unwrap_err();
     assert!(refused.to_string().contains("paired to only read"), "{refused}");
     app.shutdown().await;
+    assert!(laptop.attachments(&news).add(std::io::Cursor::new(b"x"), "text/plain").await.is_err());
     write(&laptop, "notes/a", "laptop").await;
     arrives(&desktop, "notes/a", "laptop").await;
+
+    // A device further down does not get its changes through either.
+    let phone = start("phone").await;
+    phone.join(&laptop.pair(&everything()).await.unwrap()).await.unwrap();
+    arrives(&phone, "news/a", "desktop").await;
+    let mut events = phone.events();
+    phone.delete(&news).await.unwrap();
+    while !matches!(events.recv().await.unwrap(), Event::Refused { reason, .. } if reason.contains("only read"))
+    {
+    }
+    assert!(matches!(laptop.delete(&news).await, Err(PeerError::Mirrored)));
+    laptop.unpair("phone").await.unwrap();
 
     laptop.join(&desktop.pair(&everything()).await.unwrap()).await.unwrap();
     write(&laptop, "news/a", "laptop").await;

@@ -143,7 +143,7 @@ impl Link {
         if self.scope.may_edit_but_not_delete(doc) {
             return Some("the access token does not allow deleting the document".into());
         }
-        self.gate.as_ref().filter(|_| !self.handshake.is_daemon())?.check_writable(doc).err()
+        self.gate.as_ref()?.check_writable(doc).err()
     }
 
     /// Asks the link's gate about a delta, and refuses the document if the gate does.
@@ -156,15 +156,15 @@ impl Link {
         our_role: Role,
         outputs: &mut Outputs,
     ) -> Verdict {
-        let Some(gate) = self.gate.clone().filter(|_| !self.handshake.is_daemon()) else {
-            return Verdict::Pass;
-        };
+        let Some(gate) = self.gate.clone() else { return Verdict::Pass };
         let (slot, bytes) = (docs.get(doc), delta.body.len());
         if kind == Kind::DELETED || slot.is_some_and(|slot| delta.is_known_to(slot.version())) {
             return Verdict::Pass;
         } else if let Err(reason) = gate.check_writable(doc) {
             self.refuse_and_tell(doc, &reason, our_role, outputs);
             return Verdict::Drop;
+        } else if self.handshake.is_daemon() {
+            return Verdict::Pass;
         }
         // A delta is postponed only once, in case the document is gone again when it comes back.
         let was_postponed = self.withholding.postponed.remove(doc);

@@ -91,8 +91,8 @@ impl<D: Document> Node<D> {
         self.refuses_client_writes = true;
     }
 
-    /// Makes the deltas from a link pass a gate. It has no effect on a link to a daemon: refusing edits that
-    /// another daemon has accepted would keep the two from converging.
+    /// Makes the deltas from a link pass a gate. On a link to a daemon, only [`Gate::check_writable`] is asked:
+    /// refusing edits that another daemon has accepted would keep the two from converging.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;

@@ -127,6 +127,7 @@ impl Attachments {
 
     /// Fails if an app knows that its daemons would not take the parts.
     pub(super) async fn check_writable(&self) -> Result<(), AttachmentError> {
+        self.documents.check_writable(&self.doc)?;
         let part = self.any_part()?;
         let stranded = move |driver: &mut Driver, _| driver.stranded(&part, true);
         // The first lane is the one that is always linked.

@@ -154,7 +154,7 @@ impl Gate for Allowance {
     }
 
     fn check_writable(&self, doc: &DocId) -> Result<(), String> {
-        let checked = self.quotas.check_writable(doc);
+        let checked = self.quotas.check_writable_by(self.subject.as_deref(), doc);
         checked
             .inspect_err(|it| self.record_refusal(it, self.subject.as_ref(), doc, 0))
             .map_err(|it| it.to_string())

@@ -50,8 +50,13 @@ impl Quotas {
 
     /// Fails for a document that may not be changed or deleted here, whatever room there is.
     pub fn check_writable(&self, doc: &DocId) -> Result<(), Exceeded> {
-        let is_mirrored = self.0.mirrored.read().unwrap_or_else(PoisonError::into_inner).includes(doc);
-        if is_mirrored { Err(Exceeded::mirrored(doc)) } else { Ok(()) }
+        self.check_writable_by(None, doc)
+    }
+
+    /// The same for a link, which may be one to the source of the document.
+    pub(super) fn check_writable_by(&self, subject: Option<&str>, doc: &DocId) -> Result<(), Exceeded> {
+        let is_allowed = self.0.mirrored.read().unwrap_or_else(PoisonError::into_inner).allows(subject, doc);
+        if is_allowed { Ok(()) } else { Err(Exceeded::mirrored(doc)) }
     }
 
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {

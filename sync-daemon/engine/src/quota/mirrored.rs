@@ -3,26 +3,32 @@
 use crdt::sync::{DocId, Interest};
 use sync_daemon_store::reserved;
 
-/// The documents that may not be changed here. An edit to one would look saved but stay on this daemon, and take effect
-/// whenever a later pairing allows it.
+/// The documents that only their sources may change here. Any other change would look saved but stay on this daemon, and
+/// take effect whenever a later pairing allows it.
 #[derive(Debug, Default)]
-pub struct Mirrored {
+pub struct Mirrored(Vec<Source>);
+
+#[derive(Debug)]
+struct Source {
+    subject: String,
     read: Interest,
     written: Interest,
 }
 
 impl Mirrored {
-    /// Some device lets this daemon only read `read`, and some device accepts its edits to `written`.
-    pub fn new(read: Interest, written: Interest) -> Self {
-        Mirrored { read, written }
+    /// Adds a device, by the subject of its links, that lets this daemon read `read` but write only `written`.
+    pub fn add(&mut self, subject: String, read: Interest, written: Interest) {
+        self.0.push(Source { subject, read, written });
     }
 
-    pub(super) fn includes(&self, doc: &DocId) -> bool {
-        if self.read.names.is_empty() && self.read.prefixes.is_empty() {
-            return false;
+    pub(super) fn allows(&self, subject: Option<&str>, doc: &DocId) -> bool {
+        if self.0.is_empty() {
+            return true;
         }
         let owner = reserved::owner(doc);
         let doc = owner.as_ref().unwrap_or(doc);
-        self.read.includes(doc) && !self.written.includes(doc)
+        let mut sources =
+            self.0.iter().filter(|it| it.read.includes(doc) && !it.written.includes(doc)).peekable();
+        sources.peek().is_none() || sources.any(|source| Some(source.subject.as_str()) == subject)
     }
 }

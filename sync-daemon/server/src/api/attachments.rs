@@ -10,6 +10,7 @@ use hyper::StatusCode;
 use serde_json::json;
 use sync_daemon_engine::attachments::{AttachmentError, Attachments, FileHash};
 use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_store::error::PeerError;
 
 use super::Auth::Token;
 use super::Method::{Delete, Get, Post, Put};
@@ -72,6 +73,9 @@ fn permitted_doc(request: &Request, name: &str) -> Result<DocId, Box<Response>> 
         Ok(doc) if is_write && !access.writes(&doc) => "you may read it but not change its attachments",
         _ if is_write && request.documents().config().role != Role::Daemon => {
             "only daemons change attachments over HTTP, and this peer is an app"
+        }
+        Ok(doc) if is_write && request.documents().check_writable(&doc).is_err() => {
+            return Err(Problem::from(PeerError::Mirrored).into());
         }
         _ => return readable_doc(request, name),
     };

@@ -307,7 +307,8 @@ impl Client {
         if self.way.wire.mark_identified() {
             self.way.wire.wait_for_admission(&self.admission).await;
         }
-        let may = if granted.writes(&doc) { READ_WRITE } else { "readonly" };
+        let may_write = granted.writes(&doc) && self.documents.check_writable(&doc).is_ok();
+        let may = if may_write { READ_WRITE } else { "readonly" };
         way.send(&says(ADMITTED, may)).await;
         if let Some(open) = self.open.get(&name).filter(|open| !open.messages.is_closed()) {
             open.granted.send_replace(granted);

@@ -28,6 +28,7 @@ use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::documents::loading::Loading;
 use sync_daemon_engine::lane::driver::Driver;
 use sync_daemon_engine::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
+use sync_daemon_engine::quota::Exceeded;
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
 use tokio::io::AsyncRead;
 use tokio::sync::broadcast::error::RecvError;
@@ -235,11 +236,11 @@ impl Client<'_> {
         let (mut saving, mut ended) = (Saving::new(), None::<End>);
         // The acknowledgements that a failed store has held up. A full disk may get room again.
         let (mut unsaved, mut retries) = (Vec::new(), every(TICK));
-        // A Hocuspocus client learns that it may only read when it opens the document.
-        let mut must_explain = self.way.name.is_empty();
+        let mut has_explained = false;
         let (mut own_ids, mut told) = (OwnIds::default(), None);
         loop {
-            session.set_may_write(source.may_write(&self.way.wire, self.doc));
+            let mirrored = self.documents.quotas().check_writable(self.doc).err();
+            session.set_may_write(source.may_write(&self.way.wire, self.doc) && mirrored.is_none());
             session.guard().set_has_shown_id(seat.has_shown_id());
             let identity = source.identity(&self.way.wire);
             if ended.is_some() {
@@ -261,9 +262,8 @@ impl Client<'_> {
             if std::mem::replace(&mut told, refusal) != refusal {
                 self.way.tell_refusal(refusal).await;
             }
-            if session.has_refused_edits() && std::mem::take(&mut must_explain) {
-                let is_follower = self.documents.is_read_only();
-                self.way.send(&permission_denied(if is_follower { READ_ONLY } else { MAY_ONLY_READ })).await;
+            if session.has_refused_edits() && !std::mem::replace(&mut has_explained, true) {
+                self.explain_refusal(mirrored).await;
             }
             if session.is_synced() {
                 self.way.wire.release_admission();
@@ -322,6 +322,23 @@ impl Client<'_> {
                     _ = alive.tick() => self.way.send(&Message::Update(NOTHING.into()).to_bytes()).await,
                 }
             }
+        }
+    }
+
+    /// Tells a client that may only read why its edits are not saved.
+    async fn explain_refusal(&self, mirrored: Option<Exceeded>) {
+        let reason = match mirrored {
+            Some(refusal) => {
+                // This makes the client reconnect, and send its edits again, once the pairing has changed.
+                self.payer.allowance.record_refusal(&refusal, None, self.doc, 0);
+                format!("the edits are not saved: {refusal}")
+            }
+            None if self.documents.is_read_only() => READ_ONLY.to_owned(),
+            None => MAY_ONLY_READ.to_owned(),
+        };
+        // A Hocuspocus client has learned that when it opened the document.
+        if self.way.name.is_empty() {
+            self.way.send(&permission_denied(&reason)).await;
         }
     }
 

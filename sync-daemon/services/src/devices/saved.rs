@@ -29,7 +29,7 @@ pub(super) struct Record {
 
 impl Record {
     pub(super) fn may_write_all(&self) -> bool {
-        self.write.iter().any(|pattern| pattern == "*")
+        self.shared().any(|pattern| pattern == "*")
     }
 
     /// The patterns under which both sides may write.

@@ -98,7 +98,7 @@ impl Connections {
         if let Some(subject) = wire.subject() {
             node.identify(link, Arc::clone(subject));
         }
-        if !dialed {
+        if !dialed || node.config().role == Role::Daemon {
             node.set_gate(link, wire.allowance(&self.quotas));
         }
     }

@@ -139,9 +139,14 @@ impl Survey {
                 let error = device.error.as_deref().unwrap_or("connecting");
                 self.problems.push(format!("{name}: not connected to the device {}: {error}", device.name));
             }
-            for link in daemon_links(status).filter(|link| is_to_device(status, link) && link.behind > 0) {
-                self.problems
-                    .push(format!("{name}: the device {} is {} events behind", link.name, link.behind));
+            for link in daemon_links(status).filter(|link| is_to_device(status, link)) {
+                let device = &link.name;
+                if link.behind > 0 {
+                    self.problems
+                        .push(format!("{name}: the device {device} is {} events behind", link.behind));
+                } else if link.catching_up {
+                    self.problems.push(format!("{name}: still catching up with the device {device}"));
+                }
             }
         }
     }

@@ -159,7 +159,10 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
         errln!("note: this replaces whatever the two have shared before");
     }
     if !device.mirrored.is_empty() {
-        errln!("note: this daemon now refuses changes to {}", device.mirrored.join(", "));
+        errln!(
+            "note: this daemon now refuses changes to what it may only read in {}",
+            device.mirrored.join(", ")
+        );
     }
     note_unless_saved(saved);
     Ok(())
