@@ -3,6 +3,7 @@
 import { checkFunction, checkOptions, checkString } from './check.js'
 import { init } from './init.js'
 import { accountsAt, exclusively, listAccounts, removeAccount, type Account } from './storage/accounts.js'
+import { NESTED_ACCOUNT, NestedStore, VAULT_KEYS } from './storage/nested.js'
 import { explain, isTolerable, LOGGED_OUT, rethrow } from './storage/partition.js'
 import type { OldCopy, Store } from './storage/store.js'
 import { Hub } from './sync/hub.js'
@@ -24,6 +25,8 @@ export interface LogOutOptions extends LocalDataOptions {
 interface Selection {
   store: Store
   hubs: Hub[]
+  /** The decrypted documents of their vaults. */
+  vaults: Hub[]
   /** Nobody knows whose these are, so they are always selected. */
   old: Map<string, OldCopy>
 }
@@ -39,16 +42,21 @@ async function withSelection<Result>({ server, user, directory }: LocalDataOptio
   const all = [...new Map([...Hub.accountsIn(store), ...stored].map((account) => [account.id, account])).values()]
   const isUsers = (account: Account) => user === undefined || account.user === user || account.subject === user
   const hubs = (server === undefined ? all : accountsAt(all, addresses)).filter(isUsers).map((account) => Hub.acquire(store, account))
+  const vaults: Hub[] = []
   try {
-    return await work({ store, hubs, old })
+    for (const { data } of hubs) {
+      const keys = await data.partition.keys([VAULT_KEYS]).catch(orNone([]))
+      vaults.push(...keys.map(([, id = '']) => Hub.acquire(new NestedStore(store, data.account, id), NESTED_ACCOUNT)))
+    }
+    return await work({ store, hubs, vaults, old })
   } finally {
-    for (const hub of hubs) hub.release()
+    for (const hub of [...hubs, ...vaults]) hub.release()
   }
 }
 
-async function unsentIn({ hubs, old }: Selection): Promise<Unsent[]> {
+async function unsentIn({ hubs, vaults, old }: Selection): Promise<Unsent[]> {
   const found: Unsent[] = []
-  for (const { data } of hubs) {
+  for (const { data } of [...vaults, ...hubs]) {
     await data.copies.settle()
     // Other processes do not announce their writes.
     await data.reload().catch((cause: unknown) => isTolerable(explain(cause)) || rethrow(cause))

@@ -34,7 +34,8 @@ export class SyncedDoc extends Doc {
   readonly #coordinator: Coordinator
   readonly #attaching = new Set<Promise<unknown>>()
 
-  private constructor(name: string, hub: Hub) {
+  /** @internal */
+  constructor(name: string, hub: Hub) {
     super()
     this.name = name
     this.#coordinator = new Coordinator(this.engine, name, hub)
@@ -44,7 +45,7 @@ export class SyncedDoc extends Doc {
    * It takes over a hub that has been acquired for it.
    * @internal
    */
-  static async start(name: string, hub: Hub, connection: Scope | Target | undefined): Promise<SyncedDoc> {
+  static async start(name: string, hub: Hub, connection: Scope | Target | undefined, create = () => new SyncedDoc(name, hub)): Promise<SyncedDoc> {
     let unmoved: Uint8Array[] = []
     try {
       await moveOldCopies(hub.data, { name, isPrefix: false }).catch(async (cause: unknown) => {
@@ -57,7 +58,7 @@ export class SyncedDoc extends Doc {
       hub.release()
       throw explain(cause)
     }
-    const doc = new SyncedDoc(name, hub)
+    const doc = create()
     await doc.#coordinator.start(connection, unmoved.map(decodeRecord))
     return doc
   }

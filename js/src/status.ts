@@ -1,6 +1,6 @@
 // What an opened document or a workspace reports about its local copy and its daemon.
 
-/** `docs/javascript-sync.md` describes each of these. */
+/** `docs/javascript-sync.md` describes these, and `docs/vaults.md` the last four. */
 export type SyncErrorCode =
   | 'storage-full'
   | 'storage-unavailable'
@@ -25,6 +25,10 @@ export type SyncErrorCode =
   | 'unsent-edits'
   | 'edits-dropped'
   | 'attachment-damaged'
+  | 'not-a-member'
+  | 'incomplete'
+  | 'skipped'
+  | 'removed-author'
 
 /** An error as plain data, which can be sent to other tabs. */
 export interface StatusError {
@@ -59,7 +63,7 @@ export interface Unsent {
 /** The errors that waiting does not mend. */
 const REFUSALS: readonly SyncErrorCode[] = [
   'unauthorized', 'forbidden', 'read-only', 'edits-refused', 'clock-skew', 'deleted', 'wrong-kind',
-  'no-server', 'closed', 'wrong-user', 'logged-out', 'attachment-damaged', 'unsent-edits',
+  'no-server', 'closed', 'wrong-user', 'logged-out', 'attachment-damaged', 'unsent-edits', 'not-a-member', 'incomplete',
 ]
 
 export function isRefusal(error: StatusError | undefined): error is StatusError {

@@ -66,7 +66,8 @@ export class Workspace<Row = unknown> {
   #endedBy: StatusError | undefined
   #closing: Promise<void> | undefined
 
-  private constructor(prefix: string, hub: Hub, index: IndexOptions<Row> | undefined) {
+  /** @internal */
+  protected constructor(prefix: string, hub: Hub, index: IndexOptions<Row> | undefined) {
     this.prefix = prefix
     this.#hub = hub
     this.#rows = index && new Rows(hub.data, prefix, index)
@@ -79,7 +80,7 @@ export class Workspace<Row = unknown> {
   static async start<Row>(prefix: string, hub: Hub, target: Target | undefined, index: IndexOptions<Row> | undefined): Promise<Workspace<Row>> {
     const workspace = new Workspace(prefix, hub, index)
     try {
-      await workspace.#start(target)
+      await workspace.load(target)
     } catch (cause) {
       await workspace.close()
       throw cause
@@ -100,7 +101,7 @@ export class Workspace<Row = unknown> {
   /** Loads a document, which is empty if this device does not have it. Close it when it is no longer shown. */
   async open(name: string): Promise<SyncedDoc> {
     this.#check(name)
-    const doc = await SyncedDoc.start(name, this.#hub.retain(), this.#scope)
+    const doc = await SyncedDoc.start(name, this.#hub.retain(), this.#scope, () => this.createDoc(name, this.#hub))
     this.#docs.add(doc)
     doc.signal.addEventListener('abort', () => this.#docs.delete(doc))
     if (this.#stranded.length > 0) await this.#findStranded()
@@ -208,7 +209,21 @@ export class Workspace<Row = unknown> {
     return this.#hub.data
   }
 
-  async #start(target: Target | undefined): Promise<void> {
+  /** @internal */
+  protected createDoc(name: string, hub: Hub): SyncedDoc {
+    return new SyncedDoc(name, hub)
+  }
+
+  /**
+   * Whether the first sync has finished.
+   * @internal
+   */
+  protected get hasAllDocuments(): boolean {
+    return this.#hasSynced
+  }
+
+  /** @internal */
+  protected async load(target: Target | undefined): Promise<void> {
     const [data, interest] = [this.#data, { name: this.prefix, isPrefix: true }]
     const [synced] = await Promise.all([data.partition.texts(['synced', this.prefix]).catch(() => []), data.whenLoaded(), this.#rows?.load()])
     // A copy that finds no room now is moved when it is opened.
@@ -234,7 +249,7 @@ export class Workspace<Row = unknown> {
       }),
       this.#scope?.onChange(this.#updateSoon) ?? (() => undefined),
     )
-    this.#rows?.onChange(this.#publishRows.bind(this))
+    this.#rows?.onChange(this.publishRows.bind(this))
     for (const name of data.catalogue.entries.keys()) this.#review(name)
   }
 
@@ -249,7 +264,7 @@ export class Workspace<Row = unknown> {
   #table(): Table<Row> {
     const rows = this.#rows
     if (rows === undefined) throw new TypeError('a workspace has rows only if it is opened with the option index')
-    const [isComplete, revision] = [() => this.#hasSynced && rows.isComplete, () => this.#revision]
+    const [isComplete, revision] = [() => this.hasAllDocuments && rows.isComplete, () => this.#revision]
     return {
       rows: rows.all,
       errors: rows.errors,
@@ -263,8 +278,9 @@ export class Workspace<Row = unknown> {
     }
   }
 
-  #publishRows(names: ReadonlySet<string>): void {
-    const isComplete = this.#hasSynced && this.#rows?.isComplete === true
+  /** @internal */
+  protected publishRows(names: ReadonlySet<string>): void {
+    const isComplete = this.hasAllDocuments && this.#rows?.isComplete === true
     if (names.size > 0 || isComplete !== this.#wasComplete) {
       this.#wasComplete = isComplete
       this.#revision++
@@ -295,7 +311,7 @@ export class Workspace<Row = unknown> {
     await moveOldCopies(data, { name: this.prefix, isPrefix: true }).then(() => data.copies.refreshStale()).catch(() => undefined)
     await this.#findStranded()
     this.#hasSynced = true
-    this.#publishRows(new Set())
+    this.publishRows(new Set())
     await data.partition.write([{ key: ['synced', this.prefix, 'once'], value: 'true' }]).catch(() => undefined)
   }
 
@@ -358,6 +374,23 @@ export class Workspace<Row = unknown> {
   }
 }
 
+/** @internal */
+export function checkPrefix(prefix: string): void {
+  // The empty prefix would include the pieces of all attachments.
+  if (checkString(prefix, 'prefix') === '') throw new TypeError('prefix must not be empty; give the documents names such as notes/1')
+  if (/\p{Cc}/u.test(prefix) || new TextEncoder().encode(prefix).length > MAX_NAME_BYTES) {
+    throw new TypeError(`prefix must have at most ${String(MAX_NAME_BYTES)} bytes, and no control characters`)
+  }
+}
+
+/** @internal */
+export function checkIndex<Row>(index: IndexOptions<Row> | undefined): void {
+  if (index === undefined) return
+  const { version, row } = checkOptions(index, ['version', 'row'])
+  if (typeof version !== 'string' && !Number.isFinite(version)) throw wrongType('the version of the index', 'a number or a string', version)
+  checkFunction(row, 'row')
+}
+
 /** Reads the list of a prefix's local documents and their rows, and starts to sync all of them. It does not wait for the daemon. */
 export function openWorkspace<Row = unknown>(options: WorkspaceOptions<Row>): Promise<Workspace<Row>> {
   return openWorkspaceWith(options, undefined)
@@ -369,16 +402,8 @@ export function openWorkspace<Row = unknown>(options: WorkspaceOptions<Row>): Pr
  */
 export async function openWorkspaceWith<Row>(options: WorkspaceOptions<Row>, token: TokenSource | undefined): Promise<Workspace<Row>> {
   const { prefix, index } = checkOptions(options, ['prefix', 'index', ...SYNC_OPTIONS])
-  // The empty prefix would include the pieces of all attachments.
-  if (checkString(prefix, 'prefix') === '') throw new TypeError('prefix must not be empty; give the documents names such as notes/1')
-  if (/\p{Cc}/u.test(prefix) || new TextEncoder().encode(prefix).length > MAX_NAME_BYTES) {
-    throw new TypeError(`prefix must have at most ${String(MAX_NAME_BYTES)} bytes, and no control characters`)
-  }
-  if (index !== undefined) {
-    const { version, row } = checkOptions(index, ['version', 'row'])
-    if (typeof version !== 'string' && !Number.isFinite(version)) throw wrongType('the version of the index', 'a number or a string', version)
-    checkFunction(row, 'row')
-  }
+  checkPrefix(prefix)
+  checkIndex(index)
   const settings = checkSettings(options, token)
   // The module is compiled while the store is read. Whoever needs it asks again, and gets its error.
   init().catch(() => undefined)

@@ -70,6 +70,8 @@ pages! {
     types: "docs/types.md",
     json: "docs/json.md",
     values: "docs/values.md",
+    vault_format: "docs/vault-format.md",
+    vaults: "docs/vaults.md",
     versions: "docs/versions.md",
     webhooks: "docs/webhooks.md",
     yjs: "docs/yjs.md",

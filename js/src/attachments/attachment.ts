@@ -56,11 +56,21 @@ export function checkContent(content: unknown): Blob {
   return content instanceof Blob ? content : new Blob([content as BlobPart])
 }
 
+export function checkMediaType(given: string): string {
+  const type = given.trim().toLowerCase() || 'application/octet-stream'
+  if (!/^[\w!#$&^.+-]+\/[\w!#$&^.+-]+( *;[ -~]*)?$/.test(type) || type.length > 255) throw new TypeError(`type must be a media type such as image/png, not ${JSON.stringify(type)}`)
+  return type
+}
+
+export function checkSize(blob: Blob): Blob {
+  if (blob.size > MAX_BYTES) throw new RangeError(`an attachment may have at most 1 GiB, and this one has ${String(blob.size)} bytes`)
+  return blob
+}
+
 /** Resolves when the file is in the local store. */
 export async function attach(files: LocalFiles, name: string, copy: string, blob: Blob, mediaType: string | undefined): Promise<Attachment> {
-  const type = (mediaType ?? blob.type).trim().toLowerCase() || 'application/octet-stream'
-  if (!/^[\w!#$&^.+-]+\/[\w!#$&^.+-]+( *;[ -~]*)?$/.test(type) || type.length > 255) throw new TypeError(`type must be a media type such as image/png, not ${JSON.stringify(type)}`)
-  if (blob.size > MAX_BYTES) throw new RangeError(`an attachment may have at most 1 GiB, and this one has ${String(blob.size)} bytes`)
+  const type = checkMediaType(mediaType ?? blob.type)
+  checkSize(blob)
   if (new TextEncoder().encode(name).length > MAX_NAME_BYTES || /^\.\.?$|\ufdd0/.test(name)) {
     throw new RangeError(`a document with attachments needs a name of at most ${String(MAX_NAME_BYTES)} bytes, other than a dot or two, and without U+FDD0`)
   }

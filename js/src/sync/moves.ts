@@ -5,6 +5,7 @@
 import { PIECE_BYTES } from '../attachments/local.js'
 import { endAccount, removeAccount, type Account } from '../storage/accounts.js'
 import { recordsKey } from '../storage/catalogue.js'
+import { VAULT_DATA, VAULT_KEYS } from '../storage/nested.js'
 import { decodeRecord, epochOf, latestEpoch } from '../storage/record.js'
 import type { OldCopy, Store } from '../storage/store.js'
 import { forEach } from '../tasks.js'
@@ -100,6 +101,13 @@ export function mergeAccount(target: LocalData, account: Account): Promise<void>
     await endAccount(target.store, account.id)
     await Promise.all([source.catalogue.load(), source.files.load()])
     await forEach(namesIn(source), LOAD_WIDTH, (name) => moveDocument(source, target, name))
+    // The keys of the vaults go last, because they are what makes their data count.
+    for (const table of [VAULT_DATA, VAULT_KEYS]) {
+      await forEach(await source.partition.keys([table]), LOAD_WIDTH, async (key) => {
+        const value = await source.partition.bytes(key)
+        if (value !== undefined) await target.partition.write([{ key, value }])
+      })
+    }
     source.end({ code: 'closed', message: 'the local data has moved to another address of the server; open it again' })
     await removeAccount(target.store, account.id)
   })

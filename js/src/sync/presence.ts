@@ -41,6 +41,7 @@ function decodeValue(client: string, text: string): [string, PresenceState][] {
 export class TabPresence implements Presence {
   readonly id: string
   readonly #onUpdate: () => void
+  readonly #maxBytes: number
   readonly #listeners = new Listeners<Peers>()
   #state: PresenceState = {}
   #json = '{}'
@@ -48,7 +49,8 @@ export class TabPresence implements Presence {
   /** The latest value of each client and tab. A state stays the same object until its value changes. */
   #values = new Map<string, { text: string; states: [string, PresenceState][] }>()
 
-  constructor(id: string, onUpdate: () => void) {
+  constructor(id: string, onUpdate: () => void, maxBytes = MAX_STATE_BYTES) {
+    this.#maxBytes = maxBytes
     this.id = id
     this.#onUpdate = onUpdate
   }
@@ -66,7 +68,7 @@ export class TabPresence implements Presence {
     if (!isObject(fields)) throw wrongType('fields', 'an object', fields)
     const json = JSON.stringify({ ...this.#state, ...fields })
     if (json === this.#json) return
-    if (byteLength(json) > MAX_STATE_BYTES) throw new RangeError(`a presence state may have at most ${String(MAX_STATE_BYTES)} bytes of JSON`)
+    if (byteLength(json) > this.#maxBytes) throw new RangeError(`a presence state may have at most ${String(this.#maxBytes)} bytes of JSON`)
     this.#json = json
     this.#state = JSON.parse(json) as PresenceState
     this.#onUpdate()

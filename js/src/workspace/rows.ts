@@ -62,7 +62,7 @@ export class Rows<Row> {
     this.#data = data
     this.#prefix = prefix
     this.#index = index
-    this.#cache = new Cache(data.partition, ['rows', prefix])
+    this.#cache = new Cache(data.partition, prefix === '' ? ['rows'] : ['rows', prefix])
   }
 
   get all(): ReadonlyMap<string, Row> {

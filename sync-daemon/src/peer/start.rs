@@ -168,6 +168,7 @@ impl Peer {
 
 fn engine_settings(config: &PeerConfig, options: &PeerOptions, metrics: Metrics) -> Settings {
     Settings {
+        site: None,
         name: config.name.clone(),
         role: config.role,
         interest: config.interest.clone(),

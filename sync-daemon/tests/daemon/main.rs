@@ -53,6 +53,7 @@ mod streams;
 mod support;
 mod transfer;
 mod typed;
+mod vault;
 mod versions;
 mod webhooks;
 mod write_concern;

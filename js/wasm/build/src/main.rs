@@ -1,4 +1,4 @@
-//! Compiles the module, and writes it and its bindings into `src/generated` of the package.
+//! Compiles the main module and that of the vaults, and writes them and their bindings into `src/generated` of the package.
 //!
 //! The module is embedded in a JavaScript file, because that is the only kind of file that every bundler carries along
 //! without a plugin. It is compressed first, so that Base64 adds almost nothing to a compressed download.
@@ -18,29 +18,37 @@ const TARGET: &str = "wasm32-unknown-unknown";
 
 fn main() -> Result<()> {
     let crate_dir = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("no parent directory")?;
-    let module = compile(crate_dir)?;
     let out = crate_dir.join("../src/generated");
+    // By itself, `opt-level = "z"` does not even inline the small functions of iterators. With this threshold, the module
+    // is about as fast as with "s", and much smaller.
+    embed(&compile(crate_dir, "crdt-wasm", "-Cllvm-args=-inline-threshold=40")?, &out, "")?;
+    // A vault hashes only small entries, so size matters more there.
+    embed(&compile(crate_dir, "vault-wasm", "--cfg=sha2_backend_soft=\"compact\"")?, &out, "vault-")
+}
+
+/// Writes the bindings of a module and the file that embeds it, with a prefix before their names.
+fn embed(module: &Path, out: &Path, prefix: &str) -> Result<()> {
     Bindgen::new()
         .input_path(module)
-        .out_name("bindings")
+        .out_name(&format!("{prefix}bindings"))
         .web(true)?
         .typescript(true)
         .omit_default_module_path(true)
-        .generate(&out)?;
+        .generate(out)?;
 
-    let file = out.join("bindings_bg.wasm");
-    let mut bytes = fs::read(&file)?;
+    let file = |name: &str| out.join(format!("{prefix}{name}"));
+    let mut bytes = fs::read(file("bindings_bg.wasm"))?;
     // A profiler needs the names of the functions.
     if !env::args().any(|argument| argument == "--names") {
         bytes = reorder::sort_functions(&bytes)?;
     }
     let compressed = gzip(&bytes)?;
     let base64 = data_encoding::BASE64.encode(&compressed);
-    fs::write(out.join("module.js"), format!("export default '{base64}'\n"))?;
-    fs::write(out.join("module.d.ts"), "declare const gzipInBase64: string\nexport default gzipInBase64\n")?;
-    fs::remove_file(file)?;
-    fs::remove_file(out.join("bindings_bg.wasm.d.ts"))?;
-    println!("the module has {} bytes, and {} with gzip", bytes.len(), compressed.len());
+    fs::write(file("module.js"), format!("export default '{base64}'\n"))?;
+    fs::write(file("module.d.ts"), "declare const gzipInBase64: string\nexport default gzipInBase64\n")?;
+    fs::remove_file(file("bindings_bg.wasm"))?;
+    fs::remove_file(file("bindings_bg.wasm.d.ts"))?;
+    println!("{prefix}module has {} bytes, and {} with gzip", bytes.len(), compressed.len());
     Ok(())
 }
 
@@ -54,22 +62,20 @@ fn gzip(bytes: &[u8]) -> Result<Vec<u8>> {
 }
 
 /// Returns the path of the compiled module.
-fn compile(crate_dir: &Path) -> Result<PathBuf> {
+fn compile(crate_dir: &Path, package: &str, flag: &str) -> Result<PathBuf> {
     // Without rustup, or with the target installed, this does nothing. Cargo reports a missing target.
     let _ = Command::new("rustup").args(["--quiet", "target", "add", TARGET]).output();
     let target_dir = env::var_os("CARGO_TARGET_DIR").map_or(crate_dir.join("target"), PathBuf::from);
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or("cargo".into()));
-    cargo.args(["build", "--release", "--package", "crdt-wasm", "--target", TARGET]);
+    cargo.args(["build", "--release", "--package", package, "--target", TARGET]);
     cargo.arg("--manifest-path").arg(crate_dir.join("Cargo.toml")).arg("--target-dir").arg(&target_dir);
-    cargo.env("CARGO_ENCODED_RUSTFLAGS", rustc_flags(crate_dir).join("\x1f"));
+    cargo.env("CARGO_ENCODED_RUSTFLAGS", rustc_flags(crate_dir, flag).join("\x1f"));
     ensure!(cargo.status().context("cannot run cargo")?.success(), "the module does not compile");
-    Ok(target_dir.join(TARGET).join("release/crdt_wasm.wasm"))
+    Ok(target_dir.join(TARGET).join("release").join(package.replace('-', "_")).with_extension("wasm"))
 }
 
-fn rustc_flags(crate_dir: &Path) -> Vec<String> {
-    // By itself, `opt-level = "z"` does not even inline the small functions of iterators. With this threshold, the module
-    // is about as fast as with "s", and much smaller.
-    let mut flags = vec!["-Cllvm-args=-inline-threshold=40".to_owned()];
+fn rustc_flags(crate_dir: &Path, first: &str) -> Vec<String> {
+    let mut flags = vec![first.to_owned()];
     // With these names, a profile shows the type arguments of each function.
     flags.push("-Csymbol-mangling-version=v0".to_owned());
     // Panic messages name source files, and should not reveal where the package was built.

@@ -151,6 +151,21 @@ impl Documents {
         }
     }
 
+    /// Whether a daemon has all edits and attachments of an app on its disk. Fails if they refuse one that they lack.
+    #[doc(hidden)]
+    pub async fn is_delivered(&self) -> Result<bool, PeerError> {
+        let look = |driver: &mut Driver| {
+            let written = driver.node.versions().filter(|(.., version)| !version.is_empty());
+            let mut lacking =
+                written.map(|(doc, ..)| doc).filter(|doc| !driver.is_replicated(doc)).peekable();
+            let is_delivered = lacking.peek().is_none();
+            lacking.find_map(|doc| driver.stranded(doc, true)).map_or(Ok(is_delivered), Err)
+        };
+        // This makes the lanes count the latest edits.
+        self.progress().await?;
+        self.lanes().with_each(look).await?.into_iter().try_fold(true, |all, lane| Ok(lane? && all))
+    }
+
     /// Waits at most `timeout` until `version` of a document is on this peer's own disk, and returns whether it is.
     /// It takes one turn of the lane. Without a store there is nothing to wait for.
     #[doc(hidden)]

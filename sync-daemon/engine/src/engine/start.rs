@@ -44,6 +44,8 @@ const RECONNECT_AFTER: Duration = Duration::from_millis(250);
 pub struct Settings {
     pub name: String,
     pub role: Role,
+    /// The first half of an app's replica id.
+    pub site: Option<crdt::ReplicaId>,
     pub interest: Interest,
     pub peers: Vec<String>,
     pub failover: bool,
@@ -75,6 +77,7 @@ impl Settings {
         Settings {
             name: name.to_owned(),
             role,
+            site: None,
             interest,
             peers: Vec::new(),
             failover: false,
@@ -297,7 +300,7 @@ fn node_config(config: &Settings, url: String, store_id: Option<u64>) -> Config 
         Some(store_id) if config.role == Role::Daemon => platform::new_daemon(store_id),
         // An app's id does not name its store: no other peer counts an app's disk, and readers of a document
         // need not learn which edits came from one device.
-        _ => platform::new_identity(),
+        _ => config.site.map_or_else(platform::new_identity, |site| platform::new_identity().at_site(site)),
     };
     Config {
         address: url,

@@ -1,0 +1,241 @@
+//! [`Log`]: the entries in the carrier of one document, and what a device has to apply or write.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crdt_core::codec::{Reader, Writer};
+use crdt_core::{Delta, Span, VersionVector};
+
+use crate::crypto::{Random, hash};
+use crate::entry::Kind;
+use crate::error::{Fault, VaultError};
+use crate::id::{CarrierId, Id, hex};
+use crate::keyring::Keyring;
+
+/// A snapshot replaces the other entries once they have this many bytes, and twice as many as the largest one.
+const MIN_BYTES_TO_COMPACT: usize = 32 << 10;
+/// It also does so at this number of entries, because a new device checks the signature of each.
+const MAX_ENTRIES: usize = 2_000;
+/// The start of the ids under which all replicas write the same events, such as initial content.
+const DERIVED: [u8; 3] = [0x00, 0x00, 0xde];
+
+/// The entries of one document.
+///
+/// The caller [sets](Self::set) what the carrier holds, applies the [`pending`](Self::pending) deltas to the document,
+/// and then [seals](Self::seal) what the log [lacks](Self::due). That also repairs a carrier which has lost entries.
+pub struct Log {
+    carrier: CarrierId,
+    name: Option<String>,
+    entries: BTreeMap<String, Entry>,
+}
+
+struct Entry {
+    bytes: Vec<u8>,
+    content: Result<Content, Fault>,
+}
+
+struct Content {
+    signer: Id,
+    is_snapshot: bool,
+    /// How many events the signer's document had. This sorts entries after those that they build on.
+    events: u64,
+    delta: Delta,
+}
+
+/// One transaction on a carrier.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Write {
+    /// The key of the new entry.
+    pub key: String,
+    /// The new entry.
+    pub bytes: Vec<u8>,
+    /// The keys of the entries that it replaces.
+    pub removed: Vec<String>,
+}
+
+/// An entry that is not part of the document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Problem {
+    /// Its key in the carrier.
+    pub key: String,
+    /// Why it is not.
+    pub fault: Fault,
+}
+
+impl fmt::Debug for Log {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Log").field("carrier", &self.carrier).finish_non_exhaustive()
+    }
+}
+
+impl Log {
+    /// An empty log.
+    pub fn new(carrier: CarrierId) -> Self {
+        Log { carrier, name: None, entries: BTreeMap::new() }
+    }
+
+    /// The name of the document, once a snapshot has been read.
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref()
+    }
+
+    /// Takes over all that the carrier holds. Entries that have not changed are not read again.
+    pub fn replace<'a>(&mut self, entries: impl IntoIterator<Item = (&'a str, &'a [u8])>) {
+        let entries = BTreeMap::from_iter(entries);
+        self.entries.retain(|key, _| entries.contains_key(key.as_str()));
+        entries.into_iter().for_each(|(key, bytes)| self.set(key, Some(bytes)));
+    }
+
+    /// Takes over one key of the carrier. `None` says that the carrier no longer has it.
+    pub fn set(&mut self, key: &str, bytes: Option<&[u8]>) {
+        let Some(bytes) = bytes else { return drop(self.entries.remove(key)) };
+        if self.entries.get(key).is_none_or(|entry| entry.bytes != bytes) {
+            let fault = if key == key_of(bytes) { Fault::NoKey } else { Fault::Forged };
+            self.entries.insert(key.to_owned(), Entry { bytes: bytes.to_vec(), content: Err(fault) });
+        }
+    }
+
+    /// Checks and decrypts the entries that are new, or that have waited for their keys.
+    pub fn read(&mut self, keyring: &Keyring) {
+        for entry in self.entries.values_mut().filter(|entry| matches!(entry.content, Err(Fault::NoKey))) {
+            entry.content = open(keyring, self.carrier, &entry.bytes, &mut self.name);
+        }
+    }
+
+    /// The keys, signers and deltas of the entries that a document at this version lacks, in the order to apply them.
+    pub fn pending(&self, version: &VersionVector) -> Vec<(String, Id, Delta)> {
+        let mut found =
+            Vec::from_iter(self.contents().filter(|(_, content)| !content.delta.is_known_to(version)));
+        found.sort_by_key(|(_, content)| (!content.is_snapshot, content.events));
+        found.into_iter().map(|(key, it)| (key.clone(), it.signer, it.delta.clone())).collect()
+    }
+
+    /// Records that the document has refused the delta of an entry as invalid.
+    pub fn reject(&mut self, key: &str) {
+        self.entries.get_mut(key).into_iter().for_each(|entry| entry.content = Err(Fault::Damaged));
+    }
+
+    /// The entries that a document still lacks at this version, after the pending deltas have been tried.
+    pub fn problems(&self, version: &VersionVector) -> Vec<Problem> {
+        let problem = |(key, entry): (&String, &Entry)| match &entry.content {
+            Ok(content) if content.delta.is_known_to(version) => None,
+            Ok(_) => Some(Problem { key: key.clone(), fault: Fault::Gap }),
+            Err(fault) => Some(Problem { key: key.clone(), fault: *fault }),
+        };
+        self.entries.iter().filter_map(problem).collect()
+    }
+
+    /// The part of a document's version that a new device could get from the log.
+    pub fn covered(&self, version: &VersionVector) -> VersionVector {
+        let applied =
+            Vec::from_iter(self.contents().map(|(_, it)| it).filter(|it| it.delta.is_known_to(version)));
+        let mut covered = VersionVector::new();
+        // Only a snapshot has the name of the document.
+        if applied.iter().any(|content| content.is_snapshot) {
+            let mut spans = Vec::from_iter(applied.iter().flat_map(|content| &content.delta.spans));
+            spans.sort_by_key(|span| span.after);
+            for span in spans {
+                if span.after <= covered.get(span.replica) {
+                    covered.advance(span.replica, span.to);
+                }
+            }
+        }
+        covered
+    }
+
+    /// If the log lacks events of a document at this version, returns the version since which to [seal](Self::seal) a
+    /// delta. That is the empty one if a snapshot is due.
+    pub fn due(&self, keyring: &Keyring, version: &VersionVector) -> Option<VersionVector> {
+        let covered = Some(self.covered(version)).filter(|covered| !covered.covers(version))?;
+        let is_own = version.since(&covered).all(|span| may_sign(keyring.device(), &span));
+        Some(if is_own && !self.is_overgrown(version) { covered } else { VersionVector::new() })
+    }
+
+    /// Whether the log lacks edits that this device has made itself.
+    pub fn lacks_own(&self, keyring: &Keyring, version: &VersionVector) -> bool {
+        version.since(&self.covered(version)).any(|span| keyring.device().owns(span.replica))
+    }
+
+    /// Makes an entry of the delta of the document `name` from `since`, as [`due`](Self::due) has returned it, to `version`.
+    ///
+    /// # Errors
+    /// As for [`Keyring::check_writer`].
+    pub fn seal(
+        &mut self,
+        keyring: &Keyring,
+        name: &str,
+        (since, version): (&VersionVector, &VersionVector),
+        delta: Delta,
+        random: Random<'_>,
+    ) -> Result<Write, VaultError> {
+        keyring.check_writer()?;
+        let (is_snapshot, events) = (since.is_empty(), version.total());
+        let mut payload = Writer::new();
+        payload.u64(events);
+        payload.str(if is_snapshot { name } else { "" });
+        payload.bytes(&delta.to_bytes());
+        let kind = if is_snapshot { Kind::Snapshot } else { Kind::Edit };
+        let bytes = keyring.seal(kind, self.carrier, &payload.into_body(), random)?;
+
+        let replaced = self.replaceable(version).filter(|_| is_snapshot);
+        let removed = Vec::from_iter(replaced.map(|(key, _)| key.clone()));
+        removed.iter().for_each(|key| self.set(key, None));
+        let (key, content) =
+            (key_of(&bytes), Content { signer: keyring.device(), is_snapshot, events, delta });
+        self.entries.insert(key.clone(), Entry { bytes: bytes.clone(), content: Ok(content) });
+        Ok(Write { key, bytes, removed })
+    }
+
+    fn contents(&self) -> impl Iterator<Item = (&String, &Content)> {
+        self.entries.iter().filter_map(|(key, entry)| Some((key, entry.content.as_ref().ok()?)))
+    }
+
+    /// The entries that a snapshot of this version replaces. One that may still turn out to be valid has to stay.
+    fn replaceable<'a>(
+        &'a self,
+        version: &'a VersionVector,
+    ) -> impl Iterator<Item = (&'a String, &'a Entry)> {
+        self.entries.iter().filter(|(_, entry)| match &entry.content {
+            Ok(content) => content.delta.is_known_to(version),
+            Err(fault) => fault.is_final(),
+        })
+    }
+
+    fn is_overgrown(&self, version: &VersionVector) -> bool {
+        let sizes = Vec::from_iter(self.replaceable(version).map(|(_, entry)| entry.bytes.len()));
+        let largest = sizes.iter().copied().max().unwrap_or_default();
+        let others = sizes.iter().sum::<usize>() - largest;
+        sizes.len() >= MAX_ENTRIES || others > MIN_BYTES_TO_COMPACT.max(largest.saturating_mul(2))
+    }
+}
+
+fn key_of(bytes: &[u8]) -> String {
+    hex(&hash(bytes)[..8])
+}
+
+/// Whether an edit by this device may contain these events.
+fn may_sign(device: Id, events: &Span) -> bool {
+    device.owns(events.replica) || events.replica.as_bytes().starts_with(&DERIVED)
+}
+
+fn open(
+    keyring: &Keyring,
+    carrier: CarrierId,
+    bytes: &[u8],
+    name: &mut Option<String>,
+) -> Result<Content, Fault> {
+    let opened = keyring.open(carrier, bytes)?;
+    let mut reader = Reader::new(&opened.payload, &[]);
+    let (events, named, delta) = (reader.u64()?, reader.str()?, Delta::from_bytes(reader.bytes()?)?);
+    match opened.kind {
+        Kind::Snapshot => match keyring.carrier(named).ok_or(Fault::NoKey)? {
+            expected if expected == carrier => *name = Some(named.to_owned()),
+            _ => return Err(Fault::Forged),
+        },
+        Kind::Edit if delta.spans.iter().all(|span| may_sign(opened.signer, span)) => {}
+        _ => return Err(Fault::Unauthorized),
+    }
+    Ok(Content { signer: opened.signer, is_snapshot: opened.kind == Kind::Snapshot, events, delta })
+}

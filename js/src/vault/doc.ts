@@ -1,0 +1,157 @@
+import { checkContent, checkMediaType, checkSize, type Attachment } from '../attachments/attachment.js'
+import { checkOptions, checkString } from '../check.js'
+import { covers, versionOf } from '../generated/bindings.js'
+import { newFileKey } from '../generated/vault-bindings.js'
+import { SyncedDoc, type AttachmentOptions } from '../open.js'
+import { DELETED, isRefusal, SyncError, type Status } from '../status.js'
+import type { Hub } from '../sync/hub.js'
+import { StatusSource, type Reading } from '../sync/status-source.js'
+import { coalesce } from '../tasks.js'
+import type { Presence, Unsubscribe } from '../types.js'
+import type { Bridge } from './bridge.js'
+import { checkSealed, openFile, sealFile, toCarried, type SealedAttachment } from './files.js'
+import type { Pair } from './pair.js'
+import { SealedPresence } from './presence.js'
+
+/** What a document needs of its vault. */
+export interface Owner {
+  readonly bridge: Bridge
+  onChange(listener: () => void): Unsubscribe
+  discard(name: string): Promise<void>
+}
+
+/** A document of a vault. It is stored as one without a server, and takes all else from its carrier. */
+export class VaultDoc extends SyncedDoc {
+  readonly #owner: Owner
+  readonly #status = new StatusSource(this.#read.bind(this))
+  readonly #attaching = new Set<Promise<unknown>>()
+  #link: { pair: Pair; carrier: SyncedDoc; presence: SealedPresence; unsubscribe: Unsubscribe } | undefined
+  #closing: Promise<void> | undefined
+
+  /** @internal */
+  constructor(name: string, hub: Hub, owner: Owner) {
+    super(name, hub)
+    this.#owner = owner
+  }
+
+  /**
+   * It must follow the start of the document, and come before its first edit.
+   * @internal
+   */
+  async connect(): Promise<void> {
+    const { bridge } = this.#owner
+    const { membership } = bridge.sides
+    const pair = bridge.acquire(bridge.carrierOf(this.name))
+    const carrier = await pair.ready
+    const takeOwnId = () => {
+      const [{ raw }, author] = [this.engine, membership.keyring.author(this.id)]
+      if (author !== this.id) raw.setAuthor(author)
+    }
+    takeOwnId()
+    const emit = coalesce(this.#status.emit.bind(this.#status))
+    this.engine.onUpdate((source) => {
+      if (source === 'local') pair.noteEdit()
+      else takeOwnId() // a copy that has been replaced has a new id
+      emit()
+    })
+    super.onStatus(emit)
+    this.#link = { pair, carrier, presence: new SealedPresence(this.id, pair, carrier, membership), unsubscribe: this.#owner.onChange(emit) }
+    this.signal.addEventListener('abort', () => void this.close().catch(() => undefined))
+  }
+
+  override get presence(): Presence {
+    return this.#link?.presence.presence ?? super.presence
+  }
+
+  override get status(): Status {
+    return this.#status.status
+  }
+
+  override onStatus(listener: (status: Status) => void): Unsubscribe {
+    return this.#status.subscribe(listener)
+  }
+
+  override async whenSynced(): Promise<void> {
+    await this.whenStored().catch(() => undefined) // a daemon can take what the store has no room for
+    if (!this.signal.aborted) await this.#link?.pair.flush()
+    await this.#status.until(() => {
+      const { state, error } = this.status
+      return this.signal.aborted ? (this.signal.reason as SyncError) : isRefusal(error) ? error : state === 'synced'
+    })
+  }
+
+  override retry(): void {
+    this.#carrier.retry()
+  }
+
+  override discard(): Promise<void> {
+    return this.#owner.discard(this.name)
+  }
+
+  override async attach(file: Blob | Uint8Array, options: { type?: string | undefined } = {}): Promise<SealedAttachment> {
+    const { type } = checkOptions(options, ['type'])
+    const [blob, key, carrier] = [checkSize(checkContent(file)), newFileKey(), this.#writableCarrier]
+    const mediaType = checkMediaType(type === undefined ? blob.type : checkString(type, 'type'))
+    const attaching = sealFile(blob, key).then((sealed) => carrier.attach(sealed))
+    this.#attaching.add(attaching)
+    const { hash, copy } = await attaching.finally(() => this.#attaching.delete(attaching))
+    return { hash, size: blob.size, type: mediaType, copy, key }
+  }
+
+  override async attachment(attachment: Attachment, options: AttachmentOptions = {}): Promise<Blob> {
+    const [sealed, { signal, onProgress }] = [checkSealed(attachment), checkOptions(options, ['signal', 'onProgress'])]
+    const either = AbortSignal.any([this.signal, ...(signal ? [signal] : [])])
+    return openFile(await this.#carrier.attachment(toCarried(sealed), { signal: either, onProgress }), sealed)
+  }
+
+  override async deleteAttachment(attachment: Attachment): Promise<void> {
+    await this.#writableCarrier.deleteAttachment(toCarried(checkSealed(attachment)))
+  }
+
+  override close(): Promise<void> {
+    return (this.#closing ??= this.#close())
+  }
+
+  get #carrier(): SyncedDoc {
+    this.signal.throwIfAborted()
+    if (this.#link === undefined) throw new SyncError({ code: 'closed', message: 'the document is not open' })
+    return this.#link.carrier
+  }
+
+  get #writableCarrier(): SyncedDoc {
+    const refusal = this.#owner.bridge.sides.membership.writeRefusal
+    if (refusal !== undefined) throw new SyncError(refusal)
+    return this.#carrier
+  }
+
+  async #close(): Promise<void> {
+    // The pause lets the caller of `attach` write the reference into the document.
+    if (this.#attaching.size > 0) await Promise.allSettled(this.#attaching).then(() => new Promise((resolve) => setTimeout(resolve)))
+    const link = this.#link
+    link?.presence.close()
+    link?.unsubscribe()
+    try {
+      await super.close()
+    } finally {
+      await link?.pair.flush().finally(this.#owner.bridge.release.bind(this.#owner.bridge, link.pair))
+      this.#status.emit()
+    }
+  }
+
+  #read(): Reading {
+    const own = super.status
+    if (this.#link === undefined || this.signal.aborted) return { state: 'offline', unsynced: own.unsynced, upload: undefined, error: own.error }
+    const [{ pair, carrier }, { membership, problems, sealed }] = [this.#link, this.#owner.bridge.sides]
+    const { state, upload, error } = carrier.status
+    const isCurrent = () => membership.isSynced && pair.isSettled && !problems.isInDoubt(pair.id) && covers(versionOf(this.engine.raw), pair.version)
+    // Whether a deletion counts depends on its proof.
+    const carried = error?.code === DELETED.code ? undefined : error
+    const [problem] = problems.list(pair.id)
+    return {
+      state: state === 'synced' && (isRefusal(problem) || !isCurrent()) ? 'syncing' : state,
+      unsynced: own.unsynced + sealed.countFiles((name) => name === carrier.name),
+      upload,
+      error: own.error ?? membership.exclusion ?? carried ?? membership.refusal ?? problem,
+    }
+  }
+}

@@ -1,0 +1,53 @@
+// Encrypts and decrypts attachments, a piece at a time.
+
+import { checkAttachment, type Attachment } from '../attachments/attachment.js'
+import { wrongType } from '../check.js'
+import { openChunk, sealChunk } from '../generated/vault-bindings.js'
+import { messageOf, SyncError } from '../status.js'
+
+const CHUNK_BYTES = 64 * 1024
+const TAG_BYTES = 16
+const CHUNKS_AT_ONCE = 16
+
+/** Refers to an attached file, and contains its key. The hash is that of the encrypted file. */
+export interface SealedAttachment extends Attachment {
+  key: string
+}
+
+/** The last chunk is shorter than the others, even if it has to be empty. */
+async function transform(file: Blob, chunkBytes: number, type: string, change: (position: number, chunk: Uint8Array) => Uint8Array): Promise<Blob> {
+  const chunks = Math.floor(file.size / chunkBytes) + 1
+  const pieces = []
+  for (let first = 0; first < chunks; first += CHUNKS_AT_ONCE) {
+    const bytes = new Uint8Array(await file.slice(first * chunkBytes, (first + CHUNKS_AT_ONCE) * chunkBytes).arrayBuffer())
+    const length = Math.min(CHUNKS_AT_ONCE, chunks - first)
+    const changed = Array.from({ length }, (_, index) => change(first + index, bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes)))
+    pieces.push(new Blob(changed as BlobPart[]))
+  }
+  return new Blob(pieces, { type })
+}
+
+export function sealFile(file: Blob, key: string): Promise<Blob> {
+  return transform(file, CHUNK_BYTES, '', (position, chunk) => sealChunk(key, position, chunk))
+}
+
+export function openFile(file: Blob, { key, type }: SealedAttachment): Promise<Blob> {
+  return transform(file, CHUNK_BYTES + TAG_BYTES, type, (position, chunk) => {
+    try {
+      return openChunk(key, position, chunk)
+    } catch (error) {
+      throw new SyncError({ code: 'attachment-damaged', message: messageOf(error) })
+    }
+  })
+}
+
+export function checkSealed(value: unknown): SealedAttachment {
+  const [attachment, { key }] = [checkAttachment(value), value as { key?: unknown }]
+  if (typeof key !== 'string') throw wrongType('attachment', 'the result of attach in a vault', value)
+  return { ...attachment, key }
+}
+
+/** The reference to the encrypted file, as the carrier has it. */
+export function toCarried({ hash, size, copy }: SealedAttachment): Attachment {
+  return { hash, size: size + TAG_BYTES * (Math.floor(size / CHUNK_BYTES) + 1), type: 'application/octet-stream', copy }
+}

@@ -1,0 +1,295 @@
+import { fromBase64, toBase64 } from '../base64.js'
+import { checkName, covers, spansOf, versionOf, withEvent } from '../generated/bindings.js'
+import { RawLog } from '../generated/vault-bindings.js'
+import { Listeners } from '../listeners.js'
+import type { SyncedDoc } from '../open.js'
+import { newReplicaId } from '../replica-id.js'
+import { DELETED, messageOf, SyncError, type StatusError } from '../status.js'
+import { noSpans, type Spans } from '../storage/replica.js'
+import { newReplica } from '../sync/copies.js'
+import type { Copy } from '../sync/copy.js'
+import type { LocalData } from '../sync/local-data.js'
+import { coalesce, type Timer } from '../tasks.js'
+import type { Unsubscribe } from '../types.js'
+import type { Workspace } from '../workspace.js'
+import { changedKeys, entriesOf, entryOf, writeEntries } from './carrier.js'
+import type { Membership } from './membership.js'
+import { ERASED, errorOf, PATIENCE_MS, REMOVED_AUTHOR, type Fault, type Problems } from './problems.js'
+
+/** How long edits are collected into one entry. A signature is larger than a keystroke. */
+export const BATCH_MS = 400
+/** How long the tab that has made an edit has to seal it, before the others do. */
+const OTHER_TAB_MS = 2000
+
+/** The two sides of a vault, and the keys for translating between them. */
+export interface Sides {
+  /** The decrypted documents, which have no server. */
+  readonly plain: LocalData
+  readonly sealed: LocalData
+  readonly carriers: Workspace
+  readonly membership: Membership
+  readonly problems: Problems
+}
+
+/** What the catalogues say about a document and its carrier. If it is as it was when the two agreed, nothing is to be done. */
+export function stampOf(carrier: string | undefined, isSent: boolean, isDownloaded: boolean, plain: string | undefined): string {
+  return [carrier, isSent, isDownloaded, plain].join()
+}
+
+/** Keeps one document and its carrier up to date with each other. It has a copy of each. */
+export class Pair {
+  readonly id: string
+  readonly log: RawLog
+  /** It resolves when the local entries have been read. */
+  readonly ready: Promise<SyncedDoc>
+  readonly #sides: Sides
+  readonly #changes = new Listeners<undefined>()
+  readonly updateSoon = coalesce(() => {
+    this.#update(false)
+  })
+  #name: string | undefined
+  #carrier: SyncedDoc | undefined
+  #copy: Copy | undefined
+  /** Loading the document, or passing on a deletion. */
+  #work: Promise<void> | undefined
+  #failure: StatusError | undefined
+  #timer: Timer | undefined
+  #sealedAt = -Infinity
+  /** Events that the log lacks and that this tab leaves to others for a while. */
+  #held: { version: Spans; since: number } | undefined
+  #isEditedHere = false
+  #isDue = true
+  #isClosed = false
+
+  constructor(id: string, name: string | undefined, sides: Sides) {
+    this.id = id
+    this.#name = name
+    this.#sides = sides
+    this.log = new RawLog(id)
+    this.ready = this.#start()
+  }
+
+  get name(): string | undefined {
+    return this.#name
+  }
+
+  get carrier(): SyncedDoc | undefined {
+    return this.#carrier
+  }
+
+  get version(): Spans {
+    return this.#copy?.isLoaded ? this.#copy.replica.version : noSpans()
+  }
+
+  /** Whether all that either side has stored has been looked at, and nothing has been put off. */
+  get isSettled(): boolean {
+    const { sealed, plain } = this.#sides
+    if (this.#carrier === undefined || this.#work !== undefined || this.#isDue) return false
+    const has = (version: Spans, stored: string | undefined) => stored === undefined || covers(version, fromBase64(stored))
+    const hasCarrier = has(versionOf(this.#carrier.engine.raw), sealed.catalogue.entries.get(this.#carrier.name)?.version)
+    return this.#failure !== undefined || (hasCarrier && has(this.version, plain.catalogue.entries.get(this.#name ?? '')?.version))
+  }
+
+  get stamp(): string {
+    const encode = (version: Spans) => (version.length === noSpans().length ? undefined : toBase64(version))
+    const carrier = this.#carrier
+    const isSent = this.#sides.sealed.unsentOf(carrier?.name ?? '') === undefined
+    return stampOf(carrier && encode(versionOf(carrier.engine.raw)), isSent, carrier?.isDownloaded === true, encode(this.version))
+  }
+
+  /** The listener is called after each update. */
+  onChange(listener: () => void): Unsubscribe {
+    return this.#changes.add(listener)
+  }
+
+  /** Supplies the name, which the carrier may not have told yet. */
+  setName(name: string): void {
+    this.#name ??= name
+    this.updateSoon()
+  }
+
+  /** Says that the app has edited the document in this tab. */
+  noteEdit(): void {
+    this.#isEditedHere = true
+  }
+
+  /** Seals the stored edits at once. */
+  async flush(): Promise<void> {
+    await this.ready
+    await this.#work
+    if (this.#copy?.isLoaded && !this.#isClosed) await this.#copy.refresh().catch(() => undefined)
+    this.#update(true)
+    await this.#work
+  }
+
+  /** Makes a change during which nothing is translated. */
+  async suspend(change: () => Promise<void>): Promise<void> {
+    await this.ready
+    while (this.#work !== undefined) await this.#work
+    const changing = change()
+    this.#run(changing.catch(() => undefined).then(() => this.#copy?.refresh()))
+    await changing
+  }
+
+  /** Removes the entries that cannot be read. Their authors write them again if they are genuine. */
+  async clean(): Promise<void> {
+    const carrier = await this.ready
+    const keys = (this.log.problems(this.version) as Fault[]).flatMap(([, , key]) => key ?? [])
+    if (keys.length > 0) writeEntries(carrier, [], keys)
+    this.#update(false)
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    clearTimeout(this.#timer)
+    await Promise.allSettled([this.ready, this.#work])
+    const closing = Promise.all([this.#carrier?.close(), this.#copy && this.#sides.plain.copies.close(this.#copy)])
+    await closing.finally(this.log.free.bind(this.log))
+  }
+
+  async #start(): Promise<SyncedDoc> {
+    const { carriers } = this.#sides
+    const carrier = await carriers.open(carriers.prefix + this.id)
+    this.#carrier = carrier
+    const readAll = () => {
+      const entries = entriesOf(carrier)
+      this.log.replace([...entries.keys()], [...entries.values()])
+    }
+    readAll()
+    carrier.onChange((change) => {
+      if (this.#isClosed) return
+      const keys = changedKeys(change)
+      if (keys === undefined) readAll()
+      for (const key of keys ?? []) this.log.set(key, entryOf(carrier, key))
+      this.#isDue = true
+      this.updateSoon()
+    })
+    carrier.onStatus(this.updateSoon)
+    this.#update(false)
+    await this.#work
+    return carrier
+  }
+
+  /** Runs work that has to wait for the store, and updates afterwards. */
+  #run(work: Promise<unknown>): void {
+    const fail = (error: unknown) => {
+      this.#failure = { code: error instanceof SyncError ? error.code : 'storage-failed', message: messageOf(error) }
+    }
+    this.#work = work.catch(fail).then(() => {
+      this.#work = undefined
+      this.#update(false)
+    })
+  }
+
+  #update(isUrgent: boolean): void {
+    const [carrier, { membership, plain, problems }] = [this.#carrier, this.#sides]
+    if (this.#isClosed || carrier === undefined || this.#work !== undefined) return
+    const named = this.log.read(membership.keyring)
+    this.#name ??= named
+    if (this.#copy === undefined && this.#name !== undefined && this.#failure === undefined) {
+      this.#run(this.#load(this.#name, plain))
+      return
+    }
+    this.#isDue = false
+    clearTimeout(this.#timer)
+    const errors: StatusError[] = []
+    const copy = this.#copy?.isLoaded ? this.#copy : undefined
+    const isCarrierDeleted = carrier.status.error?.code === 'deleted'
+    if (copy !== undefined && (isCarrierDeleted || copy.replica.note.deletion !== undefined)) {
+      errors.push(...this.#followDeletion(copy, carrier))
+    } else {
+      if (copy !== undefined) errors.push(...this.#import(copy))
+      const faults = this.log.problems(this.version) as Fault[]
+      if (copy !== undefined) errors.push(...this.#export(copy, carrier, isUrgent, faults.some(([isFinal]) => !isFinal)))
+      if (!isCarrierDeleted) errors.push(...faults.map(errorOf))
+    }
+    problems.set(this.id, this.#name, this.#failure ? [this.#failure, ...errors] : errors)
+    this.#changes.emit(undefined)
+  }
+
+  async #load(name: string, plain: LocalData): Promise<void> {
+    checkName(name)
+    this.#copy = plain.copies.create(name, newReplica(), false, { onChange: this.updateSoon })
+    await this.#copy.load()
+  }
+
+  #followDeletion(copy: Copy, carrier: SyncedDoc): StatusError[] {
+    const [{ membership, carriers }, { replica }] = [this.#sides, copy]
+    const isProven = membership.provesDeletion(this.id)
+    if (replica.note.deletion === undefined) {
+      if (!isProven) return [ERASED]
+      copy.addNote({ deletion: toBase64(withEvent(replica.version, newReplicaId())), isDeletionSent: true })
+      // The document keeps its unsent edits for the app, so their entries are of no use.
+      if (carrier.status.unsynced > 0) this.#run(carrier.discard())
+    } else if (!replica.note.isDeletionSent && this.#failure === undefined) {
+      const pass = async () => {
+        if (!isProven) await membership.proveDeletion(this.id)
+        await carriers.delete(carrier.name)
+        copy.addNote({ isDeletionSent: true })
+      }
+      this.#run(pass())
+    }
+    return replica.note.isDeletionSent && replica.unsynced > 0 ? [DELETED] : []
+  }
+
+  #import(copy: Copy): StatusError[] {
+    const { replica } = copy
+    const [before, wasEmpty] = [replica.version, replica.isEmpty]
+    let hasRemovedAuthor = false
+    for (const [key, delta, isPresent] of this.log.pending(this.#sides.membership.keyring, before) as [string, Uint8Array, boolean][]) {
+      try {
+        if (!replica.load({ delta, note: {}, outbox: [] })) continue
+        replica.markReceived(spansOf(delta))
+        hasRemovedAuthor ||= !isPresent
+      } catch {
+        this.log.reject(key)
+      }
+    }
+    if (!covers(before, replica.version)) {
+      replica.announce()
+      copy.save()
+    }
+    // A device that downloads a document cannot tell when its edits were made.
+    return hasRemovedAuthor && !wasEmpty ? [REMOVED_AUTHOR] : []
+  }
+
+  #export(copy: Copy, carrier: SyncedDoc, isUrgent: boolean, isIncomplete: boolean): StatusError[] {
+    const [{ membership }, { replica }] = [this.#sides, copy]
+    const { keyring, writeRefusal } = membership
+    if (carrier.isDownloaded) copy.addNote({ isDownloaded: true })
+    if (writeRefusal !== undefined) replica.markReadOnly()
+    if (carrier.status.unsynced === 0 && replica.unsynced > 0) {
+      const before = replica.unsynced
+      replica.markAcknowledged(this.log.covered(replica.version))
+      if (replica.unsynced < before) copy.flush().catch(() => undefined)
+    }
+    if (writeRefusal !== undefined) copy.share()
+
+    const since = this.log.due(keyring, replica.version)
+    if (since === undefined) this.#held = undefined
+    if (since === undefined) return []
+    const isOwn = this.log.lacksOwn(keyring, replica.version)
+    if (writeRefusal !== undefined) return isOwn ? [writeRefusal] : []
+    const delayMs = isUrgent && isOwn ? 0 : this.#startOfSealing(replica.version, isOwn, isIncomplete) - performance.now()
+    if (delayMs > 0 || !membership.isSaved) {
+      this.#isDue = true
+      if (delayMs > 0) this.#timer = setTimeout(this.updateSoon, delayMs)
+      return []
+    }
+    const delta = replica.deltaAfter(since) ?? new Uint8Array()
+    const [key, bytes, removed] = this.log.seal(keyring, copy.name, since, replica.version, delta) as [string, Uint8Array, string[]]
+    this.#sealedAt = performance.now()
+    this.#isEditedHere = false
+    writeEntries(carrier, [[key, bytes]], removed)
+    return []
+  }
+
+  #startOfSealing(version: Spans, isOwn: boolean, isIncomplete: boolean): number {
+    if (this.#isEditedHere) return this.#sealedAt + BATCH_MS
+    // While another tab keeps typing, the log always lacks something, but never the same for long.
+    if (this.#held === undefined || covers(this.log.covered(version), this.#held.version)) this.#held = { version, since: performance.now() }
+    // What seems to be missing may be in a snapshot whose key is about to arrive.
+    const waitMs = isIncomplete && !isOwn ? PATIENCE_MS : this.#sides.plain.tabs.hasOthers ? OTHER_TAB_MS : 0
+    return Math.max(this.#held.since + waitMs, this.#sealedAt + BATCH_MS)
+  }
+}

@@ -1,0 +1,217 @@
+//! Vaults in Rust, through real daemons. `tests/clients/vault.test.mjs` has browsers, a fleet, and the search for plaintext.
+
+use crdt::sync::DocId;
+use sync_daemon::{Grant, Peer, PeerOptions};
+use sync_daemon_vault::{
+    Access, Attachment, Cause, Error, Event, Fault, Role, Vault, VaultConfig, VaultError,
+};
+
+use crate::support::*;
+
+/// A daemon, and room for the directories of devices.
+struct World {
+    server: Server,
+}
+
+impl World {
+    async fn start() -> World {
+        World { server: Server::start().await }
+    }
+
+    fn config(&self, device: &str) -> VaultConfig {
+        VaultConfig::new(&url(&self.server.peer), self.server.dir.path().join(device))
+    }
+
+    fn offline(&self, device: &str) -> VaultConfig {
+        let mut config = self.config(device);
+        config.daemons.clear();
+        config
+    }
+
+    async fn create(&self) -> Vault {
+        Vault::create(self.config("ada"), "Ada").await.unwrap().0
+    }
+
+    async fn invite(&self, by: &Vault, role: Role, name: &str) -> Vault {
+        let vault = Vault::join(self.config(name), &by.invite(role, name).await.unwrap()).await.unwrap();
+        assert_eq!(within("the admission", vault.wait_admitted()).await.unwrap(), role);
+        vault
+    }
+
+    /// The carriers of documents, as the daemon has them.
+    async fn carriers(&self) -> Vec<DocId> {
+        let page = self.server.peer.list_docs(&Default::default()).await.unwrap();
+        let is_carrier = |name: &String| name.rsplit('/').next().is_some_and(|last| last.len() == 32);
+        page.docs.into_iter().map(|doc| doc.name).filter(is_carrier).map(|name| id(&name)).collect()
+    }
+}
+
+async fn write(vault: &Vault, text: &'static str) {
+    vault.transact(&note(), move |tx| tx.text("body").insert(0, text)).await.unwrap();
+}
+
+async fn text(vault: &Vault) -> String {
+    vault.read(&note(), |doc| doc.hydrate("/body").unwrap()).await.unwrap().unwrap_or_default()
+}
+
+async fn shows(vault: &Vault, expected: &str) {
+    until(&format!("a device shows {expected:?}"), async || text(vault).await == expected).await;
+}
+
+async fn sync(vault: &Vault) -> Result<(), Error> {
+    within("the sync", vault.wait_synced()).await
+}
+
+async fn keys_of(daemon: &Peer, carrier: &DocId) -> Vec<String> {
+    let value = daemon.read(carrier, |doc| doc.get("/log").unwrap()).await.unwrap().unwrap();
+    value.as_map().unwrap().keys().cloned().collect()
+}
+
+#[tokio::test]
+async fn members_share_edits_presence_and_attachments_and_see_who_wrote() {
+    let world = World::start().await;
+    let ada = world.create().await;
+    write(&ada, "world").await;
+    let (bob, eve) =
+        (world.invite(&ada, Role::Writer, "Bob").await, world.invite(&ada, Role::Reader, "Eve").await);
+    assert_eq!(text(&bob).await, "world");
+
+    let mut events = eve.events();
+    write(&bob, "hello ").await;
+    let novel = loop {
+        if let Event::Changed { novel, .. } = within("the edit", events.recv()).await.unwrap() {
+            break novel;
+        }
+    };
+    assert_eq!(eve.author_of(novel[0].replica).unwrap().name, "Bob");
+    assert!(matches!(eve.transact(&note(), |_| ()).await, Err(Error::Vault(VaultError::ReadOnly))));
+
+    let content = noise(1_200_000);
+    let file = bob.attach(&note(), &content, "image/png").await.unwrap();
+    bob.transact(&note(), move |tx| tx.put_value("/photo", &file).unwrap()).await.unwrap();
+    sync(&bob).await.unwrap();
+    shows(&eve, "hello world").await;
+    let read =
+        async || eve.read(&note(), |doc| doc.hydrate::<Attachment>("/photo").ok()).await.unwrap().flatten();
+    until("the reference arrives", async || read().await.is_some()).await;
+    assert!(
+        within("the download", eve.attachment(&note(), &read().await.unwrap())).await.unwrap() == content
+    );
+
+    eve.set_presence(&note(), Some(b"{}")).await.unwrap();
+    until("the presence arrives", async || !ada.presence(&note()).await.unwrap().is_empty()).await;
+    let (replica, value) = ada.presence(&note()).await.unwrap().remove(0);
+    assert_eq!((ada.author_of(replica).unwrap().name, value), ("Eve".into(), b"{}".to_vec()));
+
+    assert!(bob.delete(&note()).await.unwrap());
+    until("the deletion arrives", async || eve.read(&note(), |_| ()).await.unwrap().is_none()).await;
+    sync(&ada).await.unwrap();
+    assert_eq!(ada.problems().await, []);
+}
+
+#[tokio::test]
+async fn a_removal_and_edits_that_are_made_offline_arrive_after_a_restart() {
+    let world = World::start().await;
+    let ada = world.create().await;
+    write(&ada, "one").await;
+    let (bob, eve) =
+        (world.invite(&ada, Role::Writer, "Bob").await, world.invite(&ada, Role::Reader, "Eve").await);
+    ada.shutdown().await.unwrap();
+    bob.shutdown().await.unwrap();
+
+    let ada = Vault::open(world.offline("ada")).await.unwrap();
+    ada.remove(ada.members()[1].id).await.unwrap();
+    write(&ada, "two ").await;
+    ada.shutdown().await.unwrap();
+    let ada = Vault::open(world.config("ada")).await.unwrap();
+    shows(&eve, "two one").await;
+
+    let bob = Vault::open(world.config("Bob")).await.unwrap();
+    assert!(matches!(sync(&bob).await, Err(Error::Vault(VaultError::NoAccess(Access::Removed)))));
+    assert_eq!(text(&bob).await, "one");
+    bob.shutdown().await.unwrap();
+    let bob = world.invite(&ada, Role::Reader, "Bob").await;
+    shows(&bob, "two one").await;
+}
+
+#[tokio::test]
+async fn the_phrase_recovers_a_vault_whose_devices_are_all_lost() {
+    let world = World::start().await;
+    let (ada, phrase) = Vault::create(world.config("ada"), "Ada").await.unwrap();
+    write(&ada, "kept").await;
+    sync(&ada).await.unwrap();
+    ada.shutdown().await.unwrap();
+
+    let new =
+        within("the recovery", Vault::recover(world.config("new"), &phrase, "new laptop")).await.unwrap();
+    new.remove(ada.device()).await.unwrap();
+    sync(&new).await.unwrap();
+    assert_eq!((text(&new).await, new.access()), ("kept".into(), Access::Member(Role::Owner)));
+
+    let (_, other) = Vault::create(world.offline("other"), "").await.unwrap();
+    let unknown = within("the refusal", Vault::recover(world.config("third"), &other, "")).await;
+    assert!(matches!(unknown, Err(Error::Vault(VaultError::NotFound))), "{unknown:?}");
+}
+
+#[tokio::test]
+async fn a_directory_keeps_its_device() {
+    let world = World::start().await;
+    assert!(matches!(Vault::open(world.config("ada")).await, Err(Error::NoVault)));
+    let ada = world.create().await;
+    let invitation = ada.invite(Role::Reader, "Bob").await.unwrap();
+    assert!(matches!(Vault::open(world.config("ada")).await, Err(Error::Start(_))));
+    ada.shutdown().await.unwrap();
+    assert!(matches!(Vault::create(world.config("ada"), "").await, Err(Error::Occupied)));
+    let joined = within("the refusal", Vault::join(world.config("ada"), &invitation)).await;
+    assert!(matches!(joined, Err(Error::AlreadyMember)), "{joined:?}");
+    assert_eq!(Vault::open(world.config("ada")).await.unwrap().device(), ada.device());
+}
+
+#[tokio::test]
+async fn members_repair_what_a_daemon_destroys_and_keep_what_it_deletes() {
+    let world = World::start().await;
+    let (ada, daemon) = (world.create().await, &world.server.peer);
+    write(&ada, "precious").await;
+    sync(&ada).await.unwrap();
+    let (carrier, members) = (world.carriers().await.remove(0), id(&format!("vaults/{}/members", ada.id())));
+    for doc in [&carrier, &members] {
+        let keys = keys_of(daemon, doc).await;
+        daemon
+            .transact(doc, move |tx| keys.iter().for_each(|key| tx.map("log").put(key, "forged")))
+            .await
+            .unwrap();
+    }
+    let is_reported =
+        async || ada.problems().await.iter().any(|it| it.cause == Cause::Skipped(Fault::Forged));
+    until("the forgery is reported", is_reported).await;
+    let bob = world.invite(&ada, Role::Writer, "Bob").await;
+    shows(&bob, "precious").await;
+    let hidden = daemon.transact(&carrier, |tx| tx.list("log").insert(0, 1)).await.unwrap().version;
+    write(&ada, "still ").await;
+    shows(&bob, "still precious").await;
+    assert!(daemon.version(&carrier).await.unwrap().covers(&hidden));
+    ada.dismiss_problems().await.unwrap();
+    assert_eq!(ada.problems().await, []);
+
+    daemon.delete(&carrier).await.unwrap();
+    until("the deletion is reported", async || sync(&bob).await.is_err()).await;
+    assert!(matches!(sync(&bob).await, Err(Error::Unsynced(problem)) if problem.cause == Cause::Erased));
+    bob.shutdown().await.unwrap();
+    assert_eq!(text(&Vault::open(world.offline("Bob")).await.unwrap()).await, "still precious");
+}
+
+#[tokio::test]
+async fn a_refusal_by_the_daemon_is_an_error() {
+    let server = Server::with_keys(PeerOptions::default()).await;
+    let start = async |device: &str, grant: Grant| {
+        let mut config = VaultConfig::new(&url(&server.peer), server.dir.path().join(device));
+        config.credentials = credentials(&grant);
+        Vault::create(config, device).await.unwrap().0
+    };
+    let allowed = start("ada", Grant { write: vec!["vaults/*".into()], ..writer("ada") }).await;
+    write(&allowed, "x").await;
+    sync(&allowed).await.unwrap();
+    let refused =
+        start("bob", Grant { write: Vec::new(), read: vec!["vaults/*".into()], ..writer("bob") }).await;
+    assert!(sync(&refused).await.unwrap_err().to_string().contains("may not write"));
+}

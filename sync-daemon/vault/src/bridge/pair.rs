@@ -1,0 +1,183 @@
+//! [`Pair`]: brings one document and its carrier up to date with each other.
+
+use std::time::Duration;
+
+use crdt::sync::{DocId, Kind};
+use crdt::{ApplyError, Replicated, VersionVector};
+use crdt_vault::{BATCH_MS, CarrierId, Keyring, Log, PATIENCE_MS};
+use sync_daemon_client::{Documents, PeerError};
+use tokio::time::Instant;
+
+use crate::carriers::{Carriers, Entries, random};
+use crate::error::Error;
+use crate::event::Cause;
+
+/// The two stores, and the keys for translating between them.
+pub(super) struct Sides<'a> {
+    pub(super) documents: &'a Documents,
+    pub(super) carriers: &'a Carriers,
+    pub(super) keyring: &'a Keyring,
+}
+
+#[derive(Default)]
+pub(super) struct Outcome {
+    pub(super) causes: Vec<Cause>,
+    /// When to look again, because something has been put off.
+    pub(super) again: Option<Instant>,
+    /// The fingerprints of the two versions, if they agree.
+    pub(super) mark: Option<(u128, u128)>,
+}
+
+pub(super) struct Pair {
+    id: CarrierId,
+    carrier: DocId,
+    doc: Option<DocId>,
+    log: Log,
+    /// Edits are collected until then.
+    next_seal: Instant,
+    /// Since when entries have waited for their keys.
+    incomplete_since: Option<Instant>,
+}
+
+impl Pair {
+    pub(super) fn new(id: CarrierId, carrier: DocId) -> Self {
+        Pair { id, carrier, doc: None, log: Log::new(id), next_seal: Instant::now(), incomplete_since: None }
+    }
+
+    pub(super) fn doc(&self) -> Option<&DocId> {
+        self.doc.as_ref()
+    }
+
+    pub(super) fn next_seal(&self) -> Instant {
+        self.next_seal
+    }
+
+    /// `doc` is the name of the local document, if there is one. With `is_urgent`, edits are sealed at once.
+    pub(super) async fn update(
+        &mut self,
+        sides: &Sides<'_>,
+        doc: Option<DocId>,
+        is_urgent: bool,
+    ) -> Result<Outcome, Error> {
+        let (carrier_version, entries) = sides.carriers.read(&self.carrier).await?;
+        self.log.replace(entries.iter().map(|(key, bytes)| (key.as_str(), &bytes[..])));
+        self.log.read(sides.keyring);
+        self.doc = doc.or_else(|| self.log.name()?.parse().ok());
+
+        let mut outcome = Outcome::default();
+        let mut version = VersionVector::new();
+        if let Some(doc) = self.doc.clone() {
+            if let Some(causes) = self.follow_deletion(sides, &doc).await? {
+                let there = sides.carriers.client().version(&self.carrier).await?.fingerprint();
+                let here = sides.documents.version(&doc).await?.fingerprint();
+                return Ok(Outcome { mark: causes.is_empty().then_some((there, here)), causes, again: None });
+            }
+            version = self.import(sides, &doc, &mut outcome).await?;
+            self.export(sides, &doc, &version, is_urgent, &mut outcome).await?;
+        }
+        outcome
+            .causes
+            .extend(self.log.problems(&version).into_iter().map(|problem| Cause::of(problem.fault)));
+        // After a write, the carrier's event leads here again.
+        let agree = outcome.causes.is_empty() && outcome.again.is_none();
+        outcome.mark = agree.then(|| (carrier_version.fingerprint(), version.fingerprint()));
+        Ok(outcome)
+    }
+
+    /// Removes the entries that cannot be read. Their authors write them again if they are genuine.
+    pub(super) async fn clean(&self, sides: &Sides<'_>) -> Result<(), Error> {
+        let version = match &self.doc {
+            Some(doc) => sides.documents.version(doc).await?,
+            None => VersionVector::new(),
+        };
+        let keys = Vec::from_iter(self.log.problems(&version).into_iter().map(|problem| problem.key));
+        if !keys.is_empty() {
+            sides.carriers.write(&self.carrier, Entries::new(), keys).await?;
+        }
+        Ok(())
+    }
+
+    /// If either side is deleted, passes that on, and returns what is wrong.
+    async fn follow_deletion(&self, sides: &Sides<'_>, doc: &DocId) -> Result<Option<Vec<Cause>>, Error> {
+        let Sides { documents, carriers, keyring } = sides;
+        let is_deleted_here = documents.is_deleted(doc).await;
+        let is_deleted_there = carriers.client().is_deleted(&self.carrier).await;
+        if !is_deleted_here && !is_deleted_there {
+            return Ok(None);
+        }
+        let key = self.id.to_string();
+        let proof = carriers.read_one(carriers.deletions(), &key).await?;
+        let is_proven = proof.is_some_and(|proof| keyring.proves_deletion(self.id, &proof));
+        if !is_deleted_here {
+            if !is_proven {
+                return Ok(Some(vec![Cause::Erased]));
+            }
+            documents.delete(doc).await?;
+        } else if !is_proven {
+            match keyring.seal_deletion(self.id, &mut random) {
+                Ok(proof) => carriers.write(carriers.deletions(), [(key, proof)].into(), Vec::new()).await?,
+                Err(_) if is_deleted_there => {}
+                Err(error) => return Ok(Some(vec![Cause::Unsent(error)])),
+            }
+        }
+        carriers.client().delete(&self.carrier).await?;
+        Ok(Some(Vec::new()))
+    }
+
+    /// Applies the new entries, and returns the version of the document.
+    async fn import(
+        &mut self,
+        sides: &Sides<'_>,
+        doc: &DocId,
+        outcome: &mut Outcome,
+    ) -> Result<VersionVector, Error> {
+        let before = sides.documents.version(doc).await?;
+        for (key, signer, delta) in self.log.pending(&before) {
+            match sides.documents.apply(doc, Kind::DOC, delta).await {
+                // A device that downloads a document cannot tell when its edits were made.
+                Ok(_) if !before.is_empty() && !sides.keyring.is_present(signer) => {
+                    outcome.causes.push(Cause::RemovedAuthor(signer));
+                }
+                Ok(_) | Err(PeerError::Apply(ApplyError::Missing)) => {}
+                Err(PeerError::Apply(_)) => self.log.reject(&key),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(sides.documents.read(doc, |doc| doc.version().clone()).await?.unwrap_or_default())
+    }
+
+    /// Seals what the carrier lacks.
+    async fn export(
+        &mut self,
+        sides: &Sides<'_>,
+        doc: &DocId,
+        version: &VersionVector,
+        is_urgent: bool,
+        outcome: &mut Outcome,
+    ) -> Result<(), Error> {
+        let now = Instant::now();
+        let is_incomplete = self.log.problems(version).iter().any(|problem| !problem.fault.is_final());
+        self.incomplete_since = is_incomplete.then(|| self.incomplete_since.unwrap_or(now));
+        let Some(since) = self.log.due(sides.keyring, version) else { return Ok(()) };
+        let is_edited = self.log.lacks_own(sides.keyring, version);
+        if let Err(error) = sides.keyring.check_writer() {
+            outcome.causes.extend(is_edited.then_some(Cause::Unsent(error)));
+            return Ok(());
+        }
+        // What seems to be missing may be in a snapshot whose key is about to arrive.
+        let patience =
+            self.incomplete_since.filter(|_| !is_edited).map(|at| at + Duration::from_millis(PATIENCE_MS));
+        let start = patience.unwrap_or(self.next_seal);
+        if now < start && !is_urgent {
+            outcome.again = Some(start);
+            return Ok(());
+        }
+
+        let from = since.clone();
+        let read = sides.documents.read(doc, move |doc| (doc.version().clone(), doc.delta_since(&from)));
+        let Some((version, delta)) = read.await? else { return Ok(()) };
+        let write = self.log.seal(sides.keyring, doc.as_str(), (&since, &version), delta, &mut random)?;
+        self.next_seal = now + Duration::from_millis(BATCH_MS);
+        Ok(sides.carriers.write(&self.carrier, [(write.key, write.bytes)].into(), write.removed).await?)
+    }
+}

@@ -1,0 +1,49 @@
+//! [`Error`]: why a call on a vault has failed.
+
+use crdt::sync::BadDocId;
+use crdt_vault::VaultError;
+use sync_daemon_client::{AttachmentError, DroppedEdits, PeerError, StartError};
+
+use crate::event::Problem;
+
+/// A call on a vault has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The rules of the vault do not allow the call.
+    #[error(transparent)]
+    Vault(#[from] VaultError),
+    /// The data directory has no vault.
+    #[error("the data directory has no vault; create, join or recover one first")]
+    NoVault,
+    /// The data directory is taken.
+    #[error("the data directory has a vault already; open that, or use another directory")]
+    Occupied,
+    /// The device that would join is a member already.
+    #[error("this device is a member of the vault already; open the invitation on the device that it is for")]
+    AlreadyMember,
+    /// The prefix of the configuration cannot start a name.
+    #[error("the prefix is not valid: {0}")]
+    Prefix(#[from] BadDocId),
+    /// The key of the device or the list of members cannot be read or written.
+    #[error("cannot use the file of this device: {0}")]
+    Io(#[from] std::io::Error),
+    /// A store or a connection cannot be started.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// A store or a daemon has refused the call.
+    #[error(transparent)]
+    Peer(#[from] PeerError),
+    /// An attachment cannot be stored or read.
+    #[error(transparent)]
+    Attachment(#[from] AttachmentError),
+    /// A presence value is too large.
+    #[error("a presence value in a vault may have at most 8 KiB")]
+    LargePresence,
+    /// A document cannot be synced.
+    #[error("{0}")]
+    Unsynced(Problem),
+    /// Edits were not saved.
+    #[error(transparent)]
+    Dropped(#[from] DroppedEdits),
+}
