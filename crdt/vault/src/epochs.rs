@@ -8,6 +8,7 @@ use crate::crypto::{PrivateKeys, Random, Secret};
 use crate::history::History;
 use crate::id::Id;
 use crate::record::{Body, Epoch};
+use crate::role::Role;
 use crate::roster::{Node, Past};
 
 /// The id of an epoch, and its key.
@@ -51,7 +52,7 @@ impl Epochs {
             }
         }
         self.searched = nodes.len();
-        self.current = self.choose(history);
+        self.current = self.choose(history, device);
     }
 
     /// Keeps the key of an epoch if it is the right one, and those of the earlier epochs that it leads to.
@@ -78,9 +79,14 @@ impl Epochs {
     }
 
     /// An epoch for exactly the present members, provided that they can all get every key that this device holds.
-    fn choose(&self, history: &History) -> Option<Id> {
-        let is_usable =
-            |node: &&Node| node.recipients == history.members().devices() && self.held.contains_key(&node.id);
+    fn choose(&self, history: &History, device: Id) -> Option<Id> {
+        // Nobody can check the wraps for others. So a reader could make an epoch that the phrase does not open.
+        let is_reader = |device| history.roster().seat(device).is_none_or(|seat| seat.role == Role::Reader);
+        let is_usable = |node: &&Node| {
+            node.recipients == history.members().devices()
+                && self.held.contains_key(&node.id)
+                && (is_reader(device) || !is_reader(node.record.signer))
+        };
         // Concurrent epochs count together, or else devices that rotate at once would never stop. One that a later
         // epoch follows does not count: a device has rotated again because it could not open that one.
         let (mut latest, mut followed) = (Vec::new(), Past::default());
@@ -108,7 +114,8 @@ impl Epochs {
             })
             .collect();
 
-        let linked = BTreeSet::from_iter(self.held.values().flat_map(|held| &held.links));
+        let mut linked = BTreeSet::<Id>::new();
+        self.held.values().for_each(|held| linked.extend(&held.links));
         let mut links = Zeroizing::new(Vec::with_capacity(LINK_BYTES * self.held.len()));
         for (id, held) in self.held.iter().filter(|(id, _)| !linked.contains(id)) {
             links.extend(id.0.iter().chain(held.key.expose()));

@@ -2,7 +2,7 @@
 //!
 //! A record is judged by its own past alone, so all devices accept the same ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::crypto::hash;
 use crate::error::Fault;
@@ -15,11 +15,11 @@ pub(crate) struct History {
     vault: VaultId,
     roster: Roster,
     /// The records that no other follows, and all records.
-    heads: BTreeSet<Id>,
+    heads: Vec<Id>,
     all: Past,
     members: Members,
     /// The records that wait for a parent, by its id.
-    early: BTreeMap<Id, BTreeMap<Id, Vec<u8>>>,
+    early: BTreeMap<Id, Vec<(Id, Vec<u8>)>>,
     faults: BTreeMap<Id, Fault>,
 }
 
@@ -42,7 +42,7 @@ impl History {
     }
 
     pub(crate) fn heads(&self) -> Vec<Id> {
-        self.heads.iter().copied().collect()
+        self.heads.clone()
     }
 
     /// Why these bytes are not among the accepted records.
@@ -78,7 +78,7 @@ impl History {
         let mut past = Past::default();
         for parent in &record.parents {
             let Some(node) = self.roster.node(*parent) else {
-                self.early.entry(*parent).or_default().insert(id, bytes);
+                self.early.entry(*parent).or_default().push((id, bytes));
                 return Err(Fault::Gap);
             };
             past.add(node);
@@ -89,7 +89,7 @@ impl History {
         let recipients = self.authorize(id, &record, &past).ok_or(Fault::Unauthorized)?;
 
         self.heads.retain(|head| !record.parents.contains(head));
-        self.heads.insert(id);
+        self.heads.push(id);
         self.roster.push(id, record, bytes, past, recipients);
         self.roster.nodes().last().into_iter().for_each(|node| self.all.add(node));
         Ok(())

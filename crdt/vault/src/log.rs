@@ -83,9 +83,11 @@ impl Log {
 
     /// Takes over all that the carrier holds. Entries that have not changed are not read again.
     pub fn replace<'a>(&mut self, entries: impl IntoIterator<Item = (&'a str, &'a [u8])>) {
-        let entries = BTreeMap::from_iter(entries);
-        self.entries.retain(|key, _| entries.contains_key(key.as_str()));
-        entries.into_iter().for_each(|(key, bytes)| self.set(key, Some(bytes)));
+        let mut old = std::mem::take(&mut self.entries);
+        for (key, bytes) in entries {
+            self.entries.extend(old.remove_entry(key));
+            self.set(key, Some(bytes));
+        }
     }
 
     /// Takes over one key of the carrier. `None` says that the carrier no longer has it.

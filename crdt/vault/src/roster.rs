@@ -38,6 +38,8 @@ pub(crate) struct Node {
     pub(crate) past: Past,
     /// For an epoch, the devices that get its key.
     pub(crate) recipients: Vec<Id>,
+    /// The root key, invitations and requests have one.
+    seat: Option<Seat>,
 }
 
 /// What an invitation makes of a device. That does not depend on whether it is admitted or removed.
@@ -53,8 +55,6 @@ pub(crate) struct Roster {
     /// Each record comes after its parents.
     nodes: Vec<Node>,
     positions: BTreeMap<Id, usize>,
-    /// The seats of the root key, of invitations and of requests.
-    seats: BTreeMap<Id, Seat>,
 }
 
 impl Roster {
@@ -78,7 +78,7 @@ impl Roster {
     }
 
     pub(crate) fn seat(&self, id: Id) -> Option<Seat> {
-        self.seats.get(&id).copied()
+        self.node(id)?.seat
     }
 
     pub(crate) fn keys(&self, device: Id) -> Option<PublicKeys> {
@@ -99,10 +99,9 @@ impl Roster {
             Body::Request(_) => self.seat(record.signer),
             _ => None,
         };
-        self.seats.extend(seat.map(|seat| (id, seat)));
         let position = self.nodes.len();
         self.positions.insert(id, position);
-        self.nodes.push(Node { id, position, record, bytes, past, recipients });
+        self.nodes.push(Node { id, position, record, bytes, past, recipients, seat });
     }
 
     /// Whether a device may admit or remove another one, or cancel its invitation.
@@ -126,17 +125,17 @@ impl Roster {
         };
 
         let mut members = Members::default();
-        // The positions of the admissions that count, for each device.
-        let mut admissions = BTreeMap::<Id, Vec<usize>>::new();
+        // The admissions that count, for each device.
+        let mut admissions = BTreeMap::<Id, Vec<&Node>>::new();
         let mut invites = BTreeSet::new();
         for node in nodes() {
             let signer = node.record.signer;
             let counts = || {
-                admissions.get(&signer).is_some_and(|all| all.iter().any(|at| node.past.has(*at)))
+                admissions.get(&signer).is_some_and(|all| all.iter().any(|it| node.past.has(it.position)))
                     && removals_of(signer).all(|removal| removal.past.has(node.position))
             };
             match node.record.body {
-                Body::Genesis { .. } => admissions.entry(node.id).or_default().push(node.position),
+                Body::Genesis { .. } => admissions.entry(node.id).or_default().push(node),
                 Body::Invite(_) if counts() => {
                     invites.insert(node.id);
                     if removals_of(signer).chain(removals_of(node.id)).next().is_none() {
@@ -146,7 +145,7 @@ impl Roster {
                 Body::Admit(device) => {
                     let Some(seat) = self.seat(device) else { continue };
                     if counts() && invites.contains(&seat.invite) {
-                        admissions.entry(device).or_default().push(node.position);
+                        admissions.entry(device).or_default().push(node);
                     }
                     members.open_invites.remove(&seat.invite);
                     members.admitted.insert(device);

@@ -1,7 +1,5 @@
 //! What a [`Keyring`] shows to an app: its own access, the members, and who has written an edit.
 
-use std::collections::BTreeMap;
-
 use crdt_core::ReplicaId;
 
 use super::Keyring;
@@ -72,7 +70,7 @@ impl Keyring {
     /// All members, also former and invited ones. The owner comes first, and the others are sorted by name.
     pub fn members(&self, now_ms: u64) -> Vec<Member> {
         let (roster, members) = (self.history.roster(), self.history.members());
-        let mut all = BTreeMap::<Id, Member>::new();
+        let mut all = Vec::<Member>::new();
         for node in roster.nodes() {
             let standing = match node.record.body {
                 Body::Request(_) if members.has(node.id) => Standing::Active,
@@ -83,18 +81,16 @@ impl Keyring {
                 _ => continue,
             };
             let Some(seat) = roster.seat(node.id) else { continue };
-            let member = all.entry(seat.member).or_insert_with(|| Member {
-                id: seat.member,
-                name: self.name_in(seat.invite),
-                role: seat.role,
-                standing,
-                devices: Vec::new(),
-            });
-            member.standing = member.standing.max(standing);
-            member.devices.push(Device { id: node.id, name: self.name_in(seat.invite), standing });
+            let device = Device { id: node.id, name: self.name_in(seat.invite), standing };
+            if let Some(member) = all.iter_mut().find(|member| member.id == seat.member) {
+                member.standing = member.standing.max(standing);
+                member.devices.push(device);
+            } else {
+                let (id, name) = (seat.member, device.name.clone());
+                let at = all.partition_point(|it| it.role == Role::Owner || (&it.name, it.id) < (&name, id));
+                all.insert(at, Member { id, name, role: seat.role, standing, devices: vec![device] });
+            }
         }
-        let mut all = Vec::from_iter(all.into_values());
-        all.sort_by(|a, b| (a.role != Role::Owner, &a.name).cmp(&(b.role != Role::Owner, &b.name)));
         all
     }
 

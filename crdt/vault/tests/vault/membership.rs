@@ -96,6 +96,18 @@ fn concurrent_removals_and_an_admission_lead_to_one_key() {
 }
 
 #[test]
+fn a_writer_replaces_a_key_that_a_reader_has_made() {
+    let (mut ada, _) = Device::owner();
+    let mut eve = ada.invite(Role::Reader, "Eve");
+    eve.link("phone");
+    ada.pull(&eve);
+    assert_eq!(ada.keyring.records().count(), eve.keyring.records().count() + 1);
+    ada.write("x");
+    sync(&mut [&mut ada, &mut eve]);
+    assert_eq!((eve.text(), eve.keyring.records().count()), ("x".into(), ada.keyring.records().count()));
+}
+
+#[test]
 fn the_phrase_recovers_everything_without_any_device() {
     let (mut ada, phrase) = Device::owner();
     ada.write("one ");

@@ -79,7 +79,7 @@ impl Site {
     fn work(&mut self, index: usize) {
         let (keyring, random) = (&mut self.devices[index], &mut |bytes: &mut [u8]| self.rng.fill(bytes));
         keyring.settle(0, random);
-        if keyring.role().is_ok() {
+        if keyring.check_writer().is_ok() {
             let (mut log, none) = (Log::new(keyring.carrier(NAME).unwrap()), VersionVector::new());
             let Write { key, bytes, .. } =
                 log.seal(keyring, NAME, (&none, &none), Delta::default(), random).unwrap();
@@ -117,9 +117,9 @@ impl Model for Site {
         let by = by % self.devices.len();
         let (keyring, random) = (&mut self.devices[by], &mut |bytes: &mut [u8]| self.rng.fill(bytes));
         let invitation: Option<Invitation> = match *command {
-            Command::Invite { is_member: true, .. } => {
-                keyring.invite(Role::Writer, "", u64::MAX, random).ok()
-            }
+            Command::Invite { is_member: true, .. } => keyring
+                .invite([Role::Writer, Role::Reader][keyring.members(0).len() % 2], "", u64::MAX, random)
+                .ok(),
             Command::Invite { .. } => keyring.invite_device("", u64::MAX, random).ok(),
             Command::Remove { whom, is_member, .. } => {
                 let members = keyring.members(0);
