@@ -214,7 +214,7 @@ pub fn report_refusal(metrics: &Metrics, doc: &DocId, replica: ReplicaId, subjec
     metrics.refused("author");
     metrics.withheld().record(doc);
     let subject = subject.unwrap_or_default();
-    warn_throttled!(%doc, %replica, ?subject, "refused edits or presence under an id that belongs to someone else");
+    warn_throttled!(%doc, %replica, subject, "refused edits or presence under an id that belongs to someone else");
 }
 
 /// A replica id as a string, without the `serde` feature of `crdt`.

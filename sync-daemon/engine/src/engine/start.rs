@@ -259,7 +259,7 @@ impl Engine {
         let (strict, relayable) = (docs(&settings.strict_authors), docs(&settings.allow_relay));
         if !relayable.prefixes.is_empty() {
             tracing::warn!(
-                prefixes = ?relayable.prefixes,
+                prefixes = relayable.prefixes.join(", "),
                 "clients may write as other users in these documents; remove --allow-relay once they have caught up"
             );
         }

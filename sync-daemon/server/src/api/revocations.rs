@@ -108,7 +108,11 @@ async fn change(mut request: Request, action: Action) -> Response {
         }
     };
     let by = operator.subject().map(AsRef::<str>::as_ref);
-    tracing::info!(of = ?entry.target, by, address = %request.address(), "{done}");
+    let (user, token) = match &entry.target {
+        Target::User(user) => (Some(user.as_str()), None),
+        Target::TokenId(id) => (None, Some(id.as_str())),
+    };
+    tracing::info!(user, token, by, address = %request.address(), "{done}");
     save(revocations, json!({ "revocation": entry, "saved": revocations.is_durable() })).await
 }
 

@@ -42,16 +42,17 @@ async fn sighup_applies_changes_and_keeps_other_links_up() {
     for line in [
         "origins changed from [] to [\"https://notes.example\"]\n",
         "cache-mb changed from 256 to 7, which needs a restart",
-        "fleet-secret changed, which needs a restart",
+        "sketch-secret changed, which needs a restart",
     ] {
         assert!(log.contains(line), "{line}: {log}");
     }
+    assert!(!log.contains("sync_daemon"), "module paths are for debugging: {log}");
     assert!(!log.contains("hunter2") && !log.contains("disconnected") && !log.contains("DEBUG"), "{log}");
 
     a.configure(&format!("peers = ['{}']\ncache-mb = 7\nlog-level = 'debug'", c.url()));
     let report = a.command(&["reload"]).unwrap();
     assert!(
-        report.contains("cache-mb changed from 256 to 7") && !report.contains("fleet-secret"),
+        report.contains("cache-mb changed from 256 to 7") && !report.contains("sketch-secret"),
         "{report}"
     );
     b.until_links(0).await;

@@ -101,6 +101,8 @@ impl Log {
     /// Sends all events and panics of this process to standard error, through a new log.
     pub(super) fn install(format: LogFormat, filter: &str) -> io::Result<(Log, LogLevel)> {
         let log = Log::start(format, io::stderr())?;
+        // Module paths help only with writing a filter for debugging.
+        let shows_modules = ["debug", "trace"].iter().any(|level| filter.to_lowercase().contains(level));
         let (filter, level) = reload::Layer::new(EnvFilter::new(filter));
         let writer = log.clone();
         let subscriber = tracing_subscriber::registry().with(filter).with(filter_fn(is_free_of_secrets));
@@ -108,7 +110,9 @@ impl Log {
             .with_writer(move || writer.clone())
             .with_ansi(output::stderr_supports_ansi());
         match format {
-            LogFormat::Text => subscriber.with(lines.fmt_fields(EscapedFields)).init(),
+            LogFormat::Text => {
+                subscriber.with(lines.with_target(shows_modules).fmt_fields(EscapedFields)).init()
+            }
             LogFormat::Json => subscriber.with(lines.json()).init(),
         }
         // The default hook writes to standard error itself, and would block the thread that panics.
@@ -188,7 +192,7 @@ impl LogFormat {
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
         let target = module_path!();
         match self {
-            LogFormat::Text => format!("{time} {level:>5} {target}: {}\n", output::escape(message)),
+            LogFormat::Text => format!("{time} {level:>5} {}\n", output::escape(message)),
             LogFormat::Json => {
                 let fields = serde_json::json!({ "message": message });
                 let line = serde_json::json!({ "timestamp": time, "level": level, "fields": fields, "target": target });

@@ -164,9 +164,9 @@ pub(super) struct Settings {
     pub(super) max_drift_s: Option<u64>,
     /// Secret shared by your daemons that lets them compare documents with an eighth of the traffic. It
     /// grants no access. Prefer the environment variable or the configuration file
-    #[arg(long, value_name = "SECRET", env = "SYNC_FLEET_SECRET", hide_env_values = true)]
-    #[arg(help_heading = REPLICATION)]
-    pub(super) fleet_secret: Option<String>,
+    #[arg(long, value_name = "SECRET", env = "SYNC_SKETCH_SECRET", hide_env_values = true)]
+    #[arg(alias = "fleet-secret", help_heading = REPLICATION)]
+    pub(super) sketch_secret: Option<String>,
     #[command(flatten, next_help_heading = REPLICATION)]
     pub(super) credentials: CredentialArgs,
     /// File that contains the access token for --peer. It is read again on a reload

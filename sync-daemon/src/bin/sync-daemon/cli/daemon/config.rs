@@ -144,7 +144,7 @@ fn peer_config(settings: &Settings, values: &Values) -> anyhow::Result<PeerConfi
             access_token: access_token(settings, values)?,
             authority: settings.credentials.ca.clone(),
         },
-        fleet: settings.fleet_secret.as_deref().filter(|secret| !secret.is_empty()).map(Fleet::of),
+        fleet: settings.sketch_secret.as_deref().filter(|secret| !secret.is_empty()).map(Fleet::of),
         cluster_size: settings.cluster_size.map(usize::from),
         data_dir,
         cache_bytes: settings.cache_mb.saturating_mul(1 << 20),

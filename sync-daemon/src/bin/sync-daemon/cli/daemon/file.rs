@@ -57,7 +57,9 @@ pub(super) fn read(path: &Path, settings: &[Setting]) -> anyhow::Result<BTreeMap
 fn find<'a>(key: &str, settings: &'a [Setting]) -> anyhow::Result<&'a Setting> {
     let name = key.trim_start_matches('-').to_lowercase().replace('_', "-");
     let settings = settings.iter().filter(|setting| setting.is_in_file());
-    if let Some(setting) = settings.clone().find(|setting| name == setting.key() || name == setting.flag()) {
+    let is_named =
+        |it: &&Setting| name == it.key() || name == it.flag() || it.aliases().contains(&name.as_str());
+    if let Some(setting) = settings.clone().find(is_named) {
         return Ok(setting);
     }
     if matches!(name.as_str(), "config" | "print-config") {
