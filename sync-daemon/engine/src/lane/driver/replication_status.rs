@@ -106,6 +106,10 @@ impl Driver {
     /// The status without [`Status::undurable`], whose cost grows with the number of documents in memory.
     pub(crate) fn brief_status(&mut self, prefix: &str, list: usize) -> Status {
         self.handle_outputs(); // edits are counted from these
+        // The node would learn that it has caught up only at its next regular comparison.
+        for link in Vec::from_iter(daemon_links(&self.node).filter(|link| !self.node.has_caught_up(*link))) {
+            self.node.compare(link);
+        }
         let mut status =
             Status { uptime_ms: self.now(), early: self.early(), ..status::of(&self.node, prefix, list) };
         self.lag.report(&self.connections, &mut status);
