@@ -1,6 +1,7 @@
 //! `crdt-fuzz external` with real processes. `.ci/adapters` runs the examples of the adapters with pytest and Node.
 #![cfg(unix)]
 
+use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -10,6 +11,17 @@ use tempfile::TempDir;
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_crdt-fuzz");
 pub(crate) const ADAPTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/adapters/python/crdt_fuzz.py");
 const TYPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/counters.py");
+
+/// Whether Python is installed. If not, this says that the test is left out. `.ci/run` installs it.
+pub(crate) fn has_python() -> bool {
+    let is_installed = Command::new("python3").arg("--version").output().is_ok();
+    if !is_installed {
+        // The test harness would hide the output of `eprintln!`.
+        let test = std::thread::current().name().unwrap_or_default().to_owned();
+        writeln!(std::io::stderr(), "left out {test}: it needs Python 3.10 or newer").unwrap();
+    }
+    is_installed
+}
 
 /// A folder in which the program runs.
 pub(crate) struct User(TempDir);
@@ -67,6 +79,9 @@ pub(crate) fn eventually(condition: impl Fn() -> bool) -> bool {
 
 #[test]
 fn right_types_pass_the_laws_of_their_functions() {
+    if !has_python() {
+        return;
+    }
     let counter =
         ["commutative", "associative", "delta-is-state", "op-is-state", "specification", "invariant"];
     for (class, laws) in [
@@ -85,6 +100,9 @@ fn right_types_pass_the_laws_of_their_functions() {
 
 #[test]
 fn wrong_types_are_found_shrunk_and_replayed() {
+    if !has_python() {
+        return;
+    }
     for (class, law) in [
         ("DeltaOfOwnCountOnly", "delta-is-state"),
         ("OpsInAnyOrder", "op-is-state"),
@@ -114,6 +132,9 @@ fn wrong_types_are_found_shrunk_and_replayed() {
 
 #[test]
 fn a_saved_failure_is_tried_first() {
+    if !has_python() {
+        return;
+    }
     let user = User::new();
     assert_eq!(user.python("", "StaysBelowFive").0, 1);
     let (status, out, _) = user.python("--schedules 0 --internals", "StaysBelowFive");
@@ -138,12 +159,18 @@ fn a_saved_failure_is_tried_first() {
 
 #[test]
 fn an_exception_is_reported_with_its_place() {
+    if !has_python() {
+        return;
+    }
     let (_, out, _) = User::new().python("exhaust", "Raises");
     assert!(out.contains(r"ValueError: two writers\n\u{1b}[2J (counters.py:"), "{out}");
 }
 
 #[test]
 fn a_situation_that_is_never_reached_fails_the_run() {
+    if !has_python() {
+        return;
+    }
     let (status, out, err) = User::new().python("--schedules 100", "Unreached");
     assert!(status == 1 && out.contains("NEVER REACHED  a negative count"), "{out}");
     assert!(err.contains("a message for debugging"));
@@ -156,6 +183,9 @@ fn a_situation_that_is_never_reached_fails_the_run() {
 
 #[test]
 fn a_crash_or_a_hang_names_the_request_and_leaves_nothing_running() {
+    if !has_python() {
+        return;
+    }
     for (class, error) in
         [("Crashes", "ended before it replied (exit status: 7)"), ("Hangs", "did not reply within 3s")]
     {
@@ -170,6 +200,9 @@ fn a_crash_or_a_hang_names_the_request_and_leaves_nothing_running() {
 
 #[test]
 fn a_signal_ends_the_processes_too() {
+    if !has_python() {
+        return;
+    }
     for signal in ["-INT", "-TERM"] {
         let user = User::new();
         let mut fuzz = user.external("--timeout 600", &["python3", ADAPTER, TYPES, "Hangs"]).spawn().unwrap();
@@ -203,6 +236,9 @@ fn other_output_is_a_clear_error() {
 
 #[test]
 fn mistakes_in_the_setup_are_named() {
+    if !has_python() {
+        return;
+    }
     let user = User::new();
     for ((status, _, err), error) in [
         (user.python("", "Incomplete"), "has no function `effect`"),
@@ -227,6 +263,9 @@ fn mistakes_in_the_setup_are_named() {
 
 #[test]
 fn the_programs_end_quietly_on_a_closed_pipe() {
+    if !has_python() {
+        return;
+    }
     let simulator = env!("CARGO_BIN_EXE_crdt-sim");
     for (program, args, status) in [
         (PROGRAM, "list", 0),

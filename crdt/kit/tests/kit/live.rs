@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::external::{ADAPTER, User, eventually, run};
+use crate::external::{ADAPTER, User, eventually, has_python, run};
 
 const SYSTEMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/systems.py");
 
@@ -13,6 +13,9 @@ fn command(user: &User, options: &str, class: &str) -> std::process::Command {
 
 #[test]
 fn a_correct_system_passes_all_laws() {
+    if !has_python() {
+        return;
+    }
     for class in ["Set", "Map"] {
         let (status, out, err) = run(&mut command(&User::new(), "--schedules 8 --json", class));
         assert_eq!(status, 0, "{out}{err}");
@@ -32,6 +35,9 @@ fn a_correct_system_passes_all_laws() {
 
 #[test]
 fn a_wrong_system_is_drawn_and_replayed() {
+    if !has_python() {
+        return;
+    }
     let user = User::new();
     let (status, out, err) = run(&mut command(&user, "--patience 100ms --shrink-for 1ms", "IgnoresRemovals"));
     assert!(status == 1 && out.contains("is still there, although edit "), "{out}{err}");
@@ -42,6 +48,9 @@ fn a_wrong_system_is_drawn_and_replayed() {
 
 #[test]
 fn the_report_says_what_was_not_checked() {
+    if !has_python() {
+        return;
+    }
     let (status, out, _) = run(&mut command(&User::new(), "--schedules 1", "Unspecified"));
     assert!(
         status == 0 && out.contains("only convergence") && out.contains("durability was not checked"),
@@ -51,6 +60,9 @@ fn the_report_says_what_was_not_checked() {
 
 #[test]
 fn a_server_that_does_not_start_is_an_error_with_its_output() {
+    if !has_python() {
+        return;
+    }
     let mut fuzz = User::new().command(crate::external::PROGRAM);
     fuzz.current_dir(env!("CARGO_TARGET_TMPDIR"));
     fuzz.args([
@@ -70,6 +82,9 @@ fn a_server_that_does_not_start_is_an_error_with_its_output() {
 
 #[test]
 fn the_server_ends_even_if_the_kit_is_killed() {
+    if !has_python() {
+        return;
+    }
     let (user, temporary) = (User::new(), tempfile::tempdir().unwrap());
     let mut fuzz = user.command(crate::external::PROGRAM);
     fuzz.args(["external", "live", "--server", "echo $$ >> pids; exec sleep 600"]);
@@ -84,6 +99,9 @@ fn the_server_ends_even_if_the_kit_is_killed() {
 #[cfg(target_os = "linux")]
 #[test]
 fn detached_processes_and_folders_are_gone_afterwards() {
+    if !has_python() {
+        return;
+    }
     for is_interrupted in [false, true] {
         let user = User::new();
         let temporary = tempfile::tempdir().unwrap();
