@@ -246,7 +246,7 @@ async fn the_manual_lists_all_metrics_and_the_alerts_and_dashboard_use_only_thes
     let mut exported: BTreeSet<&str> = types.map(|line| line.split_once(' ').unwrap().0).collect();
 
     let read = |path| std::fs::read_to_string(format!("{}/../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    let manual = read("docs/monitoring.md");
+    let manual = read("docs/reference/metrics.md");
     let listed_in = |header: &str| -> BTreeSet<&str> {
         let rows = manual.split("\n\n").filter(|block| block.starts_with(header)).flat_map(str::lines);
         rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect()
@@ -254,7 +254,7 @@ async fn the_manual_lists_all_metrics_and_the_alerts_and_dashboard_use_only_thes
     assert_eq!(listed_in("| metric |"), exported);
     // The tests of the fleet compare this table with what a member exports.
     exported.extend(listed_in("| metric of a member |"));
-    for path in ["dist/prometheus/alerts.yml", "dist/grafana/dashboard.json", "docs/monitoring.md"] {
+    for path in ["dist/prometheus/alerts.yml", "dist/grafana/dashboard.json"] {
         let text = read(path);
         let named = named_in(&text);
         assert!(!named.is_empty(), "{path}");

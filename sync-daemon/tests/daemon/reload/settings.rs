@@ -63,7 +63,7 @@ fn every_flag_works_in_the_file_and_the_environment() {
     std::fs::write(dir.path().join("secret"), KEY).unwrap();
     let flags = flags_in_help(&dir);
     assert!(flags.len() >= 28, "{flags:?}");
-    let manual = include_str!("../../../../docs/configuration.md");
+    let manual = include_str!("../../../../docs/reference/flags.md");
     // Each flag gets the first of these values that it accepts, with the first of these companions that works.
     let signing_secret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
     std::fs::write(dir.path().join("signing"), signing_secret).unwrap();
