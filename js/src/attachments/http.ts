@@ -1,4 +1,4 @@
-// The requests for attachments. `docs/attachments.md` describes the routes.
+// The requests for attachments. `docs/reference/routes.md` describes the routes.
 
 import { messageOf, SyncError, type SyncErrorCode } from '../status.js'
 import type { FileId } from './local.js'

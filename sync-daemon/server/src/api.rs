@@ -8,7 +8,7 @@
 //!    `api/health.rs` is a short example with tests.
 //! 2. Add a line to a `ROUTES` table with the method, the path, the [`Auth`] that it requires and the query
 //!    parameters that it takes. Put routes that return data under `/v1/`, where the `Host` header is checked.
-//! 3. Add the route to `docs/http.md`, to `api/openapi/operations.json` and to `tests/daemon/permissions.rs`.
+//! 3. Add the route to `api/openapi/operations.json` and to `tests/daemon/permissions.rs`.
 //!
 //! A client sends its access token as `Authorization: Bearer TOKEN` or, if it cannot set that header, as
 //! `?access_token=TOKEN`. A daemon without authentication allows every client every document.

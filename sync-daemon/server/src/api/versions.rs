@@ -1,4 +1,4 @@
-//! The routes for versions of documents. `docs/versions.md` describes them.
+//! The routes for versions of documents. The OpenAPI document describes them.
 
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;

@@ -1,4 +1,4 @@
-//! The JSON bodies of `POST /v1/command/NAME`; `docs/daemon.md` specifies them.
+//! The JSON bodies of `POST /v1/command/NAME`; the OpenAPI document specifies them.
 
 use crdt::VersionVector;
 use serde::{Deserialize, Serialize};

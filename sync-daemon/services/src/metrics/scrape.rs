@@ -141,7 +141,7 @@ impl Scrape {
             ),
             (
                 "store_free_bytes",
-                "Free space on the file system of the data directory",
+                "Free space on the file system of the data directory; missing on Windows",
                 usage.and_then(|usage| usage.free_bytes),
             ),
             (
@@ -261,7 +261,7 @@ impl Scrape {
         let each = |read: fn(&Figures) -> u64| {
             endpoints.iter().map(move |(url, figures)| (labels([("endpoint", url)]), read(figures)))
         };
-        let help = "Documents with changes that a webhook has not delivered";
+        let help = "Documents with changes that a webhook has not delivered, as an estimate";
         self.gauges("webhook_backlog_documents", help, each(|figures| figures.backlog));
         let help = "The age of the oldest change that a webhook has not delivered";
         self.gauges("webhook_backlog_age_seconds", help, each(|figures| figures.backlog_age_ms / 1000));

@@ -1,7 +1,7 @@
 // Clients of every kind edit documents while faults hit their daemons. A seed draws the settings, the faults and what the users do.
 // An edit that a client sent must be stored unless that client is told why not, and a confirmed edit must stay readable everywhere
 // unless every disk and client that held it was lost. A confirmed attachment must do so unless its disk was lost.
-// docs/testing.md describes how to run this test.
+// CONTRIBUTING.md describes how to run this test.
 import './clock.mjs'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,7 +2,7 @@
 import { sentence } from './format.js'
 
 /**
- * The parts of the daemon's answers that the console reads. docs/console.md describes them.
+ * The parts of the daemon's answers that the console reads. The OpenAPI document describes them.
  *
  * @typedef {object} Report
  * @property {number} age_ms

@@ -44,7 +44,7 @@ pub(super) struct BackupArgs {
 pub(super) struct RestoreArgs {
     /// The backup, or - for standard input
     file: PathBuf,
-    /// Directory to create the store in. It must not hold a store already
+    /// Directory to create the store in. It must not hold a store already. Overrides `SYNC_STORE`
     #[arg(long, value_name = "DIR", required_unless_present = "store")]
     data_dir: Option<PathBuf>,
     /// PostgreSQL database to restore into instead, such as postgres://user:password@host/database. It must have no

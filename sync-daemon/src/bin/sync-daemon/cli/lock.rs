@@ -68,7 +68,8 @@ pub(super) struct LockArgs {
     /// Give up at once if the lease is held
     #[arg(long, short = 'n', conflicts_with = "wait")]
     no_wait: bool,
-    /// How long the lease lasts without a renewal, and so how long others wait after a crash
+    /// How long the lease lasts without a renewal, and so how long others wait after a crash. It can be from
+    /// 1 second to a day, and the lease is renewed after a third of it
     #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = parse_ttl)]
     ttl: Duration,
     /// What others see as the holder. A random suffix is added, so that two runs never share the lease

@@ -34,7 +34,8 @@ pub(crate) struct WatchArgs {
     /// Watch all documents whose names start with this prefix
     #[arg(long, value_parser = crate::input::prefix)]
     prefix: Option<String>,
-    /// Continue after the change with this cursor, which --json prints
+    /// Continue after the change with this cursor, which --json prints. If the daemon does not know it, the
+    /// command says so and starts at the beginning
     #[arg(long, conflicts_with = "from_start")]
     cursor: Option<String>,
     /// Begin with the latest change of every existing document

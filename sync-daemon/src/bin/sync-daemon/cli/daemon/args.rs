@@ -67,14 +67,15 @@ pub(super) struct Settings {
     /// Read settings from a TOML file
     #[arg(long, value_name = "FILE", env = "SYNC_CONFIG")]
     pub(super) config: Option<PathBuf>,
-    /// Log level: error, warn, info, debug or trace, or a filter such as warn,sync_daemon_engine=debug
+    /// Log level: off, error, warn, info, debug or trace, or a filter such as warn,sync_daemon_engine=debug
     #[arg(long, value_name = "LEVEL", env = "SYNC_LOG", default_value = "info", value_parser = log::filter)]
     pub(super) log_level: String,
     /// Log format
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub(super) log_format: LogFormat,
 
-    /// IP address and port for WebSocket and HTTP connections. :PORT stands for 0.0.0.0:PORT
+    /// IP address and port for WebSocket and HTTP connections. :PORT stands for 0.0.0.0:PORT. The address can
+    /// be localhost, and port 0 picks a free port
     #[arg(long, value_name = "ADDRESS", env = "SYNC_LISTEN", value_parser = listen_address, help_heading = NETWORK)]
     #[arg(default_value = "127.0.0.1:7420")]
     pub(super) listen: SocketAddr,
@@ -102,7 +103,8 @@ pub(super) struct Settings {
     #[arg(long, value_name = "DIR", env = "SYNC_DATA_DIR", help_heading = STORAGE)]
     pub(super) data_dir: Option<PathBuf>,
     /// Keep documents in this PostgreSQL database instead of a directory, such as
-    /// postgres://user:password@host/database. Prefer the environment variable if the URL has a password
+    /// postgres://user:password@host/database. Prefer the environment variable if the URL has a password.
+    /// It excludes --data-dir and --in-memory, but overrides `SYNC_DATA_DIR`
     #[arg(long, value_name = "URL", env = "SYNC_STORE", hide_env_values = true, help_heading = STORAGE)]
     pub(super) store: Option<StoreUrl>,
     /// Let all daemons of one --store serve at the same time, and send changes between them over this Redis or Valkey

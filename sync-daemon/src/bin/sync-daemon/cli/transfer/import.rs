@@ -64,7 +64,9 @@ pub(in crate::cli) struct ImportArgs {
     /// Store the integers at this JSON pointer as counters. Can be repeated
     #[arg(long, value_name = "POINTER", value_parser = parse_pointer)]
     counter: Vec<String>,
-    /// Print a line of JSON for each document, and one with the summary
+    /// Print a line of JSON for each document, and one with the summary. The `outcome` is imported,
+    /// unchanged, kept (JSON not applied), deleted, valid (dry run), superseded (JSON beside a native file),
+    /// store (to be imported by itself), skipped, incomplete, failed or unread
     #[arg(long)]
     json: bool,
     #[command(flatten)]

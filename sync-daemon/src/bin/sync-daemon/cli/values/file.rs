@@ -17,7 +17,8 @@ use super::super::write::{Destination, WriteArgs};
 
 #[derive(Debug, Args)]
 pub(super) struct FileArgs {
-    /// Read the document's new content from this JSON file, or from standard input for -
+    /// Read the document's new content from this JSON file, or from standard input for -. The file can be in
+    /// UTF-8, or in UTF-16 with a byte order mark
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
     /// The file is a merge patch (RFC 7386) for an existing document: keys that it lacks stay, and null removes one
