@@ -60,8 +60,9 @@ function pageOf(file: string): string {
   return blocks(`# ${code(file)}`, fenced({ rs: 'rust', mjs: 'js' }[extension] ?? extension, read(file)))
 }
 
-function chapter(name: string, page: string, content: string, children: Item[] = []): Item {
-  const fields = { name, content, path: page, source_path: page, number: null, sub_items: children, parent_names: [] }
+/** The number is not shown, but its length is the depth in the sidebar. */
+function chapter(number: number[], name: string, page: string, content: string, children: Item[] = []): Item {
+  const fields = { name, content, path: page, source_path: page, number, sub_items: children, parent_names: [] }
   return { Chapter: fields }
 }
 
@@ -83,6 +84,6 @@ for (const file of linked) pages.set(file, pageOf(file))
 const sorted = [...pages].sort(([a], [b]) => (a < b ? -1 : 1))
 const list = sorted.map(([file]) => `- [${code(file)}](../${place(file)})`).join('\n')
 const index = blocks('# Files of the repository', 'The manual links to these files and folders.', list)
-const children = sorted.map(([file, content]) => chapter(file, place(file), content))
-book.items.push(chapter('Files of the repository', 'repository/index.md', index, children))
+const children = sorted.map(([file, content]) => chapter([0, 0], file, place(file), content))
+book.items.push(chapter([0], 'Files of the repository', 'repository/index.md', index, children))
 process.stdout.write(JSON.stringify(book))

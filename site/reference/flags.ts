@@ -39,7 +39,7 @@ function command(words: string[], seen: Map<string, string[]>): string {
       subcommands.push(...listed.map(([name]) => [...words, name]))
       return table(['command', 'purpose'], listed.map(([name, purpose]) => [linkTo([...words, name]), prose(purpose)]))
     }
-    if (!/^ +[-<[]/.test(body)) return blocks(`${title}:`, fenced('text', body.replace(/^ {2}/gm, '')))
+    if (!/^ +(?:--?\w|[<[])/.test(body)) return blocks(prose(`${title}:`), fenced('text', body.replace(/^ {2}/gm, '')))
     const rows = entries(body).filter(([term]) => term !== '-h, --help').map(flagRow)
     if (title === 'Arguments') return table(['argument', 'meaning'], rows)
     const flags = table(['flag', 'meaning'], rows)

@@ -62,6 +62,10 @@ function responseTable(responses: Response[]): string {
   return table(['status', 'meaning', 'body'], distinct(rows))
 }
 
+function parameterRow({ name = '', in: place = '', schema, description, required }: Part): string[] {
+  return [`${code(name)} (${place})`, typeOf(schema), meaning(description, schema, required)]
+}
+
 function section(document: Document, route: string, operation: Operation): string {
   const parameters = operation.parameters?.map((part) => resolve(document, part)) ?? []
   const body = operation.requestBody && resolve(document, operation.requestBody)
@@ -70,10 +74,7 @@ function section(document: Document, route: string, operation: Operation): strin
   return blocks(
     `### ${code(route)}`,
     prose(`${operation.summary}. ${operation.description ?? ''}`.trim()),
-    table(
-      ['parameter', 'in', 'type', 'meaning'],
-      parameters.map((p) => [code(p.name ?? ''), p.in ?? '', typeOf(p.schema), meaning(p.description, p.schema, p.required)]),
-    ),
+    table(['parameter', 'type', 'meaning'], parameters.map(parameterRow)),
     body && blocks(body.description && prose(body.description), table(['request body'], [[media(body)]])),
     responseTable(responses.filter((response) => !isCommonError(response))),
     errors.length > 0 ? `[Errors](#errors): ${errors.join(', ')}.` : '',
