@@ -87,7 +87,10 @@ export class Pair {
     if (this.#carrier === undefined || this.#work !== undefined || this.#isDue) return false
     const has = (version: Spans, stored: string | undefined) => stored === undefined || covers(version, fromBase64(stored))
     const hasCarrier = has(versionOf(this.#carrier.engine.raw), sealed.catalogue.entries.get(this.#carrier.name)?.version)
-    return this.#failure !== undefined || (hasCarrier && has(this.version, plain.catalogue.entries.get(this.#name ?? '')?.version))
+    const [copy, entry] = [this.#copy, plain.catalogue.entries.get(this.#name ?? '')]
+    // The list of documents comes from the catalogue, which learns of a download when that is stored.
+    const isUnlisted = copy?.replica.note.isDownloaded === true && entry?.isDownloaded !== true && !copy.isSettled && copy.failure === undefined
+    return this.#failure !== undefined || (hasCarrier && has(this.version, entry?.version) && !isUnlisted)
   }
 
   get stamp(): string {
@@ -254,14 +257,16 @@ export class Pair {
   }
 
   #export(copy: Copy, carrier: SyncedDoc, isUrgent: boolean, isIncomplete: boolean): StatusError[] {
-    const [{ membership }, { replica }] = [this.#sides, copy]
+    const [{ membership, plain }, { replica }] = [this.#sides, copy]
     const { keyring, writeRefusal } = membership
     if (carrier.isDownloaded) copy.addNote({ isDownloaded: true })
     if (writeRefusal !== undefined) replica.markReadOnly()
     if (carrier.status.unsynced === 0 && replica.unsynced > 0) {
       const before = replica.unsynced
       replica.markAcknowledged(this.log.covered(replica.version))
-      if (replica.unsynced < before) copy.flush().catch(() => undefined)
+      copy.share()
+      // The status of a closed document comes from the catalogue, so its acknowledgement is stored at once.
+      if (replica.unsynced < before && !plain.copies.isOpen(copy.name)) copy.flush().catch(() => undefined)
     }
     if (writeRefusal !== undefined) copy.share()
 
