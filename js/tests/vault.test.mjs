@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
-import { listUnsent, logOut, open, openWorkspace, UndoManager } from '@sync-daemon/crdt'
+import { Doc, listUnsent, logOut, open, openWorkspace, UndoManager } from '@sync-daemon/crdt'
 import { createVault, joinVault, listVaults, openVault, recoverVault } from '@sync-daemon/crdt/vault'
 import { seeded } from './pages/rich-text-edits.mjs'
 import { copyOf, eventually, filesIn, namesOf, newDirectory, noteName, openDoc, range, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
@@ -134,6 +134,10 @@ test('a reader is told that edits are not sent, and can discard them', async t =
   assert.deepEqual(eve.unsent().map(({ name, error }) => [name, error.code]), [['a', 'read-only']])
   for (const call of [() => eve.delete('a'), () => doc.attach(new Uint8Array(1))]) await assert.rejects(call, { code: 'read-only' })
   await assert.rejects(eve.invite({ role: 'reader', name: 'x' }), /only the owner/)
+  await doc.discard()
+  await doc.whenSynced()
+  doc.merge(Doc.from({ title: 'merged' }))
+  await assert.rejects(doc.whenSynced(), { code: 'read-only' })
   await doc.discard()
   await doc.whenSynced()
   assert.deepEqual([doc.get('title'), titlesOf(ada), eve.unsent()], ['original', ['original'], []])
@@ -278,6 +282,7 @@ test('what a daemon withholds or deletes is an error, and members keep their doc
   const world = await World.start(t)
   let ada = await world.create()
   await setTitle(ada, 'a', 'precious')
+  const file = await visit(ada, 'a', doc => doc.attach(new Blob(['scan'])))
   await ada.whenSynced()
   const [name] = await world.carriers(ada)
   const relay = await openDoc(t, { name, server: world.daemon.url })
@@ -293,7 +298,11 @@ test('what a daemon withholds or deletes is an error, and members keep their doc
   await assert.rejects(ada.whenSynced(), { code: 'incomplete', message: /not by a writer/ })
   ada = await world.reopen('Ada', ada)
   await assert.rejects(ada.whenSynced(), { code: 'incomplete' })
+  await visit(ada, 'a', doc => doc.put('isDone', true))
+  await assert.rejects(ada.discard('a'), { code: 'incomplete' })
+  assert.equal(await visit(ada, 'a', async doc => (await doc.attachment(file)).text()), 'scan')
   await setTitle(ada, 'b', await visit(ada, 'a', doc => doc.get('title')))
+  await assert.rejects(visit(ada, 'b', doc => doc.attachment(file)), /belongs to another document/)
   await ada.delete('a')
   await ada.whenSynced()
   assert.deepEqual([namesOf(ada.list()), titlesOf(ada), ada.status], [['b'], ['precious'], SYNCED])
@@ -339,6 +348,13 @@ test('tokens and quotas apply to a vault, and their refusals name the document',
   await ada.whenSynced()
   await sleep(600) // a repair would begin by then
   assert.deepEqual([namesOf(ada.list()), ada.status], [['a'], SYNCED])
+
+  const doc = await ada.open('a')
+  doc.put('scan', new Uint8Array(randomBytes(300_000)))
+  await assert.rejects(doc.whenSynced(), { code: 'edits-refused' })
+  doc.delete('scan')
+  doc.put('title', 'small again')
+  await eventually(() => [titlesOf(eve), doc.status], [['small again'], SYNCED])
 })
 
 test('the example of the manual runs', async t => {

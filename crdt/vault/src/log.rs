@@ -16,6 +16,7 @@ use crate::keyring::Keyring;
 const MIN_BYTES_TO_COMPACT: usize = 32 << 10;
 /// It also does so at this number of entries, because a new device checks the signature of each.
 const MAX_ENTRIES: usize = 2_000;
+const MIN_BYTES_TO_SHRINK: usize = 128 << 10;
 /// The start of the ids under which all replicas write the same events, such as initial content.
 const DERIVED: [u8; 3] = [0x00, 0x00, 0xde];
 
@@ -153,6 +154,13 @@ impl Log {
         let covered = Some(self.covered(version)).filter(|covered| !covered.covers(version))?;
         let is_own = version.since(&covered).all(|span| may_sign(keyring.device(), &span));
         Some(if is_own && !self.is_overgrown(version) { covered } else { VersionVector::new() })
+    }
+
+    /// If the log is large, a snapshot with fewer bytes than this is worth sealing, because much content has been
+    /// deleted. That frees room in a quota. Making a snapshot takes time, so try it only after a pause.
+    pub fn shrink_limit(&self, version: &VersionVector) -> Option<usize> {
+        let size: usize = self.replaceable(version).map(|(_, entry)| entry.bytes.len()).sum();
+        (size >= MIN_BYTES_TO_SHRINK).then_some(size / 2)
     }
 
     /// Whether the log lacks edits that this device has made itself.

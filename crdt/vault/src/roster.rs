@@ -113,12 +113,22 @@ impl Roster {
     /// Who is a member after the records in `past`.
     pub(crate) fn after(&self, past: &Past) -> Members {
         let nodes = || self.nodes.iter().filter(|node| past.has(node.position));
-        let mut removals = BTreeMap::<Id, Vec<&Node>>::new();
+        let (mut removals, mut admitted) =
+            (BTreeMap::<Id, Vec<&Node>>::new(), BTreeMap::<Id, Vec<&Node>>::new());
         for node in nodes() {
-            if let Body::Remove(target) = node.record.body {
-                removals.entry(target).or_default().push(node);
+            match node.record.body {
+                Body::Remove(target) => removals.entry(target).or_default().push(node),
+                Body::Admit(device) => {
+                    self.node(device)
+                        .into_iter()
+                        .for_each(|it| admitted.entry(it.record.signer).or_default().push(it));
+                }
+                _ => {}
             }
         }
+        // If two devices were admitted with one invitation, nobody can tell for which it was meant.
+        let is_only_user =
+            |device: Id, invite: Id| admitted.get(&invite).into_iter().flatten().all(|it| it.id == device);
         let removals_of = |id: Id| {
             let targets = self.seat(id).into_iter().flat_map(move |seat| [id, seat.invite, seat.member]);
             targets.filter_map(|target| removals.get(&target)).flatten()
@@ -144,7 +154,7 @@ impl Roster {
                 }
                 Body::Admit(device) => {
                     let Some(seat) = self.seat(device) else { continue };
-                    if counts() && invites.contains(&seat.invite) {
+                    if counts() && invites.contains(&seat.invite) && is_only_user(device, seat.invite) {
                         admissions.entry(device).or_default().push(node);
                     }
                     members.open_invites.remove(&seat.invite);

@@ -44,7 +44,7 @@ export async function hashOf(pieces: AsyncIterable<Uint8Array>): Promise<string>
   }
 }
 
-async function* piecesOf(blob: Blob): AsyncGenerator<Uint8Array> {
+export async function* piecesOf(blob: Blob): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < blob.size; at += PIECE_BYTES) yield new Uint8Array(await blob.slice(at, at + PIECE_BYTES).arrayBuffer())
 }
 

@@ -9,7 +9,7 @@ import { StatusSource, type Reading } from '../sync/status-source.js'
 import { coalesce } from '../tasks.js'
 import type { Presence, Unsubscribe } from '../types.js'
 import type { Bridge } from './bridge.js'
-import { checkSealed, openFile, sealFile, toCarried, type SealedAttachment } from './files.js'
+import { checkSealed, keepFile, openFile, sealFile, toCarried, type SealedAttachment } from './files.js'
 import type { Pair } from './pair.js'
 import { SealedPresence } from './presence.js'
 
@@ -92,24 +92,46 @@ export class VaultDoc extends SyncedDoc {
     const { type } = checkOptions(options, ['type'])
     const [blob, key, carrier] = [checkSize(checkContent(file)), newFileKey(), this.#writableCarrier]
     const mediaType = checkMediaType(type === undefined ? blob.type : checkString(type, 'type'))
-    const attaching = sealFile(blob, key).then((sealed) => carrier.attach(sealed))
+    const attaching = sealFile(blob, key).then(async (sealed) => {
+      const carried = await carrier.attach(sealed)
+      await this.#keep(carried, sealed)
+      return carried
+    })
     this.#attaching.add(attaching)
     const { hash, copy } = await attaching.finally(() => this.#attaching.delete(attaching))
-    return { hash, size: blob.size, type: mediaType, copy, key }
+    return { hash, size: blob.size, type: mediaType, copy, key, of: this.#carrierId }
   }
 
   override async attachment(attachment: Attachment, options: AttachmentOptions = {}): Promise<Blob> {
-    const [sealed, { signal, onProgress }] = [checkSealed(attachment), checkOptions(options, ['signal', 'onProgress'])]
+    const [reference, { signal, onProgress }] = [checkSealed(attachment, this.#carrierId), checkOptions(options, ['signal', 'onProgress'])]
+    const [carried, carrier, { plain, sealed }] = [toCarried(reference), this.#carrier, this.#owner.bridge.sides]
+    if (plain.files.get({ ...carried, name: this.name })?.state === 'stored') return openFile(await super.attachment(carried, options), reference)
+
     const either = AbortSignal.any([this.signal, ...(signal ? [signal] : [])])
-    return openFile(await this.#carrier.attachment(toCarried(sealed), { signal: either, onProgress }), sealed)
+    const downloaded = await carrier.attachment(carried, { signal: either, onProgress })
+    const [file, id] = [await openFile(downloaded, reference), { ...carried, name: carrier.name }]
+    if ((await this.#keep(carried, downloaded)) && sealed.files.get(id)?.state === 'stored') await sealed.files.remove(id).catch(() => undefined)
+    return file
   }
 
+  /** Deletes an attached file here and on the daemon. Devices that have read it keep it. */
   override async deleteAttachment(attachment: Attachment): Promise<void> {
-    await this.#writableCarrier.deleteAttachment(toCarried(checkSealed(attachment)))
+    const carried = toCarried(checkSealed(attachment, this.#carrierId))
+    await this.#writableCarrier.deleteAttachment(carried)
+    await super.deleteAttachment(carried)
   }
 
   override close(): Promise<void> {
     return (this.#closing ??= this.#close())
+  }
+
+  /** Without room for this copy, the carrier still has its own. */
+  #keep(carried: Attachment, sealed: Blob): Promise<boolean> {
+    return keepFile(this.#owner.bridge.sides.plain.files, { ...carried, name: this.name }, sealed).then(() => true, () => false)
+  }
+
+  get #carrierId(): string {
+    return this.#owner.bridge.carrierOf(this.name)
   }
 
   get #carrier(): SyncedDoc {

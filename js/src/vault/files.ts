@@ -1,6 +1,7 @@
 // Encrypts and decrypts attachments, a piece at a time.
 
-import { checkAttachment, type Attachment } from '../attachments/attachment.js'
+import { checkAttachment, piecesOf, type Attachment } from '../attachments/attachment.js'
+import type { FileId, LocalFiles } from '../attachments/local.js'
 import { wrongType } from '../check.js'
 import { openChunk, sealChunk } from '../generated/vault-bindings.js'
 import { messageOf, SyncError } from '../status.js'
@@ -12,6 +13,8 @@ const CHUNKS_AT_ONCE = 16
 /** Refers to an attached file, and contains its key. The hash is that of the encrypted file. */
 export interface SealedAttachment extends Attachment {
   key: string
+  /** The carrier of its document. */
+  of: string
 }
 
 /** The last chunk is shorter than the others, even if it has to be empty. */
@@ -41,10 +44,19 @@ export function openFile(file: Blob, { key, type }: SealedAttachment): Promise<B
   })
 }
 
-export function checkSealed(value: unknown): SealedAttachment {
-  const [attachment, { key }] = [checkAttachment(value), value as { key?: unknown }]
-  if (typeof key !== 'string') throw wrongType('attachment', 'the result of attach in a vault', value)
-  return { ...attachment, key }
+export function checkSealed(value: unknown, carrier: string): SealedAttachment {
+  const [attachment, { key, of }] = [checkAttachment(value), value as { key?: unknown; of?: unknown }]
+  if (typeof key !== 'string' || typeof of !== 'string') throw wrongType('attachment', 'the result of attach in a vault', value)
+  if (of !== carrier) throw new TypeError('the attachment belongs to another document; read it there, and attach it to this one')
+  return { ...attachment, key, of }
+}
+
+/** Stores an encrypted file beside the decrypted documents, where no daemon can delete it. */
+export async function keepFile(files: LocalFiles, file: Attachment & FileId, sealed: Blob): Promise<void> {
+  await files.put(file, 'partial')
+  let index = 0
+  for await (const piece of piecesOf(sealed)) await files.putPiece(file, index++, piece)
+  await files.put(file, 'stored')
 }
 
 /** The reference to the encrypted file, as the carrier has it. */

@@ -9,7 +9,7 @@ import { noSpans, type Spans } from '../storage/replica.js'
 import { newReplica } from '../sync/copies.js'
 import type { Copy } from '../sync/copy.js'
 import type { LocalData } from '../sync/local-data.js'
-import { coalesce, type Timer } from '../tasks.js'
+import { coalesce, unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
 import type { Workspace } from '../workspace.js'
 import { changedKeys, entriesOf, entryOf, writeEntries } from './carrier.js'
@@ -20,6 +20,7 @@ import { ERASED, errorOf, PATIENCE_MS, REMOVED_AUTHOR, type Fault, type Problems
 export const BATCH_MS = 400
 /** How long the tab that has made an edit has to seal it, before the others do. */
 const OTHER_TAB_MS = 2000
+const QUIET_MS = 2000
 
 /** The two sides of a vault, and the keys for translating between them. */
 export interface Sides {
@@ -58,6 +59,8 @@ export class Pair {
   /** Events that the log lacks and that this tab leaves to others for a while. */
   #held: { version: Spans; since: number } | undefined
   #isEditedHere = false
+  /** Whether this tab has sealed an edit since it last looked at the size of a snapshot. */
+  #mayShrink = false
   #isDue = true
   #isClosed = false
 
@@ -271,22 +274,44 @@ export class Pair {
     if (writeRefusal !== undefined) copy.share()
 
     const since = this.log.due(keyring, replica.version)
-    if (since === undefined) this.#held = undefined
-    if (since === undefined) return []
+    if (since === undefined) {
+      this.#held = undefined
+      this.#shrink(copy, carrier, isUrgent)
+      return []
+    }
     const isOwn = this.log.lacksOwn(keyring, replica.version)
-    if (writeRefusal !== undefined) return isOwn ? [writeRefusal] : []
+    if (writeRefusal !== undefined) return isOwn || replica.unsynced > 0 ? [writeRefusal] : []
     const delayMs = isUrgent && isOwn ? 0 : this.#startOfSealing(replica.version, isOwn, isIncomplete) - performance.now()
     if (delayMs > 0 || !membership.isSaved) {
       this.#isDue = true
       if (delayMs > 0) this.#timer = setTimeout(this.updateSoon, delayMs)
       return []
     }
-    const delta = replica.deltaAfter(since) ?? new Uint8Array()
-    const [key, bytes, removed] = this.log.seal(keyring, copy.name, since, replica.version, delta) as [string, Uint8Array, string[]]
     this.#sealedAt = performance.now()
     this.#isEditedHere = false
-    writeEntries(carrier, [[key, bytes]], removed)
+    this.#mayShrink = !covers(noSpans(), since)
+    this.#seal(copy, carrier, since, Infinity)
+    this.#shrink(copy, carrier, isUrgent)
     return []
+  }
+
+  /** After a pause in this tab's edits, seals a snapshot if that is much smaller than the entries. */
+  #shrink(copy: Copy, carrier: SyncedDoc, isUrgent: boolean): void {
+    const { membership } = this.#sides
+    const limit = this.#mayShrink ? this.log.shrinkLimit(copy.replica.version) : undefined
+    if (limit === undefined || membership.writeRefusal !== undefined || !membership.isSaved) return
+    const delayMs = isUrgent ? 0 : this.#sealedAt + QUIET_MS - performance.now()
+    this.#mayShrink = delayMs > 0
+    if (delayMs > 0) this.#timer = unref(setTimeout(this.updateSoon, delayMs))
+    else this.#seal(copy, carrier, noSpans(), limit)
+  }
+
+  /** Writes the delta since a version to the carrier, unless it has `limit` bytes. */
+  #seal({ name, replica }: Copy, carrier: SyncedDoc, since: Spans, limit: number): void {
+    const delta = replica.deltaAfter(since)
+    if (delta === undefined || delta.length >= limit) return
+    const [key, bytes, removed] = this.log.seal(this.#sides.membership.keyring, name, since, replica.version, delta) as [string, Uint8Array, string[]]
+    writeEntries(carrier, [[key, bytes]], removed)
   }
 
   #startOfSealing(version: Spans, isOwn: boolean, isIncomplete: boolean): number {

@@ -204,7 +204,11 @@ export class Vault<Row = unknown> extends Workspace<Row> {
 
   override async discard(name: string): Promise<void> {
     checkName(checkString(name, 'name'))
-    const [id, { carriers, plain }] = [this.#open.carrierOf(name), this.#parts]
+    const [id, { carriers, plain, sealed }] = [this.#open.carrierOf(name), this.#parts]
+    const isErased = sealed.data.catalogue.entries.get(carriers.prefix + id)?.deletion !== undefined && plain.data.catalogue.entries.get(name)?.deletion === undefined
+    if (isErased || this.#problems.isInDoubt(id) || this.#problems.list(id).some(({ code }) => code === 'incomplete')) {
+      throw new SyncError({ code: 'incomplete', message: `${name}: the daemon has no whole copy to return to; copy the document, and delete it` })
+    }
     await this.#bridge.suspend(id, async () => {
       await carriers.discard(carriers.prefix + id)
       await discardChanges(plain.data, name)

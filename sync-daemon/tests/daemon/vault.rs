@@ -172,6 +172,8 @@ async fn members_repair_what_a_daemon_destroys_and_keep_what_it_deletes() {
     let world = World::start().await;
     let (ada, daemon) = (world.create().await, &world.server.peer);
     write(&ada, "precious").await;
+    let file = ada.attach(&note(), b"scan", "image/png").await.unwrap();
+    assert!(matches!(ada.attachment(&id("copy"), &file).await, Err(Error::ForeignAttachment)));
     sync(&ada).await.unwrap();
     let (carrier, members) = (world.carriers().await.remove(0), id(&format!("vaults/{}/members", ada.id())));
     for doc in [&carrier, &members] {
@@ -196,8 +198,21 @@ async fn members_repair_what_a_daemon_destroys_and_keep_what_it_deletes() {
     daemon.delete(&carrier).await.unwrap();
     until("the deletion is reported", async || sync(&bob).await.is_err()).await;
     assert!(matches!(sync(&bob).await, Err(Error::Unsynced(problem)) if problem.cause == Cause::Erased));
+    assert_eq!(ada.attachment(&note(), &file).await.unwrap(), b"scan");
     bob.shutdown().await.unwrap();
     assert_eq!(text(&Vault::open(world.offline("Bob")).await.unwrap()).await, "still precious");
+}
+
+#[tokio::test]
+async fn deleting_a_large_value_shrinks_the_carrier() {
+    let world = World::start().await;
+    let ada = world.create().await;
+    ada.transact(&note(), |tx| tx.put("scan", noise(200_000))).await.unwrap();
+    sync(&ada).await.unwrap();
+    ada.transact(&note(), |tx| tx.delete("scan")).await.unwrap();
+    sync(&ada).await.unwrap();
+    let size = |doc: &crdt::Doc| doc.save().len();
+    assert!(world.server.peer.read(&world.carriers().await[0], size).await.unwrap().unwrap() < 1_000);
 }
 
 #[tokio::test]

@@ -37,6 +37,9 @@ pub enum Error {
     /// An attachment cannot be stored or read.
     #[error(transparent)]
     Attachment(#[from] AttachmentError),
+    /// The reference to an attachment has been copied from another document.
+    #[error("the attachment belongs to another document; read it there, and attach it to this one")]
+    ForeignAttachment,
     /// A presence value is too large.
     #[error("a presence value in a vault may have at most 8 KiB")]
     LargePresence,

@@ -57,7 +57,7 @@ impl Device {
         self.admit(&invitation)
     }
 
-    fn admit(&mut self, invitation: &Invitation) -> Device {
+    pub(crate) fn admit(&mut self, invitation: &Invitation) -> Device {
         let mut new = Device::new(Keyring::join(invitation, &mut random));
         self.pull(&new);
         new.pull(self);

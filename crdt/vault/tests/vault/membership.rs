@@ -63,6 +63,17 @@ fn an_invitation_works_once_until_it_expires_or_is_cancelled() {
 }
 
 #[test]
+fn two_devices_that_were_admitted_with_one_invitation_are_both_out() {
+    let (mut ada, _) = Device::owner();
+    let invitation = ada.keyring.invite(Role::Writer, "Bob", u64::MAX, &mut random).unwrap();
+    let mut phone = ada.link("phone");
+    let (mut bob, mut thief) = (ada.admit(&invitation), phone.admit(&invitation));
+    let mut accomplice = thief.link("second");
+    sync(&mut [&mut ada, &mut phone, &mut bob, &mut thief, &mut accomplice]);
+    assert_eq!([bob, thief, accomplice].map(|device| device.keyring.access(0)), [Access::Removed; 3]);
+}
+
+#[test]
 fn a_removed_device_cannot_backdate_an_admission() {
     let (mut ada, _) = Device::owner();
     let mut stolen = ada.link("laptop");

@@ -72,6 +72,11 @@ impl RawLog {
         Ok(self.log.due(&keyring.inner, &decode(version)?).as_ref().map(encode))
     }
 
+    #[wasm_bindgen(js_name = shrinkLimit)]
+    pub fn shrink_limit(&self, version: &[u8]) -> Result<Option<usize>> {
+        Ok(self.log.shrink_limit(&decode(version)?))
+    }
+
     #[wasm_bindgen(js_name = lacksOwn)]
     pub fn lacks_own(&self, keyring: &RawKeyring, version: &[u8]) -> Result<bool> {
         Ok(self.log.lacks_own(&keyring.inner, &decode(version)?))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crdt::sync::{DocId, Kind};
 use crdt::{ApplyError, Replicated, VersionVector};
-use crdt_vault::{BATCH_MS, CarrierId, Keyring, Log, PATIENCE_MS};
+use crdt_vault::{BATCH_MS, CarrierId, Keyring, Log, PATIENCE_MS, QUIET_MS};
 use sync_daemon_client::{Documents, PeerError};
 use tokio::time::Instant;
 
@@ -37,11 +37,21 @@ pub(super) struct Pair {
     next_seal: Instant,
     /// Since when entries have waited for their keys.
     incomplete_since: Option<Instant>,
+    /// Whether this device has sealed an edit since it last looked at the size of a snapshot.
+    may_shrink: bool,
 }
 
 impl Pair {
     pub(super) fn new(id: CarrierId, carrier: DocId) -> Self {
-        Pair { id, carrier, doc: None, log: Log::new(id), next_seal: Instant::now(), incomplete_since: None }
+        Pair {
+            id,
+            carrier,
+            doc: None,
+            log: Log::new(id),
+            next_seal: Instant::now(),
+            incomplete_since: None,
+            may_shrink: false,
+        }
     }
 
     pub(super) fn doc(&self) -> Option<&DocId> {
@@ -74,6 +84,9 @@ impl Pair {
             }
             version = self.import(sides, &doc, &mut outcome).await?;
             self.export(sides, &doc, &version, is_urgent, &mut outcome).await?;
+            if outcome.again.is_none() && sides.keyring.check_writer().is_ok() {
+                outcome.again = self.shrink(sides, &doc, &version, is_urgent).await?;
+            }
         }
         outcome
             .causes
@@ -173,11 +186,42 @@ impl Pair {
             return Ok(());
         }
 
+        self.may_shrink = !since.is_empty();
+        self.next_seal = now + Duration::from_millis(BATCH_MS);
+        self.seal(sides, doc, since, usize::MAX).await
+    }
+
+    /// After a pause in this device's edits, seals a snapshot if that is much smaller than the entries.
+    async fn shrink(
+        &mut self,
+        sides: &Sides<'_>,
+        doc: &DocId,
+        version: &VersionVector,
+        is_urgent: bool,
+    ) -> Result<Option<Instant>, Error> {
+        let Some(limit) = self.log.shrink_limit(version).filter(|_| self.may_shrink) else { return Ok(None) };
+        let start = self.next_seal + Duration::from_millis(QUIET_MS);
+        if Instant::now() < start && !is_urgent {
+            return Ok(Some(start));
+        }
+        self.may_shrink = false;
+        self.seal(sides, doc, VersionVector::new(), limit).await.map(|()| None)
+    }
+
+    /// Writes the delta since a version to the carrier, unless it has `limit` bytes.
+    async fn seal(
+        &mut self,
+        sides: &Sides<'_>,
+        doc: &DocId,
+        since: VersionVector,
+        limit: usize,
+    ) -> Result<(), Error> {
         let from = since.clone();
         let read = sides.documents.read(doc, move |doc| (doc.version().clone(), doc.delta_since(&from)));
-        let Some((version, delta)) = read.await? else { return Ok(()) };
+        let Some((version, delta)) = read.await?.filter(|(_, delta)| delta.body.len() < limit) else {
+            return Ok(());
+        };
         let write = self.log.seal(sides.keyring, doc.as_str(), (&since, &version), delta, &mut random)?;
-        self.next_seal = now + Duration::from_millis(BATCH_MS);
         Ok(sides.carriers.write(&self.carrier, [(write.key, write.bytes)].into(), write.removed).await?)
     }
 }
