@@ -316,3 +316,33 @@ test('logOut asks about the unsent edits in old copies, and removes these copies
   assert.equal(await logOut({ directory, confirm: list => list.length === 2 }), true)
   assertNothingRemains(directory)
 })
+
+test('without a token, a document merges into one of another name', async t => {
+  const notes = await openNotes(t, await offlineDevice(t))
+  const [a, b] = [await notes.open('notes/a'), await notes.open('notes/b')]
+  a.put('title', 'Trip')
+  b.put('owner', 'Ada')
+  b.merge(a)
+  assert.deepEqual(b.toJSON(), { owner: 'Ada', title: 'Trip' })
+})
+
+test("a user's document merges into a new one, but not into one with other edits under the same id", async t => {
+  const { backend, ada } = await setUp(t)
+  let notes = await openNotes(t, ada)
+  const [a, b, copy] = [await notes.open('notes/a'), await notes.open('notes/b'), await notes.open('notes/copy')]
+  a.text('body').insert(0, 'Hello world')
+  b.text('body').insert(0, 'ab')
+  copy.merge(a)
+  copy.put('isCopy', true)
+  a.text('body').insert(11, '!')
+  copy.merge(a)
+  await notes.whenSynced()
+  assert.deepEqual(await backend.read('notes/copy'), { body: 'Hello world!', isCopy: true })
+
+  await notes.close()
+  notes = await openNotes(t, { ...ada, directory: await restarted(t, ada.directory) })
+  const [long, short] = [await notes.open('notes/a'), await notes.open('notes/b')]
+  assert.throws(() => short.merge(long), /different edits under the same replica id/)
+  assert.throws(() => long.merge(short), /different edits under the same replica id/)
+  assert.deepEqual([long.toJSON(), short.toJSON()], [{ body: 'Hello world!' }, { body: 'ab' }])
+})

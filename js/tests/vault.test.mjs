@@ -298,6 +298,7 @@ test('what a daemon withholds or deletes is an error, and members keep their doc
   await assert.rejects(ada.whenSynced(), { code: 'incomplete', message: /not by a writer/ })
   ada = await world.reopen('Ada', ada)
   await assert.rejects(ada.whenSynced(), { code: 'incomplete' })
+  await assert.rejects(ada.forget('a'), { code: 'incomplete' })
   await visit(ada, 'a', doc => doc.put('isDone', true))
   await assert.rejects(ada.discard('a'), { code: 'incomplete' })
   assert.equal(await visit(ada, 'a', async doc => (await doc.attachment(file)).text()), 'scan')
@@ -306,6 +307,40 @@ test('what a daemon withholds or deletes is an error, and members keep their doc
   await ada.delete('a')
   await ada.whenSynced()
   assert.deepEqual([namesOf(ada.list()), titlesOf(ada), ada.status], [['b'], ['precious'], SYNCED])
+})
+
+test('edits are not discarded offline, where the daemon may have lost the document', async t => {
+  const world = await World.start(t)
+  const ada = await world.create()
+  await setTitle(ada, 'a', 'precious')
+  await ada.whenSynced()
+  const { wire } = await world.device('Ada')
+  wire.disconnect()
+  await until('the vault is offline', () => ada.status.state === 'offline')
+  await visit(ada, 'a', doc => doc.put('isDone', true))
+  await assert.rejects(ada.discard('a'), { code: 'incomplete', message: /connected/ })
+  assert.deepEqual(titlesOf(ada), ['precious'])
+})
+
+test('a deletion whose proof cannot be sent is an error', async t => {
+  const world = await World.start(t)
+  const ada = await world.create()
+  for (const name of ['a', 'b']) await setTitle(ada, name, name)
+  await ada.delete('a')
+  await ada.whenSynced()
+  await world.backend.delete(`vaults/${ada.id}/deletions`)
+  await ada.delete('b')
+  await assert.rejects(ada.whenSynced(), { code: 'deleted', message: /^the list of deletions/ })
+})
+
+test('one document of a vault merges into another', async t => {
+  const ada = await (await World.start(t)).create()
+  const [a, b] = [await ada.open('a'), await ada.open('b')]
+  a.put('title', 'Trip')
+  b.put('owner', 'Ada')
+  b.merge(a)
+  await ada.whenSynced()
+  assert.deepEqual(b.toJSON(), { owner: 'Ada', title: 'Trip' })
 })
 
 test('edits that meet a deletion stay until they are discarded', async t => {
@@ -350,11 +385,20 @@ test('tokens and quotas apply to a vault, and their refusals name the document',
   assert.deepEqual([namesOf(ada.list()), ada.status], [['a'], SYNCED])
 
   const doc = await ada.open('a')
-  doc.put('scan', new Uint8Array(randomBytes(300_000)))
-  await assert.rejects(doc.whenSynced(), { code: 'edits-refused' })
-  doc.delete('scan')
-  doc.put('title', 'small again')
-  await eventually(() => [titlesOf(eve), doc.status], [['small again'], SYNCED])
+  doc.put('kept', new Uint8Array(randomBytes(20_000)))
+  await doc.whenSynced()
+  for (const bytes of [300_000, 25_000]) {
+    doc.put('scan', new Uint8Array(randomBytes(bytes)))
+    await assert.rejects(doc.whenSynced(), { code: 'edits-refused' })
+    doc.delete('scan')
+    doc.put('title', `without ${bytes} bytes`)
+    await eventually(() => [titlesOf(eve), doc.status], [[`without ${bytes} bytes`], SYNCED])
+  }
+
+  const file = await doc.attach(new Uint8Array(100_000))
+  await assert.rejects(doc.whenSynced())
+  await doc.discard()
+  await assert.rejects(doc.attachment(file), { code: 'deleted' })
 })
 
 test('the example of the manual runs', async t => {

@@ -16,7 +16,8 @@ use crate::keyring::Keyring;
 const MIN_BYTES_TO_COMPACT: usize = 32 << 10;
 /// It also does so at this number of entries, because a new device checks the signature of each.
 const MAX_ENTRIES: usize = 2_000;
-const MIN_BYTES_TO_SHRINK: usize = 128 << 10;
+/// This is more than an entry adds to its delta, so that one snapshot does not replace another without end.
+const MIN_GAIN_IF_REFUSED: usize = 4 << 10;
 /// The start of the ids under which all replicas write the same events, such as initial content.
 const DERIVED: [u8; 3] = [0x00, 0x00, 0xde];
 
@@ -38,7 +39,7 @@ struct Entry {
 struct Content {
     signer: Id,
     is_snapshot: bool,
-    /// How many events the signer's document had. This sorts entries after those that they build on.
+    /// How many events the signer's document had. This sorts most entries after those that they build on.
     events: u64,
     delta: Delta,
 }
@@ -107,7 +108,9 @@ impl Log {
         }
     }
 
-    /// The keys, signers and deltas of the entries that a document at this version lacks, in the order to apply them.
+    /// The keys, signers and deltas of the entries that a document at this version lacks, in the order to try them.
+    ///
+    /// An entry that has replaced a lost one comes after those that build on it, so repeat while the version changes.
     pub fn pending(&self, version: &VersionVector) -> Vec<(String, Id, Delta)> {
         let mut found =
             Vec::from_iter(self.contents().filter(|(_, content)| !content.delta.is_known_to(version)));
@@ -156,11 +159,11 @@ impl Log {
         Some(if is_own && !self.is_overgrown(version) { covered } else { VersionVector::new() })
     }
 
-    /// If the log is large, a snapshot with fewer bytes than this is worth sealing, because much content has been
-    /// deleted. That frees room in a quota. Making a snapshot takes time, so try it only after a pause.
-    pub fn shrink_limit(&self, version: &VersionVector) -> Option<usize> {
+    /// A snapshot with fewer bytes than this is worth sealing, because content has been deleted. If a daemon has refused
+    /// the carrier, a small gain may bring it below a quota. Making a snapshot takes time, so try it only after a pause.
+    pub fn shrink_limit(&self, version: &VersionVector, is_refused: bool) -> Option<usize> {
         let size: usize = self.replaceable(version).map(|(_, entry)| entry.bytes.len()).sum();
-        (size >= MIN_BYTES_TO_SHRINK).then_some(size / 2)
+        size.checked_sub(if is_refused { MIN_GAIN_IF_REFUSED } else { MIN_BYTES_TO_COMPACT.max(size / 4) })
     }
 
     /// Whether the log lacks edits that this device has made itself.

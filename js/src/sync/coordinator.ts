@@ -77,6 +77,7 @@ export class Coordinator {
 
   /** Loads the local copy, and starts to sync: through the scope of a workspace, or with a target of its own. */
   async start(connection: Scope | Target | undefined, unstored: readonly StoredRecord[]): Promise<void> {
+    const target = connection && 'target' in connection ? connection.target : connection
     try {
       await this.#copy.load()
       for (const record of unstored) this.#replica.load(record)
@@ -84,7 +85,6 @@ export class Coordinator {
       if (this.#replica.isForgotten) this.#copy.addNote({ isWanted: true })
       // Without a server, nothing else would find the attachments.
       if (connection === undefined) this.#hub.data.whenLoaded().catch(() => undefined)
-      const target = connection && 'target' in connection ? connection.target : connection
       const exclusion = exclusionFrom(this.#hub.data, target)
       if (exclusion !== undefined) throw new SyncError(exclusion)
     } catch (error) {
@@ -92,7 +92,8 @@ export class Coordinator {
       throw error
     }
     const { raw } = this.#replica.engine
-    raw.setAuthor(this.#hub.claimAuthor(this.#name) ?? raw.author())
+    // Only a user can own an id, so without a token the document keeps one that no other document has.
+    if (target !== undefined && target.token.subject !== null) raw.setAuthor(this.#hub.claimAuthor(this.#name) ?? raw.author())
     this.#presence = new TabPresence(raw.author(), this.#updateSoon)
     this.#hasServer = connection !== undefined
     this.#ownsScope = connection !== undefined && !('target' in connection)

@@ -95,10 +95,11 @@ export class Membership {
     return this.isSaved && this.#members.status.state === 'synced' && this.#deletions.status.state === 'synced'
   }
 
-  /** Why the records do not sync. */
+  /** Why the records or the proofs do not sync. */
   get refusal(): StatusError | undefined {
-    const { error } = this.#members.status
-    return isRefusal(error) ? { code: error.code, message: `the list of members: ${error.message}` } : undefined
+    const [members, deletions] = [this.#members.status, this.#deletions.status]
+    const [what, error] = isRefusal(members.error) || deletions.unsynced === 0 ? ['members', members.error] : ['deletions', deletions.error]
+    return isRefusal(error) ? { code: error.code, message: `the list of ${what}: ${error.message}` } : undefined
   }
 
   get errors(): StatusError[] {

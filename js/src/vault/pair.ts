@@ -59,8 +59,9 @@ export class Pair {
   /** Events that the log lacks and that this tab leaves to others for a while. */
   #held: { version: Spans; since: number } | undefined
   #isEditedHere = false
-  /** Whether this tab has sealed an edit since it last looked at the size of a snapshot. */
+  /** Whether this tab has sealed an edit or met a refusal since it last looked at the size of a snapshot. */
   #mayShrink = false
+  #isRefused = false
   #isDue = true
   #isClosed = false
 
@@ -242,14 +243,21 @@ export class Pair {
     const { replica } = copy
     const [before, wasEmpty] = [replica.version, replica.isEmpty]
     let hasRemovedAuthor = false
-    for (const [key, delta, isPresent] of this.log.pending(this.#sides.membership.keyring, before) as [string, Uint8Array, boolean][]) {
-      try {
-        if (!replica.load({ delta, note: {}, outbox: [] })) continue
-        replica.markReceived(spansOf(delta))
-        hasRemovedAuthor ||= !isPresent
-      } catch {
-        this.log.reject(key)
+    // An entry that has replaced a lost one comes after those that build on it, which then need another round.
+    for (let isRoundDue = true; isRoundDue; ) {
+      const tried = replica.version
+      let hasGap = false
+      for (const [key, delta, isPresent] of this.log.pending(this.#sides.membership.keyring, tried) as [string, Uint8Array, boolean][]) {
+        try {
+          if (replica.load({ delta, note: {}, outbox: [] })) {
+            replica.markReceived(spansOf(delta))
+            hasRemovedAuthor ||= !isPresent
+          } else hasGap = true
+        } catch {
+          this.log.reject(key)
+        }
       }
+      isRoundDue = hasGap && !covers(tried, replica.version)
     }
     if (!covers(before, replica.version)) {
       replica.announce()
@@ -295,10 +303,13 @@ export class Pair {
     return []
   }
 
-  /** After a pause in this tab's edits, seals a snapshot if that is much smaller than the entries. */
+  /** After a pause in this tab's edits, seals a snapshot if that frees enough room. */
   #shrink(copy: Copy, carrier: SyncedDoc, isUrgent: boolean): void {
     const { membership } = this.#sides
-    const limit = this.#mayShrink ? this.log.shrinkLimit(copy.replica.version) : undefined
+    const isRefused = carrier.status.error?.code === 'edits-refused'
+    this.#mayShrink ||= isRefused && !this.#isRefused
+    this.#isRefused = isRefused
+    const limit = this.#mayShrink ? this.log.shrinkLimit(copy.replica.version, isRefused) : undefined
     if (limit === undefined || membership.writeRefusal !== undefined || !membership.isSaved) return
     const delayMs = isUrgent ? 0 : this.#sealedAt + QUIET_MS - performance.now()
     this.#mayShrink = delayMs > 0

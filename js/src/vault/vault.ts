@@ -196,6 +196,7 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     if (this.unsent().some((unsent) => unsent.name === name)) {
       throw new SyncError({ code: 'unsent-edits', message: `${name} has changes that no daemon has; wait until it is synced, or discard them` })
     }
+    this.#checkCarried(name, id)
     await this.#bridge.suspend(id, async () => {
       await carriers.forget(carriers.prefix + id)
       await super.forget(name)
@@ -205,13 +206,16 @@ export class Vault<Row = unknown> extends Workspace<Row> {
   override async discard(name: string): Promise<void> {
     checkName(checkString(name, 'name'))
     const [id, { carriers, plain, sealed }] = [this.#open.carrierOf(name), this.#parts]
-    const isErased = sealed.data.catalogue.entries.get(carriers.prefix + id)?.deletion !== undefined && plain.data.catalogue.entries.get(name)?.deletion === undefined
-    if (isErased || this.#problems.isInDoubt(id) || this.#problems.list(id).some(({ code }) => code === 'incomplete')) {
-      throw new SyncError({ code: 'incomplete', message: `${name}: the daemon has no whole copy to return to; copy the document, and delete it` })
+    const carrier = carriers.prefix + id
+    this.#checkCarried(name, id)
+    if ((sealed.data.unsentOf(carrier)?.edits ?? 0) > 0 && ['offline', 'connecting'].includes(carriers.status.state)) {
+      throw new SyncError({ code: 'incomplete', message: `${name}: only a connected daemon can tell whether it has a copy to return to` })
     }
     await this.#bridge.suspend(id, async () => {
-      await carriers.discard(carriers.prefix + id)
+      const uploads = sealed.data.files.pending.filter((file) => file.name === carrier && file.state === 'upload')
+      await carriers.discard(carrier)
       await discardChanges(plain.data, name)
+      for (const file of uploads) await plain.data.files.put({ ...file, name }, 'deleted')
     })
   }
 
@@ -294,6 +298,15 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     const code = await this.#open.sides.membership.change((keyring) => keyring.invite(mayWrite, name, lifetimeMs))
     if (link !== undefined) link.hash += (link.hash === '' ? '' : '/') + code
     return link?.href ?? code
+  }
+
+  /** Throws if this device may have the last whole copy of a document. */
+  #checkCarried(name: string, id: string): void {
+    const { carriers, plain, sealed } = this.#parts
+    const isErased = sealed.data.catalogue.entries.get(carriers.prefix + id)?.deletion !== undefined && plain.data.catalogue.entries.get(name)?.deletion === undefined
+    if (isErased || this.#problems.isInDoubt(id) || this.#problems.list(id).some(({ code }) => code === 'incomplete')) {
+      throw new SyncError({ code: 'incomplete', message: `${name}: the daemon has no whole copy to return to; copy the document and all its attachments before you delete it` })
+    }
   }
 
   #update(): void {

@@ -213,11 +213,13 @@ impl Bridge {
                 doc_of(&doc).into_iter().for_each(|doc| self.emit(Event::Presence { doc }))
             }
             StoreEvent::Refused { doc, reason, .. } => {
+                let id = self.carriers.id_of(doc.as_str());
                 self.problems.refuse(Problem {
                     doc: doc_of(&doc),
                     carrier: doc,
                     cause: Cause::Refused(reason),
                 });
+                id.into_iter().for_each(|id| self.schedule(id, Instant::now()));
             }
             StoreEvent::Connected { .. } => self.problems.accept(None),
             StoreEvent::Acked { doc, .. } => self.problems.accept(Some(&doc)),
@@ -255,6 +257,7 @@ impl Bridge {
         let kept = self.pairs.iter().position(|(other, _)| *other == id).map(|at| self.pairs.remove(at).1);
         let mut pair = kept.unwrap_or_else(|| Pair::new(id, carrier.clone()));
         let sides = Sides { documents: &self.documents, carriers: &self.carriers, keyring: &keyring };
+        pair.set_refused(self.problems.is_refused(&carrier));
         let outcome = pair.update(&sides, self.names.get(&id).cloned(), is_urgent).await;
         let Outcome { causes, again, mark } = outcome.unwrap_or_else(|error| Outcome {
             causes: vec![Cause::Refused(error.to_string())],

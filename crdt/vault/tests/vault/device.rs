@@ -91,9 +91,12 @@ impl Device {
         let (log, entries) = (self.log.get_or_insert_with(|| Log::new(carrier)), entries(&self.carrier));
         log.replace(entries.iter().map(|(key, bytes)| (key.as_str(), &bytes[..])));
         log.read(&self.keyring);
-        for (key, _, delta) in log.pending(self.doc.version()) {
-            if !matches!(self.doc.apply(&delta), Ok(_) | Err(ApplyError::Missing)) {
-                log.reject(&key);
+        let mut tried = None;
+        while tried.as_ref() != Some(self.doc.version()) {
+            for (key, _, delta) in log.pending(tried.insert(self.doc.version().clone())) {
+                if !matches!(self.doc.apply(&delta), Ok(_) | Err(ApplyError::Missing)) {
+                    log.reject(&key);
+                }
             }
         }
         let Some(since) = log.due(&self.keyring, self.doc.version()) else { return };

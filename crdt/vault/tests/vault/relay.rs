@@ -89,3 +89,24 @@ fn a_relay_that_alters_replays_swaps_withholds_and_rolls_back_adds_and_destroys_
         assert_eq!((new.text().len(), new.text()), (written.len(), eve.text()), "seed {seed}");
     }
 }
+
+#[test]
+fn a_new_device_reads_the_edits_that_build_on_an_entry_that_was_sent_again() {
+    let (mut ada, _) = Device::owner();
+    let mut bob = ada.invite(Role::Writer, "Bob");
+    ada.write("a");
+    sync(&mut [&mut ada, &mut bob]);
+    let earlier = entries(&bob.carrier);
+    bob.write("b");
+    let lost = entries(&bob.carrier).into_keys().find(|key| !earlier.contains_key(key)).unwrap();
+    ada.pull(&bob);
+    ada.write("c");
+    ada.write("d");
+    bob.pull(&ada);
+
+    bob.carrier.transact(9, |tx| tx.map("log").remove(&lost));
+    bob.bridge();
+    ada.pull(&bob);
+    let new = ada.invite(Role::Reader, "Dan");
+    assert_eq!((new.text(), new.faults()), ("abcd".to_owned(), vec![]));
+}

@@ -73,8 +73,8 @@ impl RawLog {
     }
 
     #[wasm_bindgen(js_name = shrinkLimit)]
-    pub fn shrink_limit(&self, version: &[u8]) -> Result<Option<usize>> {
-        Ok(self.log.shrink_limit(&decode(version)?))
+    pub fn shrink_limit(&self, version: &[u8], is_refused: bool) -> Result<Option<usize>> {
+        Ok(self.log.shrink_limit(&decode(version)?, is_refused))
     }
 
     #[wasm_bindgen(js_name = lacksOwn)]

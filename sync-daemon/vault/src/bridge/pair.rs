@@ -37,8 +37,9 @@ pub(super) struct Pair {
     next_seal: Instant,
     /// Since when entries have waited for their keys.
     incomplete_since: Option<Instant>,
-    /// Whether this device has sealed an edit since it last looked at the size of a snapshot.
+    /// Whether this device has sealed an edit or met a refusal since it last looked at the size of a snapshot.
     may_shrink: bool,
+    is_refused: bool,
 }
 
 impl Pair {
@@ -51,6 +52,7 @@ impl Pair {
             next_seal: Instant::now(),
             incomplete_since: None,
             may_shrink: false,
+            is_refused: false,
         }
     }
 
@@ -60,6 +62,12 @@ impl Pair {
 
     pub(super) fn next_seal(&self) -> Instant {
         self.next_seal
+    }
+
+    /// Says whether a daemon refuses the carrier.
+    pub(super) fn set_refused(&mut self, is_refused: bool) {
+        self.may_shrink |= is_refused && !self.is_refused;
+        self.is_refused = is_refused;
     }
 
     /// `doc` is the name of the local document, if there is one. With `is_urgent`, edits are sealed at once.
@@ -145,18 +153,27 @@ impl Pair {
         outcome: &mut Outcome,
     ) -> Result<VersionVector, Error> {
         let before = sides.documents.version(doc).await?;
-        for (key, signer, delta) in self.log.pending(&before) {
-            match sides.documents.apply(doc, Kind::DOC, delta).await {
-                // A device that downloads a document cannot tell when its edits were made.
-                Ok(_) if !before.is_empty() && !sides.keyring.is_present(signer) => {
-                    outcome.causes.push(Cause::RemovedAuthor(signer));
+        let mut version = before.clone();
+        loop {
+            let mut has_gap = false;
+            for (key, signer, delta) in self.log.pending(&version) {
+                match sides.documents.apply(doc, Kind::DOC, delta).await {
+                    // A device that downloads a document cannot tell when its edits were made.
+                    Ok(_) if !before.is_empty() && !sides.keyring.is_present(signer) => {
+                        outcome.causes.push(Cause::RemovedAuthor(signer));
+                    }
+                    Ok(_) => {}
+                    Err(PeerError::Apply(ApplyError::Missing)) => has_gap = true,
+                    Err(PeerError::Apply(_)) => self.log.reject(&key),
+                    Err(error) => return Err(error.into()),
                 }
-                Ok(_) | Err(PeerError::Apply(ApplyError::Missing)) => {}
-                Err(PeerError::Apply(_)) => self.log.reject(&key),
-                Err(error) => return Err(error.into()),
             }
+            let reached = sides.documents.read(doc, |doc| doc.version().clone()).await?.unwrap_or_default();
+            if !has_gap || reached == version {
+                return Ok(reached);
+            }
+            version = reached;
         }
-        Ok(sides.documents.read(doc, |doc| doc.version().clone()).await?.unwrap_or_default())
     }
 
     /// Seals what the carrier lacks.
@@ -191,7 +208,7 @@ impl Pair {
         self.seal(sides, doc, since, usize::MAX).await
     }
 
-    /// After a pause in this device's edits, seals a snapshot if that is much smaller than the entries.
+    /// After a pause in this device's edits, seals a snapshot if that frees enough room.
     async fn shrink(
         &mut self,
         sides: &Sides<'_>,
@@ -199,7 +216,8 @@ impl Pair {
         version: &VersionVector,
         is_urgent: bool,
     ) -> Result<Option<Instant>, Error> {
-        let Some(limit) = self.log.shrink_limit(version).filter(|_| self.may_shrink) else { return Ok(None) };
+        let limit = self.log.shrink_limit(version, self.is_refused).filter(|_| self.may_shrink);
+        let Some(limit) = limit else { return Ok(None) };
         let start = self.next_seal + Duration::from_millis(QUIET_MS);
         if Instant::now() < start && !is_urgent {
             return Ok(Some(start));

@@ -65,6 +65,10 @@ impl Problems {
         self.refusals.insert(problem.carrier.clone(), problem);
     }
 
+    pub(super) fn is_refused(&self, carrier: &DocId) -> bool {
+        self.refusals.contains_key(carrier)
+    }
+
     /// Forgets the refusal of one carrier, or of all.
     pub(super) fn accept(&mut self, carrier: Option<&DocId>) {
         self.refusals.retain(|refused, _| carrier.is_some_and(|carrier| carrier != refused));

@@ -320,7 +320,7 @@ mod tests {
         let text = String::from_utf8_lossy(&large);
         let lines: Vec<&str> = text.trim_end_matches('\0').lines().collect();
         assert!(
-            matches!(lines[..], ["", notice, "next"] if notice.contains(": 1 log lines were dropped")),
+            matches!(lines[..], ["", notice, "next"] if notice.contains("WARN 1 log lines were dropped")),
             "{text}"
         );
     }

@@ -32,7 +32,7 @@ pub(super) fn notify(state: State) {
         State::Alive => notify(&[NotifyState::Watchdog]),
     };
     if let Err(error) = sent {
-        tracing::warn!(%error, ?state, "cannot notify systemd");
+        tracing::warn!(%error, "cannot notify systemd");
     }
 }
 
