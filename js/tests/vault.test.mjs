@@ -385,9 +385,7 @@ test('tokens and quotas apply to a vault, and their refusals name the document',
   assert.deepEqual([namesOf(ada.list()), ada.status], [['a'], SYNCED])
 
   const doc = await ada.open('a')
-  doc.put('kept', new Uint8Array(randomBytes(20_000)))
-  await doc.whenSynced()
-  for (const bytes of [300_000, 25_000]) {
+  for (const bytes of [300_000, 45_000]) {
     doc.put('scan', new Uint8Array(randomBytes(bytes)))
     await assert.rejects(doc.whenSynced(), { code: 'edits-refused' })
     doc.delete('scan')

@@ -16,6 +16,8 @@ use crate::keyring::Keyring;
 const MIN_BYTES_TO_COMPACT: usize = 32 << 10;
 /// It also does so at this number of entries, because a new device checks the signature of each.
 const MAX_ENTRIES: usize = 2_000;
+/// How many bytes a snapshot must save after a deletion. It needs room in a quota before it frees any.
+const MIN_GAIN: usize = 64 << 10;
 /// This is more than an entry adds to its delta, so that one snapshot does not replace another without end.
 const MIN_GAIN_IF_REFUSED: usize = 4 << 10;
 /// The start of the ids under which all replicas write the same events, such as initial content.
@@ -163,7 +165,7 @@ impl Log {
     /// the carrier, a small gain may bring it below a quota. Making a snapshot takes time, so try it only after a pause.
     pub fn shrink_limit(&self, version: &VersionVector, is_refused: bool) -> Option<usize> {
         let size: usize = self.replaceable(version).map(|(_, entry)| entry.bytes.len()).sum();
-        size.checked_sub(if is_refused { MIN_GAIN_IF_REFUSED } else { MIN_BYTES_TO_COMPACT.max(size / 4) })
+        size.checked_sub(if is_refused { MIN_GAIN_IF_REFUSED } else { MIN_GAIN.max(size / 2) })
     }
 
     /// Whether the log lacks edits that this device has made itself.

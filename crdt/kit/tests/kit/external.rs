@@ -18,7 +18,7 @@ pub(crate) fn has_python() -> bool {
     if !is_installed {
         // The test harness would hide the output of `eprintln!`.
         let test = std::thread::current().name().unwrap_or_default().to_owned();
-        writeln!(std::io::stderr(), "left out {test}: it needs Python 3.10 or newer").unwrap();
+        let _ = writeln!(std::io::stderr(), "left out {test}: it needs Python 3.10 or newer");
     }
     is_installed
 }
