@@ -191,7 +191,7 @@ fn after_concurrent_changes_the_rotations_end_and_all_members_read_everything() 
         let present =
             Vec::from_iter(sites.iter().flat_map(|site| &site.devices).filter(|it| it.role().is_ok()));
         // What only removed devices could ever read is lost with them.
-        let written = sites[0].written.values().map(|written| written);
+        let written = sites[0].written.values();
         for sealed in written.filter(|sealed| present.iter().any(|device| opens(device, sealed))) {
             assert!(present.iter().all(|device| opens(device, sealed)), "seed {seed}");
         }
