@@ -19,11 +19,14 @@ const TARGET: &str = "wasm32-unknown-unknown";
 fn main() -> Result<()> {
     let crate_dir = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("no parent directory")?;
     let out = crate_dir.join("../src/generated");
+    let target_dir = env::var_os("CARGO_TARGET_DIR").map_or(crate_dir.join("target"), PathBuf::from);
     // By itself, `opt-level = "z"` does not even inline the small functions of iterators. With this threshold, the module
     // is about as fast as with "s", and much smaller.
-    embed(&compile(crate_dir, "crdt-wasm", "-Cllvm-args=-inline-threshold=40")?, &out, "")?;
-    // A vault hashes only small entries, so size matters more there.
-    embed(&compile(crate_dir, "vault-wasm", "--cfg=sha2_backend_soft=\"compact\"")?, &out, "vault-")
+    embed(&compile(crate_dir, &target_dir, "crdt-wasm", "-Cllvm-args=-inline-threshold=40")?, &out, "")?;
+    // A vault hashes only small entries, so size matters more there. In one folder, builds with different flags would
+    // replace each other's dependencies every time.
+    let flag = "--cfg=sha2_backend_soft=\"compact\"";
+    embed(&compile(crate_dir, &target_dir.join("vault-wasm"), "vault-wasm", flag)?, &out, "vault-")
 }
 
 /// Writes the bindings of a module and the file that embeds it, with a prefix before their names.
@@ -62,13 +65,12 @@ fn gzip(bytes: &[u8]) -> Result<Vec<u8>> {
 }
 
 /// Returns the path of the compiled module.
-fn compile(crate_dir: &Path, package: &str, flag: &str) -> Result<PathBuf> {
+fn compile(crate_dir: &Path, target_dir: &Path, package: &str, flag: &str) -> Result<PathBuf> {
     // Without rustup, or with the target installed, this does nothing. Cargo reports a missing target.
     let _ = Command::new("rustup").args(["--quiet", "target", "add", TARGET]).output();
-    let target_dir = env::var_os("CARGO_TARGET_DIR").map_or(crate_dir.join("target"), PathBuf::from);
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or("cargo".into()));
     cargo.args(["build", "--release", "--package", package, "--target", TARGET]);
-    cargo.arg("--manifest-path").arg(crate_dir.join("Cargo.toml")).arg("--target-dir").arg(&target_dir);
+    cargo.arg("--manifest-path").arg(crate_dir.join("Cargo.toml")).arg("--target-dir").arg(target_dir);
     cargo.env("CARGO_ENCODED_RUSTFLAGS", rustc_flags(crate_dir, flag).join("\x1f"));
     ensure!(cargo.status().context("cannot run cargo")?.success(), "the module does not compile");
     Ok(target_dir.join(TARGET).join("release").join(package.replace('-', "_")).with_extension("wasm"))
