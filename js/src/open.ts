@@ -2,11 +2,9 @@ import { attach, checkAttachment, checkContent, deleteFile, newCopyId, type Atta
 import { Download, type DownloadProgress } from './attachments/download.js'
 import { checkFunction, checkOptions, checkString } from './check.js'
 import { Doc } from './doc.js'
-import { isEqual } from './equal.js'
 import { checkName } from './generated/bindings.js'
 import { init } from './init.js'
 import { Listeners } from './listeners.js'
-import { newReplicaId } from './replica-id.js'
 import { explain, isTolerable } from './storage/partition.js'
 import { decodeRecord } from './storage/record.js'
 import { discardChanges } from './sync/changes.js'
@@ -28,18 +26,6 @@ export interface AttachmentOptions {
   /** It ends the download, which resumes with the next call. */
   signal?: AbortSignal | undefined
   onProgress?: ((progress: DownloadProgress) => void) | undefined
-}
-
-/** Whether merging gives the same content in both directions, as it does unless an id stands for different edits. */
-function converges(a: Doc, b: Doc): boolean {
-  const [left, right] = [a.fork(), b.fork()]
-  try {
-    left.merge(b)
-    right.merge(a)
-    return isEqual(left.toJSON(), right.toJSON())
-  } catch {
-    return false
-  }
 }
 
 /** A document that is stored on this device, shared with other tabs, and synced with a daemon. `open` and workspaces make them. */
@@ -97,19 +83,6 @@ export class SyncedDoc extends Doc {
    */
   get signal(): AbortSignal {
     return this.#coordinator.signal
-  }
-
-  /** Applies the edits of another document. It throws if that has another name, and different edits under the same replica id. */
-  override merge(other: Doc): void {
-    if (other instanceof SyncedDoc && other.name !== this.name) {
-      // A user's documents share the id of the connection, which is the one that a daemon makes the user's own.
-      const [ours, theirs] = [this.version, other.version]
-      if (Object.keys(ours).some((id) => id in theirs) && !converges(this, other)) {
-        throw new Error(`${this.name} and ${other.name} have different edits under the same replica id; copy the values instead`)
-      }
-      if ((theirs[this.id] ?? 0) > (ours[this.id] ?? 0)) this.engine.raw.setAuthor(newReplicaId())
-    }
-    super.merge(other)
   }
 
   /** Calls the listener with the status, at once and after each change. */

@@ -228,6 +228,42 @@ test('a full store and a cleared one are reported, written again and compacted',
   assert.deepEqual(await heir.evaluate(() => [doc.keys(), doc.status]), [[...'vwxyz'], { state: 'offline', unsynced: 15 }])
 })
 
+/** Keeps all writes waiting until the page ends, as a slow disk does. */
+const blockStore = tab => tab.evaluate(() => new Promise(resolve => {
+  indexedDB.open('sync-daemon').onsuccess = ({ target }) => {
+    const values = target.result.transaction('values', 'readwrite').objectStore('values')
+    const spin = () => (values.get('').onsuccess = spin)
+    resolve(void spin())
+  }
+}))
+
+test('edits that wait for a slow store survive a reload, and the user is asked about those that would not', async t => {
+  const profile = await newProfile(t, browser)
+  const options = { server: (await Daemon.create(t)).url }
+  const tab = await openTab(profile, options)
+  const questions = []
+  tab.on('dialog', dialog => (questions.push(dialog.type()), dialog.dismiss()))
+  for (const [item, isClosed] of [['open', false], ['closing', true]]) {
+    await blockStore(tab)
+    await add(tab, `${item} 1`)
+    await add(tab, `${item} 2`)
+    await tab.mouse.click(1, 1) // a browser asks only users who have used the page
+    if (isClosed) await tab.evaluate(() => void doc.close())
+    await load(tab, options)
+  }
+  assert.deepEqual([await tab.evaluate(items), await tab.evaluate(() => doc.status.unsynced), questions], [['closing 1', 'closing 2', 'open 1', 'open 2'], 4, []])
+  await expectIn([tab], () => localStorage.length, 0)
+
+  await blockStore(tab)
+  await tab.evaluate(() => {
+    for (let key = 0; key < 100; key++) doc.put(String(key), crypto.getRandomValues(new Uint8Array(60_000)))
+  })
+  await tab.mouse.click(1, 1)
+  await tab.close({ runBeforeUnload: true })
+  await until('the user is asked', () => questions.length > 0)
+  assert.deepEqual([questions, await tab.evaluate(() => doc.keys().length)], [['beforeunload'], 101])
+})
+
 test('a worker syncs for a page without a server, which catches up after it was frozen', async t => {
   const [daemon, profile] = await Promise.all([Daemon.start(t, '--origin', site.origin), newProfile(t, browser)])
   const tab = await openTab(profile)

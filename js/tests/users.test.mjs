@@ -326,23 +326,18 @@ test('without a token, a document merges into one of another name', async t => {
   assert.deepEqual(b.toJSON(), { owner: 'Ada', title: 'Trip' })
 })
 
-test("a user's document merges into a new one, but not into one with other edits under the same id", async t => {
+test("each opening of a user's documents has an id that the user owns, so that any two merge", async t => {
   const { backend, ada } = await setUp(t)
-  let notes = await openNotes(t, ada)
-  const [a, b, copy] = [await notes.open('notes/a'), await notes.open('notes/b'), await notes.open('notes/copy')]
-  a.text('body').insert(0, 'Hello world')
-  b.text('body').insert(0, 'ab')
-  copy.merge(a)
-  copy.put('isCopy', true)
-  a.text('body').insert(11, '!')
-  copy.merge(a)
+  const notes = await openNotes(t, ada)
+  await visit(notes, 'notes/a', doc => doc.text('long').insert(0, 'Hello'))
+  const [a, b] = [await notes.open('notes/a'), await notes.open('notes/b')]
+  a.text('long').insert(5, ' world')
+  b.text('short').insert(0, 'ab')
   await notes.whenSynced()
-  assert.deepEqual(await backend.read('notes/copy'), { body: 'Hello world!', isCopy: true })
+  assert.deepEqual(await backend.roles('notes/a'), ['owner', 'owner'])
 
-  await notes.close()
-  notes = await openNotes(t, { ...ada, directory: await restarted(t, ada.directory) })
-  const [long, short] = [await notes.open('notes/a'), await notes.open('notes/b')]
-  assert.throws(() => short.merge(long), /different edits under the same replica id/)
-  assert.throws(() => long.merge(short), /different edits under the same replica id/)
-  assert.deepEqual([long.toJSON(), short.toJSON()], [{ body: 'Hello world!' }, { body: 'ab' }])
+  b.merge(a)
+  a.apply(b.save())
+  await notes.whenSynced()
+  for (const name of ['notes/a', 'notes/b']) assert.deepEqual(await backend.read(name), { long: 'Hello world', short: 'ab' })
 })

@@ -137,6 +137,31 @@ fn the_future_events_of_another_subject_cannot_be_claimed() {
 }
 
 #[test]
+fn a_greeting_with_a_wildcard_reserves_its_ids_and_no_others() {
+    let id = |first: u32, rest: u128| ReplicaId::from_u128(u128::from(first) << 96 | rest);
+    let (wildcard, inside, outside) = (id(u32::MAX, 7), id(1, 7), id(1, 8));
+    let written_as = |author| {
+        let mut doc = Doc::new(author);
+        put(&mut doc, author, "x", "y");
+        whole(&doc)
+    };
+    let mut daemon = Daemon::new();
+    daemon.connect(&mut Node::<AnyDoc>::new(Config::new(wildcard, "idle", Role::Client), 2), "ada", false);
+    for greeting in [EVE, inside, wildcard] {
+        daemon.receive(greeting, "eve", false, written_as(inside));
+        assert_eq!(daemon.refused(), Some(inside));
+    }
+    assert_eq!(daemon.node.linked_users(&note(), inside).count(), 1);
+
+    for author in [inside, outside] {
+        daemon.receive(wildcard, "ada", false, written_as(author));
+    }
+    let authors = daemon.node.doc(&note()).unwrap().authors().unwrap();
+    assert_eq!([inside, outside].map(|id| authors.owners(id).count()), [1, 0]);
+    assert_eq!(daemon.doc().version().get(outside), 1);
+}
+
+#[test]
 fn two_clients_with_the_edits_of_each_other_fill_an_empty_daemon() {
     let (mut daemon, mut doc) = (Daemon::new(), by_ada("x", "real"));
     put(&mut doc, EVE, "y", "eve");

@@ -1,6 +1,7 @@
 import { Listeners } from '../listeners.js'
 import { SyncError } from '../status.js'
 import type { Unsubscribe } from '../types.js'
+import { dropWrite, keepWrite, keptWrites, onKeptWrite } from './exit-writes.js'
 import { OLD_PREFIX, oldDatabases } from './old-databases.js'
 import { tooNew } from './record.js'
 import { Blocked, type Key, type OldCopy, type Store, type Write } from './store.js'
@@ -29,6 +30,17 @@ export class IndexedDbStore implements Store {
   #listing: Promise<Map<string, OldCopy>> | undefined
   #queue: Queued[] = []
   #isWriting = false
+  #writesAtRisk = 0
+
+  constructor() {
+    onKeptWrite(() => {
+      if (this.#database !== undefined) this.#finishKeptWrites()
+    })
+  }
+
+  get hasWriteAtRisk(): boolean {
+    return this.#writesAtRisk > 0
+  }
 
   async keys(parent: Key): Promise<Key[]> {
     const { result } = await this.#transact('readonly', (values) => values.getAllKeys(below(parent)))
@@ -68,10 +80,9 @@ export class IndexedDbStore implements Store {
   }
 
   write(write: Write): Promise<boolean[]> {
+    if (write.isUrgent) return write.changes.some(({ isUnsent }) => isUnsent) ? this.#writeAndKeep(write) : this.#writeNow(write)
     return new Promise((resolve, reject) => {
-      const queued = { write, resolve, reject }
-      if (write.isUrgent) return void this.#commit([queued])
-      this.#queue.push(queued)
+      this.#queue.push({ write, resolve, reject })
       if (!this.#isWriting) void this.#drain()
     })
   }
@@ -86,6 +97,30 @@ export class IndexedDbStore implements Store {
 
   oldCopyId(name: string): string {
     return OLD_PREFIX + name
+  }
+
+  #writeNow(write: Write): Promise<boolean[]> {
+    return new Promise((resolve, reject) => void this.#commit([{ write, resolve, reject }]))
+  }
+
+  #writeAndKeep(write: Write): Promise<boolean[]> {
+    const name = keepWrite(write)
+    if (name === undefined) this.#writesAtRisk++
+    // A page that learns the outcome is alive, and repeats a failed write by itself.
+    return this.#writeNow(write).finally(() => {
+      if (name === undefined) this.#writesAtRisk--
+      else dropWrite(name)
+    })
+  }
+
+  /** Every later transaction waits for these. It does no harm if their own tabs finish them too. */
+  #finishKeptWrites(): void {
+    for (const [name, write] of keptWrites()) {
+      const drop = dropWrite.bind(undefined, name)
+      this.#writeNow(write).then(drop, (error: unknown) => {
+        if (error instanceof Blocked) drop()
+      })
+    }
   }
 
   async #drain(): Promise<void> {
@@ -169,7 +204,9 @@ export class IndexedDbStore implements Store {
       this.#drop(database)
       this.#cleared.emit(event instanceof IDBVersionChangeEvent && event.newVersion === null)
     }
-    return (this.#database = database)
+    this.#database = database
+    this.#finishKeptWrites()
+    return database
   }
 }
 

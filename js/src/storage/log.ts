@@ -121,7 +121,8 @@ export class Log {
     const announce = () => {
       this.#place.announce({ name: this.#name, added: [key], removed: [] })
     }
-    this.#place.partition.write([{ key: [...recordsKey(this.#name), key], value }], { isUrgent: true }).then(announce, () => undefined)
+    const change = { key: [...recordsKey(this.#name), key], value, isUnsent: this.#replica.unsynced > 0 && !this.isComplete }
+    this.#place.partition.write([change], { isUrgent: true }).then(announce, () => undefined)
   }
 
   /** Replaces the records by one. Those stay whose edits the replica lacks: they wait for earlier edits, which a daemon may have. */

@@ -21,6 +21,10 @@ export class NestedStore implements Store {
     this.location = [store.location, ...this.#root].join(' ')
   }
 
+  get hasWriteAtRisk(): boolean {
+    return this.#store.hasWriteAtRisk === true
+  }
+
   async keys(parent: Key): Promise<Key[]> {
     return (await this.#store.keys(this.#full(parent))).map((key) => key.slice(this.#root.length))
   }

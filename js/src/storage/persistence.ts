@@ -104,7 +104,8 @@ export class Persistence {
 
   /** Starts to write before it returns, even during another write. */
   saveBeforeExit(): void {
-    this.#log.appendUnchecked(this.#outboxParts())
+    // The running write may have taken the latest news of the outbox, and may never end.
+    this.#log.appendUnchecked(this.#log.isComplete ? this.#outboxParts() : [this.#replica.saveOutbox()])
   }
 
   /** Stops all later rounds, and resolves when the running ones have ended. */

@@ -9,6 +9,8 @@ export interface Change {
   value?: Uint8Array | string | undefined
   /** Whether the value can be worked out again, so that it need not be synced to disk. */
   isCache?: boolean
+  /** Whether no daemon has these bytes, so that an urgent write of them must outlast the page. */
+  isUnsent?: boolean
   /** Whether it removes all keys below this one. */
   isTree?: boolean
 }
@@ -39,6 +41,8 @@ export interface OldCopy {
 export interface Store {
   /** Equal for the stores that hold the same data. */
   readonly location: string
+  /** Whether an urgent write of unsent bytes would be lost if the page ended now. */
+  readonly hasWriteAtRisk?: boolean
   /** The keys of all bytes below a key. */
   keys(parent: Key): Promise<Key[]>
   /** All texts below a key. */

@@ -91,10 +91,8 @@ export class Coordinator {
       await this.close().catch(() => undefined)
       throw error
     }
-    const { raw } = this.#replica.engine
-    // Only a user can own an id, so without a token the document keeps one that no other document has.
-    if (target !== undefined && target.token.subject !== null) raw.setAuthor(this.#hub.claimAuthor(this.#name) ?? raw.author())
-    this.#presence = new TabPresence(raw.author(), this.#updateSoon)
+    if (connection !== undefined) this.#replica.takeIdsFrom(this.#hub.data.ids)
+    this.#presence = new TabPresence(this.#replica.engine.raw.author(), this.#updateSoon)
     this.#hasServer = connection !== undefined
     this.#ownsScope = connection !== undefined && !('target' in connection)
     this.#scope = connection && ('target' in connection ? connection : this.#hub.openScope(connection, { name: this.#name, isPrefix: false }))

@@ -30,7 +30,8 @@ export class Copies implements Others {
   readonly #byName = new Map<string, Map<Copy, boolean>>()
   readonly #changes = new Listeners<{ copy: Copy; isLeaving: boolean }>()
   readonly #unreadable = new Map<string, StatusError>()
-  readonly #closing = new Set<Promise<unknown>>()
+  /** The copies that are being closed, unless they are abandoned. */
+  readonly #closing = new Map<Promise<unknown>, Copy | undefined>()
   #refreshTimer: Timer | undefined
   #isEnded = false
 
@@ -49,6 +50,11 @@ export class Copies implements Others {
 
   get all(): Copy[] {
     return [...this.#byName.keys()].flatMap((name) => this.#of(name))
+  }
+
+  /** The copies that may still write, including those that are being closed. */
+  get writing(): Copy[] {
+    return [...this.all, ...[...this.#closing.values()].flatMap((copy) => copy ?? [])]
   }
 
   /** The stored documents that could not be loaded in the background. */
@@ -90,7 +96,7 @@ export class Copies implements Others {
       this.#closing.delete(closing)
       if (isOpen === false) copy.replica.free()
     })
-    this.#closing.add(closing)
+    this.#closing.set(closing, isAbandoned || this.#isEnded ? undefined : copy)
     copies?.delete(copy)
     if (copies?.size === 0) this.#byName.delete(copy.name)
     return closing
@@ -123,7 +129,7 @@ export class Copies implements Others {
 
   /** Resolves when no copy is being closed, and the open ones have stored their edits or have failed to. */
   async settle(): Promise<void> {
-    await Promise.allSettled([...this.#closing, ...this.all.map((copy) => (copy.isLoaded ? copy.flush() : undefined))])
+    await Promise.allSettled([...this.#closing.keys(), ...this.all.map((copy) => (copy.isLoaded ? copy.flush() : undefined))])
     await this.catalogue.save()
   }
 

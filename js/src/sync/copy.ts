@@ -198,7 +198,7 @@ export class Copy {
 
   /** Starts to write before it returns. */
   saveBeforeExit(): void {
-    if (!this.isLoaded || this.#isClosed) return
+    if (!this.isLoaded) return
     this.share()
     this.#persistence.saveBeforeExit()
   }

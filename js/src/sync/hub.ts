@@ -19,8 +19,6 @@ export class Hub {
   readonly #links: Links
   readonly #scopes = new Set<Scope>()
   readonly #lingering = new Set<Scope>()
-  /** The documents that have been written under the id of the connections. */
-  readonly #authored = new Set<string>()
   readonly #lifetime = new AbortController()
   readonly #reviewSoon = coalesce(this.#review.bind(this))
   /** It is set while the page is not suspended. */
@@ -52,6 +50,10 @@ export class Hub {
     watchPage(
       {
         onHide: data.saveBeforeExit.bind(data),
+        mayLeave: () => {
+          data.saveBeforeExit()
+          return !data.hasEditsAtRisk
+        },
         onSuspend: this.#suspend.bind(this),
         onResume: () => {
           if (this.#resume()) data.reload().catch(() => undefined)
@@ -81,16 +83,6 @@ export class Hub {
   release(): void {
     this.#users--
     this.#reviewSoon()
-  }
-
-  /**
-   * The id of the connections, for the first opening of each document. The daemon makes only that id the user's own. A later opening
-   * cannot use it, because the earlier one may still write.
-   */
-  claimAuthor(name: string): string | undefined {
-    if (this.#authored.has(name)) return undefined
-    this.#authored.add(name)
-    return this.data.id
   }
 
   openScope(target: Target, interest: Interest): Scope {

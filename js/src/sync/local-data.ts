@@ -1,7 +1,7 @@
 import { keyOf, LocalFiles } from '../attachments/local.js'
 import { init } from '../init.js'
 import { Listeners } from '../listeners.js'
-import { newReplicaId } from '../replica-id.js'
+import { IdFamily, newReplicaId } from '../replica-id.js'
 import { admitSubject, exclusively, findAccount, findHolder, listAccounts, listEnded, type Account } from '../storage/accounts.js'
 import { Catalogue } from '../storage/catalogue.js'
 import { isTolerable, LOGGED_OUT, Partition } from '../storage/partition.js'
@@ -16,8 +16,8 @@ export const WRONG_USER: StatusError = { code: 'wrong-user', message: 'the local
 
 /** What this tab knows of the local data of one account. */
 export class LocalData {
-  /** The replica id of this tab's connections. */
-  readonly id = newReplicaId()
+  /** The replica ids of this tab's connections and of the documents that they sync. */
+  readonly ids = new IdFamily()
   readonly store: Store
   readonly partition: Partition
   readonly tabs: AccountTabs
@@ -36,7 +36,7 @@ export class LocalData {
     this.store = store
     this.#account = account
     this.partition = new Partition(store, () => this.#account, this.#end.bind(this, LOGGED_OUT))
-    this.tabs = new Tabs(this.location, this.id, this.checkCopies.bind(this))
+    this.tabs = new Tabs(this.location, newReplicaId(), this.checkCopies.bind(this))
     this.catalogue = new Catalogue(this.partition)
     this.copies = new Copies(this.partition, this.catalogue, this.tabs)
     this.files = new LocalFiles(this.partition, this.tabs)
@@ -61,6 +61,12 @@ export class LocalData {
   /** Why the account can no longer be used. */
   get ended(): StatusError | undefined {
     return this.#ended
+  }
+
+  /** Whether edits would be lost if the page ended after `saveBeforeExit`. */
+  get hasEditsAtRisk(): boolean {
+    if (this.#ended !== undefined) return false
+    return this.store.hasWriteAtRisk === true || this.copies.writing.some(({ failure, replica }) => failure !== undefined && replica.unsynced > 0)
   }
 
   /** The listener is called when the account changes or ends. */
@@ -110,7 +116,7 @@ export class LocalData {
 
   /** Starts to write before it returns. */
   saveBeforeExit(): void {
-    for (const copy of this.copies.all) copy.saveBeforeExit()
+    for (const copy of this.copies.writing) copy.saveBeforeExit()
     this.#exits.emit(undefined)
     void this.catalogue.save(true)
     this.tabs.flush()

@@ -1,6 +1,8 @@
 export interface PageEvents {
   /** The page is hidden, and may be ended without further notice. */
   onHide(): void
+  /** The user is about to leave the page, and is asked to confirm that unless this returns true. */
+  mayLeave(): boolean
   /** The page is closed, frozen, or put into the back/forward cache. */
   onSuspend(): void
   onResume(): void
@@ -25,6 +27,10 @@ export function watchPage(events: PageEvents, signal: AbortSignal): void {
   }
   on(scope, 'online', () => 'onWake')
   on(scope, 'offline', () => 'onOffline')
+  const confirmLeaving = (event: Event) => {
+    if (!events.mayLeave()) event.preventDefault()
+  }
+  scope.addEventListener?.('beforeunload', confirmLeaving, { signal })
   on(scope, 'pagehide', () => 'onSuspend')
   on(scope, 'pageshow', () => 'onResume')
   on(scope.document, 'freeze', () => 'onSuspend')

@@ -71,7 +71,7 @@ export class Session {
   #isClosed = false
 
   constructor(data: LocalData, interests: Iterable<Interest>, events: SessionEvents) {
-    this.raw = new RawSession(performance.now(), data.id, platform().client, Math.random() * 2 ** 32)
+    this.raw = new RawSession(performance.now(), data.ids.wildcard, platform().client, Math.random() * 2 ** 32)
     this.#data = data
     this.#events = events
     for (const interest of interests) this.add(interest)

@@ -127,6 +127,10 @@ export class Backend {
     return JSON.parse(await this.#expectSuccess(`authors/${name}`)).authors.map(({ subject }) => subject)
   }
 
+  async roles(name) {
+    return JSON.parse(await this.#expectSuccess(`authors/${name}`)).authors.map(({ role }) => role)
+  }
+
   /** The status with which the daemon answers a request for an attachment. */
   async fileStatus(name, { hash }) {
     return (await this.request(`attachment/${hash}/${encodeURIComponent(name)}`, { method: 'HEAD' })).status

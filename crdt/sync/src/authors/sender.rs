@@ -161,8 +161,9 @@ impl Sender {
         // An id is taken by the oldest link that has greeted with it, before it has written anything.
         let taken = |replica| {
             let first = links
-                .to(replica)
-                .find(|link| link.handshake.is_daemon() || link.authors.subject().is_some())?;
+                .writing_as(replica)
+                .filter(|link| link.handshake.is_daemon() || link.authors.subject().is_some())
+                .min_by_key(|link| link.id())?;
             Some((replica, first.authors.subject().cloned().filter(|_| first.handshake.is_client())))
         };
         Sender { linked: ids.filter_map(taken).collect(), ..self }

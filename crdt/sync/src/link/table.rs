@@ -127,6 +127,19 @@ impl Links {
         self.ids_to(peer).filter_map(|id| self.get(&id))
     }
 
+    /// The links whose peers may write under an id: those that have greeted with it, or with its wildcard.
+    ///
+    /// A wildcard starts with four bytes of `0xff`, and stands for all ids that end with its other twelve. It lets
+    /// a client with many documents write each under an id of its own.
+    pub(crate) fn writing_as(&self, replica: ReplicaId) -> impl Iterator<Item = &Link> {
+        let mut bytes = *replica.as_bytes();
+        bytes[..4].fill(0xff);
+        let wildcard = Some(ReplicaId::from_bytes(bytes)).filter(|wildcard| *wildcard != replica);
+        let clients =
+            wildcard.into_iter().flat_map(|id| self.to(id)).filter(|link| link.handshake.is_client());
+        self.to(replica).chain(clients)
+    }
+
     /// The numbers of the links to a peer.
     pub(crate) fn ids_to(&self, peer: ReplicaId) -> impl Iterator<Item = LinkId> {
         self.by_peer.range((peer, LinkId(0))..=(peer, LinkId(u64::MAX))).map(|(_, id)| *id)

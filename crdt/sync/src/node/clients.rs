@@ -199,11 +199,11 @@ impl<D: Document> Node<D> {
         self.author_checks.next_doubt()
     }
 
-    /// The clients that have greeted with an id and may read the document. See
+    /// The clients that have greeted with an id, or with a wildcard for it, and may read the document. See
     /// [`poll_doubt`](Self::poll_doubt) for an example.
     pub fn linked_users(&self, doc: &DocId, replica: ReplicaId) -> impl Iterator<Item = (LinkId, IdUser)> {
         self.links
-            .to(replica)
+            .writing_as(replica)
             .filter_map(move |link| Some((link.id(), self.author_checks.user_on(link, doc, replica)?)))
     }
 
