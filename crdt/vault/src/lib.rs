@@ -50,7 +50,7 @@ pub const MEMBERS: &str = "members";
 /// The name of the carrier with the signed deletions of documents, after the vault's prefix.
 pub const DELETIONS: &str = "deletions";
 /// How long a device collects its edits into one entry, in milliseconds. A signature is larger than a keystroke.
-pub const BATCH_MS: u64 = 400;
+pub const BATCH_MS: u64 = 500;
 /// How long after its last entry a device looks whether a snapshot would be much smaller, in milliseconds.
 pub const QUIET_MS: u64 = 2_000;
 /// How long an entry may wait for its key or for earlier entries before that is reported, in milliseconds.

@@ -17,7 +17,7 @@ import type { Membership } from './membership.js'
 import { ERASED, errorOf, PATIENCE_MS, REMOVED_AUTHOR, type Fault, type Problems } from './problems.js'
 
 /** How long edits are collected into one entry. A signature is larger than a keystroke. */
-export const BATCH_MS = 400
+export const BATCH_MS = 500
 /** How long the tab that has made an edit has to seal it, before the others do. */
 const OTHER_TAB_MS = 2000
 const QUIET_MS = 2000
@@ -59,6 +59,8 @@ export class Pair {
   /** Events that the log lacks and that this tab leaves to others for a while. */
   #held: { version: Spans; since: number } | undefined
   #isEditedHere = false
+  /** Whether the timer will seal this tab's edits soon, so that further ones need no update. */
+  #isBatching = false
   /** Whether this tab has sealed an edit or met a refusal since it last looked at the size of a snapshot. */
   #mayShrink = false
   #isRefused = false
@@ -197,7 +199,7 @@ export class Pair {
       this.#run(this.#load(this.#name, plain))
       return
     }
-    this.#isDue = false
+    this.#isDue = this.#isBatching = false
     clearTimeout(this.#timer)
     const errors: StatusError[] = []
     const copy = this.#copy?.isLoaded ? this.#copy : undefined
@@ -216,7 +218,10 @@ export class Pair {
 
   async #load(name: string, plain: LocalData): Promise<void> {
     checkName(name)
-    this.#copy = plain.copies.create(name, newReplica(), false, { onChange: this.updateSoon })
+    const onChange = () => {
+      if (!this.#isBatching) this.updateSoon()
+    }
+    this.#copy = plain.copies.create(name, newReplica(), false, { onChange })
     await this.#copy.load()
   }
 
@@ -292,6 +297,7 @@ export class Pair {
     const delayMs = isUrgent && isOwn ? 0 : this.#startOfSealing(replica.version, isOwn, isIncomplete) - performance.now()
     if (delayMs > 0 || !membership.isSaved) {
       this.#isDue = true
+      this.#isBatching = delayMs > 0 && this.#isEditedHere
       if (delayMs > 0) this.#timer = setTimeout(this.updateSoon, delayMs)
       return []
     }
