@@ -117,9 +117,10 @@ export class SyncedDoc extends Doc {
   async attach(file: Blob | Uint8Array, options: { type?: string | undefined } = {}): Promise<Attachment> {
     const { type } = checkOptions(options, ['type'])
     const [blob, mediaType, copy] = [checkContent(file), type === undefined ? undefined : checkString(type, 'type'), newCopyId()]
-    const { tabs } = this.#coordinator.hub.data
+    const { data } = this.#coordinator.hub
+    const { tabs } = data
     tabs.state('attaching', this.name, copy, true)
-    const attaching = this.#withData(({ files }) => attach(files, this.name, copy, blob, mediaType))
+    const attaching = data.whileStoring(this.#withData(({ files }) => attach(files, this.name, copy, blob, mediaType)))
     this.#attaching.add(attaching)
     try {
       return await attaching

@@ -1,4 +1,5 @@
 import { checkOptions, checkString } from './check.js'
+import { crc32 } from './generated/bindings.js'
 import { requireModule } from './init.js'
 
 /** A random version 4 UUID. `crypto.randomUUID` is missing on pages without HTTPS. */
@@ -11,16 +12,24 @@ export function newReplicaId(): string {
   return hex.join('').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 }
 
-/** Ids that differ only in their first four bytes. A daemon makes them the own ids of a user whose connection greets with their wildcard. */
-export class IdFamily {
-  readonly #first = newReplicaId()
-  readonly wildcard = `ffffffff${this.#first.slice(8)}`
-  #count = 0
+const IDS_PER_NAME = 0x10000
 
-  /** No id is returned twice. */
-  next(): string {
-    const start = (parseInt(this.#first.slice(0, 8), 16) + this.#count++) % 0xffffffff
-    return start.toString(16).padStart(8, '0') + this.#first.slice(8)
+/** The ids that a daemon makes the own ids of a user whose connection greets with their wildcard. `docs/formats.md` has the rule. */
+export class IdFamily {
+  readonly #seed = newReplicaId()
+  readonly wildcard = `ffffffff-ffff${this.#seed.slice(13)}`
+  /** How many ids have been made for each checksum of a name. */
+  readonly #counts = new Map<number, number>()
+
+  /** An id for a document. None is returned twice. */
+  next(name: string): string {
+    const sum = crc32(new TextEncoder().encode(name))
+    const count = this.#counts.get(sum) ?? 0
+    if (count === IDS_PER_NAME) return newReplicaId()
+    this.#counts.set(sum, count + 1)
+    // With a random start, the first eight bytes differ between tabs. They tell replicas apart in some places.
+    const number = (parseInt(this.#seed.slice(0, 4), 16) + count) % IDS_PER_NAME
+    return `${sum.toString(16).padStart(8, '0')}-${number.toString(16).padStart(4, '0')}${this.#seed.slice(13)}`
   }
 }
 

@@ -249,19 +249,26 @@ test('edits that wait for a slow store survive a reload, and the user is asked a
     await add(tab, `${item} 2`)
     await tab.mouse.click(1, 1) // a browser asks only users who have used the page
     if (isClosed) await tab.evaluate(() => void doc.close())
+    else await tab.evaluate(() => document.addEventListener('visibilitychange', () => doc.set('items').add('draft')))
     await load(tab, options)
   }
-  assert.deepEqual([await tab.evaluate(items), await tab.evaluate(() => doc.status.unsynced), questions], [['closing 1', 'closing 2', 'open 1', 'open 2'], 4, []])
+  assert.deepEqual([await tab.evaluate(items), await tab.evaluate(() => doc.status.unsynced), questions], [['closing 1', 'closing 2', 'draft', 'open 1', 'open 2'], 5, []])
   await expectIn([tab], () => localStorage.length, 0)
 
-  await blockStore(tab)
-  await tab.evaluate(() => {
-    for (let key = 0; key < 100; key++) doc.put(String(key), crypto.getRandomValues(new Uint8Array(60_000)))
-  })
-  await tab.mouse.click(1, 1)
-  await tab.close({ runBeforeUnload: true })
-  await until('the user is asked', () => questions.length > 0)
-  assert.deepEqual([questions, await tab.evaluate(() => doc.keys().length)], [['beforeunload'], 101])
+  const cannotBeKept = {
+    edits: () => [...Array(100).keys()].forEach(key => doc.put(String(key), crypto.getRandomValues(new Uint8Array(60_000)))),
+    file: () => void doc.attach(new Uint8Array(3)),
+  }
+  for (const [what, change] of Object.entries(cannotBeKept)) {
+    const other = await openTab(await newProfile(t, browser), options)
+    const asked = other.waitForEvent('dialog')
+    await blockStore(other)
+    await other.evaluate(change)
+    await other.mouse.click(1, 1)
+    await other.close({ runBeforeUnload: true })
+    assert.equal((await asked).type(), 'beforeunload', what)
+    await (await asked).dismiss()
+  }
 })
 
 test('a worker syncs for a page without a server, which catches up after it was frozen', async t => {

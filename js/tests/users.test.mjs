@@ -341,3 +341,16 @@ test("each opening of a user's documents has an id that the user owns, so that a
   await notes.whenSynced()
   for (const name of ['notes/a', 'notes/b']) assert.deepEqual(await backend.read(name), { long: 'Hello world', short: 'ab' })
 })
+
+test('a user copies the document of another, who is connected', async t => {
+  const { backend, ada, bob } = await setUp(t)
+  const [adas, bobs] = [await openNotes(t, ada), await openNotes(t, bob)]
+  const written = await bobs.open('notes/template')
+  written.put('title', 'Minutes')
+  await written.whenSynced()
+  const [template, copy] = [await adas.open('notes/template'), await adas.open('notes/copy')]
+  await eventually(() => template.toJSON(), { title: 'Minutes' })
+  copy.merge(template)
+  await copy.whenSynced()
+  assert.deepEqual(await backend.read('notes/copy'), { title: 'Minutes' })
+})

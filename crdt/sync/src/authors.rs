@@ -134,6 +134,7 @@ impl AuthorChecks {
         presences: &Presences,
     ) -> Sender {
         Sender {
+            doc: doc.clone(),
             subject,
             may_relay: may_relay || self.relayable.includes(doc),
             is_strict: self.doubts.is_strict(doc),

@@ -25,6 +25,7 @@ pub(crate) mod summaries;
 pub(crate) mod table;
 pub(crate) mod tasks;
 pub(crate) mod transfer;
+pub(crate) mod wildcard;
 pub(crate) mod wire;
 pub(crate) mod withholding;
 

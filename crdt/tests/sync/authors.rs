@@ -138,8 +138,10 @@ fn the_future_events_of_another_subject_cannot_be_claimed() {
 
 #[test]
 fn a_greeting_with_a_wildcard_reserves_its_ids_and_no_others() {
-    let id = |first: u32, rest: u128| ReplicaId::from_u128(u128::from(first) << 96 | rest);
-    let (wildcard, inside, outside) = (id(u32::MAX, 7), id(1, 7), id(1, 8));
+    let id = |first: u64, rest: u128| ReplicaId::from_u128(u128::from(first) << 80 | rest);
+    // The first starts with the CRC-32 of "notes/a", and the second with that of another name.
+    let (inside, outside) = (id(0xc1f3_abdd_0001, 7), id(0x1234_5678_0001, 7));
+    let wildcard = id(0xffff_ffff_ffff, 7);
     let written_as = |author| {
         let mut doc = Doc::new(author);
         put(&mut doc, author, "x", "y");
@@ -152,6 +154,8 @@ fn a_greeting_with_a_wildcard_reserves_its_ids_and_no_others() {
         assert_eq!(daemon.refused(), Some(inside));
     }
     assert_eq!(daemon.node.linked_users(&note(), inside).count(), 1);
+    let over_http = daemon.node.sender(&note(), Some("eve".into()), false);
+    assert_eq!([inside, outside].map(|id| over_http.may_use(&Default::default(), id)), [false, true]);
 
     for author in [inside, outside] {
         daemon.receive(wildcard, "ada", false, written_as(author));

@@ -1,7 +1,7 @@
 import { fromBase64, toBase64 } from '../base64.js'
 import type { Engine } from '../engine.js'
 import { applyBlocks, covers, deltaAfter, inBlocks, joinSpans, ownVersionOf, RawOutbox, versionOf } from '../generated/bindings.js'
-import { newReplicaId, type IdFamily } from '../replica-id.js'
+import { newReplicaId } from '../replica-id.js'
 import type { Entry } from './catalogue.js'
 import { joinNotes, type Note } from './note.js'
 import { FIRST_EPOCH, nextEpoch, type StoredRecord } from './record.js'
@@ -37,7 +37,7 @@ const OVERTAKEN = 'the last edits in this tab, which were made while another tab
 export class Replica {
   readonly engine: Engine
   #events: ReplicaEvents | undefined
-  #ids: IdFamily | undefined
+  #newAuthor = newReplicaId
   #outbox = new RawOutbox()
   #epoch = FIRST_EPOCH
   #note: Note = {}
@@ -57,10 +57,10 @@ export class Replica {
     })
   }
 
-  /** Writes under ids of this family from now on. */
-  takeIdsFrom(ids: IdFamily): void {
-    this.#ids = ids
-    this.engine.raw.setAuthor(ids.next())
+  /** Writes under ids from this source from now on. */
+  takeIdsFrom(newAuthor: () => string): void {
+    this.#newAuthor = newAuthor
+    this.engine.raw.setAuthor(newAuthor())
   }
 
   listen(events: ReplicaEvents): void {
@@ -185,7 +185,7 @@ export class Replica {
     this.#outbox.free()
     this.#outbox = new RawOutbox()
     // The daemon may have some edits of the old id, whose numbers must not be used again.
-    this.engine.reset(this.#ids?.next() ?? newReplicaId())
+    this.engine.reset(this.#newAuthor())
   }
 
   /** Begins a new epoch. */

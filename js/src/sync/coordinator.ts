@@ -91,7 +91,7 @@ export class Coordinator {
       await this.close().catch(() => undefined)
       throw error
     }
-    if (connection !== undefined) this.#replica.takeIdsFrom(this.#hub.data.ids)
+    if (connection !== undefined) this.#replica.takeIdsFrom(() => this.#hub.data.ids.next(this.#name))
     this.#presence = new TabPresence(this.#replica.engine.raw.author(), this.#updateSoon)
     this.#hasServer = connection !== undefined
     this.#ownsScope = connection !== undefined && !('target' in connection)

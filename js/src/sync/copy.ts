@@ -5,7 +5,7 @@ import type { Place } from '../storage/log.js'
 import type { Note } from '../storage/note.js'
 import { isTolerable } from '../storage/partition.js'
 import { Persistence } from '../storage/persistence.js'
-import { coalesce } from '../tasks.js'
+import { coalesce, unref, type Timer } from '../tasks.js'
 import type { Edits } from './messages.js'
 import { noSpans, type Replica, type Spans, type Successor } from '../storage/replica.js'
 import type { StatusError } from '../status.js'
@@ -36,6 +36,9 @@ export class Copy {
   readonly #persistence: Persistence
   readonly #events: CopyEvents
   readonly #shareSoon = coalesce(this.share.bind(this))
+  readonly #saveBeforeExitSoon = coalesce(this.saveBeforeExit.bind(this))
+  /** It is set from `saveBeforeExit` until the page proves to be still running. */
+  #exitTimer: Timer | undefined
   /** What has been sent to the other copies, or came from them. */
   #shared: { epoch: string; version: Spans; note: Note } | undefined
   #hasAskedForMissed = false
@@ -57,6 +60,8 @@ export class Copy {
         events.onEdit?.()
         this.#persistence.dismissLoss()
         this.save()
+        // The app's own listeners for the end of the page may run after ours.
+        if (this.#exitTimer !== undefined && !this.#isClosed) this.#saveBeforeExitSoon()
       },
       onImport: () => {
         if (this.#isClosed) return
@@ -199,6 +204,7 @@ export class Copy {
   /** Starts to write before it returns. */
   saveBeforeExit(): void {
     if (!this.isLoaded) return
+    this.#exitTimer ??= unref(setTimeout(() => (this.#exitTimer = undefined)))
     this.share()
     this.#persistence.saveBeforeExit()
   }

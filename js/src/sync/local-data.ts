@@ -31,6 +31,7 @@ export class LocalData {
   #account: Account
   #loading: Promise<void> | undefined
   #ended: StatusError | undefined
+  #unstoredFiles = 0
 
   constructor(store: Store, account: Account) {
     this.store = store
@@ -63,10 +64,17 @@ export class LocalData {
     return this.#ended
   }
 
-  /** Whether edits would be lost if the page ended after `saveBeforeExit`. */
+  /** Whether edits or files would be lost if the page ended after `saveBeforeExit`. */
   get hasEditsAtRisk(): boolean {
     if (this.#ended !== undefined) return false
-    return this.store.hasWriteAtRisk === true || this.copies.writing.some(({ failure, replica }) => failure !== undefined && replica.unsynced > 0)
+    if (this.#unstoredFiles > 0 || this.store.hasWriteAtRisk === true) return true
+    return this.copies.writing.some(({ failure, replica }) => failure !== undefined && replica.unsynced > 0)
+  }
+
+  /** Counts a file as at risk until the promise of storing it has settled. */
+  whileStoring<Result>(storing: Promise<Result>): Promise<Result> {
+    this.#unstoredFiles++
+    return storing.finally(() => this.#unstoredFiles--)
   }
 
   /** The listener is called when the account changes or ends. */

@@ -92,11 +92,12 @@ export class VaultDoc extends SyncedDoc {
     const { type } = checkOptions(options, ['type'])
     const [blob, key, carrier] = [checkSize(checkContent(file)), newFileKey(), this.#writableCarrier]
     const mediaType = checkMediaType(type === undefined ? blob.type : checkString(type, 'type'))
-    const attaching = sealFile(blob, key).then(async (sealed) => {
+    const storing = sealFile(blob, key).then(async (sealed) => {
       const carried = await carrier.attach(sealed)
       await this.#keep(carried, sealed)
       return carried
     })
+    const attaching = this.#owner.bridge.sides.plain.whileStoring(storing)
     this.#attaching.add(attaching)
     const { hash, copy } = await attaching.finally(() => this.#attaching.delete(attaching))
     return { hash, size: blob.size, type: mediaType, copy, key, of: this.#carrierId }

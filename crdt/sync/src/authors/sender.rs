@@ -6,8 +6,10 @@ use std::sync::Arc;
 use crdt_core::authors::{Attribution, Authors, Basis};
 use crdt_core::{ReplicaId, Span};
 
+use crate::DocId;
 use crate::authors::{IdUser, IdUsers};
 use crate::link::Links;
+use crate::link::wildcard::wildcard_of;
 use crate::presence::Holders;
 
 /// A client that sends events for one document, and what its node knew about other writers at that moment.
@@ -36,6 +38,7 @@ use crate::presence::Holders;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Sender {
+    pub(super) doc: DocId,
     pub(super) subject: Option<Arc<str>>,
     pub(super) may_relay: bool,
     /// Whether the ids of others are protected even while they are not in use.
@@ -161,12 +164,17 @@ impl Sender {
         // An id is taken by the oldest link that has greeted with it, before it has written anything.
         let taken = |replica| {
             let first = links
-                .writing_as(replica)
+                .writing_as(&self.doc, replica)
                 .filter(|link| link.handshake.is_daemon() || link.authors.subject().is_some())
                 .min_by_key(|link| link.id())?;
             Some((replica, first.authors.subject().cloned().filter(|_| first.handshake.is_client())))
         };
         Sender { linked: ids.filter_map(taken).collect(), ..self }
+    }
+
+    /// Who has reserved an id, by greeting with it or with its wildcard.
+    fn greeter(&self, replica: ReplicaId) -> Option<&Option<Arc<str>>> {
+        self.linked.get(&replica).or_else(|| self.linked.get(&wildcard_of(&self.doc, replica)?))
     }
 
     /// The subject that is present under an id.
@@ -181,7 +189,7 @@ impl Sender {
     /// The other users of an id that have a right to it. Anyone can connect under any id.
     fn protectors(&self, authors: &Authors, replica: ReplicaId) -> impl Iterator<Item = &IdUser> {
         let has_right = move |subject: &Arc<str>| {
-            let linked = self.linked.get(&replica).and_then(Option::as_ref);
+            let linked = self.greeter(replica).and_then(Option::as_ref);
             let mut rightful = authors.owners(replica).chain(self.holder(replica)).chain(linked);
             self.subject.as_ref() != Some(subject) && rightful.any(|other| other == subject)
         };
@@ -211,7 +219,7 @@ impl Sender {
                 Claim::Subject(Arc::clone(subject))
             }
         };
-        let linked = self.linked.get(&replica);
+        let linked = self.greeter(replica);
         if replica == self.daemon
             || linked.is_some_and(Option::is_none)
             || self.is_other_daemon(authors, replica)

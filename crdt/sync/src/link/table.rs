@@ -9,6 +9,7 @@ use crdt_core::ReplicaId;
 use crdt_core::util::sort::LeanSort;
 
 use crate::link::doc_index::DocLinks;
+use crate::link::wildcard::wildcard_of;
 use crate::link::{Capabilities, Link};
 use crate::{DocId, Interest, LinkId, Millis, PeerInfo, Role};
 
@@ -127,17 +128,10 @@ impl Links {
         self.ids_to(peer).filter_map(|id| self.get(&id))
     }
 
-    /// The links whose peers may write under an id: those that have greeted with it, or with its wildcard.
-    ///
-    /// A wildcard starts with four bytes of `0xff`, and stands for all ids that end with its other twelve. It lets
-    /// a client with many documents write each under an id of its own.
-    pub(crate) fn writing_as(&self, replica: ReplicaId) -> impl Iterator<Item = &Link> {
-        let mut bytes = *replica.as_bytes();
-        bytes[..4].fill(0xff);
-        let wildcard = Some(ReplicaId::from_bytes(bytes)).filter(|wildcard| *wildcard != replica);
-        let clients =
-            wildcard.into_iter().flat_map(|id| self.to(id)).filter(|link| link.handshake.is_client());
-        self.to(replica).chain(clients)
+    /// The links whose peers may write a document under an id: those that have greeted with it, or with its wildcard.
+    pub(crate) fn writing_as(&self, doc: &DocId, replica: ReplicaId) -> impl Iterator<Item = &Link> {
+        let clients = wildcard_of(doc, replica).into_iter().flat_map(|id| self.to(id));
+        self.to(replica).chain(clients.filter(|link| link.handshake.is_client()))
     }
 
     /// The numbers of the links to a peer.

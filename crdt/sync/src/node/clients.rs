@@ -203,7 +203,7 @@ impl<D: Document> Node<D> {
     /// [`poll_doubt`](Self::poll_doubt) for an example.
     pub fn linked_users(&self, doc: &DocId, replica: ReplicaId) -> impl Iterator<Item = (LinkId, IdUser)> {
         self.links
-            .writing_as(replica)
+            .writing_as(doc, replica)
             .filter_map(move |link| Some((link.id(), self.author_checks.user_on(link, doc, replica)?)))
     }
 
