@@ -69,6 +69,7 @@ function chapter(number: number[], name: string, page: string, content: string, 
 function relinkAll(items: Item[]): void {
   for (const { Chapter: page } of items) {
     if (page === undefined) continue
+    page.content = page.content.replaceAll('<repository URL>', (unknown) => process.env.SITE_REPOSITORY ?? unknown)
     page.content = relink(page.content, path.dirname(`docs/${page.path}`), page.path)
     relinkAll(page.sub_items)
   }
