@@ -154,7 +154,7 @@ fn a_greeting_with_a_wildcard_reserves_its_ids_and_no_others() {
         assert_eq!(daemon.refused(), Some(inside));
     }
     assert_eq!(daemon.node.linked_users(&note(), inside).count(), 1);
-    let over_http = daemon.node.sender(&note(), Some("eve".into()), false);
+    let over_http = daemon.node.reserve_linked_ids(daemon.node.sender(&note(), Some("eve".into()), false));
     assert_eq!([inside, outside].map(|id| over_http.may_use(&Default::default(), id)), [false, true]);
 
     for author in [inside, outside] {

@@ -1,7 +1,7 @@
 //! Vaults in Rust, through real daemons. `tests/clients/vault.test.mjs` has browsers, a fleet, and the search for plaintext.
 
 use crdt::sync::DocId;
-use sync_daemon::{Grant, Peer, PeerOptions};
+use sync_daemon::{Grant, Peer, PeerOptions, QuotaScope};
 use sync_daemon_vault::{
     Access, Attachment, Cause, Error, Event, Fault, Role, Vault, VaultConfig, VaultError,
 };
@@ -216,6 +216,19 @@ async fn deleting_a_large_value_shrinks_the_carrier() {
 }
 
 #[tokio::test]
+async fn deleting_a_refused_file_ends_the_refusal() {
+    let world = World::start().await;
+    let limit = quota(QuotaScope::Prefix("vaults/".into()), |it| it.bytes = Some(300_000));
+    world.server.peer.set_quotas(vec![limit]).await.unwrap();
+    let ada = world.create().await;
+    write(&ada, "x").await;
+    let file = ada.attach(&note(), &noise(900_000), "image/png").await.unwrap();
+    assert!(sync(&ada).await.unwrap_err().to_string().contains("quota exceeded"));
+    ada.delete_attachment(&note(), &file).await.unwrap();
+    until("the refusal ends", async || sync(&ada).await.is_ok()).await;
+}
+
+#[tokio::test]
 async fn a_refusal_by_the_daemon_is_an_error() {
     let server = Server::with_keys(PeerOptions::default()).await;
     let start = async |device: &str, grant: Grant| {
@@ -229,4 +242,64 @@ async fn a_refusal_by_the_daemon_is_an_error() {
     let refused =
         start("bob", Grant { write: Vec::new(), read: vec!["vaults/*".into()], ..writer("bob") }).await;
     assert!(sync(&refused).await.unwrap_err().to_string().contains("may not write"));
+    write(&refused, "x").await;
+    let is_reported = async || refused.problems().await.iter().any(|problem| problem.doc == Some(note()));
+    until("the refusal of the edit is reported", is_reported).await;
+
+    let without_token = |device: &str| VaultConfig::new(&url(&server.peer), server.dir.path().join(device));
+    let (eve, phrase) = Vault::create(without_token("eve"), "Eve").await.unwrap();
+    assert!(matches!(sync(&eve).await, Err(Error::TurnedAway(_))));
+    let recovered = within("the refusal", Vault::recover(without_token("new"), &phrase, "")).await;
+    assert!(matches!(recovered, Err(Error::TurnedAway(_))), "{recovered:?}");
+}
+
+#[tokio::test]
+async fn a_deletion_spares_a_copy_with_unsent_edits_until_it_is_taken() {
+    let world = World::start().await;
+    let ada = world.create().await;
+    let (bob, eve) =
+        (world.invite(&ada, Role::Writer, "Bob").await, world.invite(&ada, Role::Writer, "Eve").await);
+    for (vault, before, words) in [(&eve, "", "sent"), (&bob, "sent", "also ")] {
+        shows(vault, before).await;
+        write(vault, words).await;
+        sync(vault).await.unwrap();
+        vault.shutdown().await.unwrap();
+    }
+    let bob = Vault::open(world.offline("Bob")).await.unwrap();
+    write(&bob, "unsent ").await;
+    bob.shutdown().await.unwrap();
+    shows(&ada, "also sent").await;
+    ada.delete(&note()).await.unwrap();
+    sync(&ada).await.unwrap();
+
+    let eve = Vault::open(world.config("Eve")).await.unwrap();
+    sync(&eve).await.unwrap();
+    assert_eq!(eve.read(&note(), |_| ()).await.unwrap(), None);
+
+    let bob = Vault::open(world.config("Bob")).await.unwrap();
+    assert!(matches!(sync(&bob).await, Err(Error::Unsynced(problem)) if problem.cause == Cause::Deleted));
+    bob.shutdown().await.unwrap();
+    let bob = Vault::open(world.config("Bob")).await.unwrap();
+    let last = bob.take_deleted(&note()).await.unwrap().unwrap();
+    assert_eq!(last.as_doc().unwrap().hydrate::<String>("/body").unwrap(), "unsent also sent");
+    sync(&bob).await.unwrap();
+    assert_eq!(bob.read(&note(), |_| ()).await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn documents_whose_key_is_lost_go_only_to_their_own_vault() {
+    let world = World::start().await;
+    let (ada, phrase) = Vault::create(world.config("ada"), "Ada").await.unwrap();
+    write(&ada, "diary").await;
+    sync(&ada).await.unwrap();
+    ada.shutdown().await.unwrap();
+    std::fs::remove_file(world.config("ada").data_dir.join("device")).unwrap();
+
+    let other = Vault::create(world.config("other"), "").await.unwrap().0;
+    let invitation = other.invite(Role::Writer, "Ada").await.unwrap();
+    assert!(matches!(Vault::open(world.config("ada")).await, Err(Error::KeyMissing)));
+    assert!(matches!(Vault::create(world.config("ada"), "").await, Err(Error::KeyMissing)));
+    assert!(matches!(Vault::join(world.config("ada"), &invitation).await, Err(Error::KeyMissing)));
+    let again = within("the recovery", Vault::recover(world.config("ada"), &phrase, "")).await.unwrap();
+    assert_eq!(text(&again).await, "diary");
 }

@@ -1,5 +1,6 @@
 //! [`Bridge`]: follows the events of both stores, and decides which document to translate when.
 
+mod delivery;
 mod pair;
 mod problems;
 
@@ -17,8 +18,8 @@ use tokio::time::Instant;
 use crate::carriers::{Carriers, Entries};
 use crate::error::Error;
 use crate::event::{Cause, Event, Problem};
+use crate::marks::Marks;
 use crate::membership::Membership;
-use crate::saved::Marks;
 use pair::{Outcome, Pair, Sides};
 use problems::Problems;
 
@@ -101,6 +102,8 @@ impl Bridge {
                 self.update(id, is_urgent).await;
             }
         }
+        // This fails only once the vault has been shut down.
+        let _ = self.review_deliveries().await;
         for problem in self.problems.take_news() {
             self.emit(Event::Problem(problem));
         }
@@ -242,7 +245,7 @@ impl Bridge {
                 Some(doc) => Some(self.documents.version(doc).await?.fingerprint()),
                 None => None,
             };
-            if here.is_none_or(|here| self.marks.get(&id.to_string()) != Some(&(there.fingerprint(), here))) {
+            if here.is_none_or(|here| self.marks.agreed(id) != Some((there.fingerprint(), here))) {
                 self.schedule(id, Instant::now());
             }
         }
@@ -258,16 +261,18 @@ impl Bridge {
         let mut pair = kept.unwrap_or_else(|| Pair::new(id, carrier.clone()));
         let sides = Sides { documents: &self.documents, carriers: &self.carriers, keyring: &keyring };
         pair.set_refused(self.problems.is_refused(&carrier));
-        let outcome = pair.update(&sides, self.names.get(&id).cloned(), is_urgent).await;
-        let Outcome { causes, again, mark } = outcome.unwrap_or_else(|error| Outcome {
+        let outcome =
+            pair.update(&sides, self.names.get(&id).cloned(), self.marks.delivered(id), is_urgent).await;
+        let Outcome { causes, again, mark, sealed } = outcome.unwrap_or_else(|error| Outcome {
             causes: vec![Cause::Refused(error.to_string())],
             again: Some(Instant::now() + RETRY_AFTER),
-            mark: None,
+            ..Outcome::default()
         });
 
         self.problems.set(&carrier, pair.doc(), causes);
         self.names.extend(pair.doc().map(|doc| (id, doc.clone())));
-        self.marks.extend(mark.map(|mark| (id.to_string(), mark)));
+        mark.into_iter().for_each(|mark| self.marks.agree(id, mark));
+        sealed.into_iter().for_each(|events| self.marks.seal(id, events));
         again.into_iter().for_each(|at| self.schedule(id, at));
         if self.pairs.len() == MAX_PAIRS {
             self.pairs.remove(0);

@@ -6,7 +6,8 @@ use crdt::doc::{Scalar, Value};
 use crdt::sync::{DocId, Interest};
 use crdt::{Doc, Replicated, VersionVector};
 use crdt_vault::{CarrierId, DELETIONS, ENTRIES, MEMBERS, VaultId};
-use sync_daemon_client::{Client, ClientConfig, PeerError};
+use sync_daemon_client::{Client, ClientConfig, Event, PeerError};
+use tokio::sync::broadcast::error::RecvError;
 
 use crate::config::VaultConfig;
 use crate::error::Error;
@@ -60,6 +61,30 @@ impl Carriers {
 
     pub(crate) fn id_of(&self, name: &str) -> Option<CarrierId> {
         name.strip_prefix(&self.prefix)?.parse().ok()
+    }
+
+    /// Waits for something that needs a daemon, and fails instead if a daemon turns this device away and no other answers.
+    pub(crate) async fn while_welcome<T>(
+        &self,
+        waiting: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let mut events = self.client.events();
+        let has_no_daemon = || self.client.peers().iter().all(|peer| !peer.connected && peer.error.is_some());
+        let refusal = async {
+            loop {
+                match events.recv().await {
+                    Ok(Event::TurnedAway { reason, .. }) if has_no_daemon() => {
+                        return Error::TurnedAway(reason);
+                    }
+                    Err(RecvError::Closed) => return PeerError::Stopped.into(),
+                    _ => {}
+                }
+            }
+        };
+        tokio::select! {
+            result = waiting => result,
+            error = refusal => Err(error),
+        }
     }
 
     pub(crate) async fn read(&self, carrier: &DocId) -> Result<(VersionVector, Entries), PeerError> {

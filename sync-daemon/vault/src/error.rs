@@ -19,6 +19,14 @@ pub enum Error {
     /// The data directory is taken.
     #[error("the data directory has a vault already; open that, or use another directory")]
     Occupied,
+    /// The file with the key of the device is gone, but its documents are still there.
+    #[error(
+        "the data directory has the documents of a vault, but no key; recover or join that vault, or use another directory"
+    )]
+    KeyMissing,
+    /// No daemon lets this device connect, usually because of its token.
+    #[error("the daemon has refused the connection: {0}")]
+    TurnedAway(String),
     /// The device that would join is a member already.
     #[error("this device is a member of the vault already; open the invitation on the device that it is for")]
     AlreadyMember,

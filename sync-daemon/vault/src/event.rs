@@ -66,6 +66,11 @@ pub enum Cause {
     /// The carrier was deleted without the signature of a present writer, so the document no longer syncs.
     #[error("it was deleted on the daemon, but not by a writer; copy it to another name")]
     Erased,
+    /// A member has deleted the document. This device keeps it, because no daemon is known to have all of its edits.
+    #[error(
+        "it was deleted, and this device may have edits that were never sent; get them with take_deleted"
+    )]
+    Deleted,
     /// This device may not send its edits.
     #[error("its edits are not sent, because {0}")]
     Unsent(VaultError),

@@ -1,23 +1,22 @@
 //! The files of a vault beside its two stores.
 
-use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use crdt::codec::{DecodeError, Reader, Writer};
-use crdt_vault::{Keyring, VaultError};
+use crdt_vault::{Keyring, VaultError, VaultId};
 use sync_daemon_store::platform;
 use zeroize::Zeroizing;
 
 use crate::error::Error;
+use crate::marks::Marks;
 
 /// The secret of the device, and then each record, all with their lengths.
 const DEVICE: &str = "device";
 const MARKS: &str = "marks";
-
-/// For each carrier, the fingerprints of its version and of its document's when the two last agreed. A start skips
-/// those that have not changed since. The marks are only a cache.
-pub(crate) type Marks = BTreeMap<String, (u128, u128)>;
+/// The id of the vault, which tells whose the documents are if the key of the device is lost.
+const VAULT: &str = "vault";
+const DOCUMENTS: &str = "documents";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Saved(PathBuf);
@@ -25,6 +24,25 @@ pub(crate) struct Saved(PathBuf);
 impl Saved {
     pub(crate) fn new(dir: &Path) -> Self {
         Saved(dir.to_owned())
+    }
+
+    pub(crate) fn documents(&self) -> PathBuf {
+        self.0.join(DOCUMENTS)
+    }
+
+    /// Fails if the directory has documents that are not known to be those of this vault. They would be sent to its members.
+    pub(crate) async fn check_documents(&self, vault: Option<VaultId>) -> Result<(), Error> {
+        let documents = self.documents();
+        let exist = platform::offload(move || documents.try_exists())
+            .await
+            .ok_or(io::Error::from(ErrorKind::Interrupted))??;
+        let is_same =
+            self.read(VAULT).await?.zip(vault).is_some_and(|(saved, id)| *saved == id.to_string().as_bytes());
+        if exist && !is_same { Err(Error::KeyMissing) } else { Ok(()) }
+    }
+
+    pub(crate) async fn save_id(&self, vault: VaultId) -> io::Result<()> {
+        self.write(VAULT, vault.to_string().into_bytes().into()).await
     }
 
     pub(crate) async fn keyring(&self) -> Result<Option<Keyring>, Error> {

@@ -80,9 +80,12 @@ impl Vault {
     /// Opens the vault in the data directory, without waiting for a daemon.
     ///
     /// # Errors
-    /// [`Error::NoVault`], and those of the data directory.
+    /// [`Error::NoVault`], [`Error::KeyMissing`], and those of the data directory.
     pub async fn open(config: VaultConfig) -> Result<Vault, Error> {
-        let keyring = Saved::new(&config.data_dir).keyring().await?.ok_or(Error::NoVault)?;
+        let saved = Saved::new(&config.data_dir);
+        let Some(keyring) = saved.keyring().await? else {
+            return saved.check_documents(None).await.and(Err(Error::NoVault));
+        };
         Vault::start(&config, Carriers::start(&config, keyring.vault()).await?, keyring).await
     }
 
@@ -116,7 +119,7 @@ impl Vault {
     /// Makes this a new device of the owner, with the name `name`. It waits for a daemon.
     ///
     /// # Errors
-    /// [`VaultError::NotFound`]; [`Error::Occupied`] if the directory has another vault.
+    /// [`VaultError::NotFound`]; [`Error::TurnedAway`]; [`Error::Occupied`] if the directory has another vault.
     pub async fn recover(config: VaultConfig, phrase: &Phrase, name: &str) -> Result<Vault, Error> {
         let old = saved_device(&config, phrase.vault()).await?;
         let carriers = Carriers::start(&config, phrase.vault()).await?;
@@ -135,9 +138,10 @@ impl Vault {
     async fn start(config: &VaultConfig, carriers: Carriers, keyring: Keyring) -> Result<Vault, Error> {
         let saved = Saved::new(&config.data_dir);
         let mut settings = Settings::new("vault", Role::Client, Interest::everything());
-        (settings.site, settings.data_dir) = (Some(keyring.site()), Some(config.data_dir.join("documents")));
-        let plain = Engine::start(settings).await?;
+        (settings.site, settings.data_dir) = (Some(keyring.site()), Some(saved.documents()));
         saved.save_keyring(&keyring).await?;
+        saved.save_id(keyring.vault()).await?;
+        let plain = Engine::start(settings).await?;
 
         let membership = Membership::new(keyring, carriers.clone(), saved.clone());
         let (keyring, events) = (membership.watch(), broadcast::Sender::new(EVENT_BUFFER));
@@ -197,8 +201,13 @@ impl Vault {
     /// waits while no daemon can be reached.
     ///
     /// # Errors
-    /// [`VaultError::NoAccess`] once it is clear that this device is no member; [`Error::Unsynced`]; a daemon's refusal.
+    /// [`VaultError::NoAccess`] once it is clear that this device is no member; [`Error::Unsynced`];
+    /// [`Error::TurnedAway`], or another refusal by a daemon.
     pub async fn wait_synced(&self) -> Result<(), Error> {
+        self.0.carriers.while_welcome(self.settle()).await
+    }
+
+    async fn settle(&self) -> Result<(), Error> {
         let client = self.0.carriers.client();
         let mut pauses = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         client.wait_synced(self.0.carriers.members()).await?;
@@ -230,7 +239,7 @@ impl Vault {
     /// them. The next start sends what is left.
     ///
     /// # Errors
-    /// [`Error::Dropped`] if a store has failed, or an edited document has been deleted.
+    /// [`Error::Dropped`] if a store has failed.
     pub async fn shutdown(&self) -> Result<(), Error> {
         // This fails only if the vault has been shut down already.
         let is_running = self.flush().await.is_ok();
@@ -269,15 +278,17 @@ impl Vault {
 
 /// The device in the data directory. It must be one of this vault.
 async fn saved_device(config: &VaultConfig, vault: VaultId) -> Result<Option<Keyring>, Error> {
-    match Saved::new(&config.data_dir).keyring().await? {
+    let saved = Saved::new(&config.data_dir);
+    match saved.keyring().await? {
         Some(other) if other.vault() != vault => Err(Error::Occupied),
-        saved => Ok(saved),
+        Some(keyring) => Ok(Some(keyring)),
+        None => saved.check_documents(Some(vault)).await.map(|()| None),
     }
 }
 
 async fn download_records(carriers: &Carriers) -> Result<Vec<Vec<u8>>, Error> {
     carriers.client().open(carriers.members(), crdt::sync::Kind::DOC).await?;
-    carriers.client().wait_synced(carriers.members()).await?;
+    carriers.while_welcome(async { Ok(carriers.client().wait_synced(carriers.members()).await?) }).await?;
     Ok(carriers.read(carriers.members()).await?.1.into_values().collect())
 }
 

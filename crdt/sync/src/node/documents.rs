@@ -413,10 +413,13 @@ impl<D: Document> Node<D> {
         if kind == Kind::DELETED
             && self.docs.kind(doc) != Some(Kind::DELETED)
             && let Some(link) = self.links.get_mut(&id)
-            && let Some(reason) = link.refusal_of_deletion(doc)
         {
-            link.refuse_and_tell(doc, &reason, self.config.role, &mut self.outputs);
-            return false;
+            if let Some(reason) = link.refusal_of_deletion(doc) {
+                link.refuse_and_tell(doc, &reason, self.config.role, &mut self.outputs);
+                return false;
+            }
+            // An earlier refusal concerned the content, and must not keep the tombstone out.
+            link.docs.accept_again(doc);
         }
         let here = match self.docs.get(doc) {
             None => return self.wants_new(doc, kind),

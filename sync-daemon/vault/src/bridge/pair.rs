@@ -26,6 +26,8 @@ pub(super) struct Outcome {
     pub(super) again: Option<Instant>,
     /// The fingerprints of the two versions, if they agree.
     pub(super) mark: Option<(u128, u128)>,
+    /// How many events of this device the carrier has, if that is known.
+    pub(super) sealed: Option<u64>,
 }
 
 pub(super) struct Pair {
@@ -70,11 +72,13 @@ impl Pair {
         self.is_refused = is_refused;
     }
 
-    /// `doc` is the name of the local document, if there is one. With `is_urgent`, edits are sealed at once.
+    /// `doc` is the name of the local document, if there is one, and a daemon has `delivered` events of this device.
+    /// With `is_urgent`, edits are sealed at once.
     pub(super) async fn update(
         &mut self,
         sides: &Sides<'_>,
         doc: Option<DocId>,
+        delivered: u64,
         is_urgent: bool,
     ) -> Result<Outcome, Error> {
         let (carrier_version, entries) = sides.carriers.read(&self.carrier).await?;
@@ -85,12 +89,14 @@ impl Pair {
         let mut outcome = Outcome::default();
         let mut version = VersionVector::new();
         if let Some(doc) = self.doc.clone() {
-            if let Some(causes) = self.follow_deletion(sides, &doc).await? {
+            if let Some(causes) = self.follow_deletion(sides, &doc, delivered).await? {
                 let there = sides.carriers.client().version(&self.carrier).await?.fingerprint();
                 let here = sides.documents.version(&doc).await?.fingerprint();
-                return Ok(Outcome { mark: causes.is_empty().then_some((there, here)), causes, again: None });
+                let mark = causes.is_empty().then_some((there, here));
+                return Ok(Outcome { mark, causes, again: None, sealed: Some(delivered) });
             }
             version = self.import(sides, &doc, &mut outcome).await?;
+            outcome.sealed = Some(own_events(sides.keyring, &self.log.covered(&version)));
             self.export(sides, &doc, &version, is_urgent, &mut outcome).await?;
             if outcome.again.is_none() && sides.keyring.check_writer().is_ok() {
                 outcome.again = self.shrink(sides, &doc, &version, is_urgent).await?;
@@ -119,7 +125,12 @@ impl Pair {
     }
 
     /// If either side is deleted, passes that on, and returns what is wrong.
-    async fn follow_deletion(&self, sides: &Sides<'_>, doc: &DocId) -> Result<Option<Vec<Cause>>, Error> {
+    async fn follow_deletion(
+        &self,
+        sides: &Sides<'_>,
+        doc: &DocId,
+        delivered: u64,
+    ) -> Result<Option<Vec<Cause>>, Error> {
         let Sides { documents, carriers, keyring } = sides;
         let is_deleted_here = documents.is_deleted(doc).await;
         let is_deleted_there = carriers.client().is_deleted(&self.carrier).await;
@@ -132,6 +143,9 @@ impl Pair {
         if !is_deleted_here {
             if !is_proven {
                 return Ok(Some(vec![Cause::Erased]));
+            }
+            if own_events(keyring, &documents.version(doc).await?) > delivered {
+                return Ok(Some(vec![Cause::Deleted]));
             }
             documents.delete(doc).await?;
         } else if !is_proven {
@@ -242,4 +256,13 @@ impl Pair {
         let write = self.log.seal(sides.keyring, doc.as_str(), (&since, &version), delta, &mut random)?;
         Ok(sides.carriers.write(&self.carrier, [(write.key, write.bytes)].into(), write.removed).await?)
     }
+}
+
+/// How many events of a version this device has written.
+fn own_events(keyring: &Keyring, version: &VersionVector) -> u64 {
+    version
+        .iter()
+        .filter(|(replica, _)| replica.at_site(keyring.site()) == *replica)
+        .map(|(_, events)| events)
+        .sum()
 }

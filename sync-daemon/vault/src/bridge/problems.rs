@@ -69,6 +69,10 @@ impl Problems {
         self.refusals.contains_key(carrier)
     }
 
+    pub(super) fn has_refusal(&self) -> bool {
+        !self.refusals.is_empty()
+    }
+
     /// Forgets the refusal of one carrier, or of all.
     pub(super) fn accept(&mut self, carrier: Option<&DocId>) {
         self.refusals.retain(|refused, _| carrier.is_some_and(|carrier| carrier != refused));

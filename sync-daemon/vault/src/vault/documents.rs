@@ -7,6 +7,7 @@ use sync_daemon_client::{DocPage, DocQuery, Documents, Written};
 
 use super::Vault;
 use crate::error::Error;
+use crate::event::{Cause, Problem};
 
 impl Vault {
     /// Edits a document in one transaction, and creates it if need be. It is sealed and sent in the background.
@@ -81,12 +82,23 @@ impl Vault {
         Ok(self.writable()?.delete(doc).await?.is_some())
     }
 
-    /// Takes the last state of a deleted document, to save unsent edits from it. See [`Documents::take_deleted`].
+    /// Takes the last state of a document that has the problem [`Cause::Deleted`], and deletes it here too. Until then,
+    /// it can be read as before, also after a restart. For other documents, see [`Documents::take_deleted`].
     ///
     /// # Errors
     /// If the vault has been shut down.
     pub async fn take_deleted(&self, doc: &DocId) -> Result<Option<AnyDoc>, Error> {
-        Ok(self.0.plain.documents().take_deleted(doc).await?)
+        self.flush().await?;
+        let documents = self.0.plain.documents();
+        let is_kept =
+            |problem: &Problem| problem.cause == Cause::Deleted && problem.doc.as_ref() == Some(doc);
+        if !self.problems().await.iter().any(is_kept) {
+            return Ok(documents.take_deleted(doc).await?);
+        }
+        let last = documents.read(doc, |doc| AnyDoc::Doc(doc.clone())).await?;
+        documents.delete(doc).await?;
+        documents.take_deleted(doc).await?;
+        Ok(last)
     }
 
     fn writable(&self) -> Result<&Documents, Error> {
