@@ -287,15 +287,39 @@ async fn a_deletion_spares_a_copy_with_unsent_edits_until_it_is_taken() {
 }
 
 #[tokio::test]
+async fn sent_edits_do_not_hold_up_a_deletion_after_a_crash() {
+    let world = World::start().await;
+    let ada = world.create().await;
+    let bob = world.invite(&ada, Role::Writer, "Bob").await;
+    write(&bob, "sent").await;
+    let marks = world.config("Bob").data_dir.join("marks");
+    until("the delivery is recorded", async || marks.exists()).await;
+    // A crash leaves the marks as they are now.
+    let before_shutdown = std::fs::read(&marks).unwrap();
+    bob.shutdown().await.unwrap();
+    std::fs::write(marks, before_shutdown).unwrap();
+    shows(&ada, "sent").await;
+    ada.delete(&note()).await.unwrap();
+    sync(&ada).await.unwrap();
+
+    let bob = Vault::open(world.config("Bob")).await.unwrap();
+    sync(&bob).await.unwrap();
+    assert_eq!(bob.read(&note(), |_| ()).await.unwrap(), None);
+}
+
+#[tokio::test]
 async fn documents_whose_key_is_lost_go_only_to_their_own_vault() {
     let world = World::start().await;
     let (ada, phrase) = Vault::create(world.config("ada"), "Ada").await.unwrap();
     write(&ada, "diary").await;
     sync(&ada).await.unwrap();
     ada.shutdown().await.unwrap();
-    std::fs::remove_file(world.config("ada").data_dir.join("device")).unwrap();
 
     let other = Vault::create(world.config("other"), "").await.unwrap().0;
+    let [key, wrong_key] = ["ada", "other"].map(|name| world.config(name).data_dir.join("device"));
+    std::fs::copy(wrong_key, &key).unwrap();
+    assert!(matches!(Vault::open(world.config("ada")).await, Err(Error::KeyMissing)));
+    std::fs::remove_file(key).unwrap();
     let invitation = other.invite(Role::Writer, "Ada").await.unwrap();
     assert!(matches!(Vault::open(world.config("ada")).await, Err(Error::KeyMissing)));
     assert!(matches!(Vault::create(world.config("ada"), "").await, Err(Error::KeyMissing)));

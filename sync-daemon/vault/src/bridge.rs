@@ -20,6 +20,7 @@ use crate::error::Error;
 use crate::event::{Cause, Event, Problem};
 use crate::marks::Marks;
 use crate::membership::Membership;
+use crate::saved::Saved;
 use pair::{Outcome, Pair, Sides};
 use problems::Problems;
 
@@ -43,15 +44,18 @@ pub(crate) struct Bridge {
     /// Whether all documents have to be compared with their marks.
     must_scan: bool,
     marks: Marks,
+    /// When the marks are saved, so that delivered edits do not count as unsent after a crash.
+    marks_due: Option<Instant>,
+    saved: Saved,
     problems: Problems,
 }
 
 impl Bridge {
-    pub(crate) fn new(
+    pub(crate) async fn new(
         documents: Documents,
         carriers: Carriers,
         membership: Membership,
-        marks: Marks,
+        saved: Saved,
         events: Sender<Event>,
     ) -> Self {
         Bridge {
@@ -66,13 +70,15 @@ impl Bridge {
             due: BTreeMap::new(),
             members_due: Some(Instant::now()),
             must_scan: true,
-            marks,
+            marks: saved.marks().await,
+            marks_due: None,
+            saved,
             problems: Problems::default(),
         }
     }
 
-    pub(crate) fn marks(&self) -> &Marks {
-        &self.marks
+    pub(crate) async fn save_marks(&self) {
+        self.saved.save_marks(&self.marks).await;
     }
 
     pub(crate) fn problems(&self) -> Vec<Problem> {
@@ -104,11 +110,14 @@ impl Bridge {
         }
         // This fails only once the vault has been shut down.
         let _ = self.review_deliveries().await;
+        if self.marks_due.take_if(|due| *due <= now).is_some() {
+            self.save_marks().await;
+        }
         for problem in self.problems.take_news() {
             self.emit(Event::Problem(problem));
         }
         let next = self.members_due.or_else(|| self.due.values().copied().min());
-        next.into_iter().chain(self.problems.next_due()).min()
+        next.into_iter().chain(self.problems.next_due()).chain(self.marks_due).min()
     }
 
     pub(crate) async fn change_members<R>(

@@ -19,9 +19,9 @@ pub enum Error {
     /// The data directory is taken.
     #[error("the data directory has a vault already; open that, or use another directory")]
     Occupied,
-    /// The file with the key of the device is gone, but its documents are still there.
+    /// The file with the key of the device is gone or is another vault's, but the documents are still there.
     #[error(
-        "the data directory has the documents of a vault, but no key; recover or join that vault, or use another directory"
+        "the data directory has the documents of a vault, but not its key; recover or join that vault, or use another directory"
     )]
     KeyMissing,
     /// No daemon lets this device connect, usually because of its token.

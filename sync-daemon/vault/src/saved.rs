@@ -30,22 +30,23 @@ impl Saved {
         self.0.join(DOCUMENTS)
     }
 
-    /// Fails if the directory has documents that are not known to be those of this vault. They would be sent to its members.
-    pub(crate) async fn check_documents(&self, vault: Option<VaultId>) -> Result<(), Error> {
-        let documents = self.documents();
-        let exist = platform::offload(move || documents.try_exists())
-            .await
-            .ok_or(io::Error::from(ErrorKind::Interrupted))??;
-        let is_same =
-            self.read(VAULT).await?.zip(vault).is_some_and(|(saved, id)| *saved == id.to_string().as_bytes());
-        if exist && !is_same { Err(Error::KeyMissing) } else { Ok(()) }
+    /// The device. Fails if the documents are those of another vault, to whose members the device would send them.
+    pub(crate) async fn device(&self, wanted: Option<VaultId>) -> Result<Option<Keyring>, Error> {
+        let (keyring, documents) = (self.keyring().await?, self.documents());
+        let exist = platform::offload(move || documents.try_exists()).await.unwrap_or(Ok(true))?;
+        let vault = keyring.as_ref().map(Keyring::vault).or(wanted).map(|id| id.to_string());
+        let are_own = match self.read(VAULT).await? {
+            Some(id) => vault.is_some_and(|vault| *id == vault.as_bytes()),
+            None => keyring.is_some(),
+        };
+        if exist && !are_own { Err(Error::KeyMissing) } else { Ok(keyring) }
     }
 
     pub(crate) async fn save_id(&self, vault: VaultId) -> io::Result<()> {
         self.write(VAULT, vault.to_string().into_bytes().into()).await
     }
 
-    pub(crate) async fn keyring(&self) -> Result<Option<Keyring>, Error> {
+    async fn keyring(&self) -> Result<Option<Keyring>, Error> {
         let Some(bytes) = self.read(DEVICE).await? else { return Ok(None) };
         let mut reader = Reader::new(&bytes, &[]);
         let parts = std::iter::from_fn(|| (reader.remaining() > 0).then(|| reader.bytes()));

@@ -43,7 +43,6 @@ struct Inner {
     /// The store of the documents. It has no peers.
     plain: Engine,
     carriers: Carriers,
-    saved: Saved,
     bridge: Arc<Mutex<Bridge>>,
     worker: JoinHandle<()>,
     keyring: watch::Receiver<Arc<Keyring>>,
@@ -82,10 +81,7 @@ impl Vault {
     /// # Errors
     /// [`Error::NoVault`], [`Error::KeyMissing`], and those of the data directory.
     pub async fn open(config: VaultConfig) -> Result<Vault, Error> {
-        let saved = Saved::new(&config.data_dir);
-        let Some(keyring) = saved.keyring().await? else {
-            return saved.check_documents(None).await.and(Err(Error::NoVault));
-        };
+        let keyring = Saved::new(&config.data_dir).device(None).await?.ok_or(Error::NoVault)?;
         Vault::start(&config, Carriers::start(&config, keyring.vault()).await?, keyring).await
     }
 
@@ -146,15 +142,13 @@ impl Vault {
         let membership = Membership::new(keyring, carriers.clone(), saved.clone());
         let (keyring, events) = (membership.watch(), broadcast::Sender::new(EVENT_BUFFER));
         let wakers = [plain.documents().events(), carriers.client().events()];
-        let marks = saved.marks().await;
         let bridge =
-            Bridge::new(plain.documents().clone(), carriers.clone(), membership, marks, events.clone());
+            Bridge::new(plain.documents().clone(), carriers.clone(), membership, saved, events.clone()).await;
         let bridge = Arc::new(Mutex::new(bridge));
         Ok(Vault(Arc::new(Inner {
             worker: tokio::spawn(work(Arc::clone(&bridge), wakers)),
             plain,
             carriers,
-            saved,
             bridge,
             keyring,
             events,
@@ -246,7 +240,7 @@ impl Vault {
         let bridge = self.0.bridge.lock().await;
         self.0.worker.abort();
         if is_running {
-            self.0.saved.save_marks(bridge.marks()).await;
+            bridge.save_marks().await;
         }
         self.0.plain.shutdown().await;
         self.0.carriers.client().shutdown().await?;
@@ -278,11 +272,9 @@ impl Vault {
 
 /// The device in the data directory. It must be one of this vault.
 async fn saved_device(config: &VaultConfig, vault: VaultId) -> Result<Option<Keyring>, Error> {
-    let saved = Saved::new(&config.data_dir);
-    match saved.keyring().await? {
+    match Saved::new(&config.data_dir).device(Some(vault)).await? {
         Some(other) if other.vault() != vault => Err(Error::Occupied),
-        Some(keyring) => Ok(Some(keyring)),
-        None => saved.check_documents(Some(vault)).await.map(|()| None),
+        saved => Ok(saved),
     }
 }
 

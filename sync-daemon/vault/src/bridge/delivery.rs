@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use sync_daemon_client::{PeerError, Phase};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::Bridge;
 use crate::error::Error;
@@ -11,6 +11,7 @@ use crate::event::{Cause, Problem};
 
 /// How long the answer about one carrier may take, if the daemon refuses another.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const SAVE_AFTER: Duration = Duration::from_secs(3);
 
 impl Bridge {
     pub(super) async fn review_deliveries(&mut self) -> Result<(), Error> {
@@ -37,7 +38,10 @@ impl Bridge {
             match answer {
                 // The deletion of a carrier has taken the place of its unsent entries.
                 Ok(()) if client.is_deleted(&carrier).await => {}
-                Ok(()) => self.marks.deliver(id),
+                Ok(()) => {
+                    self.marks.deliver(id);
+                    self.marks_due.get_or_insert(Instant::now() + SAVE_AFTER);
+                }
                 // Other refusals arrive as events.
                 Err(error @ (PeerError::ReadOnly { .. } | PeerError::NotCarried { .. })) => {
                     let (doc, cause) = (self.names.get(&id).cloned(), Cause::Refused(error.to_string()));
