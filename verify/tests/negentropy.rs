@@ -121,7 +121,7 @@ fn ranges_cost_less_than_negentropy() {
     assert!(ours < theirs);
 }
 
-/// The cost of 100 changes in docs/benchmarks.md, here among 100,000 documents; `crdt-sim reconcile` has them among a million.
+/// The cost of 100 changes among 100,000 documents; `crdt-sim reconcile` has them among a million.
 #[test]
 fn a_hundred_changes_cost_what_is_promised() {
     let sides: [Vec<Item>; 2] = [0, 1].map(|changed| {

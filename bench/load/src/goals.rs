@@ -98,15 +98,25 @@ pub fn markdown(rows: &[Cells]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::{Parser, ValueEnum};
+
     use super::*;
+    use crate::server::Kind;
+    use crate::work::Work;
+    use crate::{Args, Command};
 
     /// A work or server with another name would silently have no result.
     #[test]
-    fn every_goal_finds_its_rows() {
-        let rows = crate::report::parse(include_str!("../../results/load.csv"));
+    fn every_goal_names_works_that_its_servers_run() {
+        let Command::Run(args) = Args::parse_from(["load", "run"]).command else { unreachable!() };
+        let runs = |name: &str, work: &str| {
+            let server = Kind::value_variants().iter().find(|server| server.name() == name).expect(name);
+            Work::all(*server, &args).iter().any(|other| other.to_string() == work)
+        };
         for goal in &GOALS {
             for work in goal.works {
-                assert!(goal.reached(&rows, work).is_some(), "{work}, {}, {}", goal.server, goal.figure);
+                assert!(runs(goal.server, work), "{work}, {}", goal.server);
+                assert!(goal.others.iter().all(|other| runs(other, work)), "{work}, {:?}", goal.others);
             }
         }
     }
