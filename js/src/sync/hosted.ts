@@ -98,9 +98,9 @@ export class Hosted {
     replica.markAcknowledged(session.acknowledged(name))
     if (permission === Permission.Read) replica.markReadOnly()
     copy.share()
-    // The status of a closed document comes from the catalogue, so its last acknowledgement is stored at once.
+    // The status of a closed document comes from the catalogue, and the connection may end now, so its last acknowledgement is stored at once.
     const isDone = replica.unsynced === 0 && this.#data.catalogue.unsent.has(name) && !this.#data.copies.isOpen(name)
-    if (isDone && copy.isSettled && copy.failure === undefined) copy.refresh().catch(() => undefined)
+    if (isDone && copy.failure === undefined) copy.refresh().catch(() => undefined)
     if (this.#epoch === undefined) return
     session.stored(performance.now(), name, copy.storedVersion)
     if (permission < Permission.Read || !session.hasReceived(name)) return
