@@ -28,6 +28,7 @@ export class Hosted {
   #epoch: string | undefined
   #isRequested = false
   #hasReadAgain = false
+  #wasDone = false
   /** The version that the document had when the session got it. */
   #initial: Spans | undefined
   #caughtUpAt: Spans | undefined
@@ -100,7 +101,9 @@ export class Hosted {
     copy.share()
     // The status of a closed document comes from the catalogue, and the connection may end now, so its last acknowledgement is stored at once.
     const isDone = replica.unsynced === 0 && this.#data.catalogue.unsent.has(name) && !this.#data.copies.isOpen(name)
-    if (isDone && copy.failure === undefined) copy.refresh().catch(() => undefined)
+    // Later attempts wait until the copy has settled, or it would never do so.
+    if (isDone && (!this.#wasDone || copy.isSettled) && copy.failure === undefined) copy.refresh().catch(() => undefined)
+    this.#wasDone = isDone
     if (this.#epoch === undefined) return
     session.stored(performance.now(), name, copy.storedVersion)
     if (permission < Permission.Read || !session.hasReceived(name)) return
