@@ -101,7 +101,7 @@ export class Hosted {
     copy.share()
     // The status of a closed document comes from the catalogue, and the connection may end now, so its last acknowledgement is stored at once.
     const isDone = replica.unsynced === 0 && this.#data.catalogue.unsent.has(name) && !this.#data.copies.isOpen(name)
-    // Later attempts wait until the copy has settled, or it would never do so.
+    // A further write waits until the copy has settled, because each write leads here again and would keep it busy.
     if (isDone && (!this.#wasDone || copy.isSettled) && copy.failure === undefined) copy.refresh().catch(() => undefined)
     this.#wasDone = isDone
     if (this.#epoch === undefined) return
