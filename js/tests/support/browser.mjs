@@ -25,6 +25,8 @@ export async function newProfile(t, browser, options) {
   context.setDefaultTimeout(DEADLINE_MS)
   context.on('weberror', event => errors.push(event.error().stack))
   defer(t, async () => {
+    // Chromium can crash when a profile is closed while one of its pages is in a transaction of IndexedDB.
+    await Promise.all(context.pages().map(page => page.close()))
     await context.close()
     assert.deepEqual(errors, [])
   })
