@@ -59,6 +59,27 @@ need_python_tools() {
     cp .ci/requirements.txt "$venv"
 }
 
+need_rust_linters() {
+    for c in rustfmt clippy; do
+        cargo "${c/rust/}" --version >/dev/null 2>&1 || rustup component add "$c"
+    done
+}
+
+# Installs what .ci/static needs. .ci/run does that first, so that no toolchain changes while its tests are running.
+need_static_tools() {
+    need_rust_linters
+    need_targets wasm32-unknown-unknown
+    need node nodejs
+    need npm
+    need jq
+    need promtool prometheus
+    need_python_tools
+    # Hocuspocus's SQLite extension has an addon, which is compiled against Node's headers.
+    need make
+    need g++
+    [ -e "$(dirname "$(realpath "$(command -v node)")")/../include/node/node.h" ] || install_package libnode-dev
+}
+
 # need_targets TARGET...: installs the standard library for each target.
 need_targets() {
     for target in "$@"; do

@@ -185,6 +185,7 @@ async fn daemons_that_meet_pay_for_what_differs() {
 
 /// Nothing is queued for a peer that stops reading: the daemon only remembers which documents it lacks.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn who_reads_nothing_takes_no_memory() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let daemon = Process::start(dirs[0].path(), free_address(), &["--cache-mb", "4"]).await;

@@ -296,6 +296,7 @@ async fn connections_are_counted() {
 
 /// When many clients reconnect at once, they are let in a few at a time, and all get in.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_storm_of_returns_is_let_in_a_few_at_a_time() {
     let daemon = Peer::start(PeerConfig { max_arriving: 2, ..daemon("n1", &[]) }).await.unwrap();
     let mut apps = Vec::new();

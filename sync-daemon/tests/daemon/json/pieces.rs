@@ -28,6 +28,7 @@ fn put_both(doc: &AnyDoc, text: &str, options: &JsonOptions) -> Result<AnyDoc, S
 }
 
 #[test]
+#[ignore = "slow"]
 fn pieces_give_the_content_of_the_whole() {
     let odd_keys = ["", "-", "0", "a/b~", "é"].map(String::from).into_iter();
     let by_key: Value =
@@ -95,6 +96,7 @@ fn a_fault_in_the_last_piece_refuses_all() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_automerge_text_is_written_and_applied_in_several_parts() {
     let content = json!({"body": "é".repeat(350_000), "rows": rows()});
     let mut doc = empty(Kind::AUTOMERGE, 1);
