@@ -346,8 +346,10 @@ test('the script in the manual exports y-leveldb', async t => {
 
   const manual = readFileSync(new URL('../../../docs/migrating.md', import.meta.url), 'utf8')
   const [, script] = /### y-leveldb[^]*?```js\r?\n([^]*?)```/.exec(manual)
-  const args = ['--input-type=module', '--eval', script, 'dump.mjs', join(dir, 'leveldb'), join(dir, 'rooms')]
-  await promisify(execFile)(process.execPath, args, { cwd: new URL('.', import.meta.url) })
+  const args = database => ['--input-type=module', '--eval', script, 'dump.mjs', join(dir, database), join(dir, 'rooms')]
+  const dump = database => promisify(execFile)(process.execPath, args(database), { cwd: new URL('.', import.meta.url) })
+  await assert.rejects(dump('mistyped'), { stderr: /mistyped is not a LevelDB database/ })
+  await dump('leveldb')
   const daemon = await Daemon.start(t)
   assert.deepEqual((await importing(daemon, join(dir, 'rooms'))).summary, { imported: rooms.length })
   for (const room of rooms) {
