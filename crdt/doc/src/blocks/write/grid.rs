@@ -72,11 +72,13 @@ pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, matcher: &Matcher
             let is_free = |table: &usize| !claimed.contains(table) && !outline.columns(*table).is_empty();
             let elected =
                 votes.into_iter().filter(|(table, _)| is_free(table)).max_by_key(|(_, votes)| *votes);
+            // A table in a blank cell that was dropped is still among the nodes, but its leaves are no rows.
+            let is_unmatched = |leaf: &usize| row_of.get(leaf).is_some_and(|row| matcher.is_unmatched(*row));
             // A table whose text has all changed, or that has none, is known by its size.
             let has_been_replaced = |table: &usize| {
                 (outline.tree()[*table].children.len(), outline.columns(*table).len())
                     == (cells.height, cells.width)
-                    && outline.tree().leaves(*table).iter().all(|leaf| matcher.is_unmatched(row_of[leaf]))
+                    && outline.tree().leaves(*table).iter().all(is_unmatched)
             };
             elected
                 .map(|(table, _)| table)
