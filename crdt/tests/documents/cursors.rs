@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crdt::doc::{Cursor, Expand, Tx, Value};
+use crdt::doc::{Cursor, Expand, Tx, UndoManager, UndoOptions, Value};
 use crdt::text::Side;
 use crdt::{Doc, ReplicaId, Replicated};
 use serde_json::json;
@@ -164,6 +164,31 @@ fn cursors_return_with_a_restored_list_element_on_every_replica() {
     me.undo();
     me.sync(&mut you);
     assert_eq!([positions(&me.doc, &cursors), positions(&you.doc, &cursors)], [before.clone(), before]);
+}
+
+#[test]
+fn a_cursor_keeps_its_place_when_the_removal_of_a_restored_element_is_redone() {
+    let removals: [fn(&mut Tx<'_>); 4] = [
+        |tx| _ = tx.list("list").remove(0),
+        |tx| tx.remove("list"),
+        |tx| tx.delete("list"),
+        |tx| _ = tx.create_list("list"),
+    ];
+    for (first, second) in (0..4).flat_map(|first| (0..4).map(move |second| (first, second))) {
+        let mut you = Doc::new(ReplicaId::from_u128(2));
+        you.transact(0, |tx| tx.list("list").push(1));
+        let mut me = you.fork(ReplicaId::from_u128(1));
+        let mut undo = UndoManager::new(&mut me, UndoOptions::default());
+        let cursors = all_cursors(&me, "/list", 1);
+        me.transact(1_000, removals[first]);
+        undo.undo(&mut me, 1_000);
+        me.transact(2_000, removals[second]);
+        me.transact(3_000, |tx| tx.list("list").insert(0, 2));
+        let before = positions(&me, &cursors);
+        assert!(undo.undo(&mut me, 4_000) && undo.undo(&mut me, 4_000));
+        assert!(undo.redo(&mut me, 4_000) && undo.redo(&mut me, 4_000));
+        assert_eq!(positions(&me, &cursors), before, "removals {first} and {second}");
+    }
 }
 
 #[test]

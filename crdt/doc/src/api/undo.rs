@@ -373,6 +373,8 @@ fn restore_element(
     if let Some((copy, list)) = copy {
         ids.note_container(copy, &list);
         ids.note_element(current, copy);
+    } else if placeholder.is_some() {
+        ids.note_revived(current);
     }
     if let Some(placeholder) = placeholder {
         ids.note_characters(slot, 1, placeholder);

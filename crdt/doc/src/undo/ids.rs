@@ -26,6 +26,8 @@ pub(crate) struct IdMap {
     containers: BTreeMap<Dot, Path>,
     /// The copies that an undo or a redo has deleted again.
     deleted_by_undo: DotRanges,
+    /// The list elements that were restored under their own ids, and so can be deleted several times.
+    revived: BTreeMap<Dot, Revived>,
     /// The deleted keys that were restored: the path of the map and the new name of each.
     keys: BTreeSet<(Path, Name)>,
     /// The marks that have been undone, and those that undoing and redoing wrote.
@@ -40,6 +42,15 @@ pub(crate) struct IdMap {
     subtractions: DotRanges,
     /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
     is_rebase: bool,
+}
+
+/// Who has deleted an element that was restored under its own id.
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Revived {
+    /// Only undos and redos have. The element is in its list now, unless an ordinary edit has just deleted it.
+    AfterUndo,
+    /// An ordinary edit has, at least once.
+    AfterEdit,
 }
 
 impl IdMap {
@@ -134,6 +145,17 @@ impl IdMap {
         self.elements.note(old, 1, new);
     }
 
+    /// Records that a list element was restored under its own id.
+    pub(crate) fn note_revived(&mut self, element: Dot) {
+        let how = if self.is_lasting(element) { Revived::AfterEdit } else { Revived::AfterUndo };
+        self.revived.insert(element, how);
+    }
+
+    /// Whether a copy is still there, or an ordinary edit has deleted it.
+    fn is_lasting(&self, copy: Dot) -> bool {
+        self.revived.contains_key(&copy) || !self.deleted_by_undo.contains(copy)
+    }
+
     /// Records that the marks of these events are [not the work of others](Self::is_own).
     pub(crate) fn note_own_marks(&mut self, events: Span) {
         self.own_marks.insert_span(events);
@@ -175,7 +197,12 @@ impl IdMap {
                     let (after, len) = (first.seq - 1, text.chars().count() as u64);
                     self.deleted_by_undo.insert_span(Span { replica: first.replica, after, to: after + len });
                 }
-                Inverse::RestoreElement { element, .. } => self.deleted_by_undo.insert(*element),
+                Inverse::RestoreElement { element, .. }
+                    if self.revived.get(element) != Some(&Revived::AfterEdit) =>
+                {
+                    self.revived.remove(element);
+                    self.deleted_by_undo.insert(*element);
+                }
                 _ => {}
             }
         }
@@ -192,7 +219,7 @@ impl IdMap {
     /// The latest copy of a character or element that no undo or redo has deleted, with its text or list.
     pub(crate) fn lasting_copy(&self, dot: Dot, is_element: bool) -> Option<(&Path, Dot)> {
         let ids = if is_element { &self.elements } else { &self.characters };
-        let copy = ids.later(dot).filter(|copy| !self.deleted_by_undo.contains(*copy)).last()?;
+        let copy = ids.later(dot).filter(|copy| self.is_lasting(*copy)).last()?;
         Some((self.container_of(copy)?, copy))
     }
 
