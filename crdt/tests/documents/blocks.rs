@@ -310,35 +310,72 @@ fn any_attribute() -> impl Strategy<Value = (&'static str, String)> {
     })
 }
 
+/// The documents are the start, the edit of one user, two edits of another, and what is written over their merge.
+fn write_over_a_merge_and_undo(documents: &[Json]) {
+    let mut a = replica(1);
+    set(&mut a, &documents[0]);
+    let mut b = a.fork(ReplicaId::from_u128(2));
+    set(&mut a, &documents[1]);
+    set(&mut b, &documents[2]);
+    let mut undo = UndoManager::new(&mut b, UndoOptions::default());
+    set(&mut b, &documents[3]);
+    undo.undo(&mut b, 1_000);
+    assert_eq!(outline(&b.blocks("body").unwrap()), outline(&documents[2]));
+    undo.redo(&mut b, 1_000);
+    let merged = exchange(&mut a, &mut b);
+    assert_eq!(letters_in(&merged), letters_in(&json!({"text": a.text("body").unwrap().to_string()})));
+
+    let has_lost_marker =
+        a.spans("body").unwrap().any(|span| span.attributes().iter().any(|(key, _)| key == "$was"));
+    let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+    set(&mut a, &documents[4]);
+    undo.undo(&mut a, 5_000);
+    // Where the merge had to choose a shape or an order, the undo may choose another. That includes the
+    // container of text that was written into a block while the other side deleted that block.
+    let undone = a.blocks("body").unwrap();
+    assert_eq!(letters_in(&undone), letters_in(&merged));
+    if !has_lost_marker {
+        assert_eq!(leaves(&undone), leaves(&merged));
+    }
+    undo.redo(&mut a, 5_000);
+    assert_eq!(outline(&a.blocks("body").unwrap()), outline(&documents[4]));
+}
+
+fn one_row<const N: usize>(cells: [Vec<Json>; N]) -> Json {
+    node("table", [node("tableRow", cells.map(|blocks| node("tableCell", blocks)))])
+}
+
+#[test]
+fn a_new_block_does_not_bring_back_the_former_place_of_a_table() {
+    let dot = || node("paragraph", [json!({"type": "text", "text": ".", "marks": [{"type": "bold"}]})]);
+    let documents = [
+        vec![node("quote", [table(&["c b"])])],
+        vec![one_row([vec![p("b"), p("c"), dot()]]), dot(), p("b")],
+        vec![p("b")],
+        vec![p("")],
+        vec![one_row([vec![table(&["_"]), dot(), p("")], vec![p("b")]])],
+    ];
+    write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
+}
+
+#[test]
+fn an_undo_returns_a_block_to_a_table_that_a_merge_has_divided() {
+    let rule = || vec![node("rule", [])];
+    let row = |cells: [Vec<Json>; 2]| node("tableRow", cells.map(|blocks| node("tableCell", blocks)));
+    let documents = [
+        vec![node("table", [row([rule(), vec![p("")]]), row([vec![p("")], vec![p("a"), p("ab")]])])],
+        vec![p("a"), p("ab"), one_row([vec![p("")], rule()])],
+        vec![one_row([rule()]), p("ab")],
+        vec![one_row([vec![node("quote", [one_row([rule(), vec![p("")]])]), p("ab")]])],
+        rule(),
+    ];
+    write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
+}
+
 proptest! {
     #[test]
     fn any_document_can_be_written_over_any_merge_and_undone(documents in prop::collection::vec(any_document(), 5)) {
-        let mut a = replica(1);
-        set(&mut a, &documents[0]);
-        let mut b = a.fork(ReplicaId::from_u128(2));
-        set(&mut a, &documents[1]);
-        set(&mut b, &documents[2]);
-        let mut undo = UndoManager::new(&mut b, UndoOptions::default());
-        set(&mut b, &documents[3]);
-        undo.undo(&mut b, 1_000);
-        prop_assert_eq!(outline(&b.blocks("body").unwrap()), outline(&documents[2]));
-        undo.redo(&mut b, 1_000);
-        let merged = exchange(&mut a, &mut b);
-        prop_assert_eq!(letters_in(&merged), letters_in(&json!({"text": a.text("body").unwrap().to_string()})));
-
-        let has_lost_marker = a.spans("body").unwrap().any(|span| span.attributes().iter().any(|(key, _)| key == "$was"));
-        let mut undo = UndoManager::new(&mut a, UndoOptions::default());
-        set(&mut a, &documents[4]);
-        undo.undo(&mut a, 5_000);
-        // Where the merge had to choose a shape or an order, the undo may choose another. That includes the
-        // container of text that was written into a block while the other side deleted that block.
-        let undone = a.blocks("body").unwrap();
-        prop_assert_eq!(letters_in(&undone), letters_in(&merged));
-        if !has_lost_marker {
-            prop_assert_eq!(leaves(&undone), leaves(&merged));
-        }
-        undo.redo(&mut a, 5_000);
-        prop_assert_eq!(outline(&a.blocks("body").unwrap()), outline(&documents[4]));
+        write_over_a_merge_and_undo(&documents);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::blocks::format::{
 };
 use crate::blocks::outline::Outline;
 use crate::blocks::pieces::{Kind, Piece};
-use crate::blocks::tree::{ROOT, Tree};
+use crate::blocks::tree::{ROOT, Source, Tree};
 
 /// The descriptions in a larger container do not follow its attributes, so that changing one stays a small edit.
 const MAX_FOLLOWING_ROWS: usize = 16;
@@ -52,6 +52,22 @@ pub(super) fn stored_parents(outline: &Outline, node: usize) -> Vec<Parent> {
             tree[node].data.unknown.clone(),
         )
     })
+}
+
+/// The ancestors that a node names. They differ from [`stored_parents`] where two containers are shown as one, or one as two.
+fn named_parents(outline: &Outline, node: usize) -> Vec<Parent> {
+    let (tree, mut parents) = (outline.tree(), stored_parents(outline, node));
+    let mut outwards = parents.iter_mut().rev();
+    for child in std::iter::once(node).chain(tree.ancestors(node)) {
+        let Source { stored_parent, unknown, .. } = &tree[child].data;
+        if let Some((parent, named)) = outwards.next().zip(stored_parent.as_ref())
+            && parent.node.id() != named.id()
+        {
+            parent.node = Arc::clone(named);
+        }
+        outwards.by_ref().take(unknown.len()).for_each(drop);
+    }
+    parents
 }
 
 pub(super) fn wanted_parents(tree: &Tree<Plan>, node: usize) -> Vec<Parent> {
@@ -184,6 +200,26 @@ pub(super) fn write(text: &mut TextMut<'_>, outline: &Outline, wanted: &mut Want
     has_changed
 }
 
+/// Changed fields, each as the id of its container, its name and the value of its mark.
+pub(super) type Fields<'a> = BTreeSet<(&'a str, &'a str, &'a str)>;
+
+/// The changed fields that the outline has read, of the containers that the edit leaves as they were.
+pub(super) fn lasting_fields<'a>(
+    outline: &'a Outline,
+    tree: &Tree<Plan>,
+    has_changed: &[bool],
+) -> Fields<'a> {
+    let containers = tree.numbers().filter(|node| !has_changed[*node] && !tree[*node].children.is_empty());
+    let stored = containers.filter_map(|node| outline.tree()[tree[node].data.origin?].data.stored.as_ref());
+    let ids: BTreeSet<&str> = stored.map(|node| node.id()).collect();
+    outline
+        .pieces()
+        .iter()
+        .flat_map(|piece| piece.head.fields())
+        .filter(|(id, ..)| ids.contains(id))
+        .collect()
+}
+
 /// Replaces the node that an edit has given with the one to store. Its parent and its previous sibling are complete.
 fn complete(tree: &mut Tree<Plan>, node: usize, previous: Option<usize>, outline: &Outline) {
     let stored = outline.tree();
@@ -250,12 +286,8 @@ fn changes(tree: &Tree<Plan>, node: usize, outline: &Outline) -> Vec<Change> {
     }
     let parent = branch.data.unknown.last().unwrap_or(&tree[branch.parent].node).id();
     if shown.data.stored_parent.as_ref().map_or("", |parent| parent.id()) != parent {
-        let mut old = stored_parents(outline, origin);
-        if let Some((last, stored)) = old.last_mut().zip(shown.data.stored_parent.as_ref()) {
-            last.node = Arc::clone(stored);
-        }
-        let [old, new] =
-            [old, wanted_parents(tree, node)].map(|parents| parents_to_json(&parents).to_string());
+        let [old, new] = [named_parents(outline, origin), wanted_parents(tree, node)]
+            .map(|parents| parents_to_json(&parents).to_string());
         changes.push(Change {
             field: PARENTS.to_owned(),
             old,

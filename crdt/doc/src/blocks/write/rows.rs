@@ -6,12 +6,12 @@ use crdt_core::Dot;
 use smol_str::SmolStr;
 
 use super::anchors::{add_end, before, block_end, boundary, coalesce, put};
-use super::fields::{stored_parents, wanted_parents};
+use super::fields::{Fields, lasting_fields, stored_parents, wanted_parents};
 use super::sequence::{Leaf, Part};
 use super::wanted::{Plan, Wanted};
 use super::{marks, remains};
 use crate::api::edit::{Priority, TextMut};
-use crate::blocks::format::{AT, ATOM, BLOCK, Description, MARKER, SLOT, SLOT_CHAR, WAS};
+use crate::blocks::format::{AT, ATOM, BLOCK, Description, MARKER, SLOT, SLOT_CHAR, WAS, split_field_key};
 use crate::blocks::outline::Outline;
 use crate::blocks::pieces::{Kind, string_of};
 use crate::blocks::tree::{ROOT, Tree, is_cell};
@@ -67,6 +67,7 @@ pub(super) fn write(
         text,
         outline,
         tree,
+        lasting: lasting_fields(outline, tree, has_changed),
         last: None,
         slot: None,
         end: None,
@@ -133,6 +134,7 @@ struct Writer<'a, 'text> {
     text: &'a mut TextMut<'text>,
     outline: &'a Outline,
     tree: &'a Tree<Plan>,
+    lasting: Fields<'a>,
     /// The last character so far, and the slot at which it is shown.
     last: Option<Dot>,
     slot: Option<&'a str>,
@@ -197,6 +199,7 @@ impl<'a> Writer<'a, '_> {
         let slot = self.text.insert_exactly(left, &SLOT_CHAR.to_string());
         self.text.mark_new(SLOT, part.slot.as_deref().unwrap_or_default().into(), around(slot));
         self.set(AT, self.slot, around(slot));
+        self.remove_outdated_fields(around(slot));
     }
 
     fn insert_block(&mut self, node: usize, content: &str, len: usize) -> Vec<(Dot, usize)> {
@@ -207,7 +210,9 @@ impl<'a> Writer<'a, '_> {
         let anchors = (before(Some(marker)), before(Some(end)));
         // A block behind another new one is covered by the same marks.
         if self.end.is_none() || self.is_covered {
-            self.is_covered = self.set(AT, self.slot, anchors) | self.set(WAS, None, anchors);
+            self.is_covered = self.set(AT, self.slot, anchors)
+                | self.set(WAS, None, anchors)
+                | self.remove_outdated_fields(anchors);
         }
         self.describe(node, marker, anchors.1, false);
         (self.last, self.end) = (Some(last), Some(behind));
@@ -225,6 +230,7 @@ impl<'a> Writer<'a, '_> {
             to >= from && plan.content.as_ref().is_none_or(|content| to - from < content.chars.len());
         let end = block_end(self.text, if is_whole { to + 2 } else { from + 1 + part.range.len() });
         self.set(AT, part.slot.as_deref(), (before(Some(marker)), before(Some(first))));
+        self.remove_outdated_fields(around(marker));
         self.describe(node, marker, end, true);
         self.last = Some(marker);
     }
@@ -244,6 +250,26 @@ impl<'a> Writer<'a, '_> {
             };
             self.on_undo.push((WAS.into(), remains.into(), before(Some(marker)), end));
         }
+    }
+
+    /// Removes the outdated fields of containers from a new marker or slot, and returns whether it had any. It gets them
+    /// from the marks of deleted blocks, among which it may be inserted.
+    fn remove_outdated_fields(&mut self, anchors: (Cursor, Cursor)) -> bool {
+        let Some(pos) = anchors.0.anchor().and_then(|first| self.text.position_of(first)) else {
+            return false;
+        };
+        let attributes = self.text.attributes(pos);
+        let is_outdated = |key: &&str| {
+            split_field_key(key)
+                .zip(string_of(&attributes, key))
+                .is_some_and(|((id, field), json)| !self.lasting.contains(&(id, field, json)))
+        };
+        let keys: Vec<SmolStr> =
+            attributes.iter().map(|(key, _)| key).filter(is_outdated).map(Into::into).collect();
+        for key in &keys {
+            self.text.without_undo(|text| put(text, key, None, anchors, Priority::Lowest));
+        }
+        !keys.is_empty()
     }
 
     /// Gives a range that starts with a new character an attribute, and returns whether it had another.
