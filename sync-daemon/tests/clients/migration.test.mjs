@@ -351,6 +351,10 @@ test('the script in the manual exports y-leveldb', async t => {
   await assert.rejects(dump('mistyped'), { stderr: /mistyped is not a LevelDB database/ })
   await dump('leveldb')
   const daemon = await Daemon.start(t)
+  for (const from of [[], ['--from', 'yjs']]) {
+    await assert.rejects(daemon.command('import', join(dir, 'leveldb'), ...from), { stderr: /LevelDB database; export it with the script/ })
+  }
+  assert.match(await daemon.command('import', '--dry-run', '--json', dir), /it is a LevelDB database; import .*leveldb by itself/)
   assert.deepEqual((await importing(daemon, join(dir, 'rooms'))).summary, { imported: rooms.length })
   for (const room of rooms) {
     const { doc } = await synced(yWebsocket(t, daemon, room))

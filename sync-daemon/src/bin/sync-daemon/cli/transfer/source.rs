@@ -148,6 +148,9 @@ fn check_is_no_store(path: &Path) -> anyhow::Result<()> {
             "it is the storage directory of automerge-repo; use --from automerge-repo, or leave --from out"
         );
     }
+    if is_leveldb(path) {
+        bail!("it is a LevelDB database; export it with the script for y-leveldb in the manual");
+    }
     if let Some(root) = automerge_repo::storage_around(path) {
         bail!(
             "it is a part of the automerge-repo storage in {}; import that directory, without --from",
@@ -155,6 +158,11 @@ fn check_is_no_store(path: &Path) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Whether a directory has LevelDB's file `CURRENT`, which names the manifest in use.
+fn is_leveldb(dir: &Path) -> bool {
+    read_file(&dir.join("CURRENT")).is_ok_and(|name| name.starts_with(b"MANIFEST-"))
 }
 
 impl Entry {

@@ -8,7 +8,9 @@ use std::path::Path;
 
 use anyhow::Context;
 
-use super::{Content, Document, Entry, Visit, automerge_repo, check_file, hocuspocus, is_hidden, read_file};
+use super::{
+    Content, Document, Entry, Visit, automerge_repo, check_file, hocuspocus, is_hidden, is_leveldb, read_file,
+};
 use crate::cli::transfer::dump;
 use crate::cli::transfer::file_name::{NAME_EXTENSION, Name, is_hashed};
 use crate::cli::transfer::format::{Format, is_dump_extension, is_known_extension};
@@ -102,6 +104,9 @@ fn walk(dir: &Path, given: Option<Format>, on_found: OnFound<'_>) -> ControlFlow
         match entry.file_type() {
             Ok(found) if found.is_dir() && automerge_repo::is_storage(&path) => {
                 on_found(&path, Found::Store("the storage directory of automerge-repo"))?;
+            }
+            Ok(found) if found.is_dir() && is_leveldb(&path) => {
+                on_found(&path, Found::Store("a LevelDB database"))?;
             }
             Ok(found) if found.is_dir() => walk(&path, given, on_found)?,
             Ok(found) if found.is_symlink() && path.is_dir() => {
