@@ -1,4 +1,5 @@
 // An mdBook preprocessor. It adds a page for each file or folder outside docs/ that a page links to, and points the links there.
+// It also adds the search terms of each page.
 
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -8,6 +9,7 @@ import { json } from 'node:stream/consumers'
 import { marked } from 'marked'
 
 import { blocks, code, fenced } from './markdown.js'
+import { withCalls, withMetricNames } from './search-terms.js'
 
 interface Item {
   Chapter?: { name: string; content: string; path: string; sub_items: Item[] }
@@ -66,17 +68,18 @@ function chapter(number: number[], name: string, page: string, content: string, 
   return { Chapter: fields }
 }
 
-function relinkAll(items: Item[]): void {
+function adaptAll(items: Item[]): void {
   for (const { Chapter: page } of items) {
     if (page === undefined) continue
     page.content = page.content.replaceAll('<repository URL>', (unknown) => process.env.SITE_REPOSITORY ?? unknown)
     page.content = relink(page.content, path.dirname(`docs/${page.path}`), page.path)
-    relinkAll(page.sub_items)
+    page.content = page.path === 'reference/metrics.md' ? withMetricNames(page.content) : withCalls(page.content)
+    adaptAll(page.sub_items)
   }
 }
 
 const [, book] = (await json(process.stdin)) as [unknown, { items: Item[] }]
-relinkAll(book.items)
+adaptAll(book.items)
 
 // The set grows during the loop, because these pages have links too.
 const pages = new Map<string, string>()

@@ -52,7 +52,8 @@ async function start(demo: HTMLElement): Promise<void> {
   alice.text('note').insert(0, TEXT)
   const bob = alice.fork()
   demo.replaceChildren(editor('Alice', alice), editor('Bob', bob), controls(new Link(alice, bob)))
-  // mdBook would take arrows and some letters for its own shortcuts.
+  // mdBook would take arrows and some letters for its own shortcuts, also after a click beside an editor.
+  demo.tabIndex = -1
   demo.onkeydown = (event) => {
     event.stopPropagation()
   }

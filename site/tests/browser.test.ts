@@ -51,6 +51,8 @@ for (const width of [1280, 375]) {
     // These keys are also shortcuts of mdBook.
     await type('Alice', 'Control+Home', 'Yes/no? ')
     await editor('Alice').press('ArrowRight')
+    await page.locator('#demo header').first().click()
+    await page.keyboard.press('ArrowRight')
     await type('Bob', 'Control+End', '\n- salt')
     await page.getByText('Cut: the texts differ.').waitFor()
     assert.deepEqual([await text('Alice'), await text('Bob')], [`Yes/no? ${shared}`, `${shared}\n- salt`])
@@ -69,3 +71,16 @@ await test('the search finds a page', async (t) => {
   await page.locator('#mdbook-searchresults a[href^="webhooks.html"]').first().click()
   await page.getByRole('main').getByRole('heading', { level: 1, name: /webhooks/i }).waitFor()
 })
+
+for (const [name, file] of [
+  ['stopCapturing', 'javascript.html'],
+  ['presence.subscribe', 'javascript-sync.html'],
+  ['sync_daemon_authors_held_back', 'reference/metrics.html'],
+] as const) {
+  await test(`the search finds ${name}`, async (t) => {
+    const page = await openSite(t)
+    await page.getByRole('button', { name: /search/i }).click()
+    await page.getByRole('searchbox').pressSequentially(name)
+    await page.locator(`#mdbook-searchresults a[href^="${file}"]`).first().waitFor()
+  })
+}
