@@ -23,6 +23,9 @@ export function prose(text: string): string {
 export function table(header: string[], rows: string[][]): string {
   if (rows.length === 0) return ''
   const used = (cells: string[]) => cells.filter((_, column) => rows.some((row) => row[column]))
-  const line = (cells: string[]) => `| ${used(cells).map((cell) => cell.replaceAll('|', '\\|').replace(/\s+/g, ' ')).join(' | ')} |`
+  const line = (cells: string[]) =>
+    `| ${used(cells)
+      .map((cell) => cell.replaceAll('|', '\\|').replace(/\s+/g, ' '))
+      .join(' | ')} |`
   return [line(header), `|${'---|'.repeat(used(header).length)}`, ...rows.map(line)].join('\n')
 }

@@ -42,7 +42,9 @@ function relink(content: string, folder: string, page: string): string {
   })
   return content.replace(/(?<=\]\(|\]: )([^\s()#:]+)(#[^\s()]*)?/g, (link, file: string, anchor?: string) => {
     if (!links.has(link)) return link
-    return path.relative(path.dirname(page), place(path.join(folder, file).replace(/\/$/, ''))) + (anchor ?? '')
+    return (
+      path.relative(path.dirname(page), place(path.join(folder, file).replace(/\/$/, ''))) + (anchor ?? '')
+    )
   })
 }
 
@@ -51,8 +53,13 @@ function folderPage(folder: string): string {
   const files = filesIn(folder).map((file) => path.relative(folder, file))
   const entries = new Set(files.map((file) => file.replace(/\/.*/, '/')))
   const isShown = (name: string) => folder.startsWith('examples') && !/^\.|-lock\.json$|\.png$/.test(name)
-  const list = [...entries].map((name) => `- ${isShown(name) ? `[${code(name)}](${name})` : code(name)}`).join('\n')
-  return blocks(entries.has('README.md') ? `${read(`${folder}/README.md`)}\n## Files` : `# ${code(`${folder}/`)}`, list)
+  const list = [...entries]
+    .map((name) => `- ${isShown(name) ? `[${code(name)}](${name})` : code(name)}`)
+    .join('\n')
+  return blocks(
+    entries.has('README.md') ? `${read(`${folder}/README.md`)}\n## Files` : `# ${code(`${folder}/`)}`,
+    list,
+  )
 }
 
 function pageOf(file: string): string {
@@ -64,16 +71,28 @@ function pageOf(file: string): string {
 
 /** The number is not shown, but its length is the depth in the sidebar. */
 function chapter(number: number[], name: string, page: string, content: string, children: Item[] = []): Item {
-  const fields = { name, content, path: page, source_path: page, number, sub_items: children, parent_names: [] }
+  const fields = {
+    name,
+    content,
+    path: page,
+    source_path: page,
+    number,
+    sub_items: children,
+    parent_names: [],
+  }
   return { Chapter: fields }
 }
 
 function adaptAll(items: Item[]): void {
   for (const { Chapter: page } of items) {
     if (page === undefined) continue
-    page.content = page.content.replaceAll('<repository URL>', (unknown) => process.env.SITE_REPOSITORY ?? unknown)
+    page.content = page.content.replaceAll(
+      '<repository URL>',
+      (unknown) => process.env.SITE_REPOSITORY ?? unknown,
+    )
     page.content = relink(page.content, path.dirname(`docs/${page.path}`), page.path)
-    page.content = page.path === 'reference/metrics.md' ? withMetricNames(page.content) : withCalls(page.content)
+    page.content =
+      page.path === 'reference/metrics.md' ? withMetricNames(page.content) : withCalls(page.content)
     adaptAll(page.sub_items)
   }
 }

@@ -16,11 +16,21 @@ export interface RemoteSelection {
 type Positions = Pick<TextHandle, 'location' | 'cursor' | 'position'>
 
 const DEFAULT_NAME = 'Anonymous'
-const DEFAULT_COLORS = ['#c2255c', '#9c36b5', '#6741d9', '#1971c2', '#0c8599', '#2b8a3e', '#d9480f', '#e03131']
+const DEFAULT_COLORS = [
+  '#c2255c',
+  '#9c36b5',
+  '#6741d9',
+  '#1971c2',
+  '#0c8599',
+  '#2b8a3e',
+  '#d9480f',
+  '#e03131',
+]
 /** The first 100 characters. */
 const NAME = /^.{0,100}/su
 /** A hex colour, a keyword, or a colour function of plain numbers. None of them can end a declaration or load a URL. */
-const COLOR = /^(?:#(?:[\da-f]{3,4}|[\da-f]{6}|[\da-f]{8})|[a-z]{3,20}|(?:rgba?|hsla?|hwb|(?:ok)?l(?:ab|ch))\([\w .,%/+-]{1,100}\))$/i
+const COLOR =
+  /^(?:#(?:[\da-f]{3,4}|[\da-f]{6}|[\da-f]{8})|[a-z]{3,20}|(?:rgba?|hsla?|hwb|(?:ok)?l(?:ab|ch))\([\w .,%/+-]{1,100}\))$/i
 
 /** For each peer, the last selection that had a place in its text. */
 const lastLocated = new WeakMap<Presence, Map<string, Record<string, unknown>>>()
@@ -42,7 +52,10 @@ function colorOf(color: unknown, id: string): string {
   return DEFAULT_COLORS[sum % DEFAULT_COLORS.length] ?? 'gray'
 }
 
-function locate(text: Positions, selection: Record<string, unknown>): { anchor: number; head: number } | undefined {
+function locate(
+  text: Positions,
+  selection: Record<string, unknown>,
+): { anchor: number; head: number } | undefined {
   if (typeof selection.anchor !== 'string' || typeof selection.head !== 'string') return undefined
   if (selection.text !== undefined && selection.text !== text.location) return undefined
   const [anchor, head] = [text.position(selection.anchor), text.position(selection.head)]
@@ -62,7 +75,9 @@ export function remoteSelections(text: Positions, presence: Presence): RemoteSel
     let range = locate(text, selection)
     if (range !== undefined) previous.set(id, selection)
     else if (selection.text === text.location) range = locate(text, previous.get(id) ?? {})
-    return range === undefined ? [] : [{ id, name: nameOf(user.name), color: colorOf(user.color, id), ...range }]
+    return range === undefined
+      ? []
+      : [{ id, name: nameOf(user.name), color: colorOf(user.color, id), ...range }]
   })
 }
 
@@ -72,7 +87,8 @@ export function publishSelection(text: Positions, presence: Presence, anchor: nu
   // The cursor of an unwritten text fits every text, so the selection also names the one that it is in.
   const selection = { text: text.location, anchor: cursor(anchor, head), head: cursor(head, anchor) }
   const shown = fieldsOf(presence.get().selection)
-  if (Object.entries(selection).some(([field, value]) => shown[field] !== value)) presence.update({ selection })
+  if (Object.entries(selection).some(([field, value]) => shown[field] !== value))
+    presence.update({ selection })
 }
 
 /** Takes this user's selection away from the peers, unless it has moved on to another text. */
@@ -86,7 +102,10 @@ export function selectionStyle({ color }: Pick<RemoteSelection, 'color'>): strin
 }
 
 /** A caret with a label, which takes no space in its line. It needs no style sheet. */
-export function caretElement({ name, color }: Pick<RemoteSelection, 'name' | 'color'>, owner: Document = document): HTMLElement {
+export function caretElement(
+  { name, color }: Pick<RemoteSelection, 'name' | 'color'>,
+  owner: Document = document,
+): HTMLElement {
   const label = owner.createElement('span')
   label.className = 'crdt-caret-label'
   label.textContent = name

@@ -9,8 +9,11 @@ export const MAX_DEPTH = 64
 function describe(value: unknown): string {
   if (Array.isArray(value)) return 'an array'
   if (isPlainObject(value)) return 'an object'
-  if (typeof value === 'object' && value !== null) return `an instance of ${(value as { constructor?: { name: string } }).constructor?.name ?? 'a class'}`
-  return typeof value === 'number' || value === null || value === undefined ? String(value) : `a ${typeof value}`
+  if (typeof value === 'object' && value !== null)
+    return `an instance of ${(value as { constructor?: { name: string } }).constructor?.name ?? 'a class'}`
+  return typeof value === 'number' || value === null || value === undefined
+    ? String(value)
+    : `a ${typeof value}`
 }
 
 export function wrongType(name: string, expected: string, value: unknown): TypeError {
@@ -37,11 +40,15 @@ export function checkArray(value: unknown, name: string): unknown[] {
 }
 
 /** An option with a wrong name would otherwise be ignored. */
-export function checkOptions<Options extends object>(options: Options, names: readonly (keyof Options & string)[]): Options {
+export function checkOptions<Options extends object>(
+  options: Options,
+  names: readonly (keyof Options & string)[],
+): Options {
   const expected = `{ ${names.join(', ')} }`
   if (!isPlainObject(options)) throw wrongType('options', `an object such as ${expected}`, options)
   const unknown = Object.keys(options).find((name) => !(names as readonly string[]).includes(name))
-  if (unknown !== undefined) throw new TypeError(`there is no option ${JSON.stringify(unknown)}; the options are ${expected}`)
+  if (unknown !== undefined)
+    throw new TypeError(`there is no option ${JSON.stringify(unknown)}; the options are ${expected}`)
   return options
 }
 
@@ -85,13 +92,21 @@ export function checkRange(from: number, to: number): void {
 
 export function isScalar(value: unknown): value is Scalar {
   const type = typeof value
-  return type === 'string' || type === 'number' || type === 'boolean' || type === 'bigint' || value === null || isBytes(value)
+  return (
+    type === 'string' ||
+    type === 'number' ||
+    type === 'boolean' ||
+    type === 'bigint' ||
+    value === null ||
+    isBytes(value)
+  )
 }
 
 /** Bytes are copied, because an error while WebAssembly reads them, as from a detached buffer, would leave the document locked. */
 export function checkScalar(value: unknown, name: string): Scalar {
   if (!isScalar(value)) throw wrongType(name, 'null, a boolean, a number, a string or a Uint8Array', value)
-  if (typeof value === 'bigint' && BigInt.asIntN(64, value) !== value) throw new RangeError(`${name} must fit into 64 bits`)
+  if (typeof value === 'bigint' && BigInt.asIntN(64, value) !== value)
+    throw new RangeError(`${name} must fit into 64 bits`)
   return typeof value === 'object' && value !== null ? new Uint8Array(value) : value
 }
 
@@ -105,15 +120,19 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
 /** Returns a copy of the value, so that no getter or proxy runs while it is packed. */
 export function checkValue(value: unknown, name: string, depth = 0): Value {
   if (isScalar(value)) return checkScalar(value, name)
-  if (depth > MAX_DEPTH) throw new RangeError(`the value contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
+  if (depth > MAX_DEPTH)
+    throw new RangeError(`the value contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
   if (Array.isArray(value)) {
-    return Array.from(value, (element, index) => (isAlwaysValid(element) ? element : checkValue(element, `${name}[${String(index)}]`, depth + 1)))
+    return Array.from(value, (element, index) =>
+      isAlwaysValid(element) ? element : checkValue(element, `${name}[${String(index)}]`, depth + 1),
+    )
   }
   if (!isPlainObject(value)) throw wrongType(name, 'JSON, a bigint or a Uint8Array', value)
   const copy = {}
   for (const key of Object.keys(value)) {
     const field = value[key]
-    if (field !== undefined) setEntry(copy, key, isAlwaysValid(field) ? field : checkValue(field, `${name}.${key}`, depth + 1))
+    if (field !== undefined)
+      setEntry(copy, key, isAlwaysValid(field) ? field : checkValue(field, `${name}.${key}`, depth + 1))
   }
   return copy
 }
@@ -141,11 +160,18 @@ const NO_RULES = pack([])
 /** Packs the rules of a shape, each as its name, its pattern and perhaps a field. */
 export function packShape(shape: Shape | undefined): Uint8Array {
   if (shape === undefined) return NO_RULES
-  if (!isPlainObject(shape)) throw new TypeError('the argument after a value must be its shape; to write several values, make a call for each')
+  if (!isPlainObject(shape))
+    throw new TypeError(
+      'the argument after a value must be its shape; to write several values, make a call for each',
+    )
   const rules = Object.entries(checkObject(shape, 'shape')).flatMap(([rule, patterns]) => {
     const name = `shape.${rule}`
     if (rule === 'key' || rule === 'tag') {
-      return Object.entries(checkObject(patterns, name)).map(([pattern, field]) => [rule, pattern, checkString(field, name)])
+      return Object.entries(checkObject(patterns, name)).map(([pattern, field]) => [
+        rule,
+        pattern,
+        checkString(field, name),
+      ])
     }
     if (!Array.isArray(patterns)) throw wrongType(name, 'an array of patterns', patterns)
     return patterns.map((pattern) => [rule, checkString(pattern, `a pattern of ${name}`)])

@@ -49,7 +49,8 @@ function undoInput(): Extension {
 function carets(text: TextHandle, presence: Presence, sync: ViewPlugin<Sync>): Extension {
   const create = (view: EditorView) => {
     const plugin = view.plugin(sync)
-    if (plugin === null) throw new Error('carets cannot be shown, because the editor is not bound to its text')
+    if (plugin === null)
+      throw new Error('carets cannot be shown, because the editor is not bound to its text')
     return new Carets(view, text, presence, plugin)
   }
   return [

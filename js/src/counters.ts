@@ -12,7 +12,8 @@ export interface CounterOptions {
 }
 
 function checkAmount(amount: number): number {
-  if (checkInteger(amount, 'amount') < 0) throw new RangeError(`amount must not be negative: ${String(amount)}`)
+  if (checkInteger(amount, 'amount') < 0)
+    throw new RangeError(`amount must not be negative: ${String(amount)}`)
   return amount
 }
 
@@ -31,7 +32,11 @@ export abstract class ReplicatedCounter {
   }
 
   /** Loads the result of `save`. Pass the old id only if these bytes hold all that was written under it, and no other copy runs. */
-  static load<Counter extends ReplicatedCounter>(this: new (options: CounterOptions) => Counter, bytes: Uint8Array, options: CounterOptions = {}): Counter {
+  static load<Counter extends ReplicatedCounter>(
+    this: new (options: CounterOptions) => Counter,
+    bytes: Uint8Array,
+    options: CounterOptions = {},
+  ): Counter {
     const counter = new this(options)
     counter.raw.load(checkBytes(bytes, 'bytes'))
     return counter
@@ -90,7 +95,8 @@ export abstract class ReplicatedCounter {
 
   /** Applies the edits of another counter in this program. */
   merge(other: this): void {
-    if (!(other instanceof ReplicatedCounter) || other.#kind !== this.#kind) throw wrongType('other', 'a counter of the same kind', other)
+    if (!(other instanceof ReplicatedCounter) || other.#kind !== this.#kind)
+      throw wrongType('other', 'a counter of the same kind', other)
     this.apply(other.deltaSince(this.version))
   }
 

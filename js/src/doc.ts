@@ -37,7 +37,12 @@ export class Doc extends MapHandle {
   /** @internal */
   constructor(source: RawDoc | Engine)
   constructor(source: DocOptions | RawDoc | Engine = {}) {
-    super(source instanceof Engine ? source : new Engine(source instanceof RawDoc ? source : new RawDoc(authorOf(source))), '')
+    super(
+      source instanceof Engine
+        ? source
+        : new Engine(source instanceof RawDoc ? source : new RawDoc(authorOf(source))),
+      '',
+    )
   }
 
   /** Loads the result of `save`. */
@@ -69,7 +74,8 @@ export class Doc extends MapHandle {
   initialize<Of extends MapSchema>(content: InitOf<Of>, schema: Of): boolean
   initialize<Data extends object>(content: Data & Storable<Data>, shape?: Shape): boolean
   initialize(content: unknown, types?: Shape | MapSchema): boolean {
-    const [value, rules] = types instanceof Schema ? withRules(content, types) : [packObject(content, 'content'), packShape(types)]
+    const [value, rules] =
+      types instanceof Schema ? withRules(content, types) : [packObject(content, 'content'), packShape(types)]
     const write = (): boolean => {
       const hasWritten = this.engine.raw.initialize(value, rules)
       this.engine.updated('remote')

@@ -60,7 +60,8 @@ export class Engine {
   /** Runs the edits in a transaction. One that begins inside another is a part of it. */
   transact<Result>(edits: () => Result, origin = '', isFallible = false): Result {
     checkFunction(edits, 'the transaction')
-    if (Symbol.toStringTag in edits && edits[Symbol.toStringTag] === 'AsyncFunction') throw new TypeError(NOT_ASYNC)
+    if (Symbol.toStringTag in edits && edits[Symbol.toStringTag] === 'AsyncFunction')
+      throw new TypeError(NOT_ASYNC)
     if (this.#isInTransaction && !isFallible) return edits()
     this.raw.begin(origin, isFallible)
     this.#isInTransaction = true
@@ -107,8 +108,13 @@ export class Engine {
   /** Starts again as an empty document with a new id. `updated` must follow. */
   reset(author: string): void {
     const keys = this.raw.reset(author) as string[]
-    const patches = keys.map((key): Patch => ({ type: 'put', path: `/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`, value: undefined }))
-    if (this.#isObserved && patches.length > 0) this.#resets.push({ source: 'remote', origin: '', authors: [], patches, conflicts: [] })
+    const patches = keys.map((key): Patch => ({
+      type: 'put',
+      path: `/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`,
+      value: undefined,
+    }))
+    if (this.#isObserved && patches.length > 0)
+      this.#resets.push({ source: 'remote', origin: '', authors: [], patches, conflicts: [] })
     this.#observe()
   }
 
@@ -130,7 +136,8 @@ export class Engine {
   onChange(listener: (change: Change) => void): Unsubscribe {
     checkFunction(listener, 'listener')
     let hasStarted = this.isSettled
-    if (!hasStarted) (this.#isInTransaction ? this.#afterTransaction : this.#due).push(() => (hasStarted = true))
+    if (!hasStarted)
+      (this.#isInTransaction ? this.#afterTransaction : this.#due).push(() => (hasStarted = true))
     const remove = this.#changes.add((change) => {
       if (hasStarted) listener(change)
     })

@@ -3,10 +3,15 @@ export function isEqual(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
   if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false
-  if (a instanceof Uint8Array && b instanceof Uint8Array) return a.length === b.length && a.every((byte, index) => byte === b[index])
-  if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((element, index) => isEqual(element, b[index]))
+  if (a instanceof Uint8Array && b instanceof Uint8Array)
+    return a.length === b.length && a.every((byte, index) => byte === b[index])
+  if (Array.isArray(a) && Array.isArray(b))
+    return a.length === b.length && a.every((element, index) => isEqual(element, b[index]))
   const [keys, ours, theirs] = [Object.keys(a), a as Record<string, unknown>, b as Record<string, unknown>]
-  return keys.every((key) => Object.hasOwn(b, key) && isEqual(ours[key], theirs[key])) && keys.length === Object.keys(b).length
+  return (
+    keys.every((key) => Object.hasOwn(b, key) && isEqual(ours[key], theirs[key])) &&
+    keys.length === Object.keys(b).length
+  )
 }
 
 /** A deep copy of a value of a document. */

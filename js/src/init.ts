@@ -23,7 +23,9 @@ async function load(): Promise<void> {
     return
   }
   const bytes = new Blob([fromBase64(gzipInBase64)]).stream().pipeThrough(new DecompressionStream('gzip'))
-  await instantiate({ module_or_path: new Response(bytes, { headers: { 'content-type': 'application/wasm' } }) })
+  await instantiate({
+    module_or_path: new Response(bytes, { headers: { 'content-type': 'application/wasm' } }),
+  })
   isReady = true
 }
 
@@ -34,7 +36,8 @@ export function allowSynchronousLoading(decompress: (base64: string) => Uint8Arr
 
 export function requireModule(): void {
   if (isReady) return
-  if (decompressNow === undefined) throw new Error('the WebAssembly module is not loaded yet; call `await init()` first')
+  if (decompressNow === undefined)
+    throw new Error('the WebAssembly module is not loaded yet; call `await init()` first')
   initSync({ module: decompressNow(gzipInBase64) })
   isReady = true
 }

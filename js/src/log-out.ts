@@ -31,22 +31,38 @@ interface Selection {
   old: Map<string, OldCopy>
 }
 
-async function withSelection<Result>({ server, user, directory }: LocalDataOptions, work: (selection: Selection) => Promise<Result>): Promise<Result> {
+async function withSelection<Result>(
+  { server, user, directory }: LocalDataOptions,
+  work: (selection: Selection) => Promise<Result>,
+): Promise<Result> {
   const addresses = parseServers(server, 'server').map(addressOf)
   if (user !== undefined) checkString(user, 'user')
   const store = platform().store(directory === undefined ? undefined : checkString(directory, 'directory'))
   await init()
-  const orNone = <Empty>(empty: Empty) => (cause: unknown) => (isTolerable(explain(cause)) ? empty : rethrow(cause))
-  const [stored, old] = await Promise.all([listAccounts(store).catch(orNone([])), store.oldCopies().catch(orNone(new Map<string, OldCopy>()))])
+  const orNone =
+    <Empty>(empty: Empty) =>
+    (cause: unknown) =>
+      isTolerable(explain(cause)) ? empty : rethrow(cause)
+  const [stored, old] = await Promise.all([
+    listAccounts(store).catch(orNone([])),
+    store.oldCopies().catch(orNone(new Map<string, OldCopy>())),
+  ])
   // An account that is in use may have found no room in the store, or no store.
-  const all = [...new Map([...Hub.accountsIn(store), ...stored].map((account) => [account.id, account])).values()]
-  const isUsers = (account: Account) => user === undefined || account.user === user || account.subject === user
-  const hubs = (server === undefined ? all : accountsAt(all, addresses)).filter(isUsers).map((account) => Hub.acquire(store, account))
+  const all = [
+    ...new Map([...Hub.accountsIn(store), ...stored].map((account) => [account.id, account])).values(),
+  ]
+  const isUsers = (account: Account) =>
+    user === undefined || account.user === user || account.subject === user
+  const hubs = (server === undefined ? all : accountsAt(all, addresses))
+    .filter(isUsers)
+    .map((account) => Hub.acquire(store, account))
   const vaults: Hub[] = []
   try {
     for (const { data } of hubs) {
       const keys = await data.partition.keys([VAULT_KEYS]).catch(orNone([]))
-      vaults.push(...keys.map(([, id = '']) => Hub.acquire(new NestedStore(store, data.account, id), NESTED_ACCOUNT)))
+      vaults.push(
+        ...keys.map(([, id = '']) => Hub.acquire(new NestedStore(store, data.account, id), NESTED_ACCOUNT)),
+      )
     }
     return await work({ store, hubs, vaults, old })
   } finally {
@@ -60,7 +76,10 @@ async function unsentIn({ hubs, vaults, old }: Selection): Promise<Unsent[]> {
     await data.copies.settle()
     // Other processes do not announce their writes.
     await data.reload().catch((cause: unknown) => isTolerable(explain(cause)) || rethrow(cause))
-    found.push(...data.unsent(), ...Array.from(data.copies.unreadable, ([name, error]) => ({ name, edits: 1, attachments: 0, error })))
+    found.push(
+      ...data.unsent(),
+      ...Array.from(data.copies.unreadable, ([name, error]) => ({ name, edits: 1, attachments: 0, error })),
+    )
   }
   for (const [id, copy] of old) {
     const edits = await countEdits(copy)
@@ -83,13 +102,21 @@ export async function logOut(options: LogOutOptions = {}): Promise<boolean> {
   if (confirm !== undefined) checkFunction(confirm, 'confirm')
   return withSelection(options, async (selection) => {
     // More may be edited while the user is asked, who must then be asked again.
-    for (let confirmed: Unsent[] = []; ; ) {
+    for (let confirmed: Unsent[] = []; ;) {
       const unsent = await unsentIn(selection)
-      const isConfirmed = ({ name, edits, attachments }: Unsent) => confirmed.some((it) => it.name === name && it.edits >= edits && it.attachments >= attachments)
+      const isConfirmed = ({ name, edits, attachments }: Unsent) =>
+        confirmed.some((it) => it.name === name && it.edits >= edits && it.attachments >= attachments)
       if (unsent.every(isConfirmed)) break
       if (confirm === undefined) {
-        const names = unsent.slice(0, 10).map(({ name }) => name).join(', ') + (unsent.length > 10 ? ' and others' : '')
-        throw new SyncError({ code: 'unsent-edits', message: `no daemon has the latest changes of ${names}; pass confirm to drop them` })
+        const names =
+          unsent
+            .slice(0, 10)
+            .map(({ name }) => name)
+            .join(', ') + (unsent.length > 10 ? ' and others' : '')
+        throw new SyncError({
+          code: 'unsent-edits',
+          message: `no daemon has the latest changes of ${names}; pass confirm to drop them`,
+        })
       }
       if (!(await confirm(unsent))) return false
       confirmed = unsent
@@ -97,7 +124,9 @@ export async function logOut(options: LogOutOptions = {}): Promise<boolean> {
     const { store, hubs, old } = selection
     await exclusively(async () => {
       for (const { data } of hubs) {
-        await removeAccount(store, data.account.id).catch((cause: unknown) => explain(cause).code === 'storage-unavailable' || rethrow(cause))
+        await removeAccount(store, data.account.id).catch(
+          (cause: unknown) => explain(cause).code === 'storage-unavailable' || rethrow(cause),
+        )
         data.end(LOGGED_OUT)
       }
     })

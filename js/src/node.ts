@@ -14,7 +14,8 @@ setPlatform({
   client: 'node',
   store: (directory) => new FileStore(directory),
   createSocket(url) {
-    const finishRequest = (request: ClientRequest) => void request.on('socket', (socket) => socket.unref()).end()
+    const finishRequest = (request: ClientRequest) =>
+      void request.on('socket', (socket) => socket.unref()).end()
     return new NodeWebSocket(url, { perMessageDeflate: false, finishRequest }) as unknown as WebSocket
   },
 })

@@ -1,4 +1,11 @@
-import { attach, checkAttachment, checkContent, deleteFile, newCopyId, type Attachment } from './attachments/attachment.js'
+import {
+  attach,
+  checkAttachment,
+  checkContent,
+  deleteFile,
+  newCopyId,
+  type Attachment,
+} from './attachments/attachment.js'
 import { Download, type DownloadProgress } from './attachments/download.js'
 import { checkFunction, checkOptions, checkString } from './check.js'
 import { Doc } from './doc.js'
@@ -45,13 +52,20 @@ export class SyncedDoc extends Doc {
    * It takes over a hub that has been acquired for it.
    * @internal
    */
-  static async start(name: string, hub: Hub, connection: Scope | Target | undefined, create = () => new SyncedDoc(name, hub)): Promise<SyncedDoc> {
+  static async start(
+    name: string,
+    hub: Hub,
+    connection: Scope | Target | undefined,
+    create = () => new SyncedDoc(name, hub),
+  ): Promise<SyncedDoc> {
     let unmoved: Uint8Array[] = []
     try {
       await moveOldCopies(hub.data, { name, isPrefix: false }).catch(async (cause: unknown) => {
         if (!isTolerable(explain(cause))) throw cause
         // Without room for the move, the document is shown all the same, and its old copy stays until the next start.
-        const old = (await hub.data.store.oldCopies().catch(() => undefined))?.get(hub.data.store.oldCopyId(name))
+        const old = (await hub.data.store.oldCopies().catch(() => undefined))?.get(
+          hub.data.store.oldCopyId(name),
+        )
         unmoved = [...((await old?.read())?.records.values() ?? [])]
       })
     } catch (cause) {
@@ -116,11 +130,17 @@ export class SyncedDoc extends Doc {
   /** Stores a file on this device, and uploads it in the background. Keep the result in the document. */
   async attach(file: Blob | Uint8Array, options: { type?: string | undefined } = {}): Promise<Attachment> {
     const { type } = checkOptions(options, ['type'])
-    const [blob, mediaType, copy] = [checkContent(file), type === undefined ? undefined : checkString(type, 'type'), newCopyId()]
+    const [blob, mediaType, copy] = [
+      checkContent(file),
+      type === undefined ? undefined : checkString(type, 'type'),
+      newCopyId(),
+    ]
     const { data } = this.#coordinator.hub
     const { tabs } = data
     tabs.state('attaching', this.name, copy, true)
-    const attaching = data.whileStoring(this.#withData(({ files }) => attach(files, this.name, copy, blob, mediaType)))
+    const attaching = data.whileStoring(
+      this.#withData(({ files }) => attach(files, this.name, copy, blob, mediaType)),
+    )
     this.#attaching.add(attaching)
     try {
       return await attaching
@@ -139,7 +159,9 @@ export class SyncedDoc extends Doc {
     listeners.add(onProgress ?? (() => undefined))
     const { scope } = this.#coordinator
     const either = AbortSignal.any([this.signal, ...(signal ? [signal] : [])])
-    return this.#withData(({ files }) => new Download(files, file, scope?.access.bind(scope), either, listeners.emit.bind(listeners)).run())
+    return this.#withData(({ files }) =>
+      new Download(files, file, scope?.access.bind(scope), either, listeners.emit.bind(listeners)).run(),
+    )
   }
 
   /** Deletes an attached file here and, in the background, on the daemon. The document is not changed. */
@@ -155,7 +177,11 @@ export class SyncedDoc extends Doc {
   close(): Promise<void> {
     const close = () => this.#coordinator.close()
     // The pause lets the caller of `attach` write the reference into the document.
-    return this.#attaching.size === 0 ? close() : Promise.allSettled(this.#attaching).then(() => new Promise((resolve) => setTimeout(resolve))).then(close)
+    return this.#attaching.size === 0
+      ? close()
+      : Promise.allSettled(this.#attaching)
+          .then(() => new Promise((resolve) => setTimeout(resolve)))
+          .then(close)
   }
 
   /**

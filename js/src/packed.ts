@@ -71,7 +71,8 @@ export class Packer {
     const start = this.#take(4 + string.length * 3) + 4
     let length = 0
     if (string.length <= SHORT_STRING) {
-      for (let code; length < string.length && (code = string.charCodeAt(length)) < 0x80; ) this.#bytes[start + length++] = code
+      for (let code; length < string.length && (code = string.charCodeAt(length)) < 0x80;)
+        this.#bytes[start + length++] = code
     }
     if (length < string.length) length = encoder.encodeInto(string, this.#bytes.subarray(start)).written
     this.#view.setUint32(start - 4, length, true)
@@ -127,7 +128,8 @@ const INHERITED = new Set(Object.getOwnPropertyNames(Object.prototype))
 
 /** Adds a property to a plain object. An assignment would take `__proto__` for the prototype, and fail if that is frozen. */
 export function setEntry(object: Record<string, unknown>, key: string, value: unknown): void {
-  if (INHERITED.has(key)) Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true })
+  if (INHERITED.has(key))
+    Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true })
   else object[key] = value
 }
 

@@ -22,7 +22,10 @@ export function applyPatch(content: Record<string, Value>, patch: Patch): void {
 }
 
 export function keysOf(pointer: string): string[] {
-  return pointer.split('/').slice(1).map((key) => key.replaceAll('~1', '/').replaceAll('~0', '~'))
+  return pointer
+    .split('/')
+    .slice(1)
+    .map((key) => key.replaceAll('~1', '/').replaceAll('~0', '~'))
 }
 
 /** Returns the new value, and whether a map keeps it. Nothing changes before the last check. */
@@ -52,7 +55,8 @@ function applyAt(value: unknown, patch: Patch): [unknown, boolean] {
     case 'insert':
     case 'delete': {
       const text = value ?? ''
-      const [end, inserted] = patch.type === 'insert' ? [patch.index, patch.text] : [patch.index + patch.length, '']
+      const [end, inserted] =
+        patch.type === 'insert' ? [patch.index, patch.text] : [patch.index + patch.length, '']
       checkFit(typeof text === 'string' && end <= text.length, patch)
       const changed = text.slice(0, patch.index) + inserted + text.slice(end)
       return [changed, changed !== '']
@@ -60,7 +64,8 @@ function applyAt(value: unknown, patch: Patch): [unknown, boolean] {
     default: {
       const array = value ?? []
       checkFit(Array.isArray(array), patch)
-      const changed = patch.type === 'splice' ? spliced(array, patch) : withTreePatch(array as TreeRow[], patch)
+      const changed =
+        patch.type === 'splice' ? spliced(array, patch) : withTreePatch(array as TreeRow[], patch)
       return [changed, changed.length > 0]
     }
   }
@@ -77,13 +82,19 @@ function withTreePatch(rows: TreeRow[], patch: Extract<Patch, { node: string }>)
   const others = rows.slice(0, start).concat(rows.slice(end))
   if (patch.type === 'removeNode') return others
 
-  const moved = patch.type === 'createNode' ? [{ id: patch.node, depth: 0, data: copyOf(patch.data) as TreeRow['data'] }] : rows.slice(start, end)
+  const moved =
+    patch.type === 'createNode'
+      ? [{ id: patch.node, depth: 0, data: copyOf(patch.data) as TreeRow['data'] }]
+      : rows.slice(start, end)
   const [parent, last] = patch.parent === null ? [-1, others.length] : subtree(others, patch.parent, patch)
   const depth = (others[parent]?.depth ?? -1) + 1
   const siblings = others.flatMap((row, at) => (at > parent && at < last && row.depth === depth ? [at] : []))
   checkFit(patch.index <= siblings.length, patch)
   const [at, shift] = [siblings[patch.index] ?? last, depth - (moved[0]?.depth ?? 0)]
-  return others.slice(0, at).concat(moved.map((row) => ({ ...row, depth: row.depth + shift })), others.slice(at))
+  return others.slice(0, at).concat(
+    moved.map((row) => ({ ...row, depth: row.depth + shift })),
+    others.slice(at),
+  )
 }
 
 /** Where the rows of a node and its descendants start and end. */

@@ -27,8 +27,10 @@ function bindingOf(state: EditorState): Binding | undefined {
 /** A cursor for a position in an editor, such as an end of a comment. It can be stored, and follows its neighbour through all edits and moves. */
 export function cursorAt(state: EditorState, position: number, neighbour: Neighbour = 'next'): Cursor {
   const binding = bindingOf(state)
-  if (binding === undefined) throw new TypeError('cursorAt needs the state of a mounted editor that has the collaboration plugins')
-  if (!['previous', 'next'].includes(neighbour)) throw wrongType('neighbour', '"previous" or "next"', neighbour)
+  if (binding === undefined)
+    throw new TypeError('cursorAt needs the state of a mounted editor that has the collaboration plugins')
+  if (!['previous', 'next'].includes(neighbour))
+    throw wrongType('neighbour', '"previous" or "next"', neighbour)
   return binding.cursorAt(state.doc, state.doc.resolve(checkIndex(position, 'position')).pos, neighbour)
 }
 
@@ -80,8 +82,16 @@ function runFor(event: Event, command: Command | undefined, view: EditorView): b
 export function collaboration(text: TextHandle, options?: CollaborationOptions): Plugin[]
 /** @internal */
 // eslint-disable-next-line @typescript-eslint/unified-signatures -- the declarations leave this signature out
-export function collaboration(text: TextHandle, options: CollaborationOptions, ids: UniqueIds | undefined): Plugin[]
-export function collaboration(text: TextHandle, options: CollaborationOptions = {}, ids?: UniqueIds): Plugin[] {
+export function collaboration(
+  text: TextHandle,
+  options: CollaborationOptions,
+  ids: UniqueIds | undefined,
+): Plugin[]
+export function collaboration(
+  text: TextHandle,
+  options: CollaborationOptions = {},
+  ids?: UniqueIds,
+): Plugin[] {
   checkText(text)
   const presence = checkPresence(checkOptions(options, ['presence']).presence)
   const bindings = new Map<EditorView, Binding>()
@@ -103,7 +113,11 @@ export function collaboration(text: TextHandle, options: CollaborationOptions = 
     // looking at a document would change it. An appended transaction is one that applies to a state which no view has yet.
     filterTransaction(tr, state) {
       if (!tr.docChanged || isFromCollaboration(tr) || bindings.size === 0) return true
-      if (pluginKey.getState(state)?.isPassive === true && ![...bindings.keys()].some((view) => view.state === state)) return false
+      if (
+        pluginKey.getState(state)?.isPassive === true &&
+        ![...bindings.keys()].some((view) => view.state === state)
+      )
+        return false
       checkStorable(tr.doc, tr.before)
       return true
     },
@@ -120,7 +134,8 @@ export function collaboration(text: TextHandle, options: CollaborationOptions = 
           binding.detach()
           // ProseMirror destroys and creates the views of all plugins when one is added, and the undo steps must outlast that.
           queueMicrotask(() => {
-            if (!binding.isAttached && bindings.get(view) === binding && bindings.delete(view)) binding.destroy()
+            if (!binding.isAttached && bindings.get(view) === binding && bindings.delete(view))
+              binding.destroy()
           })
         },
       }
@@ -130,11 +145,13 @@ export function collaboration(text: TextHandle, options: CollaborationOptions = 
       decorations: (state) => pluginKey.getState(state)?.carets,
       editable: () => text.path !== undefined,
       handleKeyDown(view, event) {
-        const isMisdirected = ['Backspace', 'Delete', 'Enter'].includes(event.key) && bindings.get(view)?.isDisplaced === true
+        const isMisdirected =
+          ['Backspace', 'Delete', 'Enter'].includes(event.key) && bindings.get(view)?.isDisplaced === true
         return isMisdirected || runFor(event, commandForKey(event), view)
       },
       handleDOMEvents: {
-        beforeinput: (view, event) => runFor(event, { historyUndo: undo, historyRedo: redo }[event.inputType], view),
+        beforeinput: (view, event) =>
+          runFor(event, { historyUndo: undo, historyRedo: redo }[event.inputType], view),
         focus(view) {
           bindings.get(view)?.sync()
         },

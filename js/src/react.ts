@@ -36,7 +36,13 @@ export interface OpenedWorkspace<Row> {
 const NO_STATUS: Status = Object.freeze({ state: 'offline', unsynced: 0 })
 const NO_PEERS: ReadonlyMap<string, never> = new Map<string, never>()
 const NO_KEYS: readonly string[] = Object.freeze([])
-const NO_ROWS: QueryResult<never> = Object.freeze({ rows: [], names: [], total: 0, isComplete: false, errors: [] })
+const NO_ROWS: QueryResult<never> = Object.freeze({
+  rows: [],
+  names: [],
+  total: 0,
+  isComplete: false,
+  errors: [],
+})
 const NO_ATTACHMENT: LoadedAttachment = Object.freeze({})
 
 function contentStore<Content>(handle: Handle<Content>): Store<Content> {
@@ -45,7 +51,8 @@ function contentStore<Content>(handle: Handle<Content>): Store<Content> {
 }
 
 function checkWorkspace(workspace: unknown): void {
-  if (workspace !== undefined && !(workspace instanceof Workspace)) throw wrongType('workspace', 'a workspace, such as that of useWorkspace', workspace)
+  if (workspace !== undefined && !(workspace instanceof Workspace))
+    throw wrongType('workspace', 'a workspace, such as that of useWorkspace', workspace)
 }
 
 /**
@@ -58,7 +65,9 @@ export function useOpen(options: OpenOptions | undefined): Opened {
 }
 
 /** Like `useOpen`, for a workspace. A new `row` function takes effect with a new `version` of the index. */
-export function useWorkspace<Row = unknown>(options: WorkspaceOptions<Row> | undefined): OpenedWorkspace<Row> {
+export function useWorkspace<Row = unknown>(
+  options: WorkspaceOptions<Row> | undefined,
+): OpenedWorkspace<Row> {
   const opening = useOpening(options, openWorkspaceWith<Row>)
   return useMemo(() => ({ workspace: opening.value, error: opening.error }), [opening])
 }
@@ -66,7 +75,10 @@ export function useWorkspace<Row = unknown>(options: WorkspaceOptions<Row> | und
 /** Opens a document of a workspace, and closes it when the component unmounts or the name changes. */
 export function useDoc<Row>(workspace: Workspace<Row> | undefined, name: string | undefined): Opened {
   checkWorkspace(workspace)
-  const store = useMemo(() => (workspace && name !== undefined ? new OpeningStore(() => workspace.open(name)) : undefined), [workspace, name])
+  const store = useMemo(
+    () => (workspace && name !== undefined ? new OpeningStore(() => workspace.open(name)) : undefined),
+    [workspace, name],
+  )
   const opening = useOpeningStore(store)
   return useMemo(() => ({ doc: opening.value, error: opening.error }), [opening])
 }
@@ -75,11 +87,17 @@ export function useDoc<Row>(workspace: Workspace<Row> | undefined, name: string 
  * The live result of a query. With `dependencies`, which list what its functions use, they can be written inline without running
  * the query again in each render.
  */
-export function useQuery<Row>(workspace: Workspace<Row> | undefined, options: QueryOptions<Row> = {}, dependencies?: DependencyList): QueryResult<Row> {
+export function useQuery<Row>(
+  workspace: Workspace<Row> | undefined,
+  options: QueryOptions<Row> = {},
+  dependencies?: DependencyList,
+): QueryResult<Row> {
   checkWorkspace(workspace)
   const store = useMemo<Store<QueryResult<Row>>>(() => {
     const query = workspace?.query(options)
-    return query === undefined ? constant(NO_ROWS) : { subscribe: query.subscribe.bind(query), get: query.get.bind(query) }
+    return query === undefined
+      ? constant(NO_ROWS)
+      : { subscribe: query.subscribe.bind(query), get: query.get.bind(query) }
   }, [workspace, JSON.stringify(options), ...(dependencies ?? [options.where, options.orderBy])])
   return useSyncExternalStore(store.subscribe, store.get, () => NO_ROWS)
 }
@@ -91,7 +109,8 @@ export function useQuery<Row>(workspace: Workspace<Row> | undefined, options: Qu
 export function useValue<Content>(handle: Handle<Content>): Content
 export function useValue<Content>(handle: Handle<Content> | undefined): Content | undefined
 export function useValue<Content>(handle: Handle<Content> | undefined): Content | undefined {
-  if (handle !== undefined && !(handle instanceof Handle)) throw wrongType('handle', 'a Doc or a handle, such as doc.list(key)', handle)
+  if (handle !== undefined && !(handle instanceof Handle))
+    throw wrongType('handle', 'a Doc or a handle, such as doc.list(key)', handle)
   // Each call of `doc.list(key)` returns a new handle, so the dependencies are what the handle refers to.
   const store = useMemo<Store<Content | undefined>>(
     () => (handle === undefined ? constant(undefined) : contentStore(handle)),
@@ -102,7 +121,8 @@ export function useValue<Content>(handle: Handle<Content> | undefined): Content 
 
 /** The sorted keys of a map or a record. The component does not render again when only their values change. */
 export function useKeys(handle: (Handle<unknown> & { keys(): string[] }) | undefined): readonly string[] {
-  if (handle !== undefined && !(handle instanceof Handle && 'keys' in handle)) throw wrongType('handle', 'a Doc or the handle of a map', handle)
+  if (handle !== undefined && !(handle instanceof Handle && 'keys' in handle))
+    throw wrongType('handle', 'a Doc or the handle of a map', handle)
   const store = useMemo<Store<readonly string[]>>(() => {
     if (handle === undefined) return constant(NO_KEYS)
     return storeOf(handle.keys.bind(handle), (listener) => {
@@ -118,13 +138,22 @@ export function useKeys(handle: (Handle<unknown> & { keys(): string[] }) | undef
 /** Undo and redo for this tab's edits of a document, from when the component has mounted. The options are those of `UndoManager`. */
 export function useUndo(doc: Handle<unknown> | undefined, options: UndoOptions = {}): Undo {
   if (doc !== undefined && !(doc instanceof Handle)) throw wrongType('doc', 'a Doc', doc)
-  const store = useMemo(() => (doc === undefined ? constant(NO_UNDO) : undoStore(doc, options)), [doc?.engine, JSON.stringify(options)])
+  const store = useMemo(
+    () => (doc === undefined ? constant(NO_UNDO) : undoStore(doc, options)),
+    [doc?.engine, JSON.stringify(options)],
+  )
   return useSyncExternalStore(store.subscribe, store.get, () => NO_UNDO)
 }
 
 /** Loads an attached file, from this device or from the daemon, for as long as the component shows it. */
-export function useAttachment(doc: SyncedDoc | undefined, attachment: Attachment | undefined): LoadedAttachment {
-  const store = useMemo(() => (doc && attachment ? attachmentStore(doc, attachment) : constant(NO_ATTACHMENT)), [doc, JSON.stringify(attachment)])
+export function useAttachment(
+  doc: SyncedDoc | undefined,
+  attachment: Attachment | undefined,
+): LoadedAttachment {
+  const store = useMemo(
+    () => (doc && attachment ? attachmentStore(doc, attachment) : constant(NO_ATTACHMENT)),
+    [doc, JSON.stringify(attachment)],
+  )
   return useSyncExternalStore(store.subscribe, store.get, () => NO_ATTACHMENT)
 }
 
@@ -133,7 +162,11 @@ export function useStatus<Row>(source: SyncedDoc | Workspace<Row> | undefined): 
   if (source !== undefined && !(source instanceof SyncedDoc || source instanceof Workspace)) {
     throw wrongType('doc', 'an open document, such as that of useOpen, or a workspace', source)
   }
-  const store = useMemo(() => (source === undefined ? constant(NO_STATUS) : storeOf(() => source.status, source.onStatus.bind(source))), [source])
+  const store = useMemo(
+    () =>
+      source === undefined ? constant(NO_STATUS) : storeOf(() => source.status, source.onStatus.bind(source)),
+    [source],
+  )
   return useSyncExternalStore(store.subscribe, store.get, () => NO_STATUS)
 }
 
@@ -144,7 +177,9 @@ export function usePeers<State extends object = PresenceState>(
   checkPresence(presence)
   const store = useMemo<Store<ReadonlyMap<string, Partial<State>>>>(() => {
     if (presence === undefined) return constant(NO_PEERS)
-    return storeOf(presence.peers.bind(presence), presence.subscribe.bind(presence), (a, b) => isEqual([...a], [...b]))
+    return storeOf(presence.peers.bind(presence), presence.subscribe.bind(presence), (a, b) =>
+      isEqual([...a], [...b]),
+    )
   }, [presence])
   return useSyncExternalStore(store.subscribe, store.get, () => NO_PEERS)
 }

@@ -62,15 +62,31 @@ export interface Unsent {
 
 /** The errors that waiting does not mend. */
 const REFUSALS: readonly SyncErrorCode[] = [
-  'unauthorized', 'forbidden', 'read-only', 'edits-refused', 'clock-skew', 'deleted', 'wrong-kind',
-  'no-server', 'closed', 'wrong-user', 'logged-out', 'attachment-damaged', 'unsent-edits', 'not-a-member', 'incomplete',
+  'unauthorized',
+  'forbidden',
+  'read-only',
+  'edits-refused',
+  'clock-skew',
+  'deleted',
+  'wrong-kind',
+  'no-server',
+  'closed',
+  'wrong-user',
+  'logged-out',
+  'attachment-damaged',
+  'unsent-edits',
+  'not-a-member',
+  'incomplete',
 ]
 
 export function isRefusal(error: StatusError | undefined): error is StatusError {
   return error !== undefined && REFUSALS.includes(error.code)
 }
 
-export const DELETED: StatusError = { code: 'deleted', message: 'the document was deleted; the local copy is kept, but is no longer synced' }
+export const DELETED: StatusError = {
+  code: 'deleted',
+  message: 'the document was deleted; the local copy is kept, but is no longer synced',
+}
 
 /** Why an operation on local or synced data has failed. */
 export class SyncError extends Error implements StatusError {
@@ -90,5 +106,8 @@ export function messageOf(error: unknown): string {
 export const NO_SERVER: StatusError = { code: 'no-server', message: 'it was opened without a server' }
 
 export function droppedError(edits: readonly string[]): StatusError {
-  return { code: 'edits-dropped', message: `the local copy was replaced, and these edits had no place in the new one: ${edits.join('; ')}` }
+  return {
+    code: 'edits-dropped',
+    message: `the local copy was replaced, and these edits had no place in the new one: ${edits.join('; ')}`,
+  }
 }

@@ -36,10 +36,14 @@ export function coalesce(work: () => void): () => void {
 }
 
 /** Works on all items, on at most `width` at a time. */
-export async function forEach<Item>(items: Iterable<Item>, width: number, work: (item: Item) => Promise<unknown>): Promise<void> {
+export async function forEach<Item>(
+  items: Iterable<Item>,
+  width: number,
+  work: (item: Item) => Promise<unknown>,
+): Promise<void> {
   const queue = [...items].reverse()
   const drain = async () => {
-    for (let item; (item = queue.pop()) !== undefined; ) await work(item)
+    for (let item; (item = queue.pop()) !== undefined;) await work(item)
   }
   await Promise.all(Array.from({ length: Math.min(width, queue.length) }, drain))
 }

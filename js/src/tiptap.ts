@@ -9,7 +9,15 @@ import { collaboration, redo, undo } from './prosemirror.js'
 import type { UniqueIds } from './prosemirror/ids.js'
 import type { Presence } from './types.js'
 
-export { cursorAt, getContent, initializeContent, isFromCollaboration, positionOf, setContent, type Content } from './prosemirror.js'
+export {
+  cursorAt,
+  getContent,
+  initializeContent,
+  isFromCollaboration,
+  positionOf,
+  setContent,
+  type Content,
+} from './prosemirror.js'
 
 export interface CollaborationOptions {
   /** The text that holds the editor's content, such as `doc.text('body')`. It is required. */
@@ -41,9 +49,13 @@ function historyCommand(command: ProseMirrorCommand): () => Command {
 
 /** The ids that the extension `UniqueID` gives. */
 function uniqueIds({ extensionManager, schema }: Editor): UniqueIds | undefined {
-  const options = extensionManager.extensions.find(({ name }) => name === 'uniqueID')?.options as { attributeName?: string; types?: string[] | 'all' } | undefined
+  const options = extensionManager.extensions.find(({ name }) => name === 'uniqueID')?.options as
+    { attributeName?: string; types?: string[] | 'all' } | undefined
   if (options?.types === undefined) return undefined
-  return { attribute: options.attributeName ?? 'id', types: options.types === 'all' ? Object.keys(schema.nodes) : options.types }
+  return {
+    attribute: options.attributeName ?? 'id',
+    types: options.types === 'all' ? Object.keys(schema.nodes) : options.types,
+  }
 }
 
 /** Binds an editor to a text, with the carets of peers and undo of only this user's edits. It takes the place of `UndoRedo`. */
@@ -59,7 +71,9 @@ export const Collaboration = Extension.create<CollaborationOptions>({
   addExtensions() {
     const { text, presence } = this.options
     if (text === undefined) {
-      throw new TypeError('Collaboration needs a text, such as doc.text("body"); in React, mount the editor after the document has opened')
+      throw new TypeError(
+        'Collaboration needs a text, such as doc.text("body"); in React, mount the editor after the document has opened',
+      )
     }
     checkPresence(presence)
     return [

@@ -73,7 +73,8 @@ export interface Candidate {
 
 export interface Conflict {
   path: string
-  rule: 'lastWriterWins' | 'cycle' | 'editWins' | 'removalWins' | 'otherType' | 'resetTwice' | 'initialContent'
+  rule:
+    'lastWriterWins' | 'cycle' | 'editWins' | 'removalWins' | 'otherType' | 'resetTwice' | 'initialContent'
   winner: Candidate
   losers: Candidate[]
   /** The range, if the conflict is between marks. */
@@ -99,7 +100,9 @@ export interface Presence<State extends object = PresenceState> {
   readonly id: string
   get(): Partial<State>
   /** Sets some fields of this tab's state, which must be JSON. A field that is undefined is removed. */
-  update<Fields extends object>(fields: Fields & { [Key in keyof Fields]: Key extends keyof State ? State[Key] | undefined : never }): void
+  update<Fields extends object>(
+    fields: Fields & { [Key in keyof Fields]: Key extends keyof State ? State[Key] | undefined : never },
+  ): void
   /** The states of the others by their ids. They come from other programs, so check them before you rely on their types. */
   peers(): ReadonlyMap<string, Partial<State>>
   /** Calls the listener with `peers()`, at once and after each change. */

@@ -24,13 +24,26 @@ export class UndoManager {
   /** It tracks edits anywhere in the document. With `origins`, any handle in the document can stand for it. */
   constructor(doc: Handle<unknown>, options: UndoOptions = {}) {
     if (!(doc instanceof Handle)) throw wrongType('doc', 'a Doc', doc)
-    const { origins, captureTimeout = 500, maxSteps = 1000 } = checkOptions(options, ['origins', 'captureTimeout', 'maxSteps'])
+    const {
+      origins,
+      captureTimeout = 500,
+      maxSteps = 1000,
+    } = checkOptions(options, ['origins', 'captureTimeout', 'maxSteps'])
     if (doc.address !== '' && origins === undefined) {
-      throw new TypeError('an UndoManager cannot be limited to one container; pass the document, and choose transactions by `origins`')
+      throw new TypeError(
+        'an UndoManager cannot be limited to one container; pass the document, and choose transactions by `origins`',
+      )
     }
-    const names = origins === undefined ? undefined : Array.from(checkArray(origins, 'origins'), (origin) => checkString(origin, 'an origin'))
+    const names =
+      origins === undefined
+        ? undefined
+        : Array.from(checkArray(origins, 'origins'), (origin) => checkString(origin, 'an origin'))
     this.#engine = doc.engine
-    this.#number = doc.engine.raw.createUndo(names, checkLimit(captureTimeout, 'captureTimeout'), checkLimit(maxSteps, 'maxSteps'))
+    this.#number = doc.engine.raw.createUndo(
+      names,
+      checkLimit(captureTimeout, 'captureTimeout'),
+      checkLimit(maxSteps, 'maxSteps'),
+    )
   }
 
   get canUndo(): boolean {

@@ -24,8 +24,15 @@ import { Rows, type IndexOptions } from './workspace/rows.js'
 
 const MAX_NAME_BYTES = 640
 const CLOSED: StatusError = { code: 'closed', message: 'the workspace is closed' }
-const DROPPED: StatusError = { code: 'edits-dropped', message: 'edits had no place in the copy that replaced the local one; open it to see them' }
-const STRANDED: StatusError = { code: 'unsent-edits', message: 'this directory of an earlier version has edits that are sent only when their document is opened by its name' }
+const DROPPED: StatusError = {
+  code: 'edits-dropped',
+  message: 'edits had no place in the copy that replaced the local one; open it to see them',
+}
+const STRANDED: StatusError = {
+  code: 'unsent-edits',
+  message:
+    'this directory of an earlier version has edits that are sent only when their document is opened by its name',
+}
 
 export interface WorkspaceOptions<Row> extends SyncOptions {
   /** What the names of its documents start with, such as `notes/ada/`. */
@@ -77,7 +84,12 @@ export class Workspace<Row = unknown> {
    * It takes over a hub that has been acquired for it.
    * @internal
    */
-  static async start<Row>(prefix: string, hub: Hub, target: Target | undefined, index: IndexOptions<Row> | undefined): Promise<Workspace<Row>> {
+  static async start<Row>(
+    prefix: string,
+    hub: Hub,
+    target: Target | undefined,
+    index: IndexOptions<Row> | undefined,
+  ): Promise<Workspace<Row>> {
     const workspace = new Workspace(prefix, hub, index)
     try {
       await workspace.load(target)
@@ -101,7 +113,9 @@ export class Workspace<Row = unknown> {
   /** Loads a document, which is empty if this device does not have it. Close it when it is no longer shown. */
   async open(name: string): Promise<SyncedDoc> {
     this.#check(name)
-    const doc = await SyncedDoc.start(name, this.#hub.retain(), this.#scope, () => this.createDoc(name, this.#hub))
+    const doc = await SyncedDoc.start(name, this.#hub.retain(), this.#scope, () =>
+      this.createDoc(name, this.#hub),
+    )
     this.#docs.add(doc)
     doc.signal.addEventListener('abort', () => this.#docs.delete(doc))
     if (this.#stranded.length > 0) await this.#findStranded()
@@ -114,17 +128,35 @@ export class Workspace<Row = unknown> {
   list(): Listed[] {
     if (this.#isOthers) return []
     const { catalogue, copies, tabs } = this.#data
-    const names = [...new Set([...catalogue.entries.keys(), ...tabs.names('open')])].filter((name) => name.startsWith(this.prefix))
+    const names = [...new Set([...catalogue.entries.keys(), ...tabs.names('open')])].filter((name) =>
+      name.startsWith(this.prefix),
+    )
     return names.sort().flatMap((name) => {
       const entry = copies.opened(name)?.replica.describe(name, 0) ?? catalogue.entries.get(name)
-      const exists = entry !== undefined && entry.deletion === undefined && (entry.version !== undefined || entry.isForgotten)
-      return exists ? [{ name, isDownloaded: entry.isDownloaded === true, unsynced: entry.unsynced + this.#data.countFiles((other) => other === name) }] : []
+      const exists =
+        entry !== undefined &&
+        entry.deletion === undefined &&
+        (entry.version !== undefined || entry.isForgotten)
+      return exists
+        ? [
+            {
+              name,
+              isDownloaded: entry.isDownloaded === true,
+              unsynced: entry.unsynced + this.#data.countFiles((other) => other === name),
+            },
+          ]
+        : []
     })
   }
 
   /** All of this user's local documents with changes that no daemon has, sorted by name. */
   unsent(): Unsent[] {
-    return this.#isOthers ? [] : [...this.#data.unsent(), ...this.#stranded.map((name) => ({ name, edits: 1, attachments: 0, error: STRANDED }))]
+    return this.#isOthers
+      ? []
+      : [
+          ...this.#data.unsent(),
+          ...this.#stranded.map((name) => ({ name, edits: 1, attachments: 0, error: STRANDED })),
+        ]
   }
 
   /** A live view of the rows of the index. */
@@ -167,7 +199,9 @@ export class Workspace<Row = unknown> {
 
   /** Resolves when the rows show all edits that this tab has. */
   async whenIndexed(): Promise<void> {
-    await this.#status.until(() => (this.#closing === undefined ? this.#rows?.isCurrent !== false : (this.#endedBy ?? CLOSED)))
+    await this.#status.until(() =>
+      this.#closing === undefined ? this.#rows?.isCurrent !== false : (this.#endedBy ?? CLOSED),
+    )
   }
 
   /**
@@ -225,7 +259,11 @@ export class Workspace<Row = unknown> {
   /** @internal */
   protected async load(target: Target | undefined): Promise<void> {
     const [data, interest] = [this.#data, { name: this.prefix, isPrefix: true }]
-    const [synced] = await Promise.all([data.partition.texts(['synced', this.prefix]).catch(() => []), data.whenLoaded(), this.#rows?.load()])
+    const [synced] = await Promise.all([
+      data.partition.texts(['synced', this.prefix]).catch(() => []),
+      data.whenLoaded(),
+      this.#rows?.load(),
+    ])
     // A copy that finds no room now is moved when it is opened.
     await moveOldCopies(data, interest).catch((cause: unknown) => {
       if (!isTolerable(explain(cause))) throw explain(cause)
@@ -257,13 +295,17 @@ export class Workspace<Row = unknown> {
   #check(name: string): LocalData {
     if (this.#closing !== undefined) throw new SyncError(this.#endedBy ?? CLOSED)
     checkName(checkString(name, 'name'))
-    if (!name.startsWith(this.prefix)) throw new TypeError(`the name ${JSON.stringify(name)} does not start with the prefix ${JSON.stringify(this.prefix)}`)
+    if (!name.startsWith(this.prefix))
+      throw new TypeError(
+        `the name ${JSON.stringify(name)} does not start with the prefix ${JSON.stringify(this.prefix)}`,
+      )
     return this.#data
   }
 
   #table(): Table<Row> {
     const rows = this.#rows
-    if (rows === undefined) throw new TypeError('a workspace has rows only if it is opened with the option index')
+    if (rows === undefined)
+      throw new TypeError('a workspace has rows only if it is opened with the option index')
     const [isComplete, revision] = [() => this.hasAllDocuments && rows.isComplete, () => this.#revision]
     return {
       rows: rows.all,
@@ -294,7 +336,11 @@ export class Workspace<Row = unknown> {
     if (!name.startsWith(this.prefix)) return
     const entry = this.#data.catalogue.entries.get(name)
     toggle(this.#dropped, name, entry?.hasDropped === true)
-    toggle(this.#deleted, name, entry?.deletion !== undefined && (entry.version !== undefined || this.#data.files.of(name).length > 0))
+    toggle(
+      this.#deleted,
+      name,
+      entry?.deletion !== undefined && (entry.version !== undefined || this.#data.files.of(name).length > 0),
+    )
   }
 
   #update(): void {
@@ -308,11 +354,15 @@ export class Workspace<Row = unknown> {
   async #markSynced(): Promise<void> {
     const data = this.#data
     // In Node, the daemon has only now told the names that the old directories may belong to.
-    await moveOldCopies(data, { name: this.prefix, isPrefix: true }).then(() => data.copies.refreshStale()).catch(() => undefined)
+    await moveOldCopies(data, { name: this.prefix, isPrefix: true })
+      .then(() => data.copies.refreshStale())
+      .catch(() => undefined)
     await this.#findStranded()
     this.#hasSynced = true
     this.publishRows(new Set())
-    await data.partition.write([{ key: ['synced', this.prefix, 'once'], value: 'true' }]).catch(() => undefined)
+    await data.partition
+      .write([{ key: ['synced', this.prefix, 'once'], value: 'true' }])
+      .catch(() => undefined)
   }
 
   async #findStranded(): Promise<void> {
@@ -322,7 +372,9 @@ export class Workspace<Row = unknown> {
 
   async #tidy(): Promise<void> {
     const data = this.#data
-    const due = [...this.#deleted].filter((name) => !data.copies.isOpen(name) && data.unsentOf(name) === undefined)
+    const due = [...this.#deleted].filter(
+      (name) => !data.copies.isOpen(name) && data.unsentOf(name) === undefined,
+    )
     if (due.length === 0) return
     this.#isTidying = true
     // A document that cannot be dropped now is tried again when it next changes, or at the next start.
@@ -333,7 +385,9 @@ export class Workspace<Row = unknown> {
   }
 
   #report(): Report {
-    return this.#scope === undefined || this.#hub.isSuspended || this.#closing ? { state: 'offline', error: undefined } : this.#scope.report
+    return this.#scope === undefined || this.#hub.isSuspended || this.#closing
+      ? { state: 'offline', error: undefined }
+      : this.#scope.report
   }
 
   /** Why single documents within the prefix are not stored or synced. Each message names its document. */
@@ -343,18 +397,37 @@ export class Workspace<Row = unknown> {
     const found = [
       ...Array.from(this.#docs, ({ name }) => [name, copies.opened(name)?.failure] as const),
       ...copies.unreadable,
-      ...tabs.names('progress').flatMap((name) => tabs.facts('progress', name).map(([id, { error }]) => [name, isShown(id, error) ? error : undefined] as const)),
-      ...Array.from(new Set(files.pending.map(({ name }) => name)), (name) => [name, this.#data.uploadError(name)] as const),
+      ...tabs
+        .names('progress')
+        .flatMap((name) =>
+          tabs
+            .facts('progress', name)
+            .map(([id, { error }]) => [name, isShown(id, error) ? error : undefined] as const),
+        ),
+      ...Array.from(
+        new Set(files.pending.map(({ name }) => name)),
+        (name) => [name, this.#data.uploadError(name)] as const,
+      ),
       ...Array.from(this.#dropped, (name) => [name, DROPPED] as const),
     ]
-    const named = [...found.filter(([name]) => name.startsWith(this.prefix)), ...this.#stranded.map((id) => [id, STRANDED] as const)]
-    return named.flatMap(([name, error]) => (error ? [{ code: error.code, message: `${name}: ${error.message}` }] : []))
+    const named = [
+      ...found.filter(([name]) => name.startsWith(this.prefix)),
+      ...this.#stranded.map((id) => [id, STRANDED] as const),
+    ]
+    return named.flatMap(([name, error]) =>
+      error ? [{ code: error.code, message: `${name}: ${error.message}` }] : [],
+    )
   }
 
   #read(): Reading {
     const { state, error } = this.#report()
     const unsynced = this.#data.countUnsent() + this.#stranded.length
-    return { state: state === 'synced' && !this.#hasSynced ? 'syncing' : state, unsynced, upload: this.#data.upload(() => true), error: this.#endedBy ?? error ?? this.#problems()[0] }
+    return {
+      state: state === 'synced' && !this.#hasSynced ? 'syncing' : state,
+      unsynced,
+      upload: this.#data.upload(() => true),
+      error: this.#endedBy ?? error ?? this.#problems()[0],
+    }
   }
 
   #close(shouldLinger: boolean): Promise<void> {
@@ -377,7 +450,8 @@ export class Workspace<Row = unknown> {
 /** @internal */
 export function checkPrefix(prefix: string): void {
   // The empty prefix would include the pieces of all attachments.
-  if (checkString(prefix, 'prefix') === '') throw new TypeError('prefix must not be empty; give the documents names such as notes/1')
+  if (checkString(prefix, 'prefix') === '')
+    throw new TypeError('prefix must not be empty; give the documents names such as notes/1')
   if (/\p{Cc}/u.test(prefix) || new TextEncoder().encode(prefix).length > MAX_NAME_BYTES) {
     throw new TypeError(`prefix must have at most ${String(MAX_NAME_BYTES)} bytes, and no control characters`)
   }
@@ -387,7 +461,8 @@ export function checkPrefix(prefix: string): void {
 export function checkIndex<Row>(index: IndexOptions<Row> | undefined): void {
   if (index === undefined) return
   const { version, row } = checkOptions(index, ['version', 'row'])
-  if (typeof version !== 'string' && !Number.isFinite(version)) throw wrongType('the version of the index', 'a number or a string', version)
+  if (typeof version !== 'string' && !Number.isFinite(version))
+    throw wrongType('the version of the index', 'a number or a string', version)
   checkFunction(row, 'row')
 }
 
@@ -400,12 +475,20 @@ export function openWorkspace<Row = unknown>(options: WorkspaceOptions<Row>): Pr
  * Like `openWorkspace`, with a source of tokens in the place of the option.
  * @internal
  */
-export async function openWorkspaceWith<Row>(options: WorkspaceOptions<Row>, token: TokenSource | undefined): Promise<Workspace<Row>> {
+export async function openWorkspaceWith<Row>(
+  options: WorkspaceOptions<Row>,
+  token: TokenSource | undefined,
+): Promise<Workspace<Row>> {
   const { prefix, index } = checkOptions(options, ['prefix', 'index', ...SYNC_OPTIONS])
   checkPrefix(prefix)
   checkIndex(index)
   const settings = checkSettings(options, token)
   // The module is compiled while the store is read. Whoever needs it asks again, and gets its error.
   init().catch(() => undefined)
-  return Workspace.start(prefix, await signIn(settings, { name: prefix, isPrefix: true }), settings.target, index)
+  return Workspace.start(
+    prefix,
+    await signIn(settings, { name: prefix, isPrefix: true }),
+    settings.target,
+    index,
+  )
 }

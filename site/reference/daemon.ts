@@ -33,7 +33,8 @@ export async function startDaemon(t: TestContext, args: string[], ca?: Buffer): 
     await closed
   })
   let log = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (bytes: Buffer) => (log += bytes.toString()))
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (bytes: Buffer) => (log += bytes.toString()))
   const address = (await until('the daemon is ready', () => {
     if (child.exitCode !== null) throw new Error(`the daemon has exited:\n${log}`)
     return /ready at wss?:\/\/(127\.0\.0\.1:\d+)\s/.exec(log)?.[1]
@@ -57,7 +58,8 @@ export async function startFullDaemon(t: TestContext): Promise<Get> {
   await once(refusing.listen(0, '127.0.0.1'), 'listening')
   const other = `127.0.0.1:${String((refusing.address() as AddressInfo).port)}`
   const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
-  const request = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=site -addext subjectAltName=IP:127.0.0.1'.split(' ')
+  const request =
+    'req -x509 -newkey rsa:2048 -nodes -subj /CN=site -addext subjectAltName=IP:127.0.0.1'.split(' ')
   execFileSync('openssl', [...request, '-out', cert, '-keyout', key], { stdio: 'pipe' })
   const args = [
     ...['--data-dir', join(folder, 'data'), '--tls-cert', cert, '--tls-key', key, '--peer', `ws://${other}`],

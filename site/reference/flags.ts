@@ -14,12 +14,17 @@ function entries(body: string): [string, string][] {
 
 function flagRow([term, description]: [string, string]): string[] {
   const notes = new Map<string, string>()
-  const meaning = description.replace(/ \[(env|default|possible values): (.*?)=?\](?= \[|$)/g, (_, key: string, value: string) => {
-    notes.set(key, value)
-    return ''
-  })
+  const meaning = description.replace(
+    / \[(env|default|possible values): (.*?)=?\](?= \[|$)/g,
+    (_, key: string, value: string) => {
+      notes.set(key, value)
+      return ''
+    },
+  )
   const [values, fallback, variable] = ['possible values', 'default', 'env'].map((key) => notes.get(key))
-  const sentences = [meaning, values && `One of: ${values}`, fallback && `Default: ${fallback}`].filter(Boolean)
+  const sentences = [meaning, values && `One of: ${values}`, fallback && `Default: ${fallback}`].filter(
+    Boolean,
+  )
   const names = term.split(', ').map(code).join(', ')
   return [variable ? `${names}<br>${code(variable)}` : names, prose(`${sentences.join('. ')}.`)]
 }
@@ -28,7 +33,9 @@ const linkTo = (words: string[]) => `[${code(words.join(' '))}](#${words.join('-
 
 /** The section of a command, and those of its subcommands. `seen` has the first command with each group of flags. */
 function command(words: string[], seen: Map<string, string[]>): string {
-  const [about = '', ...sections] = run(...words, '--help').trimEnd().split(/\n\n(?=\S)/)
+  const [about = '', ...sections] = run(...words, '--help')
+    .trimEnd()
+    .split(/\n\n(?=\S)/)
   const subcommands: string[][] = []
   const parts = sections.map((section) => {
     if (section.startsWith('Usage: ')) return fenced('text', section.replace(/^.{7}/gm, ''))
@@ -37,10 +44,16 @@ function command(words: string[], seen: Map<string, string[]>): string {
     if (title === 'Commands') {
       const listed = entries(body).filter(([name]) => name !== 'help')
       subcommands.push(...listed.map(([name]) => [...words, name]))
-      return table(['command', 'purpose'], listed.map(([name, purpose]) => [linkTo([...words, name]), prose(purpose)]))
+      return table(
+        ['command', 'purpose'],
+        listed.map(([name, purpose]) => [linkTo([...words, name]), prose(purpose)]),
+      )
     }
-    if (!/^ +(?:--?\w|[<[])/.test(body)) return blocks(prose(`${title}:`), fenced('text', body.replace(/^ {2}/gm, '')))
-    const rows = entries(body).filter(([term]) => term !== '-h, --help').map(flagRow)
+    if (!/^ +(?:--?\w|[<[])/.test(body))
+      return blocks(prose(`${title}:`), fenced('text', body.replace(/^ {2}/gm, '')))
+    const rows = entries(body)
+      .filter(([term]) => term !== '-h, --help')
+      .map(flagRow)
     if (title === 'Arguments') return table(['argument', 'meaning'], rows)
     const flags = table(['flag', 'meaning'], rows)
     if (title === 'Options') return flags

@@ -13,15 +13,18 @@ interface Metric {
 }
 
 function parse(scrape: string): Metric[] {
-  const metrics = scrape.split(/^# HELP sync_daemon_/m).slice(1).map((section) => {
-    const [, name, help, type, samples = ''] = /^(\w+) (.*)\n# TYPE \w+ (\w+)\n([^]*)/.exec(section) ?? []
-    if (!name || !help || !type) throw new Error(`a metric lacks its HELP or TYPE: ${section}`)
-    const labels = new Map<string, Set<string>>()
-    for (const [, label = '', value = ''] of samples.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)) {
-      if (label !== 'le') labels.set(label, (labels.get(label) ?? new Set<string>()).add(value))
-    }
-    return { name, type, help, labels }
-  })
+  const metrics = scrape
+    .split(/^# HELP sync_daemon_/m)
+    .slice(1)
+    .map((section) => {
+      const [, name, help, type, samples = ''] = /^(\w+) (.*)\n# TYPE \w+ (\w+)\n([^]*)/.exec(section) ?? []
+      if (!name || !help || !type) throw new Error(`a metric lacks its HELP or TYPE: ${section}`)
+      const labels = new Map<string, Set<string>>()
+      for (const [, label = '', value = ''] of samples.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)) {
+        if (label !== 'le') labels.set(label, (labels.get(label) ?? new Set<string>()).add(value))
+      }
+      return { name, type, help, labels }
+    })
   return metrics.sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 

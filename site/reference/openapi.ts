@@ -42,5 +42,7 @@ export interface Document {
   info: { description: string }
   tags: { name: string; description: string }[]
   paths: Record<string, { parameters?: Part[] } & Partial<Record<(typeof METHODS)[number], Operation>>>
-  components: { schemas: Record<string, Schema> } & Partial<Record<'parameters' | 'responses' | 'requestBodies', Record<string, Part>>>
+  components: { schemas: Record<string, Schema> } & Partial<
+    Record<'parameters' | 'responses' | 'requestBodies', Record<string, Part>>
+  >
 }

@@ -3,7 +3,11 @@
 import { blocks, code, prose, table } from '../markdown.js'
 import { METHODS, type Document, type Operation, type Part, type Schema } from './openapi.js'
 
-const anchor = (heading: string) => `#${heading.toLowerCase().replace(/[^\w -]/g, '').replaceAll(' ', '-')}`
+const anchor = (heading: string) =>
+  `#${heading
+    .toLowerCase()
+    .replace(/[^\w -]/g, '')
+    .replaceAll(' ', '-')}`
 const distinct = (rows: string[][]) => [...new Map(rows.map((row) => [row.join(), row])).values()]
 const literal = (value: unknown) => code(typeof value === 'string' ? value : JSON.stringify(value))
 
@@ -38,12 +42,16 @@ function fields(schema: Schema, prefix = ''): string[][] {
 }
 
 function media({ content = {} }: Part): string {
-  return Object.entries(content).map(([type, { schema }]) => `${code(type)}${schema ? `: ${typeOf(schema)}` : ''}`).join('<br>')
+  return Object.entries(content)
+    .map(([type, { schema }]) => `${code(type)}${schema ? `: ${typeOf(schema)}` : ''}`)
+    .join('<br>')
 }
 
 function resolve(document: Document, part: Part): Part {
   const [, , kind, name = ''] = part.$ref?.split('/') ?? []
-  return kind ? { ...document.components[kind as 'parameters' | 'responses' | 'requestBodies']?.[name], ...part } : part
+  return kind
+    ? { ...document.components[kind as 'parameters' | 'responses' | 'requestBodies']?.[name], ...part }
+    : part
 }
 
 type Response = Part & { status: string }
@@ -56,8 +64,14 @@ const isCommonError = ({ status, $ref }: Response) => $ref !== undefined && stat
 
 function responseTable(responses: Response[]): string {
   const rows = responses.map((response) => {
-    const headers = Object.keys(response.headers ?? {}).map(code).join(', ')
-    return [response.status, meaning(response.description) + (headers && ` Headers: ${headers}.`), media(response)]
+    const headers = Object.keys(response.headers ?? {})
+      .map(code)
+      .join(', ')
+    return [
+      response.status,
+      meaning(response.description) + (headers && ` Headers: ${headers}.`),
+      media(response),
+    ]
   })
   return table(['status', 'meaning', 'body'], distinct(rows))
 }
@@ -93,8 +107,16 @@ export function routesPage(json: string): string {
   )
   const groups = document.tags.map(({ name, description }) => {
     const own = routes.filter(({ tags }) => tags.includes(name))
-    const overview = table(['route', 'purpose'], own.map(({ route, summary }) => [`[${code(route)}](${anchor(route)})`, prose(summary)]))
-    return blocks(`## ${name}`, prose(description), overview, ...own.map((operation) => section(document, operation.route, operation)))
+    const overview = table(
+      ['route', 'purpose'],
+      own.map(({ route, summary }) => [`[${code(route)}](${anchor(route)})`, prose(summary)]),
+    )
+    return blocks(
+      `## ${name}`,
+      prose(description),
+      overview,
+      ...own.map((operation) => section(document, operation.route, operation)),
+    )
   })
   const schemas = Object.entries(document.components.schemas).map(([name, schema]) => {
     const rows = fields(schema)

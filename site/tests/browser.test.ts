@@ -25,10 +25,13 @@ async function openSite(t: TestContext, width = 1280) {
   const page = await browser.newPage({ viewport: { width, height: 800 } })
   page.on('pageerror', (error) => problems.push(error.message))
   page.on('response', (response) => response.status() >= 400 && problems.push(response.url()))
-  await page.route((url) => !url.href.startsWith(origin), async (route) => {
-    problems.push(route.request().url())
-    await route.abort()
-  })
+  await page.route(
+    (url) => !url.href.startsWith(origin),
+    async (route) => {
+      problems.push(route.request().url())
+      await route.abort()
+    },
+  )
   await page.goto(origin)
   return page
 }
@@ -60,7 +63,10 @@ for (const width of [1280, 375]) {
     await page.getByRole('switch').check()
     await page.getByText('Connected: the texts are the same.').waitFor()
     for (const name of ['Alice', 'Bob']) assert.equal(await text(name), `Yes/no? ${shared}\n- salt`)
-    assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), 'the page is too wide')
+    assert.ok(
+      await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
+      'the page is too wide',
+    )
   })
 }
 
@@ -69,7 +75,10 @@ await test('the search finds a page', async (t) => {
   await page.getByRole('button', { name: /search/i }).click()
   await page.getByRole('searchbox').pressSequentially('webhooks')
   await page.locator('#mdbook-searchresults a[href^="webhooks.html"]').first().click()
-  await page.getByRole('main').getByRole('heading', { level: 1, name: /webhooks/i }).waitFor()
+  await page
+    .getByRole('main')
+    .getByRole('heading', { level: 1, name: /webhooks/i })
+    .waitFor()
 })
 
 for (const [name, file] of [

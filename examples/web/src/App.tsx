@@ -20,7 +20,13 @@ export function App() {
 
 function SignedIn({ user }: { user: string }) {
   // `user` selects the local data, so the notes open without waiting for a token.
-  const { workspace: notes, error } = useWorkspace({ prefix: PREFIX, server: SERVER, user, token: () => fetchToken(user), index })
+  const { workspace: notes, error } = useWorkspace({
+    prefix: PREFIX,
+    server: SERVER,
+    user,
+    token: () => fetchToken(user),
+    index,
+  })
   const hash = useSyncExternalStore(onHashChange, () => location.hash.slice(1))
   const selected = hash.startsWith(PREFIX) ? hash : undefined
   const { doc, error: noteError } = useDoc(notes, selected)
@@ -39,7 +45,9 @@ function SignedIn({ user }: { user: string }) {
       <main className={selected && 'has-note'}>
         <NoteList notes={notes} selected={selected} />
         {doc && <Note key={doc.id} notes={notes} doc={doc} user={user} />}
-        {!doc && <p className="hint">{selected ? noteError?.message : 'Choose a note, or write a new one.'}</p>}
+        {!doc && (
+          <p className="hint">{selected ? noteError?.message : 'Choose a note, or write a new one.'}</p>
+        )}
       </main>
     </>
   )

@@ -14,7 +14,11 @@ export function Note({ notes, doc, user }: { notes: Notes; doc: SyncedDoc; user:
   const isDeleted = useStatus(doc).error?.code === 'deleted'
   const editor = useEditor({
     // With Collaboration, undo reverts only this user's edits.
-    extensions: [...extensions, Picture.configure({ doc }), Collaboration.configure({ text: doc.text('body'), presence: doc.presence })],
+    extensions: [
+      ...extensions,
+      Picture.configure({ doc }),
+      Collaboration.configure({ text: doc.text('body'), presence: doc.presence }),
+    ],
     editorProps: { attributes: { role: 'textbox', 'aria-label': 'Note', 'aria-multiline': 'true' } },
     onMount: ({ editor }) => editor.isEmpty && editor.commands.focus(),
   })
@@ -31,7 +35,9 @@ export function Note({ notes, doc, user }: { notes: Notes; doc: SyncedDoc; user:
         <a href="#">‹ Notes</a>
         <People presence={doc.presence} user={user} />
         <PictureButton editor={editor} doc={doc} />
-        <button disabled={isDeleted} onClick={() => void remove()}>Delete note</button>
+        <button disabled={isDeleted} onClick={() => void remove()}>
+          Delete note
+        </button>
       </div>
       <Toolbar editor={editor} />
       {isDeleted && <p role="alert">This note was deleted. Copy what you want to keep.</p>}

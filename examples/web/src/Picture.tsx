@@ -11,11 +11,18 @@ const TYPES = ['image/png', 'image/jpeg', 'image/gif', 'image/webp', 'image/avif
 const asText = (name: string) => ({ parseHTML: (element: HTMLElement) => element.getAttribute(name) })
 
 /** Stores the pictures among the files, and inserts them at the caret. Returns whether there are any. */
-function insertPictures(editor: Editor, doc: SyncedDoc | undefined, files: FileList | null | undefined): boolean {
+function insertPictures(
+  editor: Editor,
+  doc: SyncedDoc | undefined,
+  files: FileList | null | undefined,
+): boolean {
   const pictures = [...(files ?? [])].filter(({ type }) => TYPES.includes(type))
   if (!doc || pictures.length === 0) return false
   Promise.all(pictures.map(async (file) => ({ type: 'picture', attrs: await doc.attach(file) })))
-    .then((nodes) => editor.isDestroyed || editor.chain().focus().insertContentAt(editor.state.selection.to, nodes).run())
+    .then(
+      (nodes) =>
+        editor.isDestroyed || editor.chain().focus().insertContentAt(editor.state.selection.to, nodes).run(),
+    )
     .catch((error: unknown) => alert(`The picture cannot be added: ${String(error)}`))
   return true
 }
@@ -27,17 +34,22 @@ export const Picture = Node.create<{ doc?: SyncedDoc }>({
   addAttributes: () => ({ hash: asText('hash'), copy: asText('copy'), size: {}, type: {} }),
   // A reference is valid only in its own note, so one that was copied from another is not pasted.
   parseHTML() {
-    return [{ tag: 'figure[hash]', getAttrs: ({ dataset }) => dataset.note === this.options.doc?.name && null }]
+    return [
+      { tag: 'figure[hash]', getAttrs: ({ dataset }) => dataset.note === this.options.doc?.name && null },
+    ]
   },
   renderHTML({ HTMLAttributes }) {
     return ['figure', { ...HTMLAttributes, 'data-note': this.options.doc?.name }]
   },
   addNodeView() {
-    return ReactNodeViewRenderer(({ node }) => <Figure doc={this.options.doc} file={node.attrs as Attachment} />)
+    return ReactNodeViewRenderer(({ node }) => (
+      <Figure doc={this.options.doc} file={node.attrs as Attachment} />
+    ))
   },
   addProseMirrorPlugins() {
     const { editor, options } = this
-    const handlePaste = (_: unknown, event: ClipboardEvent) => insertPictures(editor, options.doc, event.clipboardData?.files)
+    const handlePaste = (_: unknown, event: ClipboardEvent) =>
+      insertPictures(editor, options.doc, event.clipboardData?.files)
     const handleDrop = (_: unknown, { clientX: left, clientY: top, dataTransfer }: DragEvent) =>
       !editor.view.dragging &&
       insertPictures(editor, options.doc, dataTransfer?.files) &&
@@ -51,14 +63,22 @@ function Figure({ doc, file }: { doc: SyncedDoc | undefined; file: Attachment })
   const bar = <progress aria-label="Download" max={progress?.size} value={progress?.received ?? 0} />
   return (
     <NodeViewWrapper as="figure" data-drag-handle>
-      {url ? <img src={url} alt="Picture" /> : <p className="hint">{error?.message ?? (progress?.isWaiting ? 'Waiting for this picture' : bar)}</p>}
+      {url ? (
+        <img src={url} alt="Picture" />
+      ) : (
+        <p className="hint">{error?.message ?? (progress?.isWaiting ? 'Waiting for this picture' : bar)}</p>
+      )}
     </NodeViewWrapper>
   )
 }
 
 export function PictureButton({ editor, doc }: { editor: Editor; doc: SyncedDoc }) {
   function choose() {
-    const input = Object.assign(document.createElement('input'), { type: 'file', accept: TYPES.join(), multiple: true })
+    const input = Object.assign(document.createElement('input'), {
+      type: 'file',
+      accept: TYPES.join(),
+      multiple: true,
+    })
     input.onchange = () => insertPictures(editor, doc, input.files)
     input.click()
   }

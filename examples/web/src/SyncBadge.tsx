@@ -14,14 +14,22 @@ export function SyncBadge({ notes }: { notes: Notes }) {
       <span className={`badge ${state}`}>
         {refused.length > 0 ? 'Not saved' : LABELS[state]}
         {unsynced > 0 && ` · ${String(unsynced)} unsynced`}
-        {upload && state === 'syncing' && <progress aria-label="Upload" max={upload.size} value={upload.sent} />}
+        {upload && state === 'syncing' && (
+          <progress aria-label="Upload" max={upload.size} value={upload.sent} />
+        )}
       </span>
       {problem && refused.length === 0 && <p role="alert">{problem.message}</p>}
       {refused.map(({ name, error }) => (
         <p key={name} role="alert">
-          <span><a href={`#${name}`}>{titleOf(notes, name)}</a>: {error?.message}</span>
+          <span>
+            <a href={`#${name}`}>{titleOf(notes, name)}</a>: {error?.message}
+          </span>
           <button onClick={() => notes.retry()}>Retry</button>
-          <button onClick={() => confirm('Drop your unsent changes of this note?') && void notes.discard(name)}>Discard</button>
+          <button
+            onClick={() => confirm('Drop your unsent changes of this note?') && void notes.discard(name)}
+          >
+            Discard
+          </button>
         </p>
       ))}
     </>

@@ -19,8 +19,18 @@ const TOOLS: Tool[] = [
 
 const BLOCK_TOOLS: Tool[] = [
   { label: 'Heading', type: 'heading', command: (chain) => chain.toggleHeading({ level: 2 }) },
-  { label: 'Bulleted list', symbol: '• List', type: 'bulletList', command: (chain) => chain.toggleBulletList() },
-  { label: 'Numbered list', symbol: '1. List', type: 'orderedList', command: (chain) => chain.toggleOrderedList() },
+  {
+    label: 'Bulleted list',
+    symbol: '• List',
+    type: 'bulletList',
+    command: (chain) => chain.toggleBulletList(),
+  },
+  {
+    label: 'Numbered list',
+    symbol: '1. List',
+    type: 'orderedList',
+    command: (chain) => chain.toggleOrderedList(),
+  },
   { label: 'Task list', type: 'taskList', command: (chain) => chain.toggleTaskList() },
   { label: 'Quote', type: 'blockquote', command: (chain) => chain.toggleBlockquote() },
   { label: 'Insert table', symbol: 'Table', command: (chain) => chain.insertTable() },
@@ -36,7 +46,8 @@ const TABLE_TOOLS: Tool[] = [
 
 export function Toolbar({ editor }: { editor: Editor }) {
   const isInTable = useEditorState({ editor, selector: () => editor.isActive('table') })
-  const buttons = (tools: Tool[]) => tools.map((tool) => <Button key={tool.label} editor={editor} {...tool} />)
+  const buttons = (tools: Tool[]) =>
+    tools.map((tool) => <Button key={tool.label} editor={editor} {...tool} />)
 
   // The table's buttons replace others, because an extra line would shift the text under the pointer.
   return (
@@ -50,10 +61,19 @@ export function Toolbar({ editor }: { editor: Editor }) {
 function Button({ editor, label, symbol, type, command }: Tool & { editor: Editor }) {
   const { isPressed, canRun } = useEditorState({
     editor,
-    selector: () => (type ? { isPressed: editor.isActive(type), canRun: true } : { canRun: command(editor.can().chain()).run() }),
+    selector: () =>
+      type
+        ? { isPressed: editor.isActive(type), canRun: true }
+        : { canRun: command(editor.can().chain()).run() },
   })
   return (
-    <button aria-label={label} title={label} aria-pressed={isPressed} disabled={!canRun} onClick={() => command(editor.chain().focus()).run()}>
+    <button
+      aria-label={label}
+      title={label}
+      aria-pressed={isPressed}
+      disabled={!canRun}
+      onClick={() => command(editor.chain().focus()).run()}
+    >
       {symbol ?? label}
     </button>
   )

@@ -11,4 +11,5 @@ createRoot(document.getElementById('app') as HTMLElement).render(
 )
 
 // Browsers have service workers only on HTTPS and localhost.
-if (import.meta.env.PROD && 'serviceWorker' in navigator) void navigator.serviceWorker.register('/service-worker.js')
+if (import.meta.env.PROD && 'serviceWorker' in navigator)
+  void navigator.serviceWorker.register('/service-worker.js')

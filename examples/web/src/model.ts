@@ -17,7 +17,11 @@ export type Notes = Workspace<ReturnType<typeof row>>
 
 function row(doc: Doc) {
   const body = schema.nodeFromJSON(getContent(doc.text('body'), schema))
-  const [title, ...lines] = body.textBetween(0, body.content.size, '\n').trim().slice(0, MAX_ROW_CHARACTERS).split('\n')
+  const [title, ...lines] = body
+    .textBetween(0, body.content.size, '\n')
+    .trim()
+    .slice(0, MAX_ROW_CHARACTERS)
+    .split('\n')
   return { title: title || 'Untitled', text: lines.join(' '), createdAt: Number(doc.get('createdAt')) || 0 }
 }
 
@@ -31,7 +35,10 @@ export function titleOf(notes: Notes, name: string): string {
 export async function createNote(notes: Notes): Promise<string> {
   const doc = await notes.open(PREFIX + crypto.randomUUID())
   doc.put('createdAt', Date.now())
-  initializeContent(doc.text('body'), schema, { type: 'doc', content: [{ type: 'heading', attrs: { level: 1 } }] })
+  initializeContent(doc.text('body'), schema, {
+    type: 'doc',
+    content: [{ type: 'heading', attrs: { level: 1 } }],
+  })
   await doc.close()
   return doc.name
 }

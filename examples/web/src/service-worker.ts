@@ -27,7 +27,9 @@ function cached(path: string): Promise<Response | undefined> {
 
 /** The page comes from the network if that answers in time, so that users get a new version at once. */
 async function loadPage(request: Request): Promise<Response> {
-  const response = await fetch(request, { signal: AbortSignal.timeout(PAGE_TIMEOUT_MS) }).catch(() => Response.error())
+  const response = await fetch(request, { signal: AbortSignal.timeout(PAGE_TIMEOUT_MS) }).catch(() =>
+    Response.error(),
+  )
   return response.type === 'error' || response.status >= 500 ? ((await cached(PAGE)) ?? response) : response
 }
 
@@ -43,7 +45,8 @@ self.addEventListener('fetch', (event) => {
   const { request } = event
   const { pathname } = new URL(request.url)
   if (request.mode === 'navigate') event.respondWith(loadPage(request))
-  else if (ASSETS.includes(pathname)) event.respondWith(cached(pathname).then((response) => response ?? fetch(request)))
+  else if (ASSETS.includes(pathname))
+    event.respondWith(cached(pathname).then((response) => response ?? fetch(request)))
 })
 
 export {}

@@ -29,8 +29,12 @@ export async function fetchToken(user: string): Promise<string> {
 }
 
 export async function signOut(notes: Notes, user: string): Promise<void> {
-  const describe = ({ name, edits, attachments }: Unsent) => `• ${titleOf(notes, name)} (edits: ${String(edits)}, pictures: ${String(attachments)})`
-  const ask = (unsent: Unsent[]) => confirm(['These changes are only on this device. Log out and lose them?', ...unsent.map(describe)].join('\n'))
+  const describe = ({ name, edits, attachments }: Unsent) =>
+    `• ${titleOf(notes, name)} (edits: ${String(edits)}, pictures: ${String(attachments)})`
+  const ask = (unsent: Unsent[]) =>
+    confirm(
+      ['These changes are only on this device. Log out and lose them?', ...unsent.map(describe)].join('\n'),
+    )
   if (await logOut({ server: SERVER, user, confirm: ask })) setUser(null)
 }
 
@@ -38,7 +42,15 @@ export function SignIn() {
   return (
     <form className="sign-in" action={(form) => setUser((form.get('user') as string).trim())}>
       <h1>Shared notes</h1>
-      <input name="user" aria-label="Your name" placeholder="Your name" required pattern=".*\S.*" maxLength={30} autoFocus />
+      <input
+        name="user"
+        aria-label="Your name"
+        placeholder="Your name"
+        required
+        pattern=".*\S.*"
+        maxLength={30}
+        autoFocus
+      />
       <button className="primary">Sign in</button>
       <p>This is a demo: any name works, without a password.</p>
     </form>

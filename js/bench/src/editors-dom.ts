@@ -6,9 +6,13 @@ const { window } = new JSDOM('<!doctype html>', { pretendToBeVisual: true })
 
 Object.defineProperty(globalThis, 'navigator', { value: window.navigator, configurable: true })
 for (const name of Object.getOwnPropertyNames(window)) {
-  if (!name.startsWith('_') && !(name in globalThis)) Object.defineProperty(globalThis, name, { get: (): unknown => window[name], configurable: true })
+  if (!name.startsWith('_') && !(name in globalThis))
+    Object.defineProperty(globalThis, name, { get: (): unknown => window[name], configurable: true })
 }
 
 // jsdom has no layout, so there is nothing to measure or to scroll.
-Object.assign(window.Range.prototype, { getClientRects: () => [], getBoundingClientRect: () => new DOMRect() })
+Object.assign(window.Range.prototype, {
+  getClientRects: () => [],
+  getBoundingClientRect: () => new DOMRect(),
+})
 window.scrollBy = () => undefined

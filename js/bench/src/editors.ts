@@ -43,13 +43,18 @@ type Time = <Result>(row: Row, work: () => Result, count?: number) => Promise<Re
 function readArguments(): { paragraphs: number; runs: number } {
   try {
     const { values } = parseArgs({
-      options: { paragraphs: { type: 'string', default: '5000' }, runs: { type: 'string', default: '3' }, help: { type: 'boolean' } },
+      options: {
+        paragraphs: { type: 'string', default: '5000' },
+        runs: { type: 'string', default: '3' },
+        help: { type: 'boolean' },
+      },
     })
     if (values.help) {
       console.log(USAGE)
       process.exit(0)
     }
-    for (const name of ['paragraphs', 'runs'] as const) if (!/^[1-9]\d*$/.test(values[name])) throw new Error(`--${name} needs a positive integer`)
+    for (const name of ['paragraphs', 'runs'] as const)
+      if (!/^[1-9]\d*$/.test(values[name])) throw new Error(`--${name} needs a positive integer`)
     return { paragraphs: Number(values.paragraphs), runs: Number(values.runs) }
   } catch (error) {
     console.error(`${String(error)}\n\n${USAGE}`)
@@ -70,7 +75,10 @@ function prose(paragraphs: number): JSONContent {
 }
 
 function code(): JSONContent {
-  const text = Array.from({ length: CODE_LINES }, (_, index) => `totals[${String(index)}] = rows.reduce(add, 0)`).join('\n')
+  const text = Array.from(
+    { length: CODE_LINES },
+    (_, index) => `totals[${String(index)}] = rows.reduce(add, 0)`,
+  ).join('\n')
   return { type: 'doc', content: [{ type: 'codeBlock', content: [{ type: 'text', text }] }] }
 }
 
@@ -107,7 +115,12 @@ async function timePasting(binding: Binding, paragraphs: number, time: Time): Pr
   return saved
 }
 
-async function timeEditing(binding: Binding, saved: Uint8Array, paragraphs: number, time: Time): Promise<void> {
+async function timeEditing(
+  binding: Binding,
+  saved: Uint8Array,
+  paragraphs: number,
+  time: Time,
+): Promise<void> {
   const [replica, editor] = await time('open', () => {
     const loaded = binding(saved)
     return [loaded, open(loaded)] as const
@@ -175,14 +188,30 @@ async function runAll(binding: Binding, paragraphs: number, fastest: Map<Row, nu
 }
 
 const { paragraphs, runs } = readArguments()
-const columns = Object.entries(BINDINGS).map(([name, binding]) => ({ name, binding, fastest: new Map<Row, number>() }))
+const columns = Object.entries(BINDINGS).map(([name, binding]) => ({
+  name,
+  binding,
+  fastest: new Map<Row, number>(),
+}))
 
 // A small run first, so that no row pays for starting a library. The libraries then take turns.
 for (const { binding } of columns) await runAll(binding, WARM_UP_PARAGRAPHS, new Map())
-for (let run = 0; run < runs; run++) for (const { binding, fastest } of columns) await runAll(binding, paragraphs, fastest)
+for (let run = 0; run < runs; run++)
+  for (const { binding, fastest } of columns) await runAll(binding, paragraphs, fastest)
 
-console.log(header([`Tiptap with ${paragraphs.toLocaleString('en-US')} paragraphs, processor time, ms`, ...columns.map(({ name }) => name), 'Ratio']))
+console.log(
+  header([
+    `Tiptap with ${paragraphs.toLocaleString('en-US')} paragraphs, processor time, ms`,
+    ...columns.map(({ name }) => name),
+    'Ratio',
+  ]),
+)
 for (const [key, title] of Object.entries(ROWS) as [Row, string][]) {
-  console.log(row([title, ...comparison(columns.map(({ fastest }) => ({ ms: fastest.get(key) ?? NaN, isStopped: false })))]))
+  console.log(
+    row([
+      title,
+      ...comparison(columns.map(({ fastest }) => ({ ms: fastest.get(key) ?? NaN, isStopped: false }))),
+    ]),
+  )
 }
 console.log(`\nNode ${process.version}, ${(cpuTime() / 1000).toFixed(0)} s of processor time`)

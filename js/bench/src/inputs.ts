@@ -20,7 +20,9 @@ export class Random {
   }
 
   word(minLength: number, maxLength = minLength): string {
-    return Array.from({ length: this.integer(minLength, maxLength) }, () => String.fromCharCode(this.integer(97, 122))).join('')
+    return Array.from({ length: this.integer(minLength, maxLength) }, () =>
+      String.fromCharCode(this.integer(97, 122)),
+    ).join('')
   }
 }
 
@@ -37,7 +39,10 @@ export function type(typist: Typist, count: number, seed: number, length = 0): S
 }
 
 export function textAfter(splices: readonly Splice[]): string {
-  return splices.reduce((text, [index, length, inserted]) => text.slice(0, index) + inserted + text.slice(index + length), '')
+  return splices.reduce(
+    (text, [index, length, inserted]) => text.slice(0, index) + inserted + text.slice(index + length),
+    '',
+  )
 }
 
 /** The length of a text after replicas have edited it concurrently and merged. Several may delete the same character. */
@@ -74,10 +79,14 @@ export function readTrace(path: string): Trace {
     endContent?: string
     txns?: { patches: Splice[] }[]
   }
-  if (kind === 'concurrent' || endContent === undefined || txns === undefined) throw new Error(`${path} is not a sequential editing trace`)
+  if (kind === 'concurrent' || endContent === undefined || txns === undefined)
+    throw new Error(`${path} is not a sequential editing trace`)
   const splices = txns.flatMap(({ patches }) => patches)
   if (startContent) splices.unshift([0, 0, startContent])
   // A trace counts code points and the libraries count UTF-16 code units, so each character must be one of both.
   const narrow = (text: string) => text.replace(/[\u{10000}-\u{10ffff}]/gu, '?')
-  return { splices: splices.map(([index, length, text]) => [index, length, narrow(text)]), endContent: narrow(endContent) }
+  return {
+    splices: splices.map(([index, length, text]) => [index, length, narrow(text)]),
+    endContent: narrow(endContent),
+  }
 }

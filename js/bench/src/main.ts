@@ -39,7 +39,10 @@ function chooseWorkloads(only: string | undefined, trace: string | undefined): W
   return list(only).flatMap((name) => {
     if (name === 'records') return []
     const found = all.filter(({ id }) => `${id.toLowerCase()}.`.startsWith(`${name}.`))
-    if (found.length === 0) throw new Error(name.startsWith('b4') && trace === undefined ? 'B4 needs --trace' : `there is no workload ${name}`)
+    if (found.length === 0)
+      throw new Error(
+        name.startsWith('b4') && trace === undefined ? 'B4 needs --trace' : `there is no workload ${name}`,
+      )
     return found
   })
 }
@@ -47,7 +50,12 @@ function chooseWorkloads(only: string | undefined, trace: string | undefined): W
 function readArguments(): { workloads: Workload[]; names: string[]; hasRecords: boolean } {
   try {
     const { values } = parseArgs({
-      options: { trace: { type: 'string' }, only: { type: 'string' }, libraries: { type: 'string' }, help: { type: 'boolean' } },
+      options: {
+        trace: { type: 'string' },
+        only: { type: 'string' },
+        libraries: { type: 'string' },
+        help: { type: 'boolean' },
+      },
     })
     if (values.help) {
       console.log(USAGE)
@@ -80,7 +88,8 @@ async function measure(run: Run, library: Library, budgetMs: number): Promise<St
 
 async function printTimes(workloads: Workload[], names: string[]): Promise<void> {
   const libraries: Library[] = []
-  for (const name of names) libraries.push(((await import(`./libraries/${name}.js`)) as { library: Library }).library)
+  for (const name of names)
+    libraries.push(((await import(`./libraries/${name}.js`)) as { library: Library }).library)
 
   // A small run of each kind of edit, so that the first rows do not pay for starting the libraries.
   for (const workload of syntheticWorkloads(WARM_UP_EDITS)) {
@@ -94,7 +103,11 @@ async function printTimes(workloads: Workload[], names: string[]): Promise<void>
     const isTrace = workload.id.startsWith('B4')
     const watches: Stopwatch[] = []
     for (const library of libraries) watches.push(await measure(run, library, isTrace ? 2500 : 1000))
-    const rows = [['run', workload.title], ...(isTrace ? [['save', 'Save'] as const] : []), ['load', 'Load and read']] as const
+    const rows = [
+      ['run', workload.title],
+      ...(isTrace ? [['save', 'Save'] as const] : []),
+      ['load', 'Load and read'],
+    ] as const
     for (const [phase, title] of rows) {
       const timings = watches.map((watch) => watch.result(phase))
       if (timings.some(Boolean)) console.log(row([`${workload.id} ${title}`, ...comparison(timings)]))
@@ -106,4 +119,6 @@ const { workloads, names, hasRecords } = readArguments()
 if (hasRecords) printRecords(names.filter((name) => RECORD_LIBRARIES.includes(name)))
 if (hasRecords && workloads.length > 0) console.log()
 if (workloads.length > 0) await printTimes(workloads, names)
-console.log(`\nNode ${process.version}, ${(cpuTime() / 1000).toFixed(0)} s of processor time apart from the records`)
+console.log(
+  `\nNode ${process.version}, ${(cpuTime() / 1000).toFixed(0)} s of processor time apart from the records`,
+)

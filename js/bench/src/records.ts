@@ -19,7 +19,10 @@ export const RECORD_LIBRARIES = ['crdt', 'yjs']
 export function printRecords(names: readonly string[]): void {
   const script = fileURLToPath(new URL('records/run.js', import.meta.url))
   const options = { encoding: 'utf8', env: { ...process.env, NODE_ENV: 'production' } } as const
-  const all = names.map((name) => JSON.parse(execFileSync(process.execPath, ['--expose-gc', script, name], options)) as Figures)
+  const all = names.map(
+    (name) => JSON.parse(execFileSync(process.execPath, ['--expose-gc', script, name], options)) as Figures,
+  )
   console.log(header(['10,000 typed records', ...names, 'Ratio']))
-  for (const [key, title] of ROWS) console.log(row([title, ...comparison(all.map((figures) => ({ ms: figures[key], isStopped: false })))]))
+  for (const [key, title] of ROWS)
+    console.log(row([title, ...comparison(all.map((figures) => ({ ms: figures[key], isStopped: false })))]))
 }

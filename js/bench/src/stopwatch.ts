@@ -29,7 +29,11 @@ export class Stopwatch {
   }
 
   /** Like `Array.map`, but it throws `OverLimit` once it has taken `limitMs`. */
-  mapWithin<Input, Output>(limitMs: number, inputs: readonly Input[], work: (input: Input) => Output): Output[] {
+  mapWithin<Input, Output>(
+    limitMs: number,
+    inputs: readonly Input[],
+    work: (input: Input) => Output,
+  ): Output[] {
     const deadline = cpuTime() + limitMs
     return inputs.map((input, index) => {
       if (index % 256 === 255 && cpuTime() > deadline) {
@@ -44,7 +48,9 @@ export class Stopwatch {
   result(phase: Phase): Timing | undefined {
     const ms = this.#fastest.get(phase)
     if (ms !== undefined) return { ms, isStopped: false }
-    return phase === 'run' && this.#stoppedAt !== undefined ? { ms: this.#stoppedAt, isStopped: true } : undefined
+    return phase === 'run' && this.#stoppedAt !== undefined
+      ? { ms: this.#stoppedAt, isStopped: true }
+      : undefined
   }
 }
 

@@ -12,12 +12,16 @@ export function header(cells: readonly string[]): string {
 }
 
 function format(value: number): string {
-  return value.toLocaleString('en-US', value < 100 ? { maximumSignificantDigits: 2 } : { maximumFractionDigits: 0 })
+  return value.toLocaleString(
+    'en-US',
+    value < 100 ? { maximumSignificantDigits: 2 } : { maximumFractionDigits: 0 },
+  )
 }
 
 /** A cell for each library, with the best in bold, and then the time of the first divided by that of the best other one. */
 export function comparison(timings: readonly (Timing | undefined)[]): string[] {
-  const best = (some: typeof timings) => Math.min(...some.map((timing) => (timing?.isStopped === false ? timing.ms : Infinity)))
+  const best = (some: typeof timings) =>
+    Math.min(...some.map((timing) => (timing?.isStopped === false ? timing.ms : Infinity)))
   const cells = timings.map((timing) => {
     if (timing === undefined) return '–'
     if (timing.isStopped) return `> ${format(timing.ms)}`

@@ -32,7 +32,8 @@ const KEYS = Number(values.keys)
 const folder = mkdtempSync(join(tmpdir(), 'vault-bench-'))
 const opened: { close(): Promise<void> }[] = []
 const sibling = (path: string) => fileURLToPath(new URL(path, import.meta.url))
-const format = (value: number) => value.toLocaleString('en-US', value < 100 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 0 })
+const format = (value: number) =>
+  value.toLocaleString('en-US', value < 100 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 0 })
 
 /** Returns the daemon's port. */
 async function startDaemon(): Promise<number> {
@@ -51,8 +52,14 @@ async function startWire(port: number): Promise<{ url: string; bytes: number }> 
   const wire = { url: '', bytes: 0 }
   const relay = createServer({ noDelay: true }, (client) => {
     const server = connect({ port, host: '127.0.0.1', noDelay: true })
-    for (const [from, to] of [[client, server], [server, client]] as const) {
-      from.on('data', (chunk) => (wire.bytes += chunk.length)).on('error', () => to.destroy()).pipe(to)
+    for (const [from, to] of [
+      [client, server],
+      [server, client],
+    ] as const) {
+      from
+        .on('data', (chunk) => (wire.bytes += chunk.length))
+        .on('error', () => to.destroy())
+        .pipe(to)
     }
   })
   await once(relay.listen(0, '127.0.0.1'), 'listening')
@@ -62,10 +69,16 @@ async function startWire(port: number): Promise<{ url: string; bytes: number }> 
 
 /** Returns a function that counts how often the carrier of a vault's only document has shrunk. */
 async function watchCompactions(port: number, id: string, directory: string): Promise<() => number> {
-  const carriers = await openWorkspace({ server: `ws://127.0.0.1:${String(port)}`, directory, prefix: `vaults/${id}/` })
+  const carriers = await openWorkspace({
+    server: `ws://127.0.0.1:${String(port)}`,
+    directory,
+    prefix: `vaults/${id}/`,
+  })
   opened.push(carriers)
   await carriers.whenSynced()
-  const carrier = await carriers.open(carriers.list().find(({ name }) => /\/[0-9a-f]{32}$/.test(name))?.name ?? '')
+  const carrier = await carriers.open(
+    carriers.list().find(({ name }) => /\/[0-9a-f]{32}$/.test(name))?.name ?? '',
+  )
   let [entries, compactions] = [0, 0]
   carrier.onChange(() => {
     const before = entries
@@ -86,7 +99,14 @@ async function measure(port: number, isVault: boolean, hasCaret: boolean): Promi
   const doc = await workspace.open(name)
   const invitation = await vault?.invite({ role: 'writer', name: 'Ada' })
 
-  const job: Job = { server: typistWire.url, directory: join(folder, name, 'typist'), name, invitation, hasCaret, keys: KEYS }
+  const job: Job = {
+    server: typistWire.url,
+    directory: join(folder, name, 'typist'),
+    name,
+    invitation,
+    hasCaret,
+    keys: KEYS,
+  }
   const typist = fork(sibling('vault/typist.js'), [JSON.stringify(job)])
   process.on('exit', () => typist.kill('SIGKILL'))
   typist.on('exit', () => typist.emit('error', new Error(`the typist of ${name} has ended`)))
@@ -96,19 +116,25 @@ async function measure(port: number, isVault: boolean, hasCaret: boolean): Promi
   typist.send('start')
   const [{ cpuMs, text }] = (await once(typist, 'message')) as [Typed]
   while (doc.text('body').toString() !== text) await sleep(20)
-  if (compactions?.() === 0) console.error(`warning: ${name} was not compacted; more --keys would include that`)
+  if (compactions?.() === 0)
+    console.error(`warning: ${name} was not compacted; more --keys would include that`)
   return { cpuMs: cpuMs / KEYS, typistBytes: typistWire.bytes / KEYS, peerBytes: peerWire.bytes / KEYS }
 }
 
 /** The size of all exports of these modules, bundled, minified and compressed, in KB. */
 async function download(...modules: string[]): Promise<number> {
-  const stdin = { contents: modules.map((name) => `export * from './${name}.js'`).join('\n'), resolveDir: sibling('../../dist') }
+  const stdin = {
+    contents: modules.map((name) => `export * from './${name}.js'`).join('\n'),
+    resolveDir: sibling('../../dist'),
+  }
   const { outputFiles } = await build({ stdin, bundle: true, minify: true, format: 'esm', write: false })
   return outputFiles.reduce((sum, { contents }) => sum + gzipSync(contents, { level: 9 }).length, 0) / 1000
 }
 
 function printDifference(what: string, plain: number, vault: number, goal: string): void {
-  console.log(row([what, format(plain), format(vault), `${vault < plain ? '' : '+'}${format(vault - plain)}`, goal]))
+  console.log(
+    row([what, format(plain), format(vault), `${vault < plain ? '' : '+'}${format(vault - plain)}`, goal]),
+  )
 }
 
 function printRatio(what: string, plain: number, vault: number): void {
@@ -119,10 +145,16 @@ try {
   const sizes = [await download('index'), await download('index', 'vault')] as const
   const port = await startDaemon()
   // All four type at the same time, so that they meet the same load on the machine.
-  const compare = (hasCaret: boolean) => Promise.all([measure(port, false, hasCaret), measure(port, true, hasCaret)])
+  const compare = (hasCaret: boolean) =>
+    Promise.all([measure(port, false, hasCaret), measure(port, true, hasCaret)])
   const [without, withCaret] = await Promise.all([compare(false), compare(true)])
-  console.log(header([`${KEYS.toLocaleString('en-US')} keystrokes, 8 per second`, 'Plain', 'Vault', 'Change', 'Goal']))
-  for (const [suffix, [plain, vault]] of [['', without], [', with a caret', withCaret]] as const) {
+  console.log(
+    header([`${KEYS.toLocaleString('en-US')} keystrokes, 8 per second`, 'Plain', 'Vault', 'Change', 'Goal']),
+  )
+  for (const [suffix, [plain, vault]] of [
+    ['', without],
+    [', with a caret', withCaret],
+  ] as const) {
     printDifference(`Processor time per keystroke${suffix}, ms`, plain.cpuMs, vault.cpuMs, '+1')
     printRatio(`Bytes per keystroke to and from the typist${suffix}`, plain.typistBytes, vault.typistBytes)
     printRatio(`Bytes per keystroke to and from a peer${suffix}`, plain.peerBytes, vault.peerBytes)

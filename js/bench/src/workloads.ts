@@ -60,7 +60,11 @@ function writeText(splices: Splice[]): Run {
   return oneWriter('text', edits, textAfter(splices))
 }
 
-function writeList(count: number, itemsEach: number, position: (random: Random, length: number) => number): Run {
+function writeList(
+  count: number,
+  itemsEach: number,
+  position: (random: Random, length: number) => number,
+): Run {
   const random = new Random(1)
   const expected: Item[] = []
   const edits = Array.from({ length: count }, (): Edits => {
@@ -97,7 +101,11 @@ function twoWriters(base: Splice[], branches: [Splice[], Splice[]], timed: 'edit
 
 function typeConcurrently(typist: Typist, count: number): Run {
   const base = new Random(1).word(100)
-  return twoWriters([[0, 0, base]], [type(typist, count, 2, base.length), type(typist, count, 3, base.length)], 'edits and merge')
+  return twoWriters(
+    [[0, 0, base]],
+    [type(typist, count, 2, base.length), type(typist, count, 3, base.length)],
+    'edits and merge',
+  )
 }
 
 /** B3: many replicas make one edit each. The time is that of one replica to apply all updates. */
@@ -151,7 +159,9 @@ const words: Typist = (random, length) => [random.integer(0, length), 0, random.
 const wordsAndDeletions: Typist = (random, length) => {
   const index = random.integer(0, length)
   const isInsertion = index === length || random.integer(0, 1) === 0
-  return isInsertion ? [index, 0, random.word(2, 10)] : [index, random.integer(1, Math.min(9, length - index)), '']
+  return isInsertion
+    ? [index, 0, random.word(2, 10)]
+    : [index, random.integer(1, Math.min(9, length - index)), '']
 }
 
 function workload(id: string, title: string, prepare: () => Run): Workload {
@@ -174,14 +184,20 @@ export function syntheticWorkloads(n: number): Workload[] {
     workload('B1.8', 'Append N numbers', () => writeList(n, 1, (_, length) => length)),
     workload('B1.9', 'Insert an array of N numbers', () => writeList(1, n, () => 0)),
     workload('B1.10', 'Prepend N numbers', () => writeList(n, 1, () => 0)),
-    workload('B1.11', 'Insert N numbers at random', () => writeList(n, 1, (random, length) => random.integer(0, length))),
+    workload('B1.11', 'Insert N numbers at random', () =>
+      writeList(n, 1, (random, length) => random.integer(0, length)),
+    ),
     workload('B2.1', 'Both insert a string of length N', () => typeConcurrently(paste, 1)),
     workload('B2.2', 'Both insert N characters at random', () => typeConcurrently(characters, n)),
     workload('B2.3', 'Both insert N words at random', () => typeConcurrently(words, n)),
     workload('B2.4', 'Both insert and delete at random', () => typeConcurrently(wordsAndDeletions, n)),
     workload('B3.1', 'All set a key to a number', () => putConcurrently(writers)),
-    workload('B3.2', 'All set a key to an object', () => putConcurrently(names.map((name) => ({ name, address: 'here' })))),
-    workload('B3.3', 'All set a key to a long string', () => putConcurrently(names.map((name) => name.repeat(names.length)))),
+    workload('B3.2', 'All set a key to an object', () =>
+      putConcurrently(names.map((name) => ({ name, address: 'here' }))),
+    ),
+    workload('B3.3', 'All set a key to a long string', () =>
+      putConcurrently(names.map((name) => name.repeat(names.length))),
+    ),
     workload('B3.4', 'All insert into a list', () => insertConcurrently(names)),
   ]
 }

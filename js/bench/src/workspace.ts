@@ -20,7 +20,9 @@ import { noteOf } from './workspace/notes.js'
 import type { Page } from './workspace/page.js'
 
 declare const bench: Page
-const { values } = parseArgs({ options: { documents: { type: 'string', default: '10000' }, alone: { type: 'boolean' } } })
+const { values } = parseArgs({
+  options: { documents: { type: 'string', default: '10000' }, alone: { type: 'boolean' } },
+})
 const COUNT = Number(values.documents)
 /** automerge-repo is stopped after this many times the duration of the workspace's first sync. */
 const PATIENCE = 5
@@ -41,12 +43,25 @@ async function listen(script = ''): Promise<{ port: string; close: () => void }>
 
 /** Serves a page, and returns a function that loads it in a newly started browser. All of these share a profile. */
 async function site(name: string): Promise<<Result>(work: (tab: Tab) => Promise<Result>) => Promise<Result>> {
-  const alias = { '@automerge/automerge-repo': '@automerge/automerge-repo/slim', '@automerge/automerge-repo/slim': '@automerge/automerge-repo/slim' }
-  const { outputFiles } = await build({ entryPoints: [sibling(`workspace/${name}.js`)], bundle: true, format: 'esm', write: false, alias })
+  const alias = {
+    '@automerge/automerge-repo': '@automerge/automerge-repo/slim',
+    '@automerge/automerge-repo/slim': '@automerge/automerge-repo/slim',
+  }
+  const { outputFiles } = await build({
+    entryPoints: [sibling(`workspace/${name}.js`)],
+    bundle: true,
+    format: 'esm',
+    write: false,
+    alias,
+  })
   const { port } = await listen(outputFiles[0]?.text)
-  const executablePath = process.env.CHROMIUM ?? execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim()
+  const executablePath =
+    process.env.CHROMIUM ?? execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim()
   return async (work) => {
-    const browser = await chromium.launchPersistentContext(join(folder, name), { executablePath, args: ['--disable-background-networking'] })
+    const browser = await chromium.launchPersistentContext(join(folder, name), {
+      executablePath,
+      args: ['--disable-background-networking'],
+    })
     const tab = await browser.newPage()
     await tab.goto(`http://127.0.0.1:${port}`)
     // The browser is busy with its own start at first.
@@ -67,20 +82,39 @@ async function measureWorkspace(): Promise<number> {
   close()
   const address = `127.0.0.1:${port}`
   const run = async () => {
-    const args = ['run', '--listen', address, '--data-dir', join(folder, 'daemon'), '--origin', 'http://127.0.0.1:*']
+    const args = [
+      'run',
+      '--listen',
+      address,
+      '--data-dir',
+      join(folder, 'daemon'),
+      '--origin',
+      'http://127.0.0.1:*',
+    ]
     const child = spawn(process.env.SYNC_DAEMON ?? 'sync-daemon', args, { stdio: 'ignore' })
     process.on('exit', () => child.kill('SIGKILL'))
-    while (!(await fetch(`http://${address}/readyz`).then(({ ok }) => ok, () => false))) await sleep(50)
+    while (
+      !(await fetch(`http://${address}/readyz`).then(
+        ({ ok }) => ok,
+        () => false,
+      ))
+    )
+      await sleep(50)
     return child
   }
   const put = async (index: number, title = noteOf(index).title) => {
-    const options = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ ...noteOf(index), title }) }
+    const options = {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ ...noteOf(index), title }),
+    }
     const response = await fetch(`http://${address}/v1/doc/notes/${String(index)}`, options)
     if (!response.ok) throw new Error(await response.text())
     await response.text()
   }
   const daemon = await run()
-  for (let first = 0; first < COUNT; first += 50) await Promise.all(Array.from({ length: Math.min(50, COUNT - first) }, (_, n) => put(first + n)))
+  for (let first = 0; first < COUNT; first += 50)
+    await Promise.all(Array.from({ length: Math.min(50, COUNT - first) }, (_, n) => put(first + n)))
   const visit = await site('page')
   const sync = (tab: Tab) => tab.evaluate((server) => bench.start(server).then(() => bench.sync()), address)
 
@@ -98,9 +132,20 @@ async function measureWorkspace(): Promise<number> {
   daemon.kill()
   await once(daemon, 'exit')
   const starts = []
-  for (let round = 0; round < 5; round++) starts.push(await visit((tab) => tab.evaluate(async (server) => ({ ...(await bench.start(server)), ...bench.counts }), address)))
-  print('Offline start to the first page of a query, median of 5, ms', starts.map(({ ms }) => ms).sort((a, b) => a - b)[2] ?? NaN)
-  print('Documents loaded in these starts', starts.reduce((sum, { loads }) => sum + loads, 0))
+  for (let round = 0; round < 5; round++)
+    starts.push(
+      await visit((tab) =>
+        tab.evaluate(async (server) => ({ ...(await bench.start(server)), ...bench.counts }), address),
+      ),
+    )
+  print(
+    'Offline start to the first page of a query, median of 5, ms',
+    starts.map(({ ms }) => ms).sort((a, b) => a - b)[2] ?? NaN,
+  )
+  print(
+    'Documents loaded in these starts',
+    starts.reduce((sum, { loads }) => sum + loads, 0),
+  )
   return firstSync
 }
 
@@ -112,7 +157,10 @@ async function measureAutomerge(limitMs: number): Promise<{ ms: number; count: n
   const options = { url: `ws://127.0.0.1:${String(port)}`, urls, limitMs }
   return visit(async (tab) => {
     const begun = performance.now()
-    const count = await tab.evaluate(({ url, urls, limitMs }) => (bench as unknown as AutomergePage).sync(url, urls, limitMs), options)
+    const count = await tab.evaluate(
+      ({ url, urls, limitMs }) => (bench as unknown as AutomergePage).sync(url, urls, limitMs),
+      options,
+    )
     return { ms: performance.now() - begun, count }
   })
 }

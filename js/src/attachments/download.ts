@@ -34,7 +34,13 @@ export class Download {
   #failure: Access | undefined
   #wasUnauthorized = false
 
-  constructor(files: LocalFiles, file: Attachment & FileId, source: AccessSource | undefined, signal: AbortSignal, onProgress: (progress: DownloadProgress) => void) {
+  constructor(
+    files: LocalFiles,
+    file: Attachment & FileId,
+    source: AccessSource | undefined,
+    signal: AbortSignal,
+    onProgress: (progress: DownloadProgress) => void,
+  ) {
     this.#files = files
     this.#file = { ...file, copy: file.copy ?? files.matching(file).find((known) => !isDeleted(known))?.copy }
     this.#source = source
@@ -47,9 +53,13 @@ export class Download {
     if ((await hashOf(this.#pieces())) !== file.hash) {
       // The next call then downloads all of it, unless this is the only copy.
       if (files.get(file)?.state !== 'upload') await files.remove(file).catch(() => undefined)
-      throw new SyncError({ code: 'attachment-damaged', message: 'the bytes of the attachment do not have its hash' })
+      throw new SyncError({
+        code: 'attachment-damaged',
+        message: 'the bytes of the attachment do not have its hash',
+      })
     }
-    if (this.#isAllStored && files.get(file)?.state === 'partial') await files.put(file, 'stored').catch(() => undefined)
+    if (this.#isAllStored && files.get(file)?.state === 'partial')
+      await files.put(file, 'stored').catch(() => undefined)
     return new Blob(this.#parts, { type: file.type })
   }
 
@@ -81,16 +91,25 @@ export class Download {
 
   /** Makes one request. After a failure that may pass, it ends after a pause. */
   async *#fetchRest(): AsyncGenerator<Uint8Array> {
-    if (this.#source === undefined) throw new SyncError({ ...NO_SERVER, message: 'the attachment is not on this device, and there is no server' })
+    if (this.#source === undefined)
+      throw new SyncError({
+        ...NO_SERVER,
+        message: 'the attachment is not on this device, and there is no server',
+      })
     const watchdog = new Watchdog(this.#signal)
     let access
     try {
       access = await this.#source(this.#signal, this.#failure)
       this.#failure = undefined
-      const headers: Record<string, string> = this.#received > 0 ? { range: `bytes=${String(this.#received)}-` } : {}
+      const headers: Record<string, string> =
+        this.#received > 0 ? { range: `bytes=${String(this.#received)}-` } : {}
       const response = await request(access, this.#file, { method: 'GET', headers, signal: watchdog.signal })
       // A proxy may ignore the range.
-      for await (const piece of this.#split(response, response.status === 206 ? 0 : this.#received, watchdog)) {
+      for await (const piece of this.#split(
+        response,
+        response.status === 206 ? 0 : this.#received,
+        watchdog,
+      )) {
         await this.#store(piece)
         yield this.#take(piece)
         this.#backoff.reset()
@@ -111,7 +130,10 @@ export class Download {
     const status = error instanceof Refusal ? error.status : undefined
     const isExpired = status === 401 && !this.#wasUnauthorized
     this.#wasUnauthorized = status === 401
-    const isLasting = status === undefined ? error instanceof SyncError && ['wrong-user', 'attachment-damaged'].includes(error.code) : status < 500
+    const isLasting =
+      status === undefined
+        ? error instanceof SyncError && ['wrong-user', 'attachment-damaged'].includes(error.code)
+        : status < 500
     if (isLasting && !isExpired && status !== 404 && status !== 408 && status !== 429) throw error
     if (status !== 404) this.#failure = access
   }
@@ -121,7 +143,11 @@ export class Download {
     let [piece, filled] = [new Uint8Array(this.#nextSize), 0]
     while (piece.length > 0) {
       let { value } = (await reader?.read()) ?? {}
-      if (value === undefined) throw new SyncError({ code: 'attachment-damaged', message: 'the attachment is shorter than its reference says' })
+      if (value === undefined)
+        throw new SyncError({
+          code: 'attachment-damaged',
+          message: 'the attachment is shorter than its reference says',
+        })
       watchdog.prolong()
       ;[value, skip] = [value.subarray(skip), Math.max(0, skip - value.length)]
       while (value.length > 0 && piece.length > 0) {

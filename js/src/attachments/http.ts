@@ -11,7 +11,10 @@ export interface Access {
   readonly token: string
 }
 
-export type RequestOptions = Omit<RequestInit, 'headers'> & { method: string; headers?: Record<string, string> }
+export type RequestOptions = Omit<RequestInit, 'headers'> & {
+  method: string
+  headers?: Record<string, string>
+}
 
 /** An answer that is no success. */
 export class Refusal extends SyncError {
@@ -34,11 +37,28 @@ async function refusalOf(response: Response, method: string): Promise<Refusal> {
   }
   const detail = (problem.detail ?? text).trim().slice(0, 200)
   // Only its code tells the 404 of a daemon without these routes from that of a missing file.
-  if (problem.code === 'no_route' || status === 405) return new Refusal(405, 'protocol', 'the daemon is too old for attachments')
+  if (problem.code === 'no_route' || status === 405)
+    return new Refusal(405, 'protocol', 'the daemon is too old for attachments')
   const isSetup = problem.code === 'host_not_allowed' || problem.code === 'origin_not_allowed'
-  const forbidden = isSetup ? 'connection-refused' : method === 'GET' ? 'forbidden' : problem.code === 'forbidden' ? 'read-only' : 'edits-refused'
-  const codes: Record<number, SyncErrorCode> = { 401: 'unauthorized', 403: forbidden, 410: 'deleted', 413: 'edits-refused', 422: 'attachment-damaged' }
-  return new Refusal(status, codes[status] ?? 'connection-refused', `the daemon answers with status ${String(status)} for an attachment: ${detail}`)
+  const forbidden = isSetup
+    ? 'connection-refused'
+    : method === 'GET'
+      ? 'forbidden'
+      : problem.code === 'forbidden'
+        ? 'read-only'
+        : 'edits-refused'
+  const codes: Record<number, SyncErrorCode> = {
+    401: 'unauthorized',
+    403: forbidden,
+    410: 'deleted',
+    413: 'edits-refused',
+    422: 'attachment-damaged',
+  }
+  return new Refusal(
+    status,
+    codes[status] ?? 'connection-refused',
+    `the daemon answers with status ${String(status)} for an attachment: ${detail}`,
+  )
 }
 
 /** Aborts a request when another signal does, or when `prolong` has not been called for long. */
@@ -73,17 +93,32 @@ export class Watchdog {
 }
 
 /** Rejects with a `Refusal`, or with another `SyncError` if there is no answer. */
-export async function request({ server, token }: Access, { name, hash, copy }: FileId, options: RequestOptions): Promise<Response> {
+export async function request(
+  { server, token }: Access,
+  { name, hash, copy }: FileId,
+  options: RequestOptions,
+): Promise<Response> {
   const url = new URL(`v1/attachment/${hash}/${encodeURIComponent(name)}`, server.href.replace(/^ws/, 'http'))
   if (copy !== undefined) url.searchParams.set('copy', copy)
-  const headers = { accept: 'application/problem+json, */*', ...options.headers, ...(token !== '' && { authorization: `Bearer ${token}` }) }
-  const send = (credentials: RequestCredentials) => fetch(url, { ...options, headers, credentials, cache: 'no-store' })
+  const headers = {
+    accept: 'application/problem+json, */*',
+    ...options.headers,
+    ...(token !== '' && { authorization: `Bearer ${token}` }),
+  }
+  const send = (credentials: RequestCredentials) =>
+    fetch(url, { ...options, headers, credentials, cache: 'no-store' })
   let response
   try {
     // Without a token, a cookie may name the user. A page that only `--origin *` allows cannot send one.
     response = await (token === '' ? send('include').catch(() => send('omit')) : send('same-origin'))
   } catch (cause) {
-    throw new SyncError({ code: 'connection-refused', message: `a request to ${url.origin} for an attachment has failed: ${messageOf(cause)}` }, { cause })
+    throw new SyncError(
+      {
+        code: 'connection-refused',
+        message: `a request to ${url.origin} for an attachment has failed: ${messageOf(cause)}`,
+      },
+      { cause },
+    )
   }
   if (!response.ok) throw await refusalOf(response, options.method)
   return response

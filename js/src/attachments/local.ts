@@ -18,7 +18,8 @@ const fileKey = (id: FileId): Key => ['files', id.name, keyOf(id)]
 const piecesKey = (id: FileId): Key => ['pieces', id.name, keyOf(id)]
 
 export const isPending = ({ state }: LocalFile): boolean => state === 'upload' || state === 'deletion'
-export const isDeleted = ({ state }: Pick<LocalFile, 'state'>): boolean => state === 'deletion' || state === 'deleted'
+export const isDeleted = ({ state }: Pick<LocalFile, 'state'>): boolean =>
+  state === 'deletion' || state === 'deleted'
 
 /** The attachments that this device has, or has to tell a daemon of. */
 export class LocalFiles {
@@ -79,7 +80,9 @@ export class LocalFiles {
       found.add(this.get(file) ?? file)
     }
     for (const file of before) if (!found.has(file) && this.get(file) === file) this.#record(file, undefined)
-    const abandoned = this.all.filter(({ state, since }) => state === 'partial' && Date.now() - since > ABANDONED_AFTER_MS)
+    const abandoned = this.all.filter(
+      ({ state, since }) => state === 'partial' && Date.now() - since > ABANDONED_AFTER_MS,
+    )
     await Promise.allSettled(abandoned.map((file) => this.remove(file)))
   }
 
@@ -89,8 +92,21 @@ export class LocalFiles {
   }
 
   /** Sets the state of a file. A deletion also removes its bytes. */
-  async put({ name, hash, copy, size, type }: Omit<LocalFile, 'state' | 'since'>, state: LocalFile['state'], isInSecondHalf = false): Promise<void> {
-    const file = { name, hash, ...(copy !== undefined && { copy }), size, type, state, since: Date.now(), ...(isInSecondHalf && { isInSecondHalf }) }
+  async put(
+    { name, hash, copy, size, type }: Omit<LocalFile, 'state' | 'since'>,
+    state: LocalFile['state'],
+    isInSecondHalf = false,
+  ): Promise<void> {
+    const file = {
+      name,
+      hash,
+      ...(copy !== undefined && { copy }),
+      size,
+      type,
+      state,
+      since: Date.now(),
+      ...(isInSecondHalf && { isInSecondHalf }),
+    }
     const removal = isDeleted(file) ? [{ key: piecesKey(file), isTree: true }] : []
     // The room that the pieces have freed may be needed for the rest.
     if (removal.length > 0) await this.#partition.write(removal)

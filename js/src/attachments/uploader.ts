@@ -9,7 +9,10 @@ import { isDeleted, isPending, keyOf, PIECE_BYTES } from './local.js'
 
 /** For this long, each connection repeats an upload or a deletion if a restore or a failover has undone it. */
 const WATCHED_FOR_MS = 7 * 24 * 60 * 60 * 1000
-const DAMAGED: StatusError = { code: 'attachment-damaged', message: 'the local bytes of an attachment are incomplete; delete it, and attach the file again' }
+const DAMAGED: StatusError = {
+  code: 'attachment-damaged',
+  message: 'the local bytes of an attachment are incomplete; delete it, and attach the file again',
+}
 
 /** Runs the work unless another tab or link does. Returns whether it has. */
 async function unlessTaken(name: string, work: () => Promise<void>): Promise<boolean> {
@@ -41,13 +44,19 @@ export class Uploader {
   #timer: Timer | undefined
   #isRunning = false
 
-  constructor(data: LocalData, access: Access, isResponsibleFor: (name: string) => boolean, onChange: () => void) {
+  constructor(
+    data: LocalData,
+    access: Access,
+    isResponsibleFor: (name: string) => boolean,
+    onChange: () => void,
+  ) {
     this.#data = data
     this.#access = access
     this.#isResponsibleFor = isResponsibleFor
     this.#onChange = onChange
     const onFact = ({ kind, name }: { kind: string; name: string }) => {
-      if (kind === 'lock' ? data.files.pending.length > 0 : kind === 'open' && data.files.of(name).length > 0) this.wake()
+      if (kind === 'lock' ? data.files.pending.length > 0 : kind === 'open' && data.files.of(name).length > 0)
+        this.wake()
     }
     this.#subscriptions = [data.files.onChange(this.wake), data.tabs.onFact(onFact)]
     this.wake()
@@ -76,16 +85,21 @@ export class Uploader {
   #next(): LocalFile | undefined {
     const { files, copies, account } = this.#data
     const isDue = this.#isDue.bind(this)
-    const needsVisit = ({ name, state, since }: LocalFile) => state === 'deleted' || (state === 'stored' && (copies.isOpen(name) || since < (account.movedAt ?? 0)))
+    const needsVisit = ({ name, state, since }: LocalFile) =>
+      state === 'deleted' || (state === 'stored' && (copies.isOpen(name) || since < (account.movedAt ?? 0)))
     // Small files do not wait for a large one that came earlier.
-    return files.sent.find(isDue) ?? files.pending.filter(isDue).sort((a, b) => a.size - b.size)[0] ?? files.all.find((file) => needsVisit(file) && isDue(file))
+    return (
+      files.sent.find(isDue) ??
+      files.pending.filter(isDue).sort((a, b) => a.size - b.size)[0] ??
+      files.all.find((file) => needsVisit(file) && isDue(file))
+    )
   }
 
   async #run(): Promise<void> {
     for (const file of this.#reported) if (this.#data.files.get(file) !== file) this.#report(file, undefined)
     if (this.#isRunning) return
     this.#isRunning = true
-    for (let file; !this.#lifetime.signal.aborted && (file = this.#next()) !== undefined; ) {
+    for (let file; !this.#lifetime.signal.aborted && (file = this.#next()) !== undefined;) {
       if (await this.#attempt(file)) this.#done.add(file)
       else this.#postpone(file)
       this.#onChange()
@@ -106,7 +120,11 @@ export class Uploader {
   async #attempt(file: LocalFile): Promise<boolean> {
     const work = async () => {
       if (this.#data.files.get(file) !== file) return
-      await (isDeleted(file) ? this.#delete(file) : file.state === 'upload' ? this.#upload(file) : this.#check(file))
+      await (isDeleted(file)
+        ? this.#delete(file)
+        : file.state === 'upload'
+          ? this.#upload(file)
+          : this.#check(file))
       this.#report(file, undefined)
     }
     try {
@@ -114,11 +132,15 @@ export class Uploader {
     } catch (cause) {
       // A file that is only checked is no change of this user's, so it is no error if the daemon does not take it.
       if (!isPending(file)) return cause instanceof Refusal && cause.status < 500
-      const { code, message } = cause instanceof SyncError ? cause : { code: 'protocol' as const, message: messageOf(cause) }
+      const { code, message } =
+        cause instanceof SyncError ? cause : { code: 'protocol' as const, message: messageOf(cause) }
       // The daemon deletes a copy whose bytes do not have its hash, so another attempt cannot help.
       if (code === 'attachment-damaged' && cause instanceof Refusal) this.#done.add(file)
       // An expired token also ends the link, and the next one brings a new token.
-      this.#report(file, { sent: this.#progressOf(file)?.sent ?? 0, error: code === 'unauthorized' ? undefined : { code, message } })
+      this.#report(file, {
+        sent: this.#progressOf(file)?.sent ?? 0,
+        error: code === 'unauthorized' ? undefined : { code, message },
+      })
       return false
     }
   }
@@ -167,8 +189,12 @@ export class Uploader {
     const status = await this.#sendUnlessGone(file, 'HEAD')
     if (this.#data.files.get(file) !== file) return
     if (status === 410) await this.#data.files.remove(file)
-    else if (status === 404) await (file.state === 'sent' ? this.#data.files.put(file, 'upload') : this.#upload(file))
-    else if (file.state === 'sent' ? await this.#isWatchOver(file) : file.since < (this.#data.account.movedAt ?? 0)) await this.#markDone(file, 'stored')
+    else if (status === 404)
+      await (file.state === 'sent' ? this.#data.files.put(file, 'upload') : this.#upload(file))
+    else if (
+      file.state === 'sent' ? await this.#isWatchOver(file) : file.since < (this.#data.account.movedAt ?? 0)
+    )
+      await this.#markDone(file, 'stored')
   }
 
   /** Whether a file that the daemon has just confirmed needs no further look. */
@@ -189,19 +215,24 @@ export class Uploader {
     const { files } = this.#data
     const put = async (range: string, body?: Uint8Array) => {
       const headers = { 'content-type': file.type, 'content-range': `bytes ${range}/${String(file.size)}` }
-      const { stored } = JSON.parse(await this.#send(file, { method: 'PUT', headers, body: (body ?? null) as BodyInit | null })) as { stored: unknown }
+      const { stored } = JSON.parse(
+        await this.#send(file, { method: 'PUT', headers, body: (body ?? null) as BodyInit | null }),
+      ) as { stored: unknown }
       if (typeof stored !== 'number') throw new Error('the answer to an upload is not that of a sync daemon')
       return stored
     }
     // An earlier refusal stays in the status until a piece is accepted.
     let error = this.#progressOf(file)?.error
     // The daemon says where to go on, so an upload resumes in any tab and after any interruption.
-    for (let sent = await put('*'); sent < file.size && files.get(file) === file; ) {
+    for (let sent = await put('*'); sent < file.size && files.get(file) === file;) {
       if (isPending(file)) this.#report(file, { sent, error })
       const index = Math.floor(sent / PIECE_BYTES)
       const piece = await files.piece(file, index)
       if (!piece?.length) throw new SyncError(DAMAGED)
-      sent = await put(`${String(index * PIECE_BYTES)}-${String(index * PIECE_BYTES + piece.length - 1)}`, piece)
+      sent = await put(
+        `${String(index * PIECE_BYTES)}-${String(index * PIECE_BYTES + piece.length - 1)}`,
+        piece,
+      )
       this.#backoff.reset()
       error = undefined
     }

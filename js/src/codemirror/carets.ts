@@ -1,9 +1,23 @@
 // The view plugin that draws the selections of peers, and publishes that of the user.
 
 import { RangeSet, StateEffect, type Range } from '@codemirror/state'
-import { Decoration, WidgetType, type DecorationSet, type EditorView, type PluginValue, type ViewUpdate } from '@codemirror/view'
+import {
+  Decoration,
+  WidgetType,
+  type DecorationSet,
+  type EditorView,
+  type PluginValue,
+  type ViewUpdate,
+} from '@codemirror/view'
 
-import { caretElement, publishSelection, remoteSelections, selectionStyle, withdrawSelection, type RemoteSelection } from '../carets.js'
+import {
+  caretElement,
+  publishSelection,
+  remoteSelections,
+  selectionStyle,
+  withdrawSelection,
+  type RemoteSelection,
+} from '../carets.js'
 import { isEqual } from '../equal.js'
 import type { TextHandle } from '../handles/text.js'
 import type { Presence, Unsubscribe } from '../types.js'
@@ -74,7 +88,8 @@ export class Carets implements PluginValue {
   destroy(): void {
     this.#isDestroyed = true
     for (const unsubscribe of this.#subscriptions) unsubscribe()
-    if (isEqual(this.#presence.get().selection, this.#published)) withdrawSelection(this.#text, this.#presence)
+    if (isEqual(this.#presence.get().selection, this.#published))
+      withdrawSelection(this.#text, this.#presence)
   }
 
   #schedule(): void {
@@ -90,9 +105,12 @@ export class Carets implements PluginValue {
   }
 
   #draw(): void {
-    const ranges = remoteSelections(this.#text, this.#presence).flatMap((peer) => decorate(peer, this.#sync.link))
+    const ranges = remoteSelections(this.#text, this.#presence).flatMap((peer) =>
+      decorate(peer, this.#sync.link),
+    )
     const decorations = Decoration.set(ranges, true)
-    if (!RangeSet.eq([decorations], [this.#decorations])) this.#view.dispatch({ effects: redraw.of(decorations), filter: false })
+    if (!RangeSet.eq([decorations], [this.#decorations]))
+      this.#view.dispatch({ effects: redraw.of(decorations), filter: false })
   }
 
   #publish(): void {

@@ -34,7 +34,10 @@ export class Link {
     this.#path = text.path
     this.#isStale = !text.engine.isSettled
     this.#unwritten = ChangeSet.empty(insert.length)
-    this.#unshown = changesOf(shown.toString() === insert ? [] : { from: 0, to: shown.length, insert }, shown.length)
+    this.#unshown = changesOf(
+      shown.toString() === insert ? [] : { from: 0, to: shown.length, insert },
+      shown.length,
+    )
   }
 
   get unshown(): ChangeSet {
@@ -64,7 +67,10 @@ export class Link {
 
   documentChanged(change: Change): void {
     if (this.#isStale || change.origin === this.#writing || !this.#text.mayBeAffectedBy(change)) return
-    const changes = this.#path === undefined ? undefined : changesFromPatches(change.patches, this.#path, this.#mirror.length)
+    const changes =
+      this.#path === undefined
+        ? undefined
+        : changesFromPatches(change.patches, this.#path, this.#mirror.length)
     if (changes === undefined) this.#isStale = true
     else this.#textChanged(changes)
   }

@@ -75,11 +75,15 @@ export class Mirror {
     const hidden: number[] = []
     let [gapStart, shift] = [0, 0]
     const keepHiddenUpTo = (gapEnd: number) => {
-      for (const index of this.#hidden.slice(this.#hiddenBefore(gapStart), this.#hiddenBefore(gapEnd))) hidden.push(index + shift)
+      for (const index of this.#hidden.slice(this.#hiddenBefore(gapStart), this.#hiddenBefore(gapEnd)))
+        hidden.push(index + shift)
     }
     changes.iterChangedRanges((fromA, toA, fromB, toB) => {
       // The change includes the CR before it, if that gains or loses its LF.
-      const extra = Number(charAt(before, fromA - 1) === '\r' && (charAt(before, fromA) === '\n') !== (charAt(after, fromB) === '\n'))
+      const extra = Number(
+        charAt(before, fromA - 1) === '\r' &&
+          (charAt(before, fromA) === '\n') !== (charAt(after, fromB) === '\n'),
+      )
       const [inserted, next] = [after.sliceString(fromB - extra, toB), charAt(after, toB)]
       const insert = normalize(next === '\n' && inserted.endsWith('\r') ? inserted.slice(0, -1) : inserted)
       shown.push({ from: this.positionOf(fromA - extra), to: this.positionOf(toA), insert })
@@ -110,7 +114,8 @@ export class Mirror {
       const tail = splitsCharacter(content, end) ? charAt(content, end) : ''
       const given = head + inserted.toString() + tail
       const valid = normalize(given).replace(/\p{Surrogate}/gu, '\ufffd')
-      if (valid !== given) corrections.push({ from: fromB - head.length, to: toB + tail.length, insert: valid })
+      if (valid !== given)
+        corrections.push({ from: fromB - head.length, to: toB + tail.length, insert: valid })
 
       const [from, to, insert] = [start - head.length, end + tail.length, valid.replaceAll('\n', lineBreak)]
       // A lone CR would merge with an LF that comes to follow it, so it gets an LF of its own.

@@ -17,7 +17,11 @@ function composeAll(steps: readonly ChangeSet[], length: number): ChangeSet {
  * What the patches do to the text that had this path and length before them. The result is undefined if they do not tell: when a
  * patch replaces the text or changes a container around it, the path may lead to another text afterwards.
  */
-export function changesFromPatches(patches: readonly Patch[], path: string, length: number): ChangeSet | undefined {
+export function changesFromPatches(
+  patches: readonly Patch[],
+  path: string,
+  length: number,
+): ChangeSet | undefined {
   const steps: ChangeSet[] = []
   for (const patch of patches) {
     if (patch.type === 'mark' || !`${path}/`.startsWith(`${patch.path}/`)) continue

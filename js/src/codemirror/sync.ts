@@ -128,7 +128,11 @@ export class Sync implements PluginValue {
       this.#timer = setTimeout(this.flush.bind(this), COMPOSITION_POLL_MS)
       return
     }
-    const annotations = [shownBy.of(this), Transaction.addToHistory.of(false), Transaction.remote.of(direction === undefined)]
+    const annotations = [
+      shownBy.of(this),
+      Transaction.addToHistory.of(false),
+      Transaction.remote.of(direction === undefined),
+    ]
     this.link.show(
       (changes) => {
         // The text has changed already, so no filter may refuse or alter this.

@@ -11,11 +11,17 @@ export type Neighbour = 'previous' | 'next'
 /** The cursor in a container that has never been written. It means the start. */
 const UNWRITTEN = ''
 
-export function cursorAt(handle: Handle<unknown>, length: number, index: number, neighbour: Neighbour): Cursor {
+export function cursorAt(
+  handle: Handle<unknown>,
+  length: number,
+  index: number,
+  neighbour: Neighbour,
+): Cursor {
   if (checkIndex(index, 'index') > length) {
     throw new RangeError(`position ${String(index)} is out of range; the length is ${String(length)}`)
   }
-  if (!['previous', 'next'].includes(neighbour)) throw wrongType('neighbour', '"previous" or "next"', neighbour)
+  if (!['previous', 'next'].includes(neighbour))
+    throw wrongType('neighbour', '"previous" or "next"', neighbour)
   const bytes = handle.engine.raw.cursor(handle.address, index, neighbour === 'previous')
   return bytes === undefined ? UNWRITTEN : toBase64(bytes)
 }

@@ -77,7 +77,10 @@ export abstract class Handle<Content> {
    * @internal
    */
   protected patchedSource(expected: Expected, reader: Reader, empty: unknown): Source {
-    return { load: () => this.read(expected), reader: { read: (stored, readPart) => reader.read(stored ?? empty, readPart) } }
+    return {
+      load: () => this.read(expected),
+      reader: { read: (stored, readPart) => reader.read(stored ?? empty, readPart) },
+    }
   }
 
   /**

@@ -14,7 +14,11 @@ export interface ValueType<Type> {
   check(value: unknown, name: string): Type
 }
 
-const ANY_SCALAR: ValueType<Scalar> = { accepts: () => true, read: (stored) => stored as Scalar, check: checkScalar }
+const ANY_SCALAR: ValueType<Scalar> = {
+  accepts: () => true,
+  read: (stored) => stored as Scalar,
+  check: checkScalar,
+}
 
 export abstract class LeafHandle<Content> extends Handle<Content> {
   /** @internal */
@@ -51,7 +55,9 @@ export abstract class CollectionHandle<Entry> extends LeafHandle<Entry[]> implem
 
   toJSON(): Entry[] {
     const entries = this.readLeaf()
-    return Array.isArray(entries) ? entries.filter((entry) => this.type.accepts(entry)).map((entry) => this.type.read(entry)) : []
+    return Array.isArray(entries)
+      ? entries.filter((entry) => this.type.accepts(entry)).map((entry) => this.type.read(entry))
+      : []
   }
 
   [Symbol.iterator](): Iterator<Entry> {
@@ -87,7 +93,10 @@ export class SetHandle<Member extends Scalar = Scalar> extends CollectionHandle<
   }
 
   has(member: Member): boolean {
-    return this.engine.raw.setHas(this.address, this.leaf, checkScalar(member, 'member')) && this.type.accepts(member)
+    return (
+      this.engine.raw.setHas(this.address, this.leaf, checkScalar(member, 'member')) &&
+      this.type.accepts(member)
+    )
   }
 
   add(member: Member): void {

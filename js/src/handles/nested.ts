@@ -1,6 +1,16 @@
 // Maps, lists and trees. They share a file because each can contain the others.
 
-import { checkArray, checkIndex, checkScalar, checkString, checkValue, isScalar, packObject, packShape, packValue } from '../check.js'
+import {
+  checkArray,
+  checkIndex,
+  checkScalar,
+  checkString,
+  checkValue,
+  isScalar,
+  packObject,
+  packShape,
+  packValue,
+} from '../check.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
 import { pack } from '../packed.js'
 import { checkSchema, type Schema } from '../schema/schema.js'
@@ -50,7 +60,8 @@ export class MapHandle extends Handle<Record<string, Value>> {
    */
   put<Data extends object>(key: string, value: Input | (Data & Storable<Data>), shape?: Shape): void {
     const { raw } = this.engine
-    if (isScalar(value) && shape === undefined) raw.mapPut(this.address, checkString(key, 'key'), checkScalar(value, 'value'))
+    if (isScalar(value) && shape === undefined)
+      raw.mapPut(this.address, checkString(key, 'key'), checkScalar(value, 'value'))
     else raw.mapPutValue(this.address, segment(key), packValue(value, 'value'), packShape(shape))
     this.engine.updated('local')
   }
@@ -119,7 +130,8 @@ export class MapHandle extends Handle<Record<string, Value>> {
   /** The set under a key. To write a value, use `put`. */
   set<Member extends Scalar = Scalar>(key: string): SetHandle<Member> {
     // The method of the same name in `Map` writes, and this call would lose the value silently.
-    if (arguments.length > 1) throw new TypeError('set(key) returns the set under a key; to write a value, call put(key, value)')
+    if (arguments.length > 1)
+      throw new TypeError('set(key) returns the set under a key; to write a value, call put(key, value)')
     return new SetHandle(this.engine, this.address + segment(key), Leaf.Set)
   }
 
@@ -187,13 +199,22 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
 
   /** Replaces an element. */
   put(index: number, value: Element, shape?: Shape): void {
-    this.engine.raw.listPut(this.address, checkIndex(index, 'index'), packValue(value, 'value'), packShape(shape))
+    this.engine.raw.listPut(
+      this.address,
+      checkIndex(index, 'index'),
+      packValue(value, 'value'),
+      packShape(shape),
+    )
     this.engine.updated('local')
   }
 
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
   reconcile(values: readonly Element[], shape?: Shape): void {
-    this.engine.raw.reconcile(this.address, packValue(checkArray(values, 'values'), 'values'), packShape(shape))
+    this.engine.raw.reconcile(
+      this.address,
+      packValue(checkArray(values, 'values'), 'values'),
+      packShape(shape),
+    )
     this.engine.updated('local')
   }
 

@@ -70,7 +70,12 @@ function checkOptionalIndex(index: unknown): number | undefined {
 export abstract class TreeBase<Data> extends Handle<TreeRow<Data>[]> {
   /** Moves a node with everything below it. `index` counts the other children of the parent. */
   move(node: string, parent: string | null, index?: number): void {
-    this.engine.raw.treeMove(this.address, checkString(node, 'node'), checkParent(parent), checkOptionalIndex(index))
+    this.engine.raw.treeMove(
+      this.address,
+      checkString(node, 'node'),
+      checkParent(parent),
+      checkOptionalIndex(index),
+    )
     this.engine.updated('local')
   }
 

@@ -36,12 +36,24 @@ export class TextHandle extends Handle<string> {
    * Without `attributes`, the text gets those of the marks around it. Otherwise it gets exactly these, and `expand` has the rule
    * for each key; the default is `'after'`.
    */
-  insert(index: number, text: string, attributes?: Attributes, expand: Readonly<Record<string, Expand>> = {}): void {
+  insert(
+    index: number,
+    text: string,
+    attributes?: Attributes,
+    expand: Readonly<Record<string, Expand>> = {},
+  ): void {
     checkIndex(index, 'index')
     checkString(text, 'text')
     const { raw } = this.engine
     if (attributes === undefined) raw.textReplace(this.address, index, index, text)
-    else raw.textInsertWith(this.address, index, text, packObject(attributes, 'attributes'), packObject(expand, 'expand'))
+    else
+      raw.textInsertWith(
+        this.address,
+        index,
+        text,
+        packObject(attributes, 'attributes'),
+        packObject(expand, 'expand'),
+      )
     this.engine.updated('local')
   }
 
@@ -72,7 +84,14 @@ export class TextHandle extends Handle<string> {
 
   #mark(from: number, to: number, key: string, value: Scalar | undefined, expand: Expand): void {
     checkRange(from, to)
-    this.engine.raw.textMark(this.address, from, to, checkString(key, 'key'), value, checkString(expand, 'expand'))
+    this.engine.raw.textMark(
+      this.address,
+      from,
+      to,
+      checkString(key, 'key'),
+      value,
+      checkString(expand, 'expand'),
+    )
     this.engine.updated('local')
   }
 

@@ -19,7 +19,13 @@ import { changedRange, type Step } from './kept.js'
 import { Mirror } from './mirror.js'
 import { rebase, saveSurroundings, type Surroundings } from './rebase.js'
 import { Rendering } from './rendering.js'
-import { keepSelection, offsetsOf, restoreSelection, saveSelection, type SavedSelection } from './selection.js'
+import {
+  keepSelection,
+  offsetsOf,
+  restoreSelection,
+  saveSelection,
+  type SavedSelection,
+} from './selection.js'
 import { mappingBetween, transactionTo } from './steps.js'
 import { write } from './writer.js'
 
@@ -161,7 +167,8 @@ export class Binding {
   /** A cursor for a position in a document of this editor, which may have edits that are not written yet. */
   cursorAt(doc: Node, position: number, neighbour: Neighbour): Cursor {
     const rendered = this.#render()
-    const mapped = doc === rendered ? position : mappingBetween(doc, rendered).map(position, neighbour === 'next' ? 1 : -1)
+    const mapped =
+      doc === rendered ? position : mappingBetween(doc, rendered).map(position, neighbour === 'next' ? 1 : -1)
     return this.#mirror.cursor(this.#rendering.offsetAt(mapped), neighbour)
   }
 
@@ -174,7 +181,10 @@ export class Binding {
   /** Writes the editor's edits to the text, and shows those of others. Listeners that this calls may edit either of them. */
   sync(): void {
     // Tiptap and BlockNote tell remote changes by this name. Their plugins must not see it earlier, or they look for Yjs.
-    this.#shown?.setMeta('y-sync$', { isChangeOrigin: true, isUndoRedoOperation: this.#undoing !== undefined })
+    this.#shown?.setMeta('y-sync$', {
+      isChangeOrigin: true,
+      isUndoRedoOperation: this.#undoing !== undefined,
+    })
     this.#needsSync = true
     if (this.#isSyncing) return
     this.#isSyncing = true
@@ -233,17 +243,27 @@ export class Binding {
     if (edit === undefined) return
     const isBehind = agreed !== this.#rendering.doc && !agreed.content.eq(this.#rendering.doc.content)
     // A composition that has waited may be in a block that is gone, too.
-    const former = this.#displaced.take(this.#syncedState?.selection) ?? (isBehind ? this.#selection?.head : undefined)
-    const typed = former !== undefined && this.#mirror.isInDeletedBlock(former) ? typedText(agreed, doc) : undefined
+    const former =
+      this.#displaced.take(this.#syncedState?.selection) ?? (isBehind ? this.#selection?.head : undefined)
+    const typed =
+      former !== undefined && this.#mirror.isInDeletedBlock(former) ? typedText(agreed, doc) : undefined
     const origin = edit.isUndoable ? this.#origin : `${this.#origin}-untracked`
     this.#agreed = doc
     this.#drawnCarets = this.#drawnCarets === '[]' ? '[]' : undefined
     const store = (): SavedSelection | undefined => {
-      const end = former === undefined || typed === undefined ? undefined : this.#text.engine.transact(() => this.#mirror.typeInDeletedBlock(former, typed), origin)
-      if (end !== undefined) return (this.#selection = { anchor: end, head: end, outside: [], json: undefined, offsets: [] })
-      const result = isBehind ? rebase(agreed, edit.steps, selection, this.#surroundings, this.#mirror, this.#rendering) : { doc, selection, steps: edit.steps }
+      const end =
+        former === undefined || typed === undefined
+          ? undefined
+          : this.#text.engine.transact(() => this.#mirror.typeInDeletedBlock(former, typed), origin)
+      if (end !== undefined)
+        return (this.#selection = { anchor: end, head: end, outside: [], json: undefined, offsets: [] })
+      const result = isBehind
+        ? rebase(agreed, edit.steps, selection, this.#surroundings, this.#mirror, this.#rendering)
+        : { doc, selection, steps: edit.steps }
       const isShown = this.#write(result.doc, result.steps, origin)
-      return (this.#selection = isShown ? saveSelection(result.selection, this.#mirror, this.#rendering) : undefined)
+      return (this.#selection = isShown
+        ? saveSelection(result.selection, this.#mirror, this.#rendering)
+        : undefined)
     }
     if (edit.isUndoable) this.#history.record(edit.composition, this.#selection, store)
     else store()
@@ -325,7 +345,13 @@ export class Binding {
     if (doc !== this.#agreed || doc !== this.#rendering.doc || this.#mirror.isStale) return
     this.#syncedState = this.#view.state
     this.#selection = saveSelection(selection, this.#mirror, this.#rendering)
-    this.#surroundings = saveSurroundings(selection.$head, this.#view.composing, this.#mirror, this.#rendering)
-    if (this.#presence !== undefined && this.#view.hasFocus()) publishSelection(this.#mirror, this.#presence, ...offsetsOf(selection, this.#rendering))
+    this.#surroundings = saveSurroundings(
+      selection.$head,
+      this.#view.composing,
+      this.#mirror,
+      this.#rendering,
+    )
+    if (this.#presence !== undefined && this.#view.hasFocus())
+      publishSelection(this.#mirror, this.#presence, ...offsetsOf(selection, this.#rendering))
   }
 }

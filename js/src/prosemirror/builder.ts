@@ -39,7 +39,8 @@ export class Builder {
   add(leaf: Node, parents: readonly Parent[]): boolean {
     const path: Parent[] = []
     for (const parent of parents) {
-      if (fillersBefore((path.at(-1) ?? this.#top).node.type.contentMatch, parent.node) !== null) path.push(parent)
+      if (fillersBefore((path.at(-1) ?? this.#top).node.type.contentMatch, parent.node) !== null)
+        path.push(parent)
     }
     for (; path.length > 0; path.pop()) {
       this.#isExact &&= path.length === parents.length
@@ -48,7 +49,9 @@ export class Builder {
     this.#isExact &&= parents.length === 0
     if (this.#addInside(leaf, [])) return true
     this.#isExact = false
-    const wrappers = this.#top.match.findWrapping(leaf.type)?.map((type) => ({ node: type.create(), isStart: true }))
+    const wrappers = this.#top.match
+      .findWrapping(leaf.type)
+      ?.map((type) => ({ node: type.create(), isStart: true }))
     return wrappers !== undefined && this.#addInside(leaf, wrappers)
   }
 
@@ -58,13 +61,19 @@ export class Builder {
   }
 
   #addInside(leaf: Node, path: readonly Parent[]): boolean {
-    const firstNew = path.findIndex(({ node, isStart }, depth) => isStart || this.#open[depth]?.node.sameMarkup(node) !== true)
+    const firstNew = path.findIndex(
+      ({ node, isStart }, depth) => isStart || this.#open[depth]?.node.sameMarkup(node) !== true,
+    )
     const nodes = [...path.map(({ node }) => node), leaf]
     // If an open parent is full, the block starts another one of the same kind.
     for (let depth = firstNew < 0 ? path.length : firstNew; depth >= 0; depth--) {
       const added = nodes.slice(depth)
       const { match } = this.#open[depth - 1] ?? this.#top
-      if (added.some((node, index) => fillersBefore(added[index - 1]?.type.contentMatch ?? match, node) === null)) {
+      if (
+        added.some(
+          (node, index) => fillersBefore(added[index - 1]?.type.contentMatch ?? match, node) === null,
+        )
+      ) {
         this.#isExact = false
         continue
       }
@@ -92,7 +101,8 @@ export class Builder {
   }
 
   #closeTo(depth: number): void {
-    for (let frame; this.#open.length > depth && (frame = this.#open.pop()); ) this.#append(this.#complete(frame))
+    for (let frame; this.#open.length > depth && (frame = this.#open.pop());)
+      this.#append(this.#complete(frame))
   }
 
   #complete({ node, match, children }: Frame): Node {

@@ -1,9 +1,26 @@
 // Converts stored nodes and marks to those of one schema.
 
-import { DOMSerializer, Mark, type Attrs, type DOMOutputSpec, type Node, type NodeType, type Schema } from 'prosemirror-model'
+import {
+  DOMSerializer,
+  Mark,
+  type Attrs,
+  type DOMOutputSpec,
+  type Node,
+  type NodeType,
+  type Schema,
+} from 'prosemirror-model'
 
 import type { Attributes, Scalar } from '../types.js'
-import { isFields, LINE_FEED, OBJECT, parseBlock, parseFields, parseNode, type Fields, type StoredNode } from './format.js'
+import {
+  isFields,
+  LINE_FEED,
+  OBJECT,
+  parseBlock,
+  parseFields,
+  parseNode,
+  type Fields,
+  type StoredNode,
+} from './format.js'
 
 /** An ancestor of a block. Its node has no content. */
 export interface Parent {
@@ -41,15 +58,21 @@ export class Decoder {
   readonly #inlines = new Map<string, Node | undefined>()
   readonly #marks = new Map<string, Mark | undefined>()
   /** A document in which nothing loads or runs. */
-  readonly #scratch = typeof document === 'undefined' ? undefined : document.implementation.createHTMLDocument()
+  readonly #scratch =
+    typeof document === 'undefined' ? undefined : document.implementation.createHTMLDocument()
 
   constructor(schema: Schema) {
     const { type: text } = schema.text(' ')
-    const holdsAnyText = (type: NodeType) => type.isTextblock && type.contentMatch.validEnd && type.contentMatch.matchType(text)?.validEnd === true
+    const holdsAnyText = (type: NodeType) =>
+      type.isTextblock && type.contentMatch.validEnd && type.contentMatch.matchType(text)?.validEnd === true
     const types = Object.values(schema.nodes).filter((type) => holdsAnyText(type) && !type.hasRequiredAttrs())
-    const [first, ...others] = types.sort((a, b) => Number(a.spec.code === true) - Number(b.spec.code === true))
+    const [first, ...others] = types.sort(
+      (a, b) => Number(a.spec.code === true) - Number(b.spec.code === true),
+    )
     if (first === undefined || schema.topNodeType.inlineContent) {
-      throw new TypeError('collaboration needs a schema whose document consists of blocks, with one such as a paragraph that can hold any text')
+      throw new TypeError(
+        'collaboration needs a schema whose document consists of blocks, with one such as a paragraph that can hold any text',
+      )
     }
     this.schema = schema
     this.plainTypes = [first, ...others]
@@ -61,10 +84,14 @@ export class Decoder {
     const each = <Item>(items: Readonly<Record<string, Item>>, describe: (item: Item) => unknown) =>
       Object.fromEntries(Object.entries(items).map(([name, item]) => [name, describe(item)]))
     // Only a simple default can be left out of what is stored. No value is equal to the marker for the others.
-    const defaultOf = ({ default: value }: { default?: unknown }) => (value === null || ['string', 'number', 'boolean'].includes(typeof value) ? value : { $none: true })
+    const defaultOf = ({ default: value }: { default?: unknown }) =>
+      value === null || ['string', 'number', 'boolean'].includes(typeof value) ? value : { $none: true }
     return JSON.stringify({
       nodes: each(nodes, (type) => each(type.spec.attrs ?? {}, defaultOf)),
-      marks: each(marks, (type) => ({ grows: type.spec.inclusive !== false, overlaps: !type.excludes(type) })),
+      marks: each(marks, (type) => ({
+        grows: type.spec.inclusive !== false,
+        overlaps: !type.excludes(type),
+      })),
       plain: this.plainTypes[0].name,
       lineBreak: linebreakReplacement?.name,
     })
@@ -76,7 +103,9 @@ export class Decoder {
       const leaf = stored.leaf && this.#node(stored.leaf)
       const parents = stored.parents.flatMap((parent) => {
         const node = this.#node(parent)
-        return node?.isBlock === true && !node.isTextblock && !node.isLeaf ? [{ node, isStart: parent.start === true }] : []
+        return node?.isBlock === true && !node.isTextblock && !node.isLeaf
+          ? [{ node, isStart: parent.start === true }]
+          : []
       })
       return { leaf: leaf?.isBlock === true ? leaf : undefined, parents }
     })
@@ -115,8 +144,12 @@ export class Decoder {
   #node({ type, attrs, marks, content }: StoredNode): Node | undefined {
     const known = this.schema.nodes[type]
     if (known === undefined || known.isText || known === this.schema.topNodeType) return undefined
-    const read = (json: Fields) => this.#attempt(() => this.#checkedNode(this.schema.nodeFromJSON({ type, ...json })))
-    const stored = read({ attrs: isFields(attrs) ? attrs : {}, ...(known.isInline ? { content } : { marks }) })
+    const read = (json: Fields) =>
+      this.#attempt(() => this.#checkedNode(this.schema.nodeFromJSON({ type, ...json })))
+    const stored = read({
+      attrs: isFields(attrs) ? attrs : {},
+      ...(known.isInline ? { content } : { marks }),
+    })
     if (stored !== undefined && this.#canDraw(stored)) return stored
     const standard = read({ attrs: {} })
     // If the defaults fail too, the drawing needs content that the node does not have yet, as that of a table does.
@@ -148,7 +181,8 @@ export class Decoder {
   }
 
   #draw(drawing: DOMOutputSpec | undefined): void {
-    if (this.#scratch !== undefined && Array.isArray(drawing)) DOMSerializer.renderSpec(this.#scratch, drawing as DOMOutputSpec)
+    if (this.#scratch !== undefined && Array.isArray(drawing))
+      DOMSerializer.renderSpec(this.#scratch, drawing as DOMOutputSpec)
   }
 
   #attempt<Result>(read: () => Result): Result | undefined {

@@ -22,12 +22,18 @@ export interface Content {
 }
 
 export function checkText(text: TextHandle): void {
-  if (!(text instanceof TextHandle)) throw wrongType('text', 'a text of a document, such as doc.text("body")', text)
+  if (!(text instanceof TextHandle))
+    throw wrongType('text', 'a text of a document, such as doc.text("body")', text)
 }
 
-function withMirror<Result>(text: TextHandle, schema: Schema, work: (mirror: Mirror, decoder: Decoder, empty: Node) => Result): Result {
+function withMirror<Result>(
+  text: TextHandle,
+  schema: Schema,
+  work: (mirror: Mirror, decoder: Decoder, empty: Node) => Result,
+): Result {
   checkText(text)
-  if (!isFields(schema) || !('topNodeType' in schema)) throw wrongType('schema', 'a ProseMirror schema', schema)
+  if (!isFields(schema) || !('topNodeType' in schema))
+    throw wrongType('schema', 'a ProseMirror schema', schema)
   const decoder = new Decoder(schema)
   const mirror = new Mirror(text, decoder.describeSchema())
   try {
@@ -40,8 +46,11 @@ function withMirror<Result>(text: TextHandle, schema: Schema, work: (mirror: Mir
 function parse(content: object, empty: Node): Node {
   if (!isFields(content)) throw wrongType('content', 'the JSON of a ProseMirror document', content)
   // A node stands for its JSON.
-  const doc = empty.type.schema.nodeFromJSON(typeof content.toJSON === 'function' ? (content as unknown as Node).toJSON() : content)
-  if (doc.type !== empty.type) throw new TypeError(`content must be a node of the type ${empty.type.name}, not ${doc.type.name}`)
+  const doc = empty.type.schema.nodeFromJSON(
+    typeof content.toJSON === 'function' ? (content as unknown as Node).toJSON() : content,
+  )
+  if (doc.type !== empty.type)
+    throw new TypeError(`content must be a node of the type ${empty.type.name}, not ${doc.type.name}`)
   doc.check()
   checkStorable(doc, empty)
   return doc
@@ -68,5 +77,7 @@ export function setContent(text: TextHandle, schema: Schema, content: object): v
  * appears once, however many devices do so before they sync.
  */
 export function initializeContent(text: TextHandle, schema: Schema, content: object): boolean {
-  return withMirror(text, schema, (mirror, _decoder, empty) => mirror.initialize(replacement(parse(content, empty), 0)))
+  return withMirror(text, schema, (mirror, _decoder, empty) =>
+    mirror.initialize(replacement(parse(content, empty), 0)),
+  )
 }

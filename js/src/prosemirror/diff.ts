@@ -34,23 +34,34 @@ export function uniquePairs(before: readonly string[], after: readonly string[])
 }
 
 /** The common prefix and suffix. */
-export function edgePairs<Item>(before: readonly Item[], after: readonly Item[], isSame: (a: Item, b: Item) => boolean): Pair[] {
+export function edgePairs<Item>(
+  before: readonly Item[],
+  after: readonly Item[],
+  isSame: (a: Item, b: Item) => boolean,
+): Pair[] {
   const shorter = Math.min(before.length, after.length)
   const pairs: Pair[] = []
   let [start, end] = [0, 0]
-  for (; start < shorter && isSame(before[start] as Item, after[start] as Item); start++) pairs.push([start, start])
+  for (; start < shorter && isSame(before[start] as Item, after[start] as Item); start++)
+    pairs.push([start, start])
   while (start + end < shorter && isSame(before.at(-1 - end) as Item, after.at(-1 - end) as Item)) end++
   for (; end > 0; end--) pairs.push([before.length - end, after.length - end])
   return pairs
 }
 
 /** Adds the pairs that `match` finds in each gap between the given ones. */
-export function refine<Item>(before: readonly Item[], after: readonly Item[], pairs: readonly Pair[], match: (a: Item[], b: Item[]) => Pair[]): Pair[] {
+export function refine<Item>(
+  before: readonly Item[],
+  after: readonly Item[],
+  pairs: readonly Pair[],
+  match: (a: Item[], b: Item[]) => Pair[],
+): Pair[] {
   const refined: Pair[] = []
   let [oldStart, newStart] = [0, 0]
   for (const pair of [...pairs, [before.length, after.length] as const]) {
     if (oldStart < pair[0] && newStart < pair[1]) {
-      for (const [a, b] of match(before.slice(oldStart, pair[0]), after.slice(newStart, pair[1]))) refined.push([oldStart + a, newStart + b])
+      for (const [a, b] of match(before.slice(oldStart, pair[0]), after.slice(newStart, pair[1])))
+        refined.push([oldStart + a, newStart + b])
     }
     refined.push(pair)
     oldStart = pair[0] + 1

@@ -17,7 +17,11 @@ export class DisplacedCaret {
     const { $head } = tr.selection
     const depths = Array.from({ length: $head.depth }, (_, index) => index + 1)
     const table = depths.find((depth) => $head.node(depth).type.spec.tableRole === 'table')
-    const outside = table === undefined ? null : (Selection.findFrom(tr.doc.resolve($head.after(table)), 1, true) ?? Selection.findFrom(tr.doc.resolve($head.before(table)), -1, true))
+    const outside =
+      table === undefined
+        ? null
+        : (Selection.findFrom(tr.doc.resolve($head.after(table)), 1, true) ??
+          Selection.findFrom(tr.doc.resolve($head.before(table)), -1, true))
     tr.setSelection(outside ?? Selection.near($head))
     this.#last = { cursor, time: Date.now(), selection: tr.selection }
   }
@@ -29,7 +33,11 @@ export class DisplacedCaret {
 
   /** Whether the caret was displaced just now, and has not been moved from this selection. */
   isAt(selection: Selection | undefined): boolean {
-    return this.#last !== undefined && this.#last.selection === selection && Date.now() - this.#last.time <= REACTION_MS
+    return (
+      this.#last !== undefined &&
+      this.#last.selection === selection &&
+      Date.now() - this.#last.time <= REACTION_MS
+    )
   }
 
   /** Gives a composition that has started there all the time that it takes. */
@@ -48,8 +56,14 @@ export class DisplacedCaret {
 /** The text that an edit has typed; undefined if it has done anything else. */
 export function typedText(before: Node, after: Node): string | undefined {
   const range = changedRange(before, after)
-  if (range === undefined || !before.resolve(range.from).sameParent(before.resolve(range.to))) return undefined
+  if (range === undefined || !before.resolve(range.from).sameParent(before.resolve(range.to)))
+    return undefined
   const { content } = after.slice(range.from, range.to + after.content.size - before.content.size)
   const text = content.textBetween(0, content.size)
-  return after.resolve(range.from).parent.isTextblock && text !== '' && text.length === content.size && !text.includes('\n') ? text : undefined
+  return after.resolve(range.from).parent.isTextblock &&
+    text !== '' &&
+    text.length === content.size &&
+    !text.includes('\n')
+    ? text
+    : undefined
 }

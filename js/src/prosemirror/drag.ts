@@ -17,14 +17,25 @@ export function followDrag(view: EditorView, tr: Transaction): (() => void) | un
   const dragging: Dragging | null = view.dragging
   if (!dragging) return undefined
   const before = dragging.node ?? view.state.selection
-  const ways = [(source: Selection) => source.content(), ({ $from, to }: Selection) => $from.doc.slice($from.pos, to)]
+  const ways = [
+    (source: Selection) => source.content(),
+    ({ $from, to }: Selection) => $from.doc.slice($from.pos, to),
+  ]
   const copy = ways.find((way) => outline(way(before)) === outline(dragging.slice))
   if (copy === undefined) return undefined
-  const after = dragging.node && !dragging.node.eq(view.state.selection) ? dragging.node.map(tr.doc, tr.mapping) : tr.selection
+  const after =
+    dragging.node && !dragging.node.eq(view.state.selection)
+      ? dragging.node.map(tr.doc, tr.mapping)
+      : tr.selection
   // What has been deleted or moved meanwhile is not dropped.
-  const isReplaced = tr.mapping.mapResult(before.from + 1, -1).deletedAcross && tr.mapping.mapResult(before.to - 1, 1).deletedAcross
-  const isGone = after.empty || isReplaced || before instanceof NodeSelection !== after instanceof NodeSelection
-  const updated: Dragging = isGone ? { slice: Slice.empty, move: false } : { slice: copy(after), move: dragging.move, node: after instanceof NodeSelection ? after : undefined }
+  const isReplaced =
+    tr.mapping.mapResult(before.from + 1, -1).deletedAcross &&
+    tr.mapping.mapResult(before.to - 1, 1).deletedAcross
+  const isGone =
+    after.empty || isReplaced || before instanceof NodeSelection !== after instanceof NodeSelection
+  const updated: Dragging = isGone
+    ? { slice: Slice.empty, move: false }
+    : { slice: copy(after), move: dragging.move, node: after instanceof NodeSelection ? after : undefined }
   return () => {
     if (view.dragging) view.dragging = updated
   }

@@ -19,19 +19,28 @@ export class EditLog {
   record(tr: Transaction): void {
     if (tr.doc === tr.before) return
     const root = (tr.getMeta('appendedTransaction') as Transaction | undefined) ?? tr
-    this.#byResult.set(tr.doc, { before: tr.before, steps: [...tr.steps], isUndoable: root.getMeta('addToHistory') !== false, composition: root.getMeta('composition') })
+    this.#byResult.set(tr.doc, {
+      before: tr.before,
+      steps: [...tr.steps],
+      isUndoable: root.getMeta('addToHistory') !== false,
+      composition: root.getMeta('composition'),
+    })
   }
 
   /** Returns and forgets the edit from one document to another; undefined if no transactions connect them. */
   take(from: Node, to: Node): Edit | undefined {
     const edits: Edit[] = []
-    for (let doc = to; doc !== from; ) {
+    for (let doc = to; doc !== from;) {
       const edit = this.#byResult.get(doc)
       if (edit === undefined) return undefined
       this.#byResult.delete(doc)
       edits.unshift(edit)
       doc = edit.before
     }
-    return { steps: edits.flatMap((edit) => edit.steps), isUndoable: edits.some((edit) => edit.isUndoable), composition: edits[0]?.composition }
+    return {
+      steps: edits.flatMap((edit) => edit.steps),
+      isUndoable: edits.some((edit) => edit.isUndoable),
+      composition: edits[0]?.composition,
+    }
   }
 }

@@ -61,5 +61,8 @@ export function parseNode(json: unknown): StoredNode | undefined {
 
 export function parseBlock(json: unknown): StoredBlock {
   const { parents, ...leaf } = parseFields(json) ?? {}
-  return { leaf: isStoredNode(leaf) ? leaf : undefined, parents: Array.isArray(parents) ? parents.filter(isStoredNode) : [] }
+  return {
+    leaf: isStoredNode(leaf) ? leaf : undefined,
+    parents: Array.isArray(parents) ? parents.filter(isStoredNode) : [],
+  }
 }

@@ -23,7 +23,11 @@ export class History {
   constructor(text: TextHandle, origin: string) {
     this.#text = text
     // The steps are divided here, where compositions are known.
-    this.#manager = new UndoManager(text, { origins: [origin], captureTimeout: Infinity, maxSteps: MAX_STEPS })
+    this.#manager = new UndoManager(text, {
+      origins: [origin],
+      captureTimeout: Infinity,
+      maxSteps: MAX_STEPS,
+    })
   }
 
   destroy(): void {
@@ -35,19 +39,26 @@ export class History {
   }
 
   /** Makes an edit, which starts a step unless it follows another soon or in one composition. It returns the new selection. */
-  record(composition: unknown, before: SavedSelection | undefined, edit: () => SavedSelection | undefined): void {
+  record(
+    composition: unknown,
+    before: SavedSelection | undefined,
+    edit: () => SavedSelection | undefined,
+  ): void {
     // A transaction of the app has its own origin, and is not tracked here.
     if (this.#text.engine.isInTransaction) {
       edit()
       return
     }
     const [last, time] = [this.#last, Date.now()]
-    const continues = last !== undefined && (time - last.time <= CAPTURE_MS || (composition !== undefined && composition === last.composition))
+    const continues =
+      last !== undefined &&
+      (time - last.time <= CAPTURE_MS || (composition !== undefined && composition === last.composition))
     if (!continues) this.#manager.stopCapturing()
     const after = edit()
     this.#last = { time, composition }
     const { steps } = this.#manager
-    if (steps > this.#done.length || (!continues && steps === MAX_STEPS)) this.#done.push({ undo: before, redo: after })
+    if (steps > this.#done.length || (!continues && steps === MAX_STEPS))
+      this.#done.push({ undo: before, redo: after })
     if (this.#done.length > MAX_STEPS) this.#done.shift()
     Object.assign(this.#done.at(-1) ?? {}, { redo: after })
     this.#undone = []

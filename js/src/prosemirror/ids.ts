@@ -13,8 +13,12 @@ export interface UniqueIds {
 
 /** BlockNote has no extension that could be asked, but its schema shows which nodes have ids. */
 export function idsOfBlockNote(schema: Schema): UniqueIds | undefined {
-  const types = Object.values(schema.nodes).filter(({ spec }) => spec.attrs?.id !== undefined && spec.group?.split(' ').includes('bnBlock'))
-  return types.length === 0 ? undefined : { attribute: 'id', types: types.map((type) => type.name), isRequired: true }
+  const types = Object.values(schema.nodes).filter(
+    ({ spec }) => spec.attrs?.id !== undefined && spec.group?.split(' ').includes('bnBlock'),
+  )
+  return types.length === 0
+    ? undefined
+    : { attribute: 'id', types: types.map((type) => type.name), isRequired: true }
 }
 
 /** Of nodes with one id, the first keeps it and the others get a number after it. */
@@ -31,8 +35,12 @@ export function withUniqueIds(doc: Node, { attribute, types, isRequired = false 
     const id = wanted !== undefined && types.includes(node.type.name) ? unique(wanted) : own
     const children: Node[] = []
     if (!node.inlineContent) node.forEach((child) => children.push(visit(child)))
-    const content = children.every((child, index) => child === node.child(index)) ? node.content : Fragment.fromArray(children)
-    return id === own ? node.copy(content) : node.type.create({ ...node.attrs, [attribute]: id }, content, node.marks)
+    const content = children.every((child, index) => child === node.child(index))
+      ? node.content
+      : Fragment.fromArray(children)
+    return id === own
+      ? node.copy(content)
+      : node.type.create({ ...node.attrs, [attribute]: id }, content, node.marks)
   }
   return visit(doc)
 }

@@ -25,9 +25,12 @@ function keptByStep(step: Step): Kept[] {
 
 function compose(first: readonly Kept[], second: readonly Kept[]): Kept[] {
   const kept: Kept[] = []
-  for (let [a, b] = [0, 0]; a < first.length && b < second.length; ) {
+  for (let [a, b] = [0, 0]; a < first.length && b < second.length;) {
     const [earlier, later] = [first[a] as Kept, second[b] as Kept]
-    const [from, to] = [Math.max(earlier.from, later.from - earlier.shift), Math.min(earlier.to, later.to - earlier.shift)]
+    const [from, to] = [
+      Math.max(earlier.from, later.from - earlier.shift),
+      Math.min(earlier.to, later.to - earlier.shift),
+    ]
     if (from < to) kept.push({ from, to, shift: earlier.shift + later.shift })
     if (earlier.to === to) a++
     else b++
@@ -37,12 +40,17 @@ function compose(first: readonly Kept[], second: readonly Kept[]): Kept[] {
 
 /** The ranges in order. The last one has no end. */
 export function keptBy(steps: readonly Step[]): Kept[] {
-  if (steps.length <= 1) return steps[0] === undefined ? [{ from: 0, to: Infinity, shift: 0 }] : keptByStep(steps[0])
+  if (steps.length <= 1)
+    return steps[0] === undefined ? [{ from: 0, to: Infinity, shift: 0 }] : keptByStep(steps[0])
   return compose(keptBy(steps.slice(0, steps.length >> 1)), keptBy(steps.slice(steps.length >> 1)))
 }
 
 /** The range of the old document outside which the new one is the same, and no step has replaced anything. */
-export function changedRange(before: Node, after: Node, kept: readonly Kept[] = []): { from: number; to: number } | undefined {
+export function changedRange(
+  before: Node,
+  after: Node,
+  kept: readonly Kept[] = [],
+): { from: number; to: number } | undefined {
   let from = before.content.findDiffStart(after.content)
   if (from === null) return undefined
   let to = before.content.findDiffEnd(after.content)?.a ?? before.content.size

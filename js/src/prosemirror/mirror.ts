@@ -44,7 +44,8 @@ export class Mirror {
   /** Whether the text may differ from the lines. */
   get isStale(): boolean {
     const { isInTransaction, revision } = this.#text.engine
-    if ((isInTransaction || this.#uncommitted !== undefined) && revision !== this.#uncommitted) this.#unchanged = { start: 0, end: 0 }
+    if ((isInTransaction || this.#uncommitted !== undefined) && revision !== this.#uncommitted)
+      this.#unchanged = { start: 0, end: 0 }
     return this.#unchanged !== undefined
   }
 
@@ -56,7 +57,8 @@ export class Mirror {
       if (patch.type === 'insert' || patch.type === 'delete' || patch.type === 'mark') {
         if (patch.path !== own) continue
         if (patch.type === 'insert') this.#noteEdit(patch.index, patch.index, patch.text.length)
-        else if (patch.type === 'delete') this.#noteEdit(patch.index, patch.index + patch.length, -patch.length)
+        else if (patch.type === 'delete')
+          this.#noteEdit(patch.index, patch.index + patch.length, -patch.length)
         else this.#noteEdit(patch.from, patch.to, 0)
       } else if (own === undefined || `${own}/`.startsWith(`${patch.path}/`)) {
         // The text may have been replaced or moved, and then its old path means another one.
@@ -71,8 +73,13 @@ export class Mirror {
     const { engine, address, length } = this.#text
     const { start, end } = length === this.#length ? this.#unchanged : { start: 0, end: 0 }
     const { from, removed, rows } = this.#outline.refresh(engine.raw, address, start, end) as Refreshed
-    const lines = rows.map(({ description, spans }) => ({ description, spans, length: spans.reduce((sum, span) => sum + span.text.length, 1) }))
-    if (removed > 0 || lines.length > 0) this.#lines = this.#lines.slice(0, from).concat(lines, this.#lines.slice(from + removed))
+    const lines = rows.map(({ description, spans }) => ({
+      description,
+      spans,
+      length: spans.reduce((sum, span) => sum + span.text.length, 1),
+    }))
+    if (removed > 0 || lines.length > 0)
+      this.#lines = this.#lines.slice(0, from).concat(lines, this.#lines.slice(from + removed))
     this.#length = length
     this.#path = this.#text.path
     this.#unchanged = undefined
@@ -106,7 +113,9 @@ export class Mirror {
   /** Undefined in a cell that is shown only to complete its table. */
   exactCursor(offset: number, neighbour: Neighbour): Cursor | undefined {
     const found = this.#outline.indexAt(offset, neighbour === 'previous')
-    return found === undefined ? undefined : this.#text.cursor(found >> 1, found % 2 === 1 ? 'previous' : 'next')
+    return found === undefined
+      ? undefined
+      : this.#text.cursor(found >> 1, found % 2 === 1 ? 'previous' : 'next')
   }
 
   cursor(offset: number, neighbour: Neighbour = 'next'): Cursor {

@@ -19,11 +19,20 @@ const REACH = 32
 /** Cursors for the positions around a caret. */
 export type Surroundings = ReadonlyMap<number, Cursor | undefined>
 
-export function saveSurroundings($head: ResolvedPos, isComposing: boolean, mirror: Mirror, rendering: Rendering): Surroundings {
+export function saveSurroundings(
+  $head: ResolvedPos,
+  isComposing: boolean,
+  mirror: Mirror,
+  rendering: Rendering,
+): Surroundings {
   const reach = isComposing ? REACH : 0
   const near = Array.from({ length: 2 * reach + 1 }, (_, index) => $head.pos - reach + index)
-  const inBlock = near.filter((position) => $head.parent.isTextblock && $head.start() <= position && position <= $head.end())
-  return new Map(inBlock.map((position) => [position, mirror.exactCursor(rendering.offsetAt(position), 'previous')]))
+  const inBlock = near.filter(
+    (position) => $head.parent.isTextblock && $head.start() <= position && position <= $head.end(),
+  )
+  return new Map(
+    inBlock.map((position) => [position, mirror.exactCursor(rendering.offsetAt(position), 'previous')]),
+  )
 }
 
 function locator(base: Node, around: Surroundings | undefined, mirror: Mirror, rendering: Rendering): Locate {
@@ -61,7 +70,8 @@ function foreignContent(doc: Node, from: number, to: number, locate: Locate): Fr
   for (let position = from; position < to; position++) {
     // Each position has stayed directly behind its character.
     const [start, end] = [locate(position), locate(position + 1)]
-    if (start !== undefined && end !== undefined && start < end - 1) content = content.append(doc.slice(start, end - 1).content)
+    if (start !== undefined && end !== undefined && start < end - 1)
+      content = content.append(doc.slice(start, end - 1).content)
   }
   return content
 }
@@ -70,16 +80,37 @@ function rebaseStep(tr: Transaction, step: Step, locate: Locate): Step | undefin
   const map = (position: number) => locate(position) ?? position
   const mapResult = (position: number) => {
     const isGone = locate(position) === undefined
-    return { pos: map(position), deleted: isGone, deletedBefore: isGone, deletedAfter: isGone, deletedAcross: isGone }
+    return {
+      pos: map(position),
+      deleted: isGone,
+      deletedBefore: isGone,
+      deletedAfter: isGone,
+      deletedAcross: isGone,
+    }
   }
   const mapped = step.map({ map, mapResult } satisfies Mappable)
   if (mapped === null) return undefined
   const count = tr.steps.length
-  const { from, to, slice, gapFrom } = step as Step & { from?: number; to?: number; slice?: Slice; gapFrom?: number }
-  if (from !== undefined && to !== undefined && slice?.openEnd === 0 && gapFrom === undefined && tr.doc.resolve(map(from)).parent.inlineContent) {
+  const { from, to, slice, gapFrom } = step as Step & {
+    from?: number
+    to?: number
+    slice?: Slice
+    gapFrom?: number
+  }
+  if (
+    from !== undefined &&
+    to !== undefined &&
+    slice?.openEnd === 0 &&
+    gapFrom === undefined &&
+    tr.doc.resolve(map(from)).parent.inlineContent
+  ) {
     const isInOneBlock = tr.doc.resolve(map(from)).sameParent(tr.doc.resolve(map(to)))
     const foreign = isInOneBlock ? foreignContent(tr.doc, from, to, locate) : Fragment.empty
-    tr.replace(map(from), Math.max(map(from), map(to)), new Slice(slice.content.append(foreign), slice.openStart, 0))
+    tr.replace(
+      map(from),
+      Math.max(map(from), map(to)),
+      new Slice(slice.content.append(foreign), slice.openStart, 0),
+    )
   } else {
     tr.maybeStep(mapped)
   }
@@ -87,10 +118,18 @@ function rebaseStep(tr: Transaction, step: Step, locate: Locate): Step | undefin
 }
 
 /** The steps, which start from `base`, as a transaction on the rendered document. It has the selection that they have led to. */
-export function rebase(base: Node, steps: readonly Step[], selection: Selection, around: Surroundings | undefined, mirror: Mirror, rendering: Rendering): Transaction {
+export function rebase(
+  base: Node,
+  steps: readonly Step[],
+  selection: Selection,
+  around: Surroundings | undefined,
+  mirror: Mirror,
+  rendering: Rendering,
+): Transaction {
   const { tr } = EditorState.create({ doc: rendering.doc })
   let locate = locator(base, around, mirror, rendering)
   for (const step of steps) locate = locateAfter(locate, step, rebaseStep(tr, step, locate))
-  const resolve = (position: number) => tr.doc.resolve(Math.min(locate(position) ?? position, tr.doc.content.size))
+  const resolve = (position: number) =>
+    tr.doc.resolve(Math.min(locate(position) ?? position, tr.doc.content.size))
   return tr.setSelection(TextSelection.between(resolve(selection.anchor), resolve(selection.head)))
 }

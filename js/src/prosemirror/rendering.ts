@@ -87,7 +87,11 @@ export class Rendering {
   startsTopLevel({ position, row }: Block): boolean {
     const $block = this.#doc.resolve(position)
     const [outermost] = this.#decoder.block(this.#lines[row ?? -1]?.description).parents
-    return row !== undefined && position === ($block.depth > 0 ? $block.before(1) + $block.depth : position) && outermost?.isStart !== false
+    return (
+      row !== undefined &&
+      position === ($block.depth > 0 ? $block.before(1) + $block.depth : position) &&
+      outermost?.isStart !== false
+    )
   }
 
   /** Shows these lines. The result depends only on them and on the schema. */
@@ -112,7 +116,8 @@ export class Rendering {
   /** The offset of a block that holds no text gives the position before that block. */
   positionAt(offset: number): number {
     let index = lastIndexWhere(this.#blocks, (block) => block.offset <= offset)
-    const reaches = (block: Block | undefined) => block?.node.isTextblock === true && block.offset + lengthOf(block) >= offset
+    const reaches = (block: Block | undefined) =>
+      block?.node.isTextblock === true && block.offset + lengthOf(block) >= offset
     while (reaches(this.#blocks[index - 1])) index--
     const block = this.#blocks[index] as Block
     if (!block.node.isTextblock) return block.position
@@ -137,8 +142,13 @@ export class Rendering {
       const found = lastIndexWhere(this.#blocks, (block) => block.offset <= start + 1)
       const block = this.#blocks[found] as Block
       if (leaf?.isTextblock !== true || block.node !== before) return false
-      if (this.#ids !== undefined && this.#doc.nodeAt(block.position)?.sameMarkup(before) !== true) return false
-      this.#doc = this.#doc.replace(block.position, block.position + before.nodeSize, new Slice(Fragment.from(leaf), 0, 0))
+      if (this.#ids !== undefined && this.#doc.nodeAt(block.position)?.sameMarkup(before) !== true)
+        return false
+      this.#doc = this.#doc.replace(
+        block.position,
+        block.position + before.nodeSize,
+        new Slice(Fragment.from(leaf), 0, 0),
+      )
       block.node = leaf
       const growth = leaf.nodeSize - before.nodeSize
       for (const later of this.#blocks.slice(found + 1)) {
@@ -159,9 +169,20 @@ export class Rendering {
       if (!isLeafBlock(node)) return true
       const next = placed[index]
       // The builder copies a node to drop the marks that its parent does not allow.
-      const isPlaced = next?.node === node || (next !== undefined && next.node.marks.length > 0 && next.node.attrs === node.attrs && next.node.content === node.content)
+      const isPlaced =
+        next?.node === node ||
+        (next !== undefined &&
+          next.node.marks.length > 0 &&
+          next.node.attrs === node.attrs &&
+          next.node.content === node.content)
       if (next !== undefined && isPlaced) this.#blocks.push({ ...(placed[index++] as Block), node, position })
-      else this.#blocks.push({ node, position, offset: next === undefined ? length : next.offset - Number(next.row !== undefined), row: undefined })
+      else
+        this.#blocks.push({
+          node,
+          position,
+          offset: next === undefined ? length : next.offset - Number(next.row !== undefined),
+          row: undefined,
+        })
       return false
     })
     this.#isExact &&= !this.#hasOverflow && this.#blocks.length === lines.length
@@ -177,17 +198,22 @@ export class Rendering {
       end += line.length
       const { parents } = this.#decoder.block(line.description)
       let row: number | undefined = index
-      const add = (node: Node | undefined) => node !== undefined && builder.add(node, parents) && placed.push({ node, position: 0, offset, row }) > 0
+      const add = (node: Node | undefined) =>
+        node !== undefined &&
+        builder.add(node, parents) &&
+        placed.push({ node, position: 0, offset, row }) > 0
       const leaf = this.#leafOf(line)
       if (add(leaf)) {
         if (leaf?.isTextblock === true || line.spans.length === 0) continue
         // Text in a block such as a rule gets a block of its own.
         row = undefined
       }
-      if (!this.#decoder.plainTypes.some((type) => add(this.#fill(type.create(), line.spans)))) return this.#placeOverflow(lines, line)
+      if (!this.#decoder.plainTypes.some((type) => add(this.#fill(type.create(), line.spans))))
+        return this.#placeOverflow(lines, line)
     }
     this.#hasOverflow = false
-    if (placed.length === 0 && this.#doc.type.contentMatch.validEnd) builder.add(this.#decoder.plainTypes[0].create(), [])
+    if (placed.length === 0 && this.#doc.type.contentMatch.validEnd)
+      builder.add(this.#decoder.plainTypes[0].create(), [])
     this.#isExact = builder.isExact
     return { doc: builder.finish(), placed }
   }
@@ -199,10 +225,15 @@ export class Rendering {
     if (previous === undefined || (rest.length === 0 && previous.description === undefined)) {
       throw new TypeError('collaboration needs a schema whose document can hold a block of text')
     }
-    const spans = previous.spans.concat(rest.flatMap((line) => [{ text: LINE_FEED, attributes: {} }, ...line.spans]))
+    const spans = previous.spans.concat(
+      rest.flatMap((line) => [{ text: LINE_FEED, attributes: {} }, ...line.spans]),
+    )
     const length = rest.reduce((sum, line) => sum + line.length, previous.length)
     const isText = rest.length > 0 && this.#decoder.block(previous.description).leaf?.isTextblock === true
-    const result = this.#place([...kept, { ...previous, description: isText ? previous.description : undefined, spans, length }])
+    const result = this.#place([
+      ...kept,
+      { ...previous, description: isText ? previous.description : undefined, spans, length },
+    ])
     this.#hasOverflow = true
     return result
   }
@@ -228,7 +259,8 @@ export class Rendering {
       const marks = this.#decoder.marks(attributes, type)
       const inline = this.#decoder.inline(attributes[NODE])
       for (const part of inline === undefined ? [text] : text) {
-        const isNode = inline !== undefined && part === characterOf(inline) && match.matchType(inline.type) !== null
+        const isNode =
+          inline !== undefined && part === characterOf(inline) && match.matchType(inline.type) !== null
         append(isNode ? inline.mark(marks) : type.schema.text(part, marks))
       }
     }

@@ -18,7 +18,9 @@ function pairChildren(before: readonly Node[], after: readonly Node[]): Pair[] {
   const texts = (nodes: Node[]) => nodes.map((node) => node.textContent)
   const equal = edgePairs(before, after, (a, b) => a.eq(b))
   const similar = refine(before, after, equal, (a, b) => uniquePairs(texts(a), texts(b)))
-  return refine(before, after, similar, (a, b) => (a.length === b.length ? a.map((_, index) => [index, index]) : []))
+  return refine(before, after, similar, (a, b) =>
+    a.length === b.length ? a.map((_, index) => [index, index]) : [],
+  )
 }
 
 /** Replaces the range in which the contents of two nodes differ. That of `before` is at `start`. */
@@ -40,7 +42,10 @@ function changeContent(tr: Transaction, start: number, before: Node, after: Node
   }
   const [oldChildren, newChildren] = [childrenOf(before), childrenOf(after)]
   const pairs = pairChildren(oldChildren, newChildren)
-  if (pairs.filter(([oldIndex, newIndex]) => !before.child(oldIndex).eq(after.child(newIndex))).length > MAX_CHANGED_CHILDREN) {
+  if (
+    pairs.filter(([oldIndex, newIndex]) => !before.child(oldIndex).eq(after.child(newIndex))).length >
+    MAX_CHANGED_CHILDREN
+  ) {
     replaceDifference(tr, start, before, after)
     return
   }
@@ -49,13 +54,19 @@ function changeContent(tr: Transaction, start: number, before: Node, after: Node
     if (oldIndex + 1 < oldEnd || newIndex + 1 < newEnd) {
       const removed = before.type.create(before.attrs, oldChildren.slice(oldIndex + 1, oldEnd))
       position -= removed.content.size
-      replaceDifference(tr, position, removed, after.type.create(after.attrs, newChildren.slice(newIndex + 1, newEnd)))
+      replaceDifference(
+        tr,
+        position,
+        removed,
+        after.type.create(after.attrs, newChildren.slice(newIndex + 1, newEnd)),
+      )
     }
     const [old, child] = [oldChildren[oldIndex], newChildren[newIndex]]
     if (old === undefined || child === undefined) break
     position -= old.nodeSize
     if (!old.sameMarkup(child)) {
-      if (old.childCount > 0 && old.content.eq(child.content)) tr.setNodeMarkup(position, child.type, child.attrs, child.marks)
+      if (old.childCount > 0 && old.content.eq(child.content))
+        tr.setNodeMarkup(position, child.type, child.attrs, child.marks)
       else tr.replaceWith(position, position + old.nodeSize, child)
     } else if (!old.eq(child)) {
       changeContent(tr, position + 1, old, child)

@@ -18,16 +18,22 @@ function isJson(value: unknown, depth: number): boolean {
   if (value === null || typeof value === 'boolean') return true
   if (depth >= MAX_DEPTH) return false
   if (Array.isArray(value)) return Array.from(value).every((item) => isJson(item, depth + 1))
-  return isPlainObject(value) && Object.values(value).every((item) => item === undefined || isJson(item, depth + 1))
+  return (
+    isPlainObject(value) &&
+    Object.values(value).every((item) => item === undefined || isJson(item, depth + 1))
+  )
 }
 
 function checkAttrs({ type, attrs }: { type: { name: string }; attrs: Attrs }): void {
   for (const [name, value] of Object.entries(attrs)) {
     if (value !== undefined && !isJson(value, 0)) {
-      throw new TypeError(`the attribute "${name}" of ${type.name} cannot be stored: it must be JSON, at most ${String(MAX_DEPTH)} levels deep`)
+      throw new TypeError(
+        `the attribute "${name}" of ${type.name} cannot be stored: it must be JSON, at most ${String(MAX_DEPTH)} levels deep`,
+      )
     }
   }
-  if (runsScript(attrs)) throw new TypeError(`${type.name} cannot be stored: its URL would run a script in other users' editors`)
+  if (runsScript(attrs))
+    throw new TypeError(`${type.name} cannot be stored: its URL would run a script in other users' editors`)
 }
 
 function checkContent(parent: Node, from: number, to: number, depth: number): void {
@@ -35,14 +41,19 @@ function checkContent(parent: Node, from: number, to: number, depth: number): vo
     for (const mark of node.marks) checkAttrs(mark)
     if (node.text === undefined) {
       checkAttrs(node)
-      if (node.isBlock && depth > MAX_PARENTS) throw new RangeError(`a block cannot be stored with more than ${String(MAX_PARENTS)} ancestors`)
+      if (node.isBlock && depth > MAX_PARENTS)
+        throw new RangeError(`a block cannot be stored with more than ${String(MAX_PARENTS)} ancestors`)
       checkContent(node, from - offset - 1, to - offset - 1, depth + 1)
       return false
     }
     // The ends of the range move outwards where they would divide a pair.
-    const whole = (index: number, step: number) => (/^[\ud800-\udbff][\udc00-\udfff]/.test(node.text?.slice(index - 1, index + 1) ?? '') ? index + step : index)
+    const whole = (index: number, step: number) =>
+      /^[\ud800-\udbff][\udc00-\udfff]/.test(node.text?.slice(index - 1, index + 1) ?? '')
+        ? index + step
+        : index
     const text = node.text.slice(whole(Math.max(0, from - offset), -1), whole(to - offset, 1))
-    if (LONE_SURROGATE.test(text)) throw new TypeError('the text cannot be stored: it has half of a surrogate pair')
+    if (LONE_SURROGATE.test(text))
+      throw new TypeError('the text cannot be stored: it has half of a surrogate pair')
     return false
   })
 }
@@ -50,8 +61,11 @@ function checkContent(parent: Node, from: number, to: number, depth: number): vo
 /** Throws if a document has something that cannot be stored, and that the one before it lacks. */
 export function checkStorable(doc: Node, before: Node): void {
   if (!doc.hasMarkup(doc.type, before.attrs, before.marks)) {
-    throw new TypeError(`the attributes of the top node, ${doc.type.name}, cannot be stored; keep them under another key of the document`)
+    throw new TypeError(
+      `the attributes of the top node, ${doc.type.name}, cannot be stored; keep them under another key of the document`,
+    )
   }
   const range = changedRange(before, doc)
-  if (range !== undefined) checkContent(doc, range.from - 1, range.to + doc.content.size - before.content.size + 1, 0)
+  if (range !== undefined)
+    checkContent(doc, range.from - 1, range.to + doc.content.size - before.content.size + 1, 0)
 }

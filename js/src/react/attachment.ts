@@ -28,7 +28,11 @@ export function attachmentStore(doc: SyncedDoc, attachment: Attachment): Store<L
       doc.attachment(attachment, { signal: wanted.signal, onProgress }).then(
         (blob) => {
           // An object URL has the origin of the app.
-          settle(() => ({ url: URL.createObjectURL(isInert(blob.type) ? blob : blob.slice(0, blob.size, 'application/octet-stream')) }))
+          settle(() => ({
+            url: URL.createObjectURL(
+              isInert(blob.type) ? blob : blob.slice(0, blob.size, 'application/octet-stream'),
+            ),
+          }))
         },
         (error: unknown) => {
           settle(() => ({ error: error instanceof Error ? error : new Error(String(error)) }))

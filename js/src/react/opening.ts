@@ -38,7 +38,10 @@ export class OpeningStore<Value extends Openable> implements Store<Opening<Value
   #onChange: () => void = () => undefined
   #stop: (() => void) | undefined
 
-  constructor(open: () => Promise<Value>, policy: Policy = { hasSignedOut: () => false, followsUser: false }) {
+  constructor(
+    open: () => Promise<Value>,
+    policy: Policy = { hasSignedOut: () => false, followsUser: false },
+  ) {
     this.#open = open
     this.#policy = policy
   }
@@ -98,7 +101,9 @@ export class OpeningStore<Value extends Openable> implements Store<Opening<Value
   }
 }
 
-export function useOpeningStore<Value extends Openable>(store: OpeningStore<Value> | undefined): Opening<Value> {
+export function useOpeningStore<Value extends Openable>(
+  store: OpeningStore<Value> | undefined,
+): Opening<Value> {
   const { subscribe, get } = useMemo(() => store ?? constant<Opening<Value>>(LOADING), [store])
   return useSyncExternalStore(subscribe, get, () => LOADING)
 }
@@ -111,8 +116,12 @@ export function useOpening<Options extends SyncOptions, Value extends Openable>(
   const token = options?.token ?? undefined
   const latest = useRef<{ token: Token | undefined; user: string | undefined }>({ token, user: undefined })
   // A function is taken to be for the same user as the token before it, until it returns a token for another.
-  const subject = typeof token === 'function' ? undefined : subjectOf(typeof token === 'string' ? token : undefined)
-  const user = subject === null ? undefined : (subject === undefined && latest.current.user) || JSON.stringify([subject, options?.user])
+  const subject =
+    typeof token === 'function' ? undefined : subjectOf(typeof token === 'string' ? token : undefined)
+  const user =
+    subject === null
+      ? undefined
+      : (subject === undefined && latest.current.user) || JSON.stringify([subject, options?.user])
   const identity = options && JSON.stringify([user, options.user])
   const signedInAs = useRef(identity)
   useInsertionEffect(() => {
@@ -136,22 +145,32 @@ export function useOpening<Options extends SyncOptions, Value extends Openable>(
     let isFirst = true
     const source = () => {
       // After a change of user, the new one is known already, however slow the function is.
-      const subject = typeof latest.current.token !== 'function' ? subjectOf(latest.current.token) : isFirst ? undefined : watcher.subject
+      const subject =
+        typeof latest.current.token !== 'function'
+          ? subjectOf(latest.current.token)
+          : isFirst
+            ? undefined
+            : watcher.subject
       isFirst = false
       return new TokenSource(ask, subject)
     }
-    return new OpeningStore(() => open(options, source()), { hasSignedOut, followsUser: options.user === undefined })
+    return new OpeningStore(() => open(options, source()), {
+      hasSignedOut,
+      followsUser: options.user === undefined,
+    })
   }, [JSON.stringify(options && { ...options, token: identity })])
 
   const text = typeof token === 'string' ? token.trim() : undefined
   const used = useRef({ store, text })
   useEffect(() => {
     const before = used.current.text
-    if (used.current.store === store && text !== undefined && text !== before) store?.handleNewToken(before === undefined || grantOf(before) !== grantOf(text))
+    if (used.current.store === store && text !== undefined && text !== before)
+      store?.handleNewToken(before === undefined || grantOf(before) !== grantOf(text))
     used.current = { store, text }
   }, [store, text])
   useEffect(() => {
-    if (typeof token === 'function' && store !== undefined && options?.user === undefined) return watcher.check(token, store.restart.bind(store))
+    if (typeof token === 'function' && store !== undefined && options?.user === undefined)
+      return watcher.check(token, store.restart.bind(store))
     return undefined
   }, [store, token])
   return useOpeningStore(store)

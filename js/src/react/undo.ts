@@ -10,7 +10,12 @@ export interface Undo {
   readonly redo: () => boolean
 }
 
-export const NO_UNDO: Undo = Object.freeze({ canUndo: false, canRedo: false, undo: () => false, redo: () => false })
+export const NO_UNDO: Undo = Object.freeze({
+  canUndo: false,
+  canRedo: false,
+  undo: () => false,
+  redo: () => false,
+})
 
 /** A store that has an undo manager for as long as it has a subscriber. */
 export function undoStore(doc: Handle<unknown>, options: UndoOptions): Store<Undo> {

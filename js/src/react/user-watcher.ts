@@ -32,7 +32,11 @@ export class UserWatcher {
       if (this.#last?.subject !== last.subject) this.#onOtherUser?.()
     }
     const askSoon = () => {
-      if (this.#onOtherUser === onOtherUser) timer = setTimeout(() => void ask().catch(askSoon), Math.max(0, this.#askedAt + PAUSE_MS - performance.now()))
+      if (this.#onOtherUser === onOtherUser)
+        timer = setTimeout(
+          () => void ask().catch(askSoon),
+          Math.max(0, this.#askedAt + PAUSE_MS - performance.now()),
+        )
     }
     this.#onOtherUser = onOtherUser
     askSoon()

@@ -13,9 +13,15 @@ export function packTyped<Init>(behaviour: Behaviour<unknown, Init, unknown>, in
 }
 
 /** The `replace` of a container that shows as an object or an array. */
-export function replaceCollection<Init>(this: Behaviour<unknown, Init, unknown>, { engine, address }: MapHandle, key: string, input: Init): void {
+export function replaceCollection<Init>(
+  this: Behaviour<unknown, Init, unknown>,
+  { engine, address }: MapHandle,
+  key: string,
+  input: Init,
+): void {
   // An empty value deletes only the entries that are here, and keeps those that others add.
-  if (this.isEmpty(input)) engine.raw.mapPutValue(address, segment(key), pack(input as Value), packRules(this, input))
+  if (this.isEmpty(input))
+    engine.raw.mapPutValue(address, segment(key), pack(input as Value), packRules(this, input))
   else engine.raw.putTyped(address + segment(key), packTyped(this, input))
   engine.updated('local')
 }

@@ -97,7 +97,10 @@ export class ObjectHandle<Of extends Fields> extends KeyedHandle<Of, ObjectConte
 }
 
 /** A map with any keys, whose values all have one schema. It leaves out the values of other types. */
-export class RecordHandle<Entry extends Schema> extends KeyedHandle<Record<string, Entry>, Record<string, Infer<Entry>>> {
+export class RecordHandle<Entry extends Schema> extends KeyedHandle<
+  Record<string, Entry>,
+  Record<string, Infer<Entry>>
+> {
   /** The handle for a key. If its value is an object that exists now and is deleted later, edits through the handle throw. */
   override at<Key extends string>(key: Key): HandleOf<Record<string, Entry>[Key]> {
     const { kind, behaviour } = this.field(key)
@@ -159,7 +162,11 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
   }
 
   #insert(index: number, elements: unknown): void {
-    this.engine.raw.insertTyped(this.address, checkIndex(index, 'index'), packTyped(this.#schema.behaviour, elements))
+    this.engine.raw.insertTyped(
+      this.address,
+      checkIndex(index, 'index'),
+      packTyped(this.#schema.behaviour, elements),
+    )
   }
 
   push(value: InitOf<Element>): HandleOf<Element> {

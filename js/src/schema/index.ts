@@ -1,5 +1,16 @@
 // The functions that describe a document. The package exports them as `schema`.
 
-export { counter, disableWinsFlag, flag, log, max, min, multiValue, removeWinsSet, set, text } from './leaves.js'
+export {
+  counter,
+  disableWinsFlag,
+  flag,
+  log,
+  max,
+  min,
+  multiValue,
+  removeWinsSet,
+  set,
+  text,
+} from './leaves.js'
 export { list, object, record, tree } from './nested.js'
 export { bigint, boolean, bytes, nullable, number, oneOf, string } from './plain.js'

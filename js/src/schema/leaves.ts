@@ -2,7 +2,14 @@
 
 import { checkArray, checkBoolean, checkInteger, checkString } from '../check.js'
 import { Leaf } from '../generated/bindings.js'
-import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from '../handles/leaves.js'
+import {
+  CounterHandle,
+  ExtremeHandle,
+  FlagHandle,
+  LogHandle,
+  MultiValueHandle,
+  SetHandle,
+} from '../handles/leaves.js'
 import { TextHandle } from '../handles/text.js'
 import { Tag, type Packer } from '../packed.js'
 import type { Scalar } from '../types.js'
@@ -143,13 +150,20 @@ function collection<Entry extends Scalar, Typed>(
   return new Schema<Entry[], readonly Entry[], Typed, 'keyed'>('keyed', {
     depth: 0,
     accepts: Array.isArray,
-    read: (stored) => (Array.isArray(stored) ? stored.filter((value) => behaviour.accepts(value)).map((value) => behaviour.read(value)) : []),
-    check: (input, name) => Array.from(checkArray(input, name), (value, index) => behaviour.check(value, `${name}[${String(index)}]`)),
+    read: (stored) =>
+      Array.isArray(stored)
+        ? stored.filter((value) => behaviour.accepts(value)).map((value) => behaviour.read(value))
+        : [],
+    check: (input, name) =>
+      Array.from(checkArray(input, name), (value, index) =>
+        behaviour.check(value, `${name}[${String(index)}]`),
+      ),
     open,
     addRules: (input, pattern, rules) => {
       // A shape cannot name a remove-wins set, which continues from the plain list.
       if (leaf === Leaf.Set) rules.set(pattern, 'set')
-      else if (leaf !== Leaf.RemoveWinsSet && input.length > 0) throw noInitialContent(pattern, 'a log or a multi-value register')
+      else if (leaf !== Leaf.RemoveWinsSet && input.length > 0)
+        throw noInitialContent(pattern, 'a log or a multi-value register')
     },
     isEmpty: (input) => input.length === 0,
     pack: (input, out) => {
@@ -159,26 +173,45 @@ function collection<Entry extends Scalar, Typed>(
   })
 }
 
-function setOf<Member extends Scalar>(leaf: Leaf, member: PlainSchema<Member>): CollectionSchema<Member, SetHandle<Member>> {
+function setOf<Member extends Scalar>(
+  leaf: Leaf,
+  member: PlainSchema<Member>,
+): CollectionSchema<Member, SetHandle<Member>> {
   return collection(leaf, member, (engine, address) => new SetHandle(engine, address, leaf, member.behaviour))
 }
 
 /** A sorted set. If a member is added and deleted concurrently, it stays. */
-export function set<Member extends Scalar>(member: PlainSchema<Member>): CollectionSchema<Member, SetHandle<Member>> {
+export function set<Member extends Scalar>(
+  member: PlainSchema<Member>,
+): CollectionSchema<Member, SetHandle<Member>> {
   return setOf(Leaf.Set, member)
 }
 
 /** A sorted set. If a member is added and deleted concurrently, it is deleted. */
-export function removeWinsSet<Member extends Scalar>(member: PlainSchema<Member>): CollectionSchema<Member, SetHandle<Member>> {
+export function removeWinsSet<Member extends Scalar>(
+  member: PlainSchema<Member>,
+): CollectionSchema<Member, SetHandle<Member>> {
   return setOf(Leaf.RemoveWinsSet, member)
 }
 
 /** Entries that can only be appended. */
-export function log<Entry extends Scalar>(entry: PlainSchema<Entry>): CollectionSchema<Entry, LogHandle<Entry>> {
-  return collection(Leaf.Log, entry, (engine, address) => new LogHandle(engine, address, Leaf.Log, entry.behaviour))
+export function log<Entry extends Scalar>(
+  entry: PlainSchema<Entry>,
+): CollectionSchema<Entry, LogHandle<Entry>> {
+  return collection(
+    Leaf.Log,
+    entry,
+    (engine, address) => new LogHandle(engine, address, Leaf.Log, entry.behaviour),
+  )
 }
 
 /** A register that keeps all concurrent writes until the next one. If it is created from several values, it has the last. */
-export function multiValue<Entry extends Scalar>(entry: PlainSchema<Entry>): CollectionSchema<Entry, MultiValueHandle<Entry>> {
-  return collection(Leaf.MultiValue, entry, (engine, address) => new MultiValueHandle(engine, address, Leaf.MultiValue, entry.behaviour))
+export function multiValue<Entry extends Scalar>(
+  entry: PlainSchema<Entry>,
+): CollectionSchema<Entry, MultiValueHandle<Entry>> {
+  return collection(
+    Leaf.MultiValue,
+    entry,
+    (engine, address) => new MultiValueHandle(engine, address, Leaf.MultiValue, entry.behaviour),
+  )
 }

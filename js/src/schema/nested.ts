@@ -7,7 +7,15 @@ import { setEntry, Tag } from '../packed.js'
 import { storedKeys } from '../snapshot/keys.js'
 import { readAnew } from '../snapshot/snapshot.js'
 import { noInitialContent, replaceCollection } from './containers.js'
-import { ObjectHandle, RecordHandle, TypedListHandle, TypedTreeHandle, type Fields, type ObjectContent, type ObjectInit } from './handles.js'
+import {
+  ObjectHandle,
+  RecordHandle,
+  TypedListHandle,
+  TypedTreeHandle,
+  type Fields,
+  type ObjectContent,
+  type ObjectInit,
+} from './handles.js'
 import { checkSchema, Schema, type ElementSchema, type Infer, type InitOf, type MapSchema } from './schema.js'
 
 /** The properties of an input that are not undefined. */
@@ -17,7 +25,11 @@ function entriesOf(input: unknown, name: string): [string, unknown][] {
 }
 
 /** Checks the properties that are not undefined, and returns their copies. */
-function checkEntries(input: unknown, name: string, fieldAt: (key: string) => Schema): Record<string, unknown> {
+function checkEntries(
+  input: unknown,
+  name: string,
+  fieldAt: (key: string) => Schema,
+): Record<string, unknown> {
   if (!isPlainObject(input)) throw wrongType(name, 'a plain object', input)
   const checked = {}
   for (const key of Object.keys(input)) {
@@ -27,11 +39,18 @@ function checkEntries(input: unknown, name: string, fieldAt: (key: string) => Sc
   return checked
 }
 
-export type ObjectSchema<Of extends Fields> = Schema<ObjectContent<Of>, ObjectInit<Of>, ObjectHandle<Of>, 'map'>
+export type ObjectSchema<Of extends Fields> = Schema<
+  ObjectContent<Of>,
+  ObjectInit<Of>,
+  ObjectHandle<Of>,
+  'map'
+>
 
 /** A map with fixed fields, like a struct in Rust. It leaves alone the keys that it does not know. */
 export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
-  const all = new Map(entriesOf(fields, 'fields').map(([key, field]) => [key, checkSchema(field, `fields.${key}`)]))
+  const all = new Map(
+    entriesOf(fields, 'fields').map(([key, field]) => [key, checkSchema(field, `fields.${key}`)]),
+  )
   const fieldAt = (key: string): Schema => {
     const field = all.get(key)
     if (field === undefined) throw new TypeError(`the schema has no field ${JSON.stringify(key)}`)
@@ -43,18 +62,25 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
     accepts: isPlainObject,
     read: (stored, readPart = readAnew) => {
       const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
-      for (const { key, behaviour } of inOrder) setEntry(content, key, readPart(behaviour, Object.hasOwn(entries, key) ? entries[key] : undefined))
+      for (const { key, behaviour } of inOrder)
+        setEntry(content, key, readPart(behaviour, Object.hasOwn(entries, key) ? entries[key] : undefined))
       return content as ObjectContent<Of>
     },
     check: (input, name) => checkEntries(input, name, fieldAt),
     open: (engine, address) => new ObjectHandle<Of>(engine, address, schema, fieldAt),
     addRules: (input, pattern, rules) => {
-      for (const [key, value] of Object.entries(input)) fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
+      for (const [key, value] of Object.entries(input))
+        fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
     },
     isEmpty: (input) => Object.keys(input).every((key) => fieldAt(key).behaviour.isEmpty(input[key])),
     pack(input, out) {
-      out.byte(Tag.Map).byte(0).byte(Number(this.isEmpty(input))).length(Object.keys(input).length)
-      for (const { key, behaviour } of inOrder) if (Object.hasOwn(input, key)) behaviour.pack(input[key], out.string(key))
+      out
+        .byte(Tag.Map)
+        .byte(0)
+        .byte(Number(this.isEmpty(input)))
+        .length(Object.keys(input).length)
+      for (const { key, behaviour } of inOrder)
+        if (Object.hasOwn(input, key)) behaviour.pack(input[key], out.string(key))
     },
     replace: replaceCollection,
   })
@@ -63,7 +89,12 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
 
 type RecordInit<Entry extends Schema> = Readonly<Record<string, InitOf<Entry>>>
 
-export type RecordSchema<Entry extends Schema> = Schema<Record<string, Infer<Entry>>, RecordInit<Entry>, RecordHandle<Entry>, 'map'>
+export type RecordSchema<Entry extends Schema> = Schema<
+  Record<string, Infer<Entry>>,
+  RecordInit<Entry>,
+  RecordHandle<Entry>,
+  'map'
+>
 
 /** A map with any keys, whose values all have one schema. */
 export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> {
@@ -87,7 +118,11 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
     isEmpty: (input) => Object.values(input).every((value) => behaviour.isEmpty(value)),
     pack(input, out) {
       const entries = Object.entries(input)
-      out.byte(Tag.Map).byte(1).byte(Number(this.isEmpty(input))).length(entries.length)
+      out
+        .byte(Tag.Map)
+        .byte(1)
+        .byte(Number(this.isEmpty(input)))
+        .length(entries.length)
       for (const [key, value] of entries) behaviour.pack(value, out.string(key))
     },
     replace: replaceCollection,
@@ -95,16 +130,30 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
   return schema
 }
 
-export type ListSchema<Element extends ElementSchema> = Schema<Infer<Element>[], readonly InitOf<Element>[], TypedListHandle<Element>, 'list'>
+export type ListSchema<Element extends ElementSchema> = Schema<
+  Infer<Element>[],
+  readonly InitOf<Element>[],
+  TypedListHandle<Element>,
+  'list'
+>
 
 /** A list whose elements can be moved. They are plain values, texts, lists, objects or records. */
 export function list<Element extends ElementSchema>(element: Element): ListSchema<Element> {
-  const { behaviour } = checkSchema(element, 'the element', 'the schema of a plain value, text, list, object or record', ['plain', 'text', 'list', 'map'])
+  const { behaviour } = checkSchema(
+    element,
+    'the element',
+    'the schema of a plain value, text, list, object or record',
+    ['plain', 'text', 'list', 'map'],
+  )
   const schema: ListSchema<Element> = new Schema('list', {
     depth: 1 + behaviour.depth,
     accepts: Array.isArray,
-    read: (stored, readPart = readAnew) => (Array.isArray(stored) ? stored.map((value) => readPart(behaviour, value)) : []),
-    check: (input, name) => Array.from(checkArray(input, name), (value, index) => behaviour.check(value, `${name}[${String(index)}]`)),
+    read: (stored, readPart = readAnew) =>
+      Array.isArray(stored) ? stored.map((value) => readPart(behaviour, value)) : [],
+    check: (input, name) =>
+      Array.from(checkArray(input, name), (value, index) =>
+        behaviour.check(value, `${name}[${String(index)}]`),
+      ),
     open: (engine, address) => new TypedListHandle(engine, address, schema, element),
     addRules: (input, pattern, rules) => {
       for (const value of input) behaviour.addRules(value, `${pattern}/*`, rules)
@@ -122,7 +171,12 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
 /** A tree is created from rows like those that it reads as. Its nodes get new ids. */
 type TreeInit<Data extends MapSchema> = readonly { id?: string; depth: number; data: InitOf<Data> }[]
 
-export type TreeSchema<Data extends MapSchema> = Schema<TreeRow<Infer<Data>>[], TreeInit<Data>, TypedTreeHandle<Data>, 'keyed'>
+export type TreeSchema<Data extends MapSchema> = Schema<
+  TreeRow<Infer<Data>>[],
+  TreeInit<Data>,
+  TypedTreeHandle<Data>,
+  'keyed'
+>
 
 function isRow(stored: unknown): stored is TreeRow {
   return isPlainObject(stored) && typeof stored.id === 'string' && typeof stored.depth === 'number'
@@ -133,12 +187,17 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
   const { behaviour } = checkSchema(data, 'the data', 'an object or record schema', ['map'])
   const accepts = (stored: unknown): stored is TreeRow[] => Array.isArray(stored) && stored.every(isRow)
   const rowReader = {
-    read: ({ id, depth, data: stored }: TreeRow, readPart = readAnew) => ({ id, depth, data: readPart(behaviour, stored) }),
+    read: ({ id, depth, data: stored }: TreeRow, readPart = readAnew) => ({
+      id,
+      depth,
+      data: readPart(behaviour, stored),
+    }),
   }
   const schema: TreeSchema<Data> = new Schema('keyed', {
     depth: 1 + behaviour.depth,
     accepts,
-    read: (stored, readPart = readAnew) => (accepts(stored) ? stored.map((row) => readPart(rowReader, row)) : []),
+    read: (stored, readPart = readAnew) =>
+      accepts(stored) ? stored.map((row) => readPart(rowReader, row)) : [],
     check: (input, name) => {
       let deepest = 0
       return Array.from(checkArray(input, name), (row, index) => {

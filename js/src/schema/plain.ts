@@ -15,7 +15,12 @@ interface PlainType<Type> {
   fallback: Type
 }
 
-function plain<Type extends Scalar>({ expected, is, convert = (stored) => stored, fallback }: PlainType<Type>): PlainSchema<Type> {
+function plain<Type extends Scalar>({
+  expected,
+  is,
+  convert = (stored) => stored,
+  fallback,
+}: PlainType<Type>): PlainSchema<Type> {
   const check = (input: unknown, name: string): Type => {
     if (!is(input)) throw wrongType(name, expected, input)
     return checkScalar(input, name) as Type
@@ -52,7 +57,8 @@ export function number(fallback = 0): PlainSchema<number> {
 
 /** An integer of 64 bits with a sign. */
 export function bigint(fallback = 0n): PlainSchema<bigint> {
-  const convert = (stored: unknown): unknown => (Number.isSafeInteger(stored) ? BigInt(stored as number) : stored)
+  const convert = (stored: unknown): unknown =>
+    Number.isSafeInteger(stored) ? BigInt(stored as number) : stored
   return plain({ expected: 'a bigint', is: (value) => typeof value === 'bigint', convert, fallback })
 }
 
@@ -68,7 +74,11 @@ export function bytes(): PlainSchema<Uint8Array> {
 export function oneOf<const Name extends string>(names: readonly [Name, ...Name[]]): PlainSchema<Name> {
   const all: unknown[] = Array.from(checkArray(names, 'names'), (name) => checkString(name, 'a name'))
   if (all.length === 0) throw new RangeError('names must not be empty')
-  return plain({ expected: `one of ${JSON.stringify(all)}`, is: (value) => all.includes(value), fallback: names[0] })
+  return plain({
+    expected: `one of ${JSON.stringify(all)}`,
+    is: (value) => all.includes(value),
+    fallback: names[0],
+  })
 }
 
 /** A plain value or null, which is the default. */

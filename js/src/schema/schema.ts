@@ -72,7 +72,12 @@ export type ElementSchema = Schema<unknown, unknown, unknown, Exclude<Kind, 'key
 
 export type MapSchema = Schema<unknown, unknown, unknown, 'map'>
 
-export function checkSchema(schema: unknown, name: string, expected = 'a schema', kinds?: readonly Kind[]): Schema {
+export function checkSchema(
+  schema: unknown,
+  name: string,
+  expected = 'a schema',
+  kinds?: readonly Kind[],
+): Schema {
   if (!(schema instanceof Schema)) throw wrongType(name, expected, schema)
   const checked = schema as Schema
   if (kinds?.includes(checked.kind) === false) throw new TypeError(`${name} must be ${expected}`)

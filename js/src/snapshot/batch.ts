@@ -6,7 +6,8 @@ const FEW = 200
 /** The pointers of the containers around a path, from the outermost. */
 function ancestorsOf(path: string): string[] {
   const ancestors = []
-  for (let end = path.indexOf('/'); end >= 0; end = path.indexOf('/', end + 1)) ancestors.push(path.slice(0, end))
+  for (let end = path.indexOf('/'); end >= 0; end = path.indexOf('/', end + 1))
+    ancestors.push(path.slice(0, end))
   return ancestors
 }
 
@@ -22,7 +23,9 @@ export class Batch {
 
   /** Patches that include all that concern the container at this pointer; undefined if reading it again is faster than those. */
   patchesFor(pointer: string): readonly Patch[] | undefined {
-    const all = (this.#patches ??= this.changes.flatMap(({ patches }) => patches).filter(({ type }) => type !== 'mark'))
+    const all = (this.#patches ??= this.changes
+      .flatMap(({ patches }) => patches)
+      .filter(({ type }) => type !== 'mark'))
     if (all.length <= FEW) return all
     const { paths, within } = (this.#index ??= indexOf(all))
     const own = within.get(pointer) ?? []

@@ -10,7 +10,11 @@ export function isWithin(path: string, outer: string): boolean {
  * The pointer of the container at `address` after a splice of a list around it. It is undefined if the splice has removed or moved
  * that element, or if the address does not lead through an element there.
  */
-export function afterSplice(pointer: string, address: string, splice: Extract<Patch, { type: 'splice' }>): string | undefined {
+export function afterSplice(
+  pointer: string,
+  address: string,
+  splice: Extract<Patch, { type: 'splice' }>,
+): string | undefined {
   // The pointer has two steps for a tree node, its row and `data`, where the address has one.
   const steps = address.replace(/\/~@/g, '//').split('/')
   const depth = splice.path.split('/').length

@@ -49,13 +49,19 @@ function shareElements(old: unknown[] | undefined, next: unknown[]): unknown {
   // Between those ends, elements may have moved. Each new one is compared with the one that it most likely continues.
   const [had, has] = [new Set(before.slice(start, oldEnd)), new Set(next.slice(start, end))]
   const gone = new Map<string, unknown>()
-  for (const element of had) if (isContainer(element) && !has.has(element)) gone.set(fingerprint(element), element)
+  for (const element of had)
+    if (isContainer(element) && !has.has(element)) gone.set(fingerprint(element), element)
   for (let index = start; index < end; index++) {
     const element = next[index]
     if (!isContainer(element) || had.has(element)) continue
-    next[index] = share((gone.size > 0 ? gone.get(fingerprint(element)) : undefined) ?? before[index], element)
+    next[index] = share(
+      (gone.size > 0 ? gone.get(fingerprint(element)) : undefined) ?? before[index],
+      element,
+    )
   }
-  return old?.length === next.length && old.every((element, index) => Object.is(element, next[index])) ? old : next
+  return old?.length === next.length && old.every((element, index) => Object.is(element, next[index]))
+    ? old
+    : next
 }
 
 function isContainer(value: unknown): value is object {
@@ -66,5 +72,7 @@ function isContainer(value: unknown): value is object {
 function fingerprint(element: object): string {
   const { id } = element as { id?: unknown }
   if (typeof id === 'string' || typeof id === 'number') return `#${String(id)}`
-  return JSON.stringify(element, (_, value: unknown) => (typeof value === 'bigint' || value instanceof Uint8Array ? String(value) : value))
+  return JSON.stringify(element, (_, value: unknown) =>
+    typeof value === 'bigint' || value instanceof Uint8Array ? String(value) : value,
+  )
 }

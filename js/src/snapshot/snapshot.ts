@@ -68,7 +68,11 @@ export class Snapshot<Content> {
   }
 
   get(): Content {
-    if (this.#revision === undefined || (this.#followers === 0 && this.#revision !== this.#handle.engine.revision)) this.#load()
+    if (
+      this.#revision === undefined ||
+      (this.#followers === 0 && this.#revision !== this.#handle.engine.revision)
+    )
+      this.#load()
     if (this.#hasNewStored) {
       const content = this.#readPart(this.#source.reader ?? UNTYPED, this.#stored) as Content
       // A change may concern only what a schema leaves out.
@@ -142,10 +146,12 @@ export class Snapshot<Content> {
     let tree: string | undefined
     for (const patch of patches) {
       if (tree !== undefined) {
-        if (isWithin(patch.path, tree) ? !this.#onlyShifts(patch, tree) : isWithin(tree, patch.path)) return false
+        if (isWithin(patch.path, tree) ? !this.#onlyShifts(patch, tree) : isWithin(tree, patch.path))
+          return false
       } else if (isWithin(patch.path, pointer)) {
         const path = patch.path.slice(pointer.length)
-        if (!this.#canApply(patch, path) || !(draft ??= new Draft(this.#stored)).apply(patch, path)) return false
+        if (!this.#canApply(patch, path) || !(draft ??= new Draft(this.#stored)).apply(patch, path))
+          return false
       } else if (isWithin(pointer, patch.path)) {
         if (patch.type === 'splice') pointer = afterSplice(pointer, this.#handle.address, patch)
         else if (this.#onlyShifts(patch, patch.path)) tree = patch.path

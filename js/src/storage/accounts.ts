@@ -42,7 +42,9 @@ export async function listAccounts(store: Store): Promise<Account[]> {
 }
 
 export function accountsAt(all: readonly Account[], addresses: readonly string[]): Account[] {
-  return all.filter(({ servers }) => (addresses.length === 0 ? servers.length === 0 : servers.some((it) => addresses.includes(it))))
+  return all.filter(({ servers }) =>
+    addresses.length === 0 ? servers.length === 0 : servers.some((it) => addresses.includes(it)),
+  )
 }
 
 let latestChange: Promise<unknown> = Promise.resolve()
@@ -53,7 +55,9 @@ export function exclusively<Result>(change: () => Promise<Result>): Promise<Resu
   let attempt: Promise<Result> | undefined
   const start = () => (attempt ??= change())
   // The request fails without calling back if the page may not use Web Locks.
-  const result = latestChange.then(() => locks?.request('sync-daemon accounts', start).catch(() => undefined)).then(start)
+  const result = latestChange
+    .then(() => locks?.request('sync-daemon accounts', start).catch(() => undefined))
+    .then(start)
   latestChange = result.catch(() => undefined)
   return result
 }
@@ -62,15 +66,25 @@ function ownAccounts(candidates: readonly Account[], { servers, user, subject }:
   if (servers.length === 0) return candidates.filter((account) => account.user === user)
   if (candidates.every(isGuest)) return [...candidates] // A guest who signs in keeps the data.
   const hasSubject = (account: Account) => typeof subject === 'string' && account.subject === subject
-  if (user !== undefined) return candidates.filter((account) => (account.user === undefined ? hasSubject(account) : account.user === user))
+  if (user !== undefined)
+    return candidates.filter((account) =>
+      account.user === undefined ? hasSubject(account) : account.user === user,
+    )
   if (subject === null) return candidates.filter(isGuest)
   if (subject === undefined) return candidates.filter((account) => !isGuest(account)).slice(0, 1)
-  const own = candidates.filter((account) => hasSubject(account) && (subject !== '' || account.user === undefined))
-  return own.filter((account) => account.user === undefined || account.user === own.find((it) => it.user !== undefined)?.user)
+  const own = candidates.filter(
+    (account) => hasSubject(account) && (subject !== '' || account.user === undefined),
+  )
+  return own.filter(
+    (account) => account.user === undefined || account.user === own.find((it) => it.user !== undefined)?.user,
+  )
 }
 
 /** An account that is not stored yet. Its id depends on the owner alone, so that two processes agree on it without a lock. */
-export function newAccount({ servers, user, subject }: Owner, isTaken: (id: string) => boolean = () => false): Account {
+export function newAccount(
+  { servers, user, subject }: Owner,
+  isTaken: (id: string) => boolean = () => false,
+): Account {
   const stem = hashOf(JSON.stringify([[...servers].sort(), user, subject ?? null])).toString(36)
   let number = 0
   while (isTaken(`${stem}-${String(number)}`)) number++
@@ -78,12 +92,16 @@ export function newAccount({ servers, user, subject }: Owner, isTaken: (id: stri
 }
 
 /** The owner's account, and any others that have turned out to be the same owner's. It must run `exclusively`. */
-export async function findAccount(store: Store, owner: Owner): Promise<{ account: Account; others: Account[] }> {
+export async function findAccount(
+  store: Store,
+  owner: Owner,
+): Promise<{ account: Account; others: Account[] }> {
   const [all, ended] = await Promise.all([listAccounts(store), listEnded(store)])
   const candidates = accountsAt(all, [...owner.servers, ...owner.previous])
   const own = ownAccounts(candidates, owner)
   const found = own.find(({ id }) => !ended.includes(id))
-  const base = found ?? newAccount(owner, (id) => ended.includes(id) || all.some((account) => account.id === id))
+  const base =
+    found ?? newAccount(owner, (id) => ended.includes(id) || all.some((account) => account.id === id))
   const isPrevious = (address: string) => owner.previous.includes(address) && !owner.servers.includes(address)
   const addresses = [base, ...own].flatMap(({ servers }) => servers)
   const account: Account = {
@@ -95,14 +113,24 @@ export async function findAccount(store: Store, owner: Owner): Promise<{ account
     movedAt: addresses.some(isPrevious) ? Date.now() : base.movedAt,
   }
   // With a full store, the account is written along with its first data.
-  if (!isEqual(JSON.parse(JSON.stringify(account)), found)) await saveAccount(store, account).catch(() => undefined)
+  if (!isEqual(JSON.parse(JSON.stringify(account)), found))
+    await saveAccount(store, account).catch(() => undefined)
   return { account, others: own.filter((other) => other !== found) }
 }
 
 /** An account of the user that has a document with this name or prefix. One without a server is preferred. */
-export async function findHolder(store: Store, all: readonly Account[], user: string | undefined, name: string, isPrefix: boolean): Promise<Account | undefined> {
+export async function findHolder(
+  store: Store,
+  all: readonly Account[],
+  user: string | undefined,
+  name: string,
+  isPrefix: boolean,
+): Promise<Account | undefined> {
   const local = accountsAt(all, []).filter((account) => account.user === user)
-  const synced = all.filter((account) => account.servers.length > 0 && (user === undefined || (account.user ?? account.subject) === user))
+  const synced = all.filter(
+    (account) =>
+      account.servers.length > 0 && (user === undefined || (account.user ?? account.subject) === user),
+  )
   for (const account of [...local, ...synced]) {
     const parent = [...dataKey(account.id), 'records']
     const keys = await store.keys(isPrefix ? parent : [...parent, name])
@@ -112,7 +140,11 @@ export async function findHolder(store: Store, all: readonly Account[], user: st
 }
 
 /** Returns the account if a token with this subject may be used for it. It must run `exclusively`. */
-export async function admitSubject(store: Store, known: Account, subject: string): Promise<Account | undefined> {
+export async function admitSubject(
+  store: Store,
+  known: Account,
+  subject: string,
+): Promise<Account | undefined> {
   const all = await listAccounts(store).catch(() => [])
   const account = all.find(({ id }) => id === known.id) ?? known
   if (account.subject !== undefined) return account.subject === subject ? account : undefined
@@ -122,7 +154,10 @@ export async function admitSubject(store: Store, known: Account, subject: string
 }
 
 export async function saveAccount(store: Store, account: Account): Promise<void> {
-  await store.write({ changes: [{ key: accountKey(account.id), value: JSON.stringify(account) }], unless: endKey(account.id) })
+  await store.write({
+    changes: [{ key: accountKey(account.id), value: JSON.stringify(account) }],
+    unless: endKey(account.id),
+  })
 }
 
 export async function listEnded(store: Store): Promise<string[]> {
@@ -136,7 +171,11 @@ export async function endAccount(store: Store, id: string): Promise<void> {
 
 /** Ends an account, and removes its data. */
 export async function removeAccount(store: Store, id: string): Promise<void> {
-  const [end, ...removal] = [{ key: endKey(id), value: id }, { key: dataKey(id), isTree: true }, { key: accountKey(id) }]
+  const [end, ...removal] = [
+    { key: endKey(id), value: id },
+    { key: dataKey(id), isTree: true },
+    { key: accountKey(id) },
+  ]
   // A store that is full refuses every write that adds a key.
   await store.write({ changes: [end, ...removal] }).catch(async () => {
     await store.write({ changes: removal })

@@ -57,7 +57,11 @@ export class Cache<Value extends { readonly name: string }> {
     clearTimeout(this.#timer)
     this.#timer = undefined
     if (this.#isLoaded && this.#unsaved.size > 0) {
-      const changes = Array.from(this.#unsaved, (bucket) => ({ key: [...this.#key, String(bucket)], value: this.#encode(bucket), isCache: true }))
+      const changes = Array.from(this.#unsaved, (bucket) => ({
+        key: [...this.#key, String(bucket)],
+        value: this.#encode(bucket),
+        isCache: true,
+      }))
       this.#unsaved = new Set()
       const write = () => this.#partition.write(changes, { isUrgent }).catch(() => undefined)
       // An earlier write must not overtake this one.

@@ -88,11 +88,15 @@ export class Catalogue {
     const reading = Promise.all([this.#entries.read(), this.#partition.keys(['records'])])
     const [entries, keys] = await reading.finally(() => this.#overtaking.delete(writes))
     this.#keys.clear()
-    for (const [, name = '', key = ''] of keys) this.#keys.set(name, (this.#keys.get(name) ?? new Set<string>()).add(key))
+    for (const [, name = '', key = ''] of keys)
+      this.#keys.set(name, (this.#keys.get(name) ?? new Set<string>()).add(key))
     for (const written of writes) this.#applyKeys(written)
-    for (const entry of entries) if (!this.entries.has(entry.name) || !this.#isCurrent(entry.name)) this.#entries.set(entry.name, entry, false)
+    for (const entry of entries)
+      if (!this.entries.has(entry.name) || !this.#isCurrent(entry.name))
+        this.#entries.set(entry.name, entry, false)
     this.#entries.markLoaded()
-    for (const name of new Set([...this.#keys.keys(), ...this.entries.keys(), ...this.#stale])) this.#review(name)
+    for (const name of new Set([...this.#keys.keys(), ...this.entries.keys(), ...this.#stale]))
+      this.#review(name)
   }
 
   /** Resolves when the entries are stored, so that the next start need not load any document. */
@@ -112,7 +116,9 @@ export class Catalogue {
     for (const writes of this.#overtaking) writes.push(written)
     this.#applyKeys(written)
     // A tab that has not heard of a new epoch yet may still write in the old one.
-    const isLatest = entry !== undefined && (entry.epoch >= (this.entries.get(name)?.epoch ?? '') || entry.basis === this.#basisOf(name))
+    const isLatest =
+      entry !== undefined &&
+      (entry.epoch >= (this.entries.get(name)?.epoch ?? '') || entry.basis === this.#basisOf(name))
     if (isLatest) {
       // A writer that has not read all records may not know the unsent edits in the others.
       const hidden = entry.basis === this.#basisOf(name) ? 0 : (this.entries.get(name)?.unsynced ?? 0)

@@ -31,21 +31,34 @@ export async function syncDirectory(path: string): Promise<void> {
 export async function createDirectory(path: string): Promise<void> {
   const outermost = await mkdir(path, { recursive: true })
   if (outermost === undefined) return
-  for (let created = path; created.length >= outermost.length; created = dirname(created)) await syncDirectory(dirname(created))
+  for (let created = path; created.length >= outermost.length; created = dirname(created))
+    await syncDirectory(dirname(created))
 }
 
 /** The files of a directory that have this extension, as they were at one moment, in order. Known ones are only listed. */
-export async function readFiles(directory: string, extension: string, isKnown: (stem: string) => boolean): Promise<Map<string, Uint8Array | undefined>> {
+export async function readFiles(
+  directory: string,
+  extension: string,
+  isKnown: (stem: string) => boolean,
+): Promise<Map<string, Uint8Array | undefined>> {
   const found = new Map<string, Uint8Array | undefined>()
   // Another process may compact meanwhile. Its snapshot exists before the records vanish, so the next listing has it.
   for (let round = 0; round < MAX_LISTINGS; round++) {
     const files = (await unlessMissing(readdir(directory))) ?? []
-    const stems = new Set(files.filter((file) => file.endsWith(extension)).map((file) => file.slice(0, -extension.length)))
+    const stems = new Set(
+      files.filter((file) => file.endsWith(extension)).map((file) => file.slice(0, -extension.length)),
+    )
     for (const stem of found.keys()) if (!stems.has(stem)) found.delete(stem)
-    await forEach([...stems].filter((stem) => !found.has(stem)), WIDTH, async (stem) => {
-      const bytes = isKnown(stem) ? undefined : await unlessMissing(readFile(join(directory, stem + extension)))
-      if (bytes !== undefined || isKnown(stem)) found.set(stem, bytes)
-    })
+    await forEach(
+      [...stems].filter((stem) => !found.has(stem)),
+      WIDTH,
+      async (stem) => {
+        const bytes = isKnown(stem)
+          ? undefined
+          : await unlessMissing(readFile(join(directory, stem + extension)))
+        if (bytes !== undefined || isKnown(stem)) found.set(stem, bytes)
+      },
+    )
     if (found.size === stems.size) return new Map([...found].sort(([a], [b]) => (a < b ? -1 : 1)))
   }
   throw new Error(`a file in ${directory} is listed but cannot be found`)

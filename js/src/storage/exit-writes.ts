@@ -14,7 +14,12 @@ interface Kept {
 /** Returns the name of the item, or nothing if `localStorage` is full or missing. */
 export function keepWrite({ changes, unless }: Write): string | undefined {
   const name = PREFIX + newReplicaId()
-  const kept: Kept = { changes: changes.flatMap(({ key, value }) => (value instanceof Uint8Array ? [[key, toBase64(value)]] : [])), unless }
+  const kept: Kept = {
+    changes: changes.flatMap(({ key, value }) =>
+      value instanceof Uint8Array ? [[key, toBase64(value)]] : [],
+    ),
+    unless,
+  }
   try {
     localStorage.setItem(name, JSON.stringify(kept))
     return name
@@ -32,7 +37,15 @@ export function keptWrites(): [string, Write][] {
   return names().flatMap((name): [string, Write][] => {
     try {
       const { changes, unless } = JSON.parse(localStorage.getItem(name) ?? '') as Kept
-      return [[name, { changes: changes.map(([key, value]) => ({ key: [...key], value: fromBase64(value) })), ...(unless && { unless: [...unless] }) }]]
+      return [
+        [
+          name,
+          {
+            changes: changes.map(([key, value]) => ({ key: [...key], value: fromBase64(value) })),
+            ...(unless && { unless: [...unless] }),
+          },
+        ],
+      ]
     } catch {
       return [] // another tab has just dropped it, or it is damaged
     }

@@ -25,7 +25,8 @@ function escape(part: string): string {
 }
 
 const isHash = (name: string) => name.startsWith('__')
-const unescape = (name: string) => name.replace(/(_[0-9a-f]{2})+/g, (run) => Buffer.from(run.replaceAll('_', ''), 'hex').toString())
+const unescape = (name: string) =>
+  name.replace(/(_[0-9a-f]{2})+/g, (run) => Buffer.from(run.replaceAll('_', ''), 'hex').toString())
 
 /** A file for each value, in a directory for each part of its key. A file gets its name only once it is complete. */
 export class FileStore implements Store {
@@ -49,7 +50,9 @@ export class FileStore implements Store {
   async texts(parent: Key): Promise<string[]> {
     const [paths, texts]: [string[], string[]] = [[], []]
     await this.#walk(parent, TEXT, (path) => void paths.push(path))
-    await forEach(paths, WIDTH, async (path) => texts.push((await unlessMissing(readFile(path, 'utf8'))) ?? ''))
+    await forEach(paths, WIDTH, async (path) =>
+      texts.push((await unlessMissing(readFile(path, 'utf8'))) ?? ''),
+    )
     return texts
   }
 
@@ -84,18 +87,30 @@ export class FileStore implements Store {
     return join(this.#root, ...key.map(escape))
   }
 
-  async #walk(parent: Key, extension: string, visit: (path: string, directory: Key, stem: string) => void): Promise<void> {
+  async #walk(
+    parent: Key,
+    extension: string,
+    visit: (path: string, directory: Key, stem: string) => void,
+  ): Promise<void> {
     const path = this.#path(parent)
     const entries = (await unlessMissing(readdir(path, { withFileTypes: true }))) ?? []
-    for (const { name } of entries) if (name.endsWith(extension)) visit(join(path, name), parent, name.slice(0, -extension.length))
-    await forEach(entries.filter((entry) => entry.isDirectory()), WIDTH, async ({ name }) => {
-      const part = isHash(name) ? await unlessMissing(readFile(join(path, name, FULL_NAME), 'utf8')) : unescape(name)
-      if (part !== undefined) await this.#walk([...parent, part], extension, visit)
-    })
+    for (const { name } of entries)
+      if (name.endsWith(extension)) visit(join(path, name), parent, name.slice(0, -extension.length))
+    await forEach(
+      entries.filter((entry) => entry.isDirectory()),
+      WIDTH,
+      async ({ name }) => {
+        const part = isHash(name)
+          ? await unlessMissing(readFile(join(path, name, FULL_NAME), 'utf8'))
+          : unescape(name)
+        if (part !== undefined) await this.#walk([...parent, part], extension, visit)
+      },
+    )
   }
 
   async #has(key: Key): Promise<boolean> {
-    for (const extension of [BYTES, TEXT]) if (await unlessMissing(stat(this.#path(key) + extension))) return true
+    for (const extension of [BYTES, TEXT])
+      if (await unlessMissing(stat(this.#path(key) + extension))) return true
     return false
   }
 
@@ -151,6 +166,7 @@ async function replaceFile(path: string, content: Uint8Array | string, isDurable
 async function removeAbandoned(directory: string): Promise<void> {
   for (const file of (await unlessMissing(readdir(directory))) ?? []) {
     const details = file.endsWith(UNFINISHED) ? await unlessMissing(stat(join(directory, file))) : undefined
-    if (details !== undefined && Date.now() - details.mtimeMs > ABANDONED_AFTER_MS) await rm(join(directory, file), { force: true })
+    if (details !== undefined && Date.now() - details.mtimeMs > ABANDONED_AFTER_MS)
+      await rm(join(directory, file), { force: true })
   }
 }

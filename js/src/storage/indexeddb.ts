@@ -80,7 +80,10 @@ export class IndexedDbStore implements Store {
   }
 
   write(write: Write): Promise<boolean[]> {
-    if (write.isUrgent) return write.changes.some(({ isUnsent }) => isUnsent) ? this.#writeAndKeep(write) : this.#writeNow(write)
+    if (write.isUrgent)
+      return write.changes.some(({ isUnsent }) => isUnsent)
+        ? this.#writeAndKeep(write)
+        : this.#writeNow(write)
     return new Promise((resolve, reject) => {
       this.#queue.push({ write, resolve, reject })
       if (!this.#isWriting) void this.#drain()
@@ -126,7 +129,7 @@ export class IndexedDbStore implements Store {
   async #drain(): Promise<void> {
     this.#isWriting = true
     await Promise.resolve()
-    for (let first; (first = this.#queue[0]) !== undefined; ) {
+    for (let first; (first = this.#queue[0]) !== undefined;) {
       // A blocked write must not take those of another user down with it.
       const guard = join(first.write.unless ?? [])
       const isAlike = ({ write }: Queued) => join(write.unless ?? []) === guard
@@ -157,15 +160,21 @@ export class IndexedDbStore implements Store {
         // The transaction now needs nothing more from this page, and completes even if the page is closed.
         values.transaction.commit()
       })
-      for (const { write, resolve } of batch) resolve(write.probes?.map((probe) => counts.get(join(probe))?.result !== 0) ?? [])
+      for (const { write, resolve } of batch)
+        resolve(write.probes?.map((probe) => counts.get(join(probe))?.result !== 0) ?? [])
     } catch (error) {
-      for (const { reject } of batch) reject((error as Error).name === 'ConstraintError' ? new Blocked() : error)
+      for (const { reject } of batch)
+        reject((error as Error).name === 'ConstraintError' ? new Blocked() : error)
     }
   }
 
   /** If the database is open, the requests are made before this returns. */
-  async #transact<Result>(mode: IDBTransactionMode, request: (values: IDBObjectStore) => Result): Promise<Result> {
-    const database = this.#database ?? (await (this.#opening ??= this.#open().finally(() => (this.#opening = undefined))))
+  async #transact<Result>(
+    mode: IDBTransactionMode,
+    request: (values: IDBObjectStore) => Result,
+  ): Promise<Result> {
+    const database =
+      this.#database ?? (await (this.#opening ??= this.#open().finally(() => (this.#opening = undefined))))
     try {
       const transaction = database.transaction(VALUES, mode, { durability: 'strict' })
       const result = request(transaction.objectStore(VALUES))
@@ -197,7 +206,11 @@ export class IndexedDbStore implements Store {
       }
       request.onerror = (event) => {
         event.preventDefault() // or Firefox reports it as uncaught
-        reject(request.error?.name === 'VersionError' ? tooNew() : (request.error ?? new Error('the database cannot be opened')))
+        reject(
+          request.error?.name === 'VersionError'
+            ? tooNew()
+            : (request.error ?? new Error('the database cannot be opened')),
+        )
       }
     })
     database.onclose = database.onversionchange = (event: Event) => {
@@ -214,6 +227,9 @@ function requestDatabase(): IDBOpenDBRequest {
   try {
     return indexedDB.open(DATABASE, DATABASE_VERSION)
   } catch (cause) {
-    throw new SyncError({ code: 'storage-unavailable', message: `IndexedDB cannot be used here: ${String(cause)}` }, { cause })
+    throw new SyncError(
+      { code: 'storage-unavailable', message: `IndexedDB cannot be used here: ${String(cause)}` },
+      { cause },
+    )
   }
 }

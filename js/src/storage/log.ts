@@ -71,14 +71,20 @@ export class Log {
 
   get needsCompaction(): boolean {
     const { largest, others } = this.#weigh()
-    return others - this.#left.weight > Math.max(largest, MIN_WEIGHT_TO_COMPACT) || this.#records.size - this.#left.records > MAX_NEW_RECORDS
+    return (
+      others - this.#left.weight > Math.max(largest, MIN_WEIGHT_TO_COMPACT) ||
+      this.#records.size - this.#left.records > MAX_NEW_RECORDS
+    )
   }
 
   /** Applies the records that others have written, and finds out which are gone. */
   async read(): Promise<void> {
     const { partition, catalogue } = this.#place
     const listed = catalogue.keysOf(this.#name)
-    const found = await partition.read(recordsKey(this.#name), (key) => this.#records.has(key) || epochOf(key) < this.#replica.epoch)
+    const found = await partition.read(
+      recordsKey(this.#name),
+      (key) => this.#records.has(key) || epochOf(key) < this.#replica.epoch,
+    )
     this.#replica.enter(latestEpoch(found.keys()))
     const before = this.version
     for (const key of this.#records.keys()) if (!found.has(key)) this.#records.delete(key)
@@ -95,14 +101,26 @@ export class Log {
     this.#version = joinSpans([...this.#records.values()].flatMap(({ spans }) => spans ?? []))
     if (this.#records.size === 0) this.#note = {}
     if (!covers(this.#version, before)) {
-      this.#onLoss({ code: 'storage-cleared', message: 'the local copy was evicted or deleted, and is written again from memory' })
+      this.#onLoss({
+        code: 'storage-cleared',
+        message: 'the local copy was evicted or deleted, and is written again from memory',
+      })
     }
     const known = new Set(listed)
-    const [added, removed] = [[...found.keys()].filter((key) => !known.has(key)), listed.filter((key) => !found.has(key))]
+    const [added, removed] = [
+      [...found.keys()].filter((key) => !known.has(key)),
+      listed.filter((key) => !found.has(key)),
+    ]
     if (added.length + removed.length > 0) catalogue.record({ name: this.#name, added, removed })
     for (const [key, value, damage] of damaged) {
-      this.#onLoss({ code: 'storage-damaged', message: `the record ${key} of the local copy was set aside: ${damage}` })
-      await partition.write([{ key: ['damaged', this.#name, key], value }, { key: [...recordsKey(this.#name), key] }])
+      this.#onLoss({
+        code: 'storage-damaged',
+        message: `the record ${key} of the local copy was set aside: ${damage}`,
+      })
+      await partition.write([
+        { key: ['damaged', this.#name, key], value },
+        { key: [...recordsKey(this.#name), key] },
+      ])
       this.#place.announce({ name: this.#name, added: [], removed: [key] }, this.#replica)
     }
   }
@@ -121,14 +139,20 @@ export class Log {
     const announce = () => {
       this.#place.announce({ name: this.#name, added: [key], removed: [] })
     }
-    const change = { key: [...recordsKey(this.#name), key], value, isUnsent: this.#replica.unsynced > 0 && !this.isComplete }
+    const change = {
+      key: [...recordsKey(this.#name), key],
+      value,
+      isUnsent: this.#replica.unsynced > 0 && !this.isComplete,
+    }
     this.#place.partition.write([change], { isUrgent: true }).then(announce, () => undefined)
   }
 
   /** Replaces the records by one. Those stay whose edits the replica lacks: they wait for earlier edits, which a daemon may have. */
   async compact(snapshot = this.#snapshot()): Promise<void> {
     const version = this.#replica.version
-    const replaces = [...this.#records].filter(([, { spans }]) => spans === undefined || covers(version, spans)).map(([key]) => key)
+    const replaces = [...this.#records]
+      .filter(([, { spans }]) => spans === undefined || covers(version, spans))
+      .map(([key]) => key)
     try {
       await this.#write(snapshot, replaces)
     } finally {
@@ -172,7 +196,12 @@ export class Log {
   #recordAfter(version: Spans, outbox: readonly Uint8Array[]): StoredRecord {
     const blocks = covers(noSpans(), version) ? this.#replica.inBlocks() : undefined
     const note = isEqual(this.#note, this.#replica.note) ? {} : this.#replica.note
-    return { delta: blocks ?? this.#replica.deltaAfter(version), isInBlocks: blocks !== undefined, note, outbox }
+    return {
+      delta: blocks ?? this.#replica.deltaAfter(version),
+      isInBlocks: blocks !== undefined,
+      note,
+      outbox,
+    }
   }
 
   #weigh(): { largest: number; others: number } {
@@ -190,7 +219,10 @@ export class Log {
       const record = decodeRecord(bytes)
       this.#replica.load(record)
       this.#note = joinNotes(this.#note, record.note ?? {})
-      this.#records.set(key, { spans: record.delta && spansOf(record.delta), weight: bytes.length + RECORD_WEIGHT })
+      this.#records.set(key, {
+        spans: record.delta && spansOf(record.delta),
+        weight: bytes.length + RECORD_WEIGHT,
+      })
       return undefined
     } catch (error) {
       if (error instanceof SyncError) throw error
@@ -202,11 +234,22 @@ export class Log {
     const [name, epoch, parent] = [this.#name, this.#epoch, recordsKey(this.#name)]
     const [key, value, spans] = [newKey(epoch), encodeRecord(record), record.delta && spansOf(record.delta)]
     // Earlier epochs go only when this one's first content is written, which a tab may hear of later than of the epoch.
-    const removed = new Set([...replaces, ...(this.#replica.note.replaced === undefined ? [] : this.#outdated)])
-    const entry = this.#replica.describe(name, basisOf([...this.#records.keys(), ...this.#outdated, key].filter((it) => !removed.has(it))))
-    const changes: Change[] = [{ key: [...parent, key], value }, ...Array.from(removed, (old) => ({ key: [...parent, old] }))]
+    const removed = new Set([
+      ...replaces,
+      ...(this.#replica.note.replaced === undefined ? [] : this.#outdated),
+    ])
+    const entry = this.#replica.describe(
+      name,
+      basisOf([...this.#records.keys(), ...this.#outdated, key].filter((it) => !removed.has(it))),
+    )
+    const changes: Change[] = [
+      { key: [...parent, key], value },
+      ...Array.from(removed, (old) => ({ key: [...parent, old] })),
+    ]
     const [witness] = this.#records.keys()
-    const isIntact = await this.#place.partition.write(changes, { witness: witness === undefined ? undefined : [...parent, witness] })
+    const isIntact = await this.#place.partition.write(changes, {
+      witness: witness === undefined ? undefined : [...parent, witness],
+    })
     for (const old of removed) this.#records.delete(old)
     this.#outdated = this.#outdated.filter((old) => !removed.has(old))
     if (epoch === this.#epoch) {

@@ -43,7 +43,12 @@ export class NestedStore implements Store {
 
   write({ changes, probes = [], isUrgent = false }: Write): Promise<boolean[]> {
     const moved = changes.map((change) => ({ ...change, key: this.#full(change.key) }))
-    return this.#store.write({ changes: moved, probes: probes.map((key) => this.#full(key)), unless: this.#end, isUrgent })
+    return this.#store.write({
+      changes: moved,
+      probes: probes.map((key) => this.#full(key)),
+      unless: this.#end,
+      isUrgent,
+    })
   }
 
   onCleared(listener: (isDeliberate: boolean) => void): Unsubscribe {

@@ -21,7 +21,9 @@ export interface Note {
 
 export function joinNotes(a: Note, b: Note): Note {
   const joined = { ...a, ...b }
-  if (a.deletion !== undefined && b.deletion !== undefined) joined.deletion = toBase64(joinSpans([a.deletion, b.deletion].map(fromBase64)))
-  if (a.dropped !== undefined && b.dropped !== undefined) joined.dropped = [...new Set([...a.dropped, ...b.dropped])].sort()
+  if (a.deletion !== undefined && b.deletion !== undefined)
+    joined.deletion = toBase64(joinSpans([a.deletion, b.deletion].map(fromBase64)))
+  if (a.dropped !== undefined && b.dropped !== undefined)
+    joined.dropped = [...new Set([...a.dropped, ...b.dropped])].sort()
   return joined
 }

@@ -32,8 +32,13 @@ function resultOf<Result>(request: IDBRequest<Result>): Promise<Result> {
 async function readAll(database: IDBDatabase, name: string): Promise<Map<string, Uint8Array>> {
   if (!database.objectStoreNames.contains(name)) return new Map()
   const store = database.transaction(name).objectStore(name)
-  const [keys, values] = await Promise.all([resultOf(store.getAllKeys()), resultOf<unknown[]>(store.getAll())])
-  return new Map(values.flatMap((value, index) => (value instanceof Uint8Array ? [[keys[index] as string, value]] : [])))
+  const [keys, values] = await Promise.all([
+    resultOf(store.getAllKeys()),
+    resultOf<unknown[]>(store.getAll()),
+  ])
+  return new Map(
+    values.flatMap((value, index) => (value instanceof Uint8Array ? [[keys[index] as string, value]] : [])),
+  )
 }
 
 function oldDatabase(id: string): OldCopy {
@@ -51,9 +56,12 @@ function oldDatabase(id: string): OldCopy {
     remove: () =>
       new Promise((resolve) => {
         const request = indexedDB.deleteDatabase(id)
-        request.onsuccess = request.onerror = request.onblocked = () => {
-          resolve()
-        }
+        request.onsuccess =
+          request.onerror =
+          request.onblocked =
+            () => {
+              resolve()
+            }
       }),
   }
 }

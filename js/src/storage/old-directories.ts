@@ -8,14 +8,19 @@ import { readFiles, unlessMissing } from './disk.js'
 import type { OldCopy } from './store.js'
 
 export function oldDirectoryName(name: string): string {
-  const hint = name.toLowerCase().replace(/[^a-z0-9]+/g, '_').slice(0, 40)
+  const hint = name
+    .toLowerCase()
+    .replace(/[^a-z0-9]+/g, '_')
+    .slice(0, 40)
   return `${hint}-${createHash('sha256').update(name).digest('hex').slice(0, 32)}`
 }
 
 /** Lists the old directories by their names. */
 export async function oldDirectories(parent: string): Promise<Map<string, OldCopy>> {
   const entries = (await unlessMissing(readdir(parent, { withFileTypes: true }))) ?? []
-  const found = entries.filter((entry) => entry.isDirectory() && /^[a-z0-9_]{1,40}-[0-9a-f]{32}$/.test(entry.name))
+  const found = entries.filter(
+    (entry) => entry.isDirectory() && /^[a-z0-9_]{1,40}-[0-9a-f]{32}$/.test(entry.name),
+  )
   return new Map(found.map(({ name }) => [name, oldDirectory(join(parent, name))]))
 }
 

@@ -2,7 +2,10 @@ import { messageOf, SyncError, type StatusError } from '../status.js'
 import { accountKey, dataKey, endKey, saveAccount, type Account } from './accounts.js'
 import { Blocked, type Change, type Key, type Store } from './store.js'
 
-export const LOGGED_OUT: StatusError = { code: 'logged-out', message: 'the user has logged out, and the local data is removed' }
+export const LOGGED_OUT: StatusError = {
+  code: 'logged-out',
+  message: 'the user has logged out, and the local data is removed',
+}
 
 /** The part of the store that belongs to one account. Its keys start with a table, and all its errors are `SyncError`s. */
 export class Partition {
@@ -26,7 +29,9 @@ export class Partition {
   }
 
   async keys(parent: Key): Promise<Key[]> {
-    return (await this.#store.keys(this.#full(parent)).catch(rethrow)).map((key) => key.slice(this.#root.length))
+    return (await this.#store.keys(this.#full(parent)).catch(rethrow)).map((key) =>
+      key.slice(this.#root.length),
+    )
   }
 
   texts(parent: Key): Promise<string[]> {
@@ -42,7 +47,10 @@ export class Partition {
   }
 
   /** Resolves once the changes are on disk, with whether the witness was still there. */
-  async write(changes: readonly Change[], { witness, isUrgent = false }: { witness?: Key | undefined; isUrgent?: boolean } = {}): Promise<boolean> {
+  async write(
+    changes: readonly Change[],
+    { witness, isUrgent = false }: { witness?: Key | undefined; isUrgent?: boolean } = {},
+  ): Promise<boolean> {
     if (this.#isEnded) throw new SyncError(LOGGED_OUT)
     const { id } = this.#account()
     try {
@@ -71,8 +79,14 @@ export function explain(cause: unknown): SyncError {
   if (cause instanceof Blocked) return new SyncError(LOGGED_OUT)
   const { name, code } = cause as { name?: unknown; code?: unknown }
   return name === 'QuotaExceededError' || code === 'ENOSPC' || code === 'EDQUOT'
-    ? new SyncError({ code: 'storage-full', message: `there is no room for the local copy: ${messageOf(cause)}` }, { cause })
-    : new SyncError({ code: 'storage-failed', message: `the local copy cannot be read or written: ${messageOf(cause)}` }, { cause })
+    ? new SyncError(
+        { code: 'storage-full', message: `there is no room for the local copy: ${messageOf(cause)}` },
+        { cause },
+      )
+    : new SyncError(
+        { code: 'storage-failed', message: `the local copy cannot be read or written: ${messageOf(cause)}` },
+        { cause },
+      )
 }
 
 export function rethrow(cause: unknown): never {

@@ -137,7 +137,7 @@ export class Persistence {
   async #runRound(): Promise<void> {
     try {
       let hasRead = false
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         hasRead ||= this.#mustRead
         if (this.#mustRead) await this.#read()
         isDone = await this.#log.append(this.#takeOutbox())

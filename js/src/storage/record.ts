@@ -23,8 +23,17 @@ export interface StoredRecord {
   outbox: readonly Uint8Array[]
 }
 
-export function encodeRecord({ delta = new Uint8Array(), isInBlocks, note = {}, outbox }: StoredRecord): Uint8Array {
-  const parts = [encoder.encode(JSON.stringify(isInBlocks ? { ...note, isInBlocks } : note)), delta, ...outbox]
+export function encodeRecord({
+  delta = new Uint8Array(),
+  isInBlocks,
+  note = {},
+  outbox,
+}: StoredRecord): Uint8Array {
+  const parts = [
+    encoder.encode(JSON.stringify(isInBlocks ? { ...note, isInBlocks } : note)),
+    delta,
+    ...outbox,
+  ]
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + LENGTH_BYTES + part.length, HEADER_BYTES))
   const view = new DataView(bytes.buffer)
   let offset = HEADER_BYTES
@@ -41,27 +50,40 @@ export function encodeRecord({ delta = new Uint8Array(), isInBlocks, note = {}, 
 /** Throws a `SyncError` for a later format, and another error for damage. */
 export function decodeRecord(bytes: Uint8Array): StoredRecord {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  if (bytes.length < HEADER_BYTES || view.getUint32(0, true) !== crc32(bytes.subarray(4))) throw new Error('its checksum is wrong')
+  if (bytes.length < HEADER_BYTES || view.getUint32(0, true) !== crc32(bytes.subarray(4)))
+    throw new Error('its checksum is wrong')
   const format = view.getUint8(4)
   if (![PLAIN, IN_BLOCKS, WITH_NOTE].includes(format)) throw tooNew()
   const parts = []
-  for (let offset = HEADER_BYTES; offset < bytes.length; ) {
+  for (let offset = HEADER_BYTES; offset < bytes.length;) {
     const start = offset + LENGTH_BYTES
     offset = start + view.getUint32(offset, true)
     parts.push(bytes.subarray(start, offset))
   }
   const json = format === WITH_NOTE ? new TextDecoder().decode(parts.shift()) : undefined
-  const { isInBlocks = format === IN_BLOCKS, ...note } = JSON.parse(json ?? '{}') as Note & { isInBlocks?: boolean }
+  const { isInBlocks = format === IN_BLOCKS, ...note } = JSON.parse(json ?? '{}') as Note & {
+    isInBlocks?: boolean
+  }
   const [delta, ...outbox] = parts
-  return { delta: delta?.length ? delta : undefined, isInBlocks, note: json === undefined ? undefined : note, outbox }
+  return {
+    delta: delta?.length ? delta : undefined,
+    isInBlocks,
+    note: json === undefined ? undefined : note,
+    outbox,
+  }
 }
 
 export function tooNew(): SyncError {
-  return new SyncError({ code: 'storage-too-new', message: 'a later version of this package has written the local copy' })
+  return new SyncError({
+    code: 'storage-too-new',
+    message: 'a later version of this package has written the local copy',
+  })
 }
 
 function randomHex(words: number): string {
-  return Array.from(crypto.getRandomValues(new Uint32Array(words)), (word) => word.toString(16).padStart(8, '0')).join('')
+  return Array.from(crypto.getRandomValues(new Uint32Array(words)), (word) =>
+    word.toString(16).padStart(8, '0'),
+  ).join('')
 }
 
 let lastTime = 0
@@ -83,5 +105,8 @@ export function latestEpoch(keys: Iterable<string>): string {
 
 /** A later epoch. If two tabs start one at the same time, the random part decides between them. */
 export function nextEpoch(epoch: string): string {
-  return (parseInt(epoch.slice(0, FIRST_EPOCH.length), 16) + 1).toString(16).padStart(FIRST_EPOCH.length, '0') + randomHex(1)
+  return (
+    (parseInt(epoch.slice(0, FIRST_EPOCH.length), 16) + 1).toString(16).padStart(FIRST_EPOCH.length, '0') +
+    randomHex(1)
+  )
 }

@@ -1,6 +1,15 @@
 import { fromBase64, toBase64 } from '../base64.js'
 import type { Engine } from '../engine.js'
-import { applyBlocks, covers, deltaAfter, inBlocks, joinSpans, ownVersionOf, RawOutbox, versionOf } from '../generated/bindings.js'
+import {
+  applyBlocks,
+  covers,
+  deltaAfter,
+  inBlocks,
+  joinSpans,
+  ownVersionOf,
+  RawOutbox,
+  versionOf,
+} from '../generated/bindings.js'
 import { newReplicaId } from '../replica-id.js'
 import type { Entry } from './catalogue.js'
 import { joinNotes, type Note } from './note.js'
@@ -76,7 +85,8 @@ export class Replica {
   }
 
   get version(): Spans {
-    if (this.#version?.revision !== this.engine.revision) this.#version = { revision: this.engine.revision, spans: versionOf(this.engine.raw) }
+    if (this.#version?.revision !== this.engine.revision)
+      this.#version = { revision: this.engine.revision, spans: versionOf(this.engine.raw) }
     return this.#version.spans
   }
 
@@ -130,7 +140,11 @@ export class Replica {
 
   /** Whether this replica has all the edits of the stored document that an entry describes. */
   includes({ epoch, deletion, version }: Entry): boolean {
-    return epoch === this.#epoch && deletion === this.note.deletion && (version === undefined || this.has(fromBase64(version)))
+    return (
+      epoch === this.#epoch &&
+      deletion === this.note.deletion &&
+      (version === undefined || this.has(fromBase64(version)))
+    )
   }
 
   has(spans: Spans): boolean {

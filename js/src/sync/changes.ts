@@ -21,7 +21,8 @@ async function change(data: LocalData, name: string, work: (copy: Copy) => Promi
 
 export async function deleteDocument(data: LocalData, name: string): Promise<void> {
   await change(data, name, (copy) => {
-    const { deletion = toBase64(withEvent(copy.replica.version, newReplicaId())), isDeletionSent } = copy.replica.note
+    const { deletion = toBase64(withEvent(copy.replica.version, newReplicaId())), isDeletionSent } =
+      copy.replica.note
     return copy.replaceBy({ note: { deletion, ...(isDeletionSent && { isDeletionSent }) } })
   })
   await data.files.removeAll(name)
@@ -43,19 +44,26 @@ export async function discardChanges(data: LocalData, name: string): Promise<voi
   await change(data, name, async (copy) => {
     const { unsynced, note } = copy.replica
     const { deletion, isDeletionSent } = note
-    if (unsynced > 0) await copy.replaceBy({ note: deletion !== undefined && isDeletionSent ? { deletion, isDeletionSent } : {} })
+    if (unsynced > 0)
+      await copy.replaceBy({
+        note: deletion !== undefined && isDeletionSent ? { deletion, isDeletionSent } : {},
+      })
     else if (copy.replica.dropped) copy.addNote({ isDismissed: true })
     await copy.flush()
   })
   for (const file of data.files.pending) {
-    if (file.name === name) await (file.state === 'upload' ? data.files.put(file, 'deleted') : data.files.remove(file))
+    if (file.name === name)
+      await (file.state === 'upload' ? data.files.put(file, 'deleted') : data.files.remove(file))
   }
 }
 
 export async function forgetDocument(data: LocalData, name: string): Promise<void> {
   await change(data, name, async (copy) => {
     if (copy.replica.unsynced > 0 || data.unsentOf(name) !== undefined) {
-      throw new SyncError({ code: 'unsent-edits', message: `${name} has changes that no daemon has; wait until it is synced, or discard them` })
+      throw new SyncError({
+        code: 'unsent-edits',
+        message: `${name} has changes that no daemon has; wait until it is synced, or discard them`,
+      })
     }
     if (data.copies.isOpen(name)) throw new Error(`${name} is open in this or another tab; close it first`)
     if (copy.replica.note.deletion === undefined) await copy.replaceBy({ note: { isForgotten: true } })

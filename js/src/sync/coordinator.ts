@@ -14,13 +14,17 @@ import type { Scope, Target } from './scope.js'
 import { StatusSource, type Reading } from './status-source.js'
 import { DELETED, droppedError, isRefusal, NO_SERVER, SyncError, type StatusError } from '../status.js'
 
-const CLOSED: StatusError = { code: 'closed', message: 'the document is closed, so its edits are no longer stored or synced' }
+const CLOSED: StatusError = {
+  code: 'closed',
+  message: 'the document is closed, so its edits are no longer stored or synced',
+}
 const OFFLINE: Report = { state: 'offline', error: undefined }
 
 /** Why the holder of a token, or of none, may no longer use an account. */
 export function exclusionFrom(data: LocalData, target: Target | undefined): StatusError | undefined {
   // A user who signs in takes over the guest's data, which a tab without a token must then not write to.
-  const isDisplacedGuest = target?.token.subject === null && data.account.user === undefined && !isGuest(data.account)
+  const isDisplacedGuest =
+    target?.token.subject === null && data.account.user === undefined && !isGuest(data.account)
   return data.ended ?? (isDisplacedGuest || target?.token.isGuessWrong ? WRONG_USER : undefined)
 }
 
@@ -95,7 +99,11 @@ export class Coordinator {
     this.#presence = new TabPresence(this.#replica.engine.raw.author(), this.#updateSoon)
     this.#hasServer = connection !== undefined
     this.#ownsScope = connection !== undefined && !('target' in connection)
-    this.#scope = connection && ('target' in connection ? connection : this.#hub.openScope(connection, { name: this.#name, isPrefix: false }))
+    this.#scope =
+      connection &&
+      ('target' in connection
+        ? connection
+        : this.#hub.openScope(connection, { name: this.#name, isPrefix: false }))
     this.#attach()
   }
 
@@ -111,7 +119,9 @@ export class Coordinator {
       if (this.#closing !== undefined) return this.#endedBy ?? CLOSED
       if (this.#scope === undefined) return NO_SERVER
       const { state, error } = this.#report()
-      return isRefusal(error) ? error : state === 'synced' && this.#hub.data.unsentOf(this.#name) === undefined
+      return isRefusal(error)
+        ? error
+        : state === 'synced' && this.#hub.data.unsentOf(this.#name) === undefined
     })
   }
 
@@ -152,7 +162,10 @@ export class Coordinator {
       this.#hasEditAfterClose = this.#lifetime.signal.aborted
       this.#updateSoon()
     }
-    return this.#hub.data.copies.create(this.#name, this.#replica, true, { onChange: this.#updateSoon, onEdit })
+    return this.#hub.data.copies.create(this.#name, this.#replica, true, {
+      onChange: this.#updateSoon,
+      onEdit,
+    })
   }
 
   #attach(): void {
@@ -164,7 +177,8 @@ export class Coordinator {
     }
     this.#subscriptions = [
       data.tabs.onFact(({ kind, name }) => {
-        if (kind !== 'lock' && (name === this.#name || (kind !== 'progress' && this.#ownsScope))) this.#updateSoon()
+        if (kind !== 'lock' && (name === this.#name || (kind !== 'progress' && this.#ownsScope)))
+          this.#updateSoon()
       }),
       data.catalogue.onChange(onChange),
       data.files.onChange(onChange),
@@ -207,33 +221,50 @@ export class Coordinator {
     })
     const usable = all.filter(({ isOpen }) => isOpen)
     // A connection of the workspace reports a document that it may not read, although it does not have it open.
-    return usable.find(({ error }) => error === undefined) ?? usable[0] ?? (this.#ownsScope ? undefined : all[0])
+    return (
+      usable.find(({ error }) => error === undefined) ?? usable[0] ?? (this.#ownsScope ? undefined : all[0])
+    )
   }
 
   #report(): Report {
     const [scope, progress] = [this.#scope, this.#progress()]
     if (this.#replica.note.deletion !== undefined) return { state: 'offline', error: DELETED }
     if (scope === undefined || this.#hub.isSuspended || this.#lifetime.signal.aborted) return OFFLINE
-    if (progress === undefined) return { ...scope.report, ...(scope.report.state === 'synced' && { state: 'syncing' }) }
+    if (progress === undefined)
+      return { ...scope.report, ...(scope.report.state === 'synced' && { state: 'syncing' }) }
     const hasCaughtUp = progress.caughtUpAt !== undefined && this.#replica.has(progress.caughtUpAt)
-    return { state: hasCaughtUp ? 'synced' : 'syncing', error: progress.error ?? this.#hub.data.uploadError(this.#name) }
+    return {
+      state: hasCaughtUp ? 'synced' : 'syncing',
+      error: progress.error ?? this.#hub.data.uploadError(this.#name),
+    }
   }
 
   #read(): Reading {
     const [{ data }, { state, error }] = [this.#hub, this.#report()]
     const isClosed = this.#lifetime.signal.aborted
-    const counts = (name: string) => name === this.#name || (this.#ownsScope && !isClosed && !data.copies.isOpen(name))
+    const counts = (name: string) =>
+      name === this.#name || (this.#ownsScope && !isClosed && !data.copies.isOpen(name))
     let unsynced = this.#replica.unsynced + data.countFiles(counts)
-    for (const name of data.catalogue.unsent) if (name !== this.#name && counts(name)) unsynced += data.catalogue.entries.get(name)?.unsynced ?? 0
+    for (const name of data.catalogue.unsent)
+      if (name !== this.#name && counts(name)) unsynced += data.catalogue.entries.get(name)?.unsynced ?? 0
     const { dropped } = this.#replica
     const own = this.#endedBy ?? (this.#hasEditAfterClose ? CLOSED : this.#copy.failure)
-    return { state, unsynced, upload: data.upload(counts), error: own ?? error ?? (dropped && droppedError(dropped)) ?? this.#copy.loss }
+    return {
+      state,
+      unsynced,
+      upload: data.upload(counts),
+      error: own ?? error ?? (dropped && droppedError(dropped)) ?? this.#copy.loss,
+    }
   }
 
   #update(): void {
     const { tabs } = this.#hub.data
     const isOpen = this.#subscriptions.length > 0 && !this.#lifetime.signal.aborted
-    if (isOpen) tabs.state('open', this.#name, this.#presence.id, { presence: this.#presence.json, hasServer: this.#hasServer })
+    if (isOpen)
+      tabs.state('open', this.#name, this.#presence.id, {
+        presence: this.#presence.json,
+        hasServer: this.#hasServer,
+      })
     const ofTabs = tabs.facts('open', this.#name).flatMap(([id, { presence }]): [string, string][] => {
       return isOpen && presence !== undefined ? [[id, encodeTabs([[id, presence]]) ?? '']] : []
     })

@@ -44,7 +44,8 @@ export class Copies implements Others {
       for (const copy of this.#of(edits.name)) copy.receive(edits)
     })
     catalogue.onChange((name) => {
-      if (catalogue.stale.has(name) && !this.#isEnded) this.#refreshTimer ??= unref(setTimeout(() => void this.refreshStale(), STALE_FOR_MS))
+      if (catalogue.stale.has(name) && !this.#isEnded)
+        this.#refreshTimer ??= unref(setTimeout(() => void this.refreshStale(), STALE_FOR_MS))
     })
   }
 
@@ -107,7 +108,8 @@ export class Copies implements Others {
     const copy = this.create(name, newReplica(), false, { onChange: () => undefined })
     try {
       await copy.load().catch((error: unknown) => {
-        if (error instanceof SyncError) this.#unreadable.set(name, { code: error.code, message: error.message })
+        if (error instanceof SyncError)
+          this.#unreadable.set(name, { code: error.code, message: error.message })
         throw error
       })
       this.#unreadable.delete(name)
@@ -129,7 +131,10 @@ export class Copies implements Others {
 
   /** Resolves when no copy is being closed, and the open ones have stored their edits or have failed to. */
   async settle(): Promise<void> {
-    await Promise.allSettled([...this.#closing.keys(), ...this.all.map((copy) => (copy.isLoaded ? copy.flush() : undefined))])
+    await Promise.allSettled([
+      ...this.#closing.keys(),
+      ...this.all.map((copy) => (copy.isLoaded ? copy.flush() : undefined)),
+    ])
     await this.catalogue.save()
   }
 

@@ -154,13 +154,22 @@ export class Copy {
     const delta = replica.deltaAfter(isSameEpoch ? shared.version : noSpans())
     const isSameNote = isSameEpoch && isEqual(note, shared.note)
     if (delta === undefined && outbox === undefined && isSameNote) return
-    this.#send({ delta, outbox: isSameEpoch ? outbox : replica.saveOutbox(), note: isSameNote ? undefined : note })
+    this.#send({
+      delta,
+      outbox: isSameEpoch ? outbox : replica.saveOutbox(),
+      note: isSameNote ? undefined : note,
+    })
   }
 
   /** Asks the other copies for what this one lacks. */
   greet(isReply = false): void {
     if (!this.isLoaded || this.#isClosed || !this.#others.isOpen(this.name)) return
-    this.#send({ version: this.replica.version, outbox: this.replica.saveOutbox(), note: this.replica.note, isReply })
+    this.#send({
+      version: this.replica.version,
+      outbox: this.replica.saveOutbox(),
+      note: this.replica.note,
+      isReply,
+    })
   }
 
   /** Throws if the delta is invalid. */
@@ -174,7 +183,11 @@ export class Copy {
     const wasShared = isNewEpoch || isEqual(before.note, replica.note)
     replica.enter(epoch)
     const isApplied = replica.load({ delta, note, outbox: outbox ? [outbox] : [] })
-    this.#shared = { epoch, version: joinSpans([before.version, ...(delta ? [spansOf(delta)] : [])]), note: wasShared ? replica.note : before.note }
+    this.#shared = {
+      epoch,
+      version: joinSpans([before.version, ...(delta ? [spansOf(delta)] : [])]),
+      note: wasShared ? replica.note : before.note,
+    }
     if (delta !== undefined || isNewEpoch) replica.announce()
     if (isNewEpoch) this.#persistence.markChanged()
     if (!this.isSettled || version === undefined) this.#persistence.checkLater()
@@ -214,7 +227,8 @@ export class Copy {
     this.share()
     // Another copy may have passed on an acknowledgement that it has not stored yet.
     const counted = this.#others.catalogue.entries.get(this.name)?.unsynced ?? 0
-    if (this.isLoaded && counted > this.replica.unsynced) this.#persistence.addOutboxNews(this.replica.saveOutbox())
+    if (this.isLoaded && counted > this.replica.unsynced)
+      this.#persistence.addOutboxNews(this.replica.saveOutbox())
     this.#isClosed = true
     await (isAbandoned || !this.isLoaded ? this.#persistence.stop() : this.#persistence.close())
   }

@@ -8,8 +8,14 @@ import { encodeTabs } from './presence.js'
 import type { Spans } from '../storage/replica.js'
 import { DELETED, type StatusError } from '../status.js'
 
-export const FORBIDDEN: StatusError = { code: 'forbidden', message: 'the token does not allow this document, or the daemon does not carry it' }
-export const READ_ONLY: StatusError = { code: 'read-only', message: 'the daemon allows this client to read the document, but not to write it' }
+export const FORBIDDEN: StatusError = {
+  code: 'forbidden',
+  message: 'the token does not allow this document, or the daemon does not carry it',
+}
+export const READ_ONLY: StatusError = {
+  code: 'read-only',
+  message: 'the daemon allows this client to read the document, but not to write it',
+}
 
 export interface HostedEvents {
   /** `update` is due. */
@@ -36,7 +42,13 @@ export class Hosted {
   #usedAt = performance.now()
 
   /** `created` is the document that the session has made for the daemon's edits. */
-  constructor(name: string, created: RawDoc | undefined, session: RawSession, data: LocalData, events: HostedEvents) {
+  constructor(
+    name: string,
+    created: RawDoc | undefined,
+    session: RawSession,
+    data: LocalData,
+    events: HostedEvents,
+  ) {
     this.#session = session
     this.#data = data
     this.#events = events
@@ -75,10 +87,13 @@ export class Hosted {
 
   /** Replays the unsent edits on the daemon's copy, which has dropped the history that they build on. */
   rebase(): void {
-    const rebased = this.#session.rebase(this.copy.name, newReplicaId()) as { delta: Uint8Array; received: Spans; dropped: string[] } | undefined
+    const rebased = this.#session.rebase(this.copy.name, newReplicaId()) as
+      { delta: Uint8Array; received: Spans; dropped: string[] } | undefined
     if (rebased === undefined) return
     const dropped = [...(this.copy.replica.dropped ?? []), ...rebased.dropped]
-    this.copy.replaceBy({ ...rebased, note: { isDownloaded: true, ...(dropped.length > 0 && { dropped }) } }).catch(() => undefined)
+    this.copy
+      .replaceBy({ ...rebased, note: { isDownloaded: true, ...(dropped.length > 0 && { dropped }) } })
+      .catch(() => undefined)
   }
 
   /** Brings the session and the copy up to date with each other. `isUploaded` says that the daemon has all stored documents. */
@@ -100,16 +115,23 @@ export class Hosted {
     if (permission === Permission.Read) replica.markReadOnly()
     copy.share()
     // The status of a closed document comes from the catalogue, and the connection may end now, so its last acknowledgement is stored at once.
-    const isDone = replica.unsynced === 0 && this.#data.catalogue.unsent.has(name) && !this.#data.copies.isOpen(name)
+    const isDone =
+      replica.unsynced === 0 && this.#data.catalogue.unsent.has(name) && !this.#data.copies.isOpen(name)
     // A further write waits until the copy has settled, because each write leads here again and would keep it busy.
-    if (isDone && (!this.#wasDone || copy.isSettled) && copy.failure === undefined) copy.refresh().catch(() => undefined)
+    if (isDone && (!this.#wasDone || copy.isSettled) && copy.failure === undefined)
+      copy.refresh().catch(() => undefined)
     this.#wasDone = isDone
     if (this.#epoch === undefined) return
     session.stored(performance.now(), name, copy.storedVersion)
     if (permission < Permission.Read || !session.hasReceived(name)) return
     copy.addNote({ isDownloaded: true })
     // This daemon may lack edits that another one has acknowledged.
-    if (isUploaded || permission === Permission.Read || !this.#initial || covers(session.acknowledged(name), this.#initial)) {
+    if (
+      isUploaded ||
+      permission === Permission.Read ||
+      !this.#initial ||
+      covers(session.acknowledged(name), this.#initial)
+    ) {
       this.#caughtUpAt ??= replica.version
     }
   }
@@ -127,9 +149,16 @@ export class Hosted {
   /** Sends the presence of all tabs. Returns that of the other clients. */
   exchangePresence(): [string, string][] {
     const { name } = this.copy
-    const states = this.#data.tabs.facts('open', name).flatMap(([id, { presence }]): [string, string][] => (presence ? [[id, presence]] : []))
+    const states = this.#data.tabs
+      .facts('open', name)
+      .flatMap(([id, { presence }]): [string, string][] => (presence ? [[id, presence]] : []))
     const value = encodeTabs(states)
-    if (value !== this.#presence) this.#session.setPresence(performance.now(), name, value === undefined ? undefined : new TextEncoder().encode(value))
+    if (value !== this.#presence)
+      this.#session.setPresence(
+        performance.now(),
+        name,
+        value === undefined ? undefined : new TextEncoder().encode(value),
+      )
     this.#presence = value
     const values = this.#session.presence(name) as Record<string, Uint8Array>
     return Object.entries(values).map(([id, bytes]) => [id, new TextDecoder().decode(bytes)])

@@ -35,7 +35,9 @@ export class Hub {
 
   /** The accounts of a store that this tab uses. */
   static accountsIn(store: Store): Account[] {
-    return [...hubs.values()].flatMap(({ data }) => (data.store.location === store.location ? [data.account] : []))
+    return [...hubs.values()].flatMap(({ data }) =>
+      data.store.location === store.location ? [data.account] : [],
+    )
   }
 
   private constructor(store: Store, account: Account) {

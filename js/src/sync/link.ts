@@ -82,7 +82,11 @@ export class Link {
     socket.onclose = ({ code, reason }) => {
       // A working connection is closed for ordinary reasons, such as an expired token. The next attempt shows if one lasts.
       const isRefusal = reason !== '' && code !== GOING_AWAY && !this.#session?.hasWorked
-      this.fail(isRefusal ? { code: 'connection-refused', message: `the daemon has closed the connection: ${reason}` } : undefined)
+      this.fail(
+        isRefusal
+          ? { code: 'connection-refused', message: `the daemon has closed the connection: ${reason}` }
+          : undefined,
+      )
     }
     this.#after('silence', options.handshakeTimeoutMs, this.fail.bind(this, undefined))
   }
@@ -154,10 +158,16 @@ export class Link {
         this.#end({ error, isOnPurpose: error === undefined })
       },
       onRetry: () => {
-        if (!this.#timers.has('retry')) this.#after('retry', this.#options.retryPauseMs(), this.close.bind(this))
+        if (!this.#timers.has('retry'))
+          this.#after('retry', this.#options.retryPauseMs(), this.close.bind(this))
       },
     }))
-    this.#uploader = new Uploader(this.#data, this.#options, session.isResponsibleFor.bind(session), this.#advanceSoon)
+    this.#uploader = new Uploader(
+      this.#data,
+      this.#options,
+      session.isResponsibleFor.bind(session),
+      this.#advanceSoon,
+    )
     this.#after('silence', this.#options.handshakeTimeoutMs, this.fail.bind(this, undefined))
     session.raw.wake(performance.now())
     this.#advance()
@@ -200,7 +210,8 @@ export class Link {
     const changed = session.advance()
     if (!isOver()) this.#send(session)
     for (const [member, interest] of [...this.#members]) {
-      if (!isOver() && (interest?.isPrefix !== false || changed?.has(interest.name) !== false)) member.notify()
+      if (!isOver() && (interest?.isPrefix !== false || changed?.has(interest.name) !== false))
+        member.notify()
     }
   }
 
@@ -208,7 +219,8 @@ export class Link {
     if (this.#socket.readyState !== this.#socket.OPEN) return
     const now = performance.now()
     const isFull = () => this.#socket.bufferedAmount >= MAX_BUFFERED_BYTES || session.isBusy
-    for (let message; !isFull() && (message = session.raw.transmit(now)) !== undefined; ) this.#socket.send(message)
+    for (let message; !isFull() && (message = session.raw.transmit(now)) !== undefined;)
+      this.#socket.send(message)
     // Sending may have asked for documents.
     if (session.raw.hasEvents()) this.#advanceSoon()
     const deadline = isFull() ? now + DRAIN_POLL_MS : session.raw.deadline()

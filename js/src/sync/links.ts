@@ -45,9 +45,15 @@ export class Links {
   join(member: Member, servers: readonly URL[], token: string): Link {
     const [server, grant] = [this.choose(servers), grantOf(token)]
     // A prefix that is added to a running session makes it announce every document.
-    const fits = (link: Link) => link.server.href === server.href && link.size < MAX_MEMBERS && !(member.interest?.isPrefix && link.session)
+    const fits = (link: Link) =>
+      link.server.href === server.href &&
+      link.size < MAX_MEMBERS &&
+      !(member.interest?.isPrefix && link.session)
     const candidates = this.all.filter(fits)
-    const link = candidates.find((it) => this.#links.get(it) === grant) ?? candidates[MAX_LINKS - 1] ?? this.#create(server, token, servers.length > 1)
+    const link =
+      candidates.find((it) => this.#links.get(it) === grant) ??
+      candidates[MAX_LINKS - 1] ??
+      this.#create(server, token, servers.length > 1)
     if (!this.#links.has(link)) this.#links.set(link, grant)
     link.add(member)
     return link
@@ -55,7 +61,12 @@ export class Links {
 
   #create(server: URL, token: string, hasOthers: boolean): Link {
     const handshakeTimeoutMs = hasOthers ? FAILOVER_TIMEOUT_MS : HANDSHAKE_TIMEOUT_MS
-    const link = new Link(this.#data, { server, token, handshakeTimeoutMs, retryPauseMs: this.#retryPause.bind(this) })
+    const link = new Link(this.#data, {
+      server,
+      token,
+      handshakeTimeoutMs,
+      retryPauseMs: this.#retryPause.bind(this),
+    })
     void link.ended.then(({ isOnPurpose }) => {
       this.#links.delete(link)
       if (!isOnPurpose) this.markFailed(server)

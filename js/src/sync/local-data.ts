@@ -2,7 +2,15 @@ import { keyOf, LocalFiles } from '../attachments/local.js'
 import { init } from '../init.js'
 import { Listeners } from '../listeners.js'
 import { IdFamily, newReplicaId } from '../replica-id.js'
-import { admitSubject, exclusively, findAccount, findHolder, listAccounts, listEnded, type Account } from '../storage/accounts.js'
+import {
+  admitSubject,
+  exclusively,
+  findAccount,
+  findHolder,
+  listAccounts,
+  listEnded,
+  type Account,
+} from '../storage/accounts.js'
 import { Catalogue } from '../storage/catalogue.js'
 import { isTolerable, LOGGED_OUT, Partition } from '../storage/partition.js'
 import type { Store } from '../storage/store.js'
@@ -12,7 +20,10 @@ import type { AccountTabs } from './messages.js'
 import { DELETED, SyncError, type Status, type StatusError, type Unsent } from '../status.js'
 import { Tabs } from './tabs.js'
 
-export const WRONG_USER: StatusError = { code: 'wrong-user', message: 'the local data belongs to another user than the token; open it again' }
+export const WRONG_USER: StatusError = {
+  code: 'wrong-user',
+  message: 'the local data belongs to another user than the token; open it again',
+}
 
 /** What this tab knows of the local data of one account. */
 export class LocalData {
@@ -148,7 +159,8 @@ export class LocalData {
     if (account === undefined) {
       // If the token is slow at the next start, the account that was used last must be that of its user.
       const owner = { servers: this.#account.servers, previous: [], user: undefined, subject }
-      if (this.#account.user === undefined) await exclusively(() => findAccount(this.store, owner)).catch(() => undefined)
+      if (this.#account.user === undefined)
+        await exclusively(() => findAccount(this.store, owner)).catch(() => undefined)
       throw new SyncError(WRONG_USER)
     }
     this.update(account)
@@ -170,35 +182,51 @@ export class LocalData {
 
   /** The documents with changes that no daemon has, sorted by name. */
   unsent(): Unsent[] {
-    const names = new Set([...this.catalogue.unsent, ...this.tabs.names('open'), ...this.tabs.names('attaching'), ...this.files.pending.map(({ name }) => name)])
+    const names = new Set([
+      ...this.catalogue.unsent,
+      ...this.tabs.names('open'),
+      ...this.tabs.names('attaching'),
+      ...this.files.pending.map(({ name }) => name),
+    ])
     return [...names].sort().flatMap((name) => this.unsentOf(name) ?? [])
   }
 
   /** How many edits and attachments wait in all documents. */
   countUnsent(): number {
     let count = this.countFiles(() => true)
-    for (const name of new Set([...this.catalogue.unsent, ...this.tabs.names('open')])) count += this.#editsOf(name)
+    for (const name of new Set([...this.catalogue.unsent, ...this.tabs.names('open')]))
+      count += this.#editsOf(name)
     return count
   }
 
   /** How many attachments of these documents are being stored, or wait for a daemon. */
   countFiles(isIncluded: (name: string) => boolean): number {
-    const running = this.tabs.names('attaching').filter(isIncluded).flatMap((name) => this.tabs.facts('attaching', name).map(([copy]) => copy))
-    return running.length + this.files.pending.filter(({ name, copy = '' }) => isIncluded(name) && !running.includes(copy)).length
+    const running = this.tabs
+      .names('attaching')
+      .filter(isIncluded)
+      .flatMap((name) => this.tabs.facts('attaching', name).map(([copy]) => copy))
+    return (
+      running.length +
+      this.files.pending.filter(({ name, copy = '' }) => isIncluded(name) && !running.includes(copy)).length
+    )
   }
 
   unsentOf(name: string): Unsent | undefined {
     const edits = this.#editsOf(name)
     const attachments = this.countFiles((other) => other === name)
     if (edits + attachments === 0) return undefined
-    const error = this.tabs.facts('progress', name).find(([, progress]) => progress.error)?.[1].error ?? this.uploadError(name)
+    const error =
+      this.tabs.facts('progress', name).find(([, progress]) => progress.error)?.[1].error ??
+      this.uploadError(name)
     return { name, edits, attachments, ...(error && { error }) }
   }
 
   /** Why an attachment of a document is not sent. */
   uploadError(name: string): StatusError | undefined {
     if (this.files.pending.length === 0) return undefined
-    const isDeleted = this.catalogue.entries.get(name)?.deletion !== undefined && this.files.pending.some((file) => file.name === name)
+    const isDeleted =
+      this.catalogue.entries.get(name)?.deletion !== undefined &&
+      this.files.pending.some((file) => file.name === name)
     return isDeleted ? DELETED : this.tabs.facts('upload', name).find(([, { error }]) => error)?.[1].error
   }
 
@@ -220,7 +248,8 @@ export class LocalData {
     // The connection's copy hears of acknowledgements before the store does, but of the last edits of a closed document after it.
     const hosted = this.copies.loaded(name)?.replica
     const entry = this.catalogue.entries.get(name)
-    const isAhead = hosted !== undefined && entry !== undefined && hosted.includes(entry) && !this.catalogue.stale.has(name)
+    const isAhead =
+      hosted !== undefined && entry !== undefined && hosted.includes(entry) && !this.catalogue.stale.has(name)
     return Math.max(hosted?.unsynced ?? 0, isAhead ? 0 : (entry?.unsynced ?? 0))
   }
 

@@ -15,11 +15,17 @@ import type { LocalData } from './local-data.js'
 import { includes, type Interest } from './messages.js'
 
 /** Adds records to the present epoch of a document. Their keys have no epoch. */
-async function addRecords(target: LocalData, name: string, records: Iterable<[string, Uint8Array]>): Promise<void> {
+async function addRecords(
+  target: LocalData,
+  name: string,
+  records: Iterable<[string, Uint8Array]>,
+): Promise<void> {
   const epoch = latestEpoch((await target.partition.read(recordsKey(name), () => true)).keys())
   const added = new Map(Array.from(records, ([key, value]) => [`${epoch}-${key}`, value]))
   if (added.size === 0) return
-  await target.partition.write(Array.from(added, ([key, value]) => ({ key: [...recordsKey(name), key], value })))
+  await target.partition.write(
+    Array.from(added, ([key, value]) => ({ key: [...recordsKey(name), key], value })),
+  )
   target.copies.announce({ name, added: [...added.keys()], removed: [] })
 }
 
@@ -41,21 +47,31 @@ export async function findStranded(store: Store, prefix: string): Promise<string
   // Such an id is a rough form of the name's start, a hyphen and a hash.
   const start = store.oldCopyId(prefix).replace(/-[^-]*$/, '')
   const found = []
-  for (const [id, old] of await store.oldCopies()) if (old.name === undefined && id.startsWith(start) && (await countEdits(old)) > 0) found.push(id)
+  for (const [id, old] of await store.oldCopies())
+    if (old.name === undefined && id.startsWith(start) && (await countEdits(old)) > 0) found.push(id)
   return found
 }
 
 export async function moveOldCopy(target: LocalData, name: string, old: OldCopy): Promise<void> {
   const { records, damaged } = await old.read()
   await addRecords(target, name, records)
-  if (damaged.size > 0) await target.partition.write(Array.from(damaged, ([key, value]) => ({ key: ['damaged', name, key], value })))
+  if (damaged.size > 0)
+    await target.partition.write(
+      Array.from(damaged, ([key, value]) => ({ key: ['damaged', name, key], value })),
+    )
   await old.remove()
 }
 
 async function moveDocument(source: LocalData, target: LocalData, name: string): Promise<string[]> {
   const found = (await source.partition.read(recordsKey(name), () => false)) as Map<string, Uint8Array>
   const epoch = latestEpoch(found.keys())
-  await addRecords(target, name, [...found].flatMap(([key, bytes]) => (epochOf(key) === epoch ? [[key.slice(epoch.length + 1), bytes]] : [])))
+  await addRecords(
+    target,
+    name,
+    [...found].flatMap(([key, bytes]) =>
+      epochOf(key) === epoch ? [[key.slice(epoch.length + 1), bytes]] : [],
+    ),
+  )
   for (const file of source.files.of(name)) {
     for (let index = 0; index * PIECE_BYTES < file.size; index++) {
       const piece = await source.files.piece(file, index)
@@ -70,7 +86,11 @@ function namesIn({ catalogue, files }: LocalData): string[] {
   return [...new Set([...catalogue.entries.keys(), ...catalogue.stale, ...files.all.map(({ name }) => name)])]
 }
 
-async function withAccount(target: LocalData, account: Account, work: (source: LocalData) => Promise<void>): Promise<void> {
+async function withAccount(
+  target: LocalData,
+  account: Account,
+  work: (source: LocalData) => Promise<void>,
+): Promise<void> {
   const hub = Hub.acquire(target.store, account)
   try {
     await Promise.all([hub.data.whenLoaded(), target.whenLoaded()])
@@ -85,13 +105,17 @@ async function withAccount(target: LocalData, account: Account, work: (source: L
 /** Takes over documents that had no server so far. Those that are open without one follow. */
 export function adoptLocal(target: LocalData, account: Account, interest: Interest): Promise<void> {
   return withAccount(target, account, (source) =>
-    forEach(namesIn(source).filter((name) => includes(interest, name)), LOAD_WIDTH, async (name) => {
-      const removed = await moveDocument(source, target, name)
-      source.announceMove(name, target.account)
-      await source.partition.write(removed.map((key) => ({ key: [...recordsKey(name), key] })))
-      source.copies.announce({ name, added: [], removed })
-      await source.files.removeAll(name)
-    }),
+    forEach(
+      namesIn(source).filter((name) => includes(interest, name)),
+      LOAD_WIDTH,
+      async (name) => {
+        const removed = await moveDocument(source, target, name)
+        source.announceMove(name, target.account)
+        await source.partition.write(removed.map((key) => ({ key: [...recordsKey(name), key] })))
+        source.copies.announce({ name, added: [], removed })
+        await source.files.removeAll(name)
+      },
+    ),
   )
 }
 
@@ -108,7 +132,10 @@ export function mergeAccount(target: LocalData, account: Account): Promise<void>
         if (value !== undefined) await target.partition.write([{ key, value }])
       })
     }
-    source.end({ code: 'closed', message: 'the local data has moved to another address of the server; open it again' })
+    source.end({
+      code: 'closed',
+      message: 'the local data has moved to another address of the server; open it again',
+    })
     await removeAccount(target.store, account.id)
   })
 }

@@ -21,7 +21,9 @@ function byteLength(text: string): number {
 /** Makes the value `{"tabs": {ID: STATE}}` from states in JSON. It leaves out those that do not fit. */
 export function encodeTabs(states: Iterable<[id: string, state: string]>): string | undefined {
   let room = MAX_VALUE_BYTES - '{"tabs":{}}'.length
-  const fields = Array.from(states, ([id, state]) => `${JSON.stringify(id)}:${state}`).filter((field) => (room -= byteLength(field) + 1) >= 0)
+  const fields = Array.from(states, ([id, state]) => `${JSON.stringify(id)}:${state}`).filter(
+    (field) => (room -= byteLength(field) + 1) >= 0,
+  )
   return fields.length === 0 ? undefined : `{"tabs":{${fields.join(',')}}}`
 }
 
@@ -35,7 +37,9 @@ function decodeValue(client: string, text: string): [string, PresenceState][] {
   }
   if (!isObject(value)) return []
   if (!isObject(value.tabs)) return [[client, value]]
-  return Object.entries(value.tabs).filter((entry): entry is [string, Record<string, unknown>] => isObject(entry[1]))
+  return Object.entries(value.tabs).filter((entry): entry is [string, Record<string, unknown>] =>
+    isObject(entry[1]),
+  )
 }
 
 export class TabPresence implements Presence {
@@ -68,7 +72,8 @@ export class TabPresence implements Presence {
     if (!isObject(fields)) throw wrongType('fields', 'an object', fields)
     const json = JSON.stringify({ ...this.#state, ...fields })
     if (json === this.#json) return
-    if (byteLength(json) > this.#maxBytes) throw new RangeError(`a presence state may have at most ${String(this.#maxBytes)} bytes of JSON`)
+    if (byteLength(json) > this.#maxBytes)
+      throw new RangeError(`a presence state may have at most ${String(this.#maxBytes)} bytes of JSON`)
     this.#json = json
     this.#state = JSON.parse(json) as PresenceState
     this.#onUpdate()
@@ -95,9 +100,11 @@ export class TabPresence implements Presence {
     const peers = new Map<string, PresenceState>()
     for (const [client, { states }] of this.#values) {
       // Nobody speaks for a client that has a value of its own.
-      for (const [id, state] of states) if (id !== this.id && (id === client || !this.#values.has(id))) peers.set(id, state)
+      for (const [id, state] of states)
+        if (id !== this.id && (id === client || !this.#values.has(id))) peers.set(id, state)
     }
-    if (peers.size === this.#peers.size && [...peers].every(([id, state]) => this.#peers.get(id) === state)) return
+    if (peers.size === this.#peers.size && [...peers].every(([id, state]) => this.#peers.get(id) === state))
+      return
     this.#peers = peers
     this.#listeners.emit(peers)
   }

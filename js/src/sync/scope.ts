@@ -74,7 +74,9 @@ export class Scope implements Member {
 
   /** The state of the connection that this tab relies on. */
   get report(): Report {
-    const reports = this.#lock.isHeld ? [] : this.#data.tabs.facts('lock', this.#lockName).map(([, report]) => report)
+    const reports = this.#lock.isHeld
+      ? []
+      : this.#data.tabs.facts('lock', this.#lockName).map(([, report]) => report)
     // A tab that has just lost the lock may still claim it, so a connected one is preferred.
     return reports.find(({ state }) => state === 'synced' || state === 'syncing') ?? this.#ownReport()
   }
@@ -145,7 +147,8 @@ export class Scope implements Member {
   /** The daemon and the token for a request. After a `failure`, it is another daemon, and the token function is asked again. */
   async access(signal: AbortSignal, failure?: Access): Promise<Access> {
     if (failure !== undefined) this.#access = undefined
-    if (failure !== undefined && this.#link?.server.href !== failure.server.href) this.#links.markFailed(failure.server)
+    if (failure !== undefined && this.#link?.server.href !== failure.server.href)
+      this.#links.markFailed(failure.server)
     const token = await (this.#access ??= this.#authorize(signal)).catch((error: unknown) => {
       this.#access = undefined
       throw error
@@ -154,10 +157,15 @@ export class Scope implements Member {
   }
 
   notify(): void {
-    const [interest, session] = [this.#interest, this.#link?.hasEnded === false ? this.#link.session : undefined]
+    const [interest, session] = [
+      this.#interest,
+      this.#link?.hasEnded === false ? this.#link.session : undefined,
+    ]
     const permission = interest && session?.raw.permission(interest.name, interest.isPrefix)
     if (interest && session && permission !== undefined && permission !== Permission.Unknown) {
-      const problems = [...session.problems].flatMap(([name, error]) => (includes(interest, name) ? [error] : []))
+      const problems = [...session.problems].flatMap(([name, error]) =>
+        includes(interest, name) ? [error] : [],
+      )
       // The error of a single document stays in its status while the next attempt is made.
       this.#error = interest.isPrefix ? undefined : problems[0]
       if (permission === Permission.None) this.#leave?.({ error: FORBIDDEN, isOnPurpose: false })
@@ -176,9 +184,15 @@ export class Scope implements Member {
   }
 
   #ownReport(): Report {
-    const [interest, session] = [this.#interest, this.#link?.hasEnded === false ? this.#link.session : undefined]
+    const [interest, session] = [
+      this.#interest,
+      this.#link?.hasEnded === false ? this.#link.session : undefined,
+    ]
     if (interest && session && session.raw.permission(interest.name, interest.isPrefix) >= Permission.Read) {
-      return { state: session.hasCaughtUp && !this.#link?.isCheckingFiles ? 'synced' : 'syncing', error: undefined }
+      return {
+        state: session.hasCaughtUp && !this.#link?.isCheckingFiles ? 'synced' : 'syncing',
+        error: undefined,
+      }
     }
     // Retries count as offline, so that a badge does not flicker.
     return { state: this.#hasFailed ? 'offline' : 'connecting', error: this.#error }
@@ -235,12 +249,20 @@ export class Scope implements Member {
       this.#link = this.#links.join(this, this.target.servers, token)
     } catch (error) {
       // A token function usually needs the network, and being offline is not an error.
-      if (error instanceof SyncError && error.code === 'token-failed' && isWithoutNetwork()) return { error: undefined, isOnPurpose: false }
-      if (error instanceof SyncError) return { error: { code: error.code, message: error.message }, isOnPurpose: false }
+      if (error instanceof SyncError && error.code === 'token-failed' && isWithoutNetwork())
+        return { error: undefined, isOnPurpose: false }
+      if (error instanceof SyncError)
+        return { error: { code: error.code, message: error.message }, isOnPurpose: false }
       // A page with HTTPS may not use ws://, for example. The message can contain the URL.
       const server = this.#links.choose(this.target.servers)
       if (!signal.aborted) this.#links.markFailed(server)
-      return { error: { code: 'connection-refused', message: messageOf(error).replaceAll(withToken(server, token).href, server.href) }, isOnPurpose: false }
+      return {
+        error: {
+          code: 'connection-refused',
+          message: messageOf(error).replaceAll(withToken(server, token).href, server.href),
+        },
+        isOnPurpose: false,
+      }
     }
     return Promise.race([this.#link.ended, new Promise<Ending>((resolve) => (this.#leave = resolve))])
   }

@@ -16,7 +16,8 @@ export function parseServer(server: string): URL {
   } catch {
     throw new TypeError(`server must be an address such as wss://sync.example, not ${JSON.stringify(server)}`)
   }
-  if (!/^(ws|http)s?:$/.test(url.protocol)) throw new TypeError(`server must start with ws://, wss://, http:// or https://, not ${url.protocol}//`)
+  if (!/^(ws|http)s?:$/.test(url.protocol))
+    throw new TypeError(`server must start with ws://, wss://, http:// or https://, not ${url.protocol}//`)
   if (!hasScheme && !/^[^/]*:\d+(\/|$)/.test(text)) url.port = DEFAULT_PORT
   url.protocol = url.protocol.replace('http', 'ws')
   url.pathname = `${url.pathname.replace(/(\/sync)?\/*$/, '')}/sync`
@@ -47,22 +48,32 @@ export async function diagnose(socketUrl: URL): Promise<StatusError | undefined>
   const url = new URL(socketUrl)
   url.protocol = url.protocol.replace('ws', 'http')
   const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS)
-  const request = (target: URL, options: RequestInit) => fetch(target, { ...options, signal, cache: 'no-store' }).catch(() => undefined)
+  const request = (target: URL, options: RequestInit) =>
+    fetch(target, { ...options, signal, cache: 'no-store' }).catch(() => undefined)
 
-  const answers = async (base: string) => (await request(new URL('healthz', base), { mode: 'no-cors', method: 'HEAD' })) !== undefined
+  const answers = async (base: string) =>
+    (await request(new URL('healthz', base), { mode: 'no-cors', method: 'HEAD' })) !== undefined
   if (!(await answers(url.href))) {
-    const lacksTls = url.protocol === 'https:' && isLoopback(url) && (await answers(url.href.replace('https:', 'http:')))
-    return lacksTls ? { code: 'connection-refused', message: `${url.host} does not use TLS; write ws:// instead of wss://` } : undefined
+    const lacksTls =
+      url.protocol === 'https:' && isLoopback(url) && (await answers(url.href.replace('https:', 'http:')))
+    return lacksTls
+      ? { code: 'connection-refused', message: `${url.host} does not use TLS; write ws:// instead of wss://` }
+      : undefined
   }
   // A socket sends cookies, but a page that only `--origin *` allows cannot read the answer to a request with them.
-  const response = (await request(url, { credentials: 'include' })) ?? (await request(url, { credentials: 'omit' }))
+  const response =
+    (await request(url, { credentials: 'include' })) ?? (await request(url, { credentials: 'omit' }))
   if (response === undefined) {
     if (signal.aborted || typeof origin === 'undefined') return undefined
     const message = `${url.host} answers, but not to this page; check that the daemon is running, with --origin ${origin}`
     return { code: 'connection-refused', message }
   }
   const reason = (await response.text().catch(() => '')).trim().slice(0, MAX_REASON_LENGTH)
-  if (response.status === 401) return { code: 'unauthorized', message: `the daemon has refused the connection: ${reason}` }
+  if (response.status === 401)
+    return { code: 'unauthorized', message: `the daemon has refused the connection: ${reason}` }
   if (response.status === 426 || response.status >= 500) return undefined
-  return { code: 'connection-refused', message: `${url.host}${url.pathname} answers with status ${String(response.status)}: ${reason}` }
+  return {
+    code: 'connection-refused',
+    message: `${url.host}${url.pathname} answers with status ${String(response.status)}: ${reason}`,
+  }
 }

@@ -71,7 +71,12 @@ export class Session {
   #isClosed = false
 
   constructor(data: LocalData, interests: Iterable<Interest>, events: SessionEvents) {
-    this.raw = new RawSession(performance.now(), data.ids.wildcard, platform().client, Math.random() * 2 ** 32)
+    this.raw = new RawSession(
+      performance.now(),
+      data.ids.wildcard,
+      platform().client,
+      Math.random() * 2 ** 32,
+    )
     this.#data = data
     this.#events = events
     for (const interest of interests) this.add(interest)
@@ -105,7 +110,8 @@ export class Session {
 
   /** Whether edits of closed documents wait for this connection. */
   get hasErrands(): boolean {
-    const isWaiting = (name: string) => [undefined, 'edits-refused', 'clock-skew'].includes(this.#problems.get(name)?.code)
+    const isWaiting = (name: string) =>
+      [undefined, 'edits-refused', 'clock-skew'].includes(this.#problems.get(name)?.code)
     return this.#dirty.size > 0 || [...this.#errands].some(isWaiting)
   }
 
@@ -128,17 +134,23 @@ export class Session {
 
   remove(interest: Interest): void {
     if (!this.#interests.delete(interest)) return
-    const isStillWanted = [...this.#interests].some(({ name, isPrefix }) => isPrefix && name === interest.name)
+    const isStillWanted = [...this.#interests].some(
+      ({ name, isPrefix }) => isPrefix && name === interest.name,
+    )
     if (interest.isPrefix && !isStillWanted) this.raw.subscribe(interest.name, true, false)
-    for (const name of [...this.#reported, ...this.#data.catalogue.unsent, ...this.#subscribed]) if (includes(interest, name)) this.#mark(name)
+    for (const name of [...this.#reported, ...this.#data.catalogue.unsent, ...this.#subscribed])
+      if (includes(interest, name)) this.#mark(name)
   }
 
   /** Whether this connection should send a document's changes. Another one may have a better token for it. */
   isResponsibleFor(name: string): boolean {
     if (this.#wants(name)) return true
     const { tabs } = this.#data
-    const isTaken = (lock: string) => tabs.facts('lock', lock).some(([, { interest }]) => includes(interest, name))
-    return !tabs.facts('open', name).some(([, { hasServer }]) => hasServer) && !tabs.names('lock').some(isTaken)
+    const isTaken = (lock: string) =>
+      tabs.facts('lock', lock).some(([, { interest }]) => includes(interest, name))
+    return (
+      !tabs.facts('open', name).some(([, { hasServer }]) => hasServer) && !tabs.names('lock').some(isTaken)
+    )
   }
 
   /** Handles what has happened. Returns the documents whose state may have changed, or undefined if that of any may have. */
@@ -151,7 +163,12 @@ export class Session {
     if (this.#isClosed) return dirty
     if (this.#hosted.size > MAX_IDLE_DOCUMENTS) for (const name of dirty) this.#release(name)
     if (this.#hosted.size > 0) this.#sweepTimer ??= unref(setTimeout(this.#sweep.bind(this), IDLE_MS))
-    if (this.#awaitsPrefix && this.#unstored.size === 0 && this.raw.hasCaughtUp() && !this.#requestUnlisted()) {
+    if (
+      this.#awaitsPrefix &&
+      this.#unstored.size === 0 &&
+      this.raw.hasCaughtUp() &&
+      !this.#requestUnlisted()
+    ) {
       this.#hasCaughtUp = this.#hasWorked = true
       for (const name of this.#hosted.keys()) this.#mark(name)
     }
@@ -192,20 +209,40 @@ export class Session {
   #namesIn(interest: Interest): Iterable<string> {
     const { catalogue, tabs } = this.#data
     if (!interest.isPrefix) return [interest.name]
-    return new Set([...catalogue.entries.keys(), ...catalogue.stale, ...tabs.names('open')].filter((name) => includes(interest, name)))
+    return new Set(
+      [...catalogue.entries.keys(), ...catalogue.stale, ...tabs.names('open')].filter((name) =>
+        includes(interest, name),
+      ),
+    )
   }
 
   #learnUnsent(): void {
-    for (const name of this.#data.catalogue.unsent) if (!this.#errands.has(name) && !this.#wants(name)) this.#learn(name)
+    for (const name of this.#data.catalogue.unsent)
+      if (!this.#errands.has(name) && !this.#wants(name)) this.#learn(name)
   }
 
   /** Tells the session what the catalogue says about a document, if that concerns this connection. */
   #learn(name: string): void {
     const { catalogue, copies } = this.#data
     const entry = catalogue.entries.get(name)
-    const [isOpen, isUnsent, before] = [copies.isOpen(name), catalogue.unsent.has(name), this.#learned.get(name)]
-    if (this.#isClosed || !(before !== undefined || this.#wants(name) || (isUnsent && this.isResponsibleFor(name)))) return
-    const state = entry === undefined ? (before ?? '') : entry.deletion !== undefined ? 'deleted' : entry.isForgotten ? 'forgotten' : entry.epoch
+    const [isOpen, isUnsent, before] = [
+      copies.isOpen(name),
+      catalogue.unsent.has(name),
+      this.#learned.get(name),
+    ]
+    if (
+      this.#isClosed ||
+      !(before !== undefined || this.#wants(name) || (isUnsent && this.isResponsibleFor(name)))
+    )
+      return
+    const state =
+      entry === undefined
+        ? (before ?? '')
+        : entry.deletion !== undefined
+          ? 'deleted'
+          : entry.isForgotten
+            ? 'forgotten'
+            : entry.epoch
     // A session cannot take back what it has told the daemon. A deletion only adds to that.
     if (before && before !== state && state !== 'deleted') {
       this.#events.onEnd()
@@ -216,8 +253,16 @@ export class Session {
     // The version in a stale entry may be too high. The session gets the right one when it loads the document.
     const version = entry?.deletion ?? (catalogue.stale.has(name) ? undefined : entry?.version)
     if (state === 'forgotten') this.raw.ignore(name)
-    else this.raw.learn(performance.now(), name, version ? fromBase64(version) : noSpans(), entry?.deletion !== undefined, isUnsent)
-    if (isOpen || isUnsent || this.#hosted.has(name) || this.#reported.has(name) || this.#errands.has(name)) this.#mark(name)
+    else
+      this.raw.learn(
+        performance.now(),
+        name,
+        version ? fromBase64(version) : noSpans(),
+        entry?.deletion !== undefined,
+        isUnsent,
+      )
+    if (isOpen || isUnsent || this.#hosted.has(name) || this.#reported.has(name) || this.#errands.has(name))
+      this.#mark(name)
     else this.#events.onChange()
   }
 
@@ -229,7 +274,10 @@ export class Session {
   #host(name: string): Hosted {
     let hosted = this.#hosted.get(name)
     if (hosted === undefined) {
-      const events = { onChange: this.#mark.bind(this, name), onConflict: this.#events.onEnd.bind(this.#events, undefined) }
+      const events = {
+        onChange: this.#mark.bind(this, name),
+        onConflict: this.#events.onEnd.bind(this.#events, undefined),
+      }
       this.#hosted.set(name, (hosted = new Hosted(name, this.raw.doc(name), this.raw, this.#data, events)))
     }
     this.#mark(name)
@@ -238,7 +286,10 @@ export class Session {
 
   #handle(event: SessionEvent): void {
     if (event.type === 'close') {
-      this.#events.onEnd({ code: 'protocol', message: `the daemon has sent an invalid message: ${event.reason}` })
+      this.#events.onEnd({
+        code: 'protocol',
+        message: `the daemon has sent an invalid message: ${event.reason}`,
+      })
       return
     }
     if (event.type === 'hello') {
@@ -260,7 +311,10 @@ export class Session {
       if (this.#hosted.has(name) || !known || known.join() !== tombstone?.join()) this.#host(name)
     } else if (type === 'otherKind' || type === 'withheld' || type === 'refused') {
       // The session itself knows for how long edits are withheld.
-      const error = type === 'withheld' ? undefined : ({ code: type === 'otherKind' ? 'wrong-kind' : 'edits-refused', message: event.reason } as const)
+      const error =
+        type === 'withheld'
+          ? undefined
+          : ({ code: type === 'otherKind' ? 'wrong-kind' : 'edits-refused', message: event.reason } as const)
       this.#refusals.set(name, { error, unsynced: this.#unsyncedOf(name) })
       this.#mark(name)
     } else if (this.#hosted.has(name)) this.#mark(name)
@@ -277,16 +331,22 @@ export class Session {
     const isOpen = isWanted && copies.isOpen(name) && this.#learned.get(name) !== 'forgotten'
     // This comes first, because a name that has been asked for has no permission until the daemon has answered.
     const isInUse = isOpen || (isWanted && this.#unsyncedOf(name) > 0)
-    if (toggle(this.#requested, name, isInUse && this.raw.mayGrantMore(name) && this.#hasRoomToRequest(name))) this.#subscribe(name)
+    if (toggle(this.#requested, name, isInUse && this.raw.mayGrantMore(name) && this.#hasRoomToRequest(name)))
+      this.#subscribe(name)
     const permission = this.raw.permission(name, false)
     // Only the loaded document can tell whether its one edit is initial content, which a reader need not send.
-    const mayBeInitial = permission === Permission.Read && this.#unsyncedOf(name) === 1 && !this.#problems.has(name)
+    const mayBeInitial =
+      permission === Permission.Read && this.#unsyncedOf(name) === 1 && !this.#problems.has(name)
     if ((isOpen || mayBeInitial) && !this.#hosted.has(name)) this.#host(name)
     if (isOpen) this.raw.request(name)
     const hosted = this.#hosted.get(name)
     hosted?.update(this.#hasCaughtUp && [...this.#interests].some((it) => it.isPrefix && includes(it, name)))
     if (this.#isClosed) return
-    toggle(this.#unstored, name, hosted !== undefined && !hosted.copy.isSettled && hosted.copy.failure === undefined)
+    toggle(
+      this.#unstored,
+      name,
+      hosted !== undefined && !hosted.copy.isSettled && hosted.copy.failure === undefined,
+    )
     this.#hasWorked ||= hosted?.caughtUpAt !== undefined
 
     const isUnsent = this.#unsyncedOf(name) > 0 && this.isResponsibleFor(name)
@@ -296,13 +356,24 @@ export class Session {
     if (permission >= Permission.Read && (isOpen || isUnsent)) this.raw.inquire(name)
 
     let error = isOpen || isUnsent || hosted ? this.#problemOf(name, permission, isUnsent) : undefined
-    if (isUnsent && !hosted && catalogue.entries.get(name)?.deletion !== undefined && catalogue.entries.get(name)?.version) error = DELETED
+    if (
+      isUnsent &&
+      !hosted &&
+      catalogue.entries.get(name)?.deletion !== undefined &&
+      catalogue.entries.get(name)?.version
+    )
+      error = DELETED
     if (error === undefined) this.#problems.delete(name)
     else this.#problems.set(name, error)
 
     const isServed = isOpen && permission >= Permission.Read && hosted?.copy.isLoaded === true
     if (!isServed) hosted?.withdrawPresence()
-    const progress = { isOpen: isServed, caughtUpAt: isServed ? hosted.caughtUpAt : undefined, error, presence: isServed ? hosted.exchangePresence() : [] }
+    const progress = {
+      isOpen: isServed,
+      caughtUpAt: isServed ? hosted.caughtUpAt : undefined,
+      error,
+      presence: isServed ? hosted.exchangePresence() : [],
+    }
     toggle(this.#reported, name, isServed || error !== undefined)
     tabs.state('progress', name, this.id, this.#reported.has(name) ? progress : undefined)
   }
@@ -310,7 +381,11 @@ export class Session {
   #problemOf(name: string, permission: Permission, isUnsent: boolean): StatusError | undefined {
     if (permission === Permission.None) return FORBIDDEN
     const hosted = this.#hosted.get(name)
-    const local = hosted ? hosted.problem() : permission === Permission.Read && isUnsent ? READ_ONLY : undefined
+    const local = hosted
+      ? hosted.problem()
+      : permission === Permission.Read && isUnsent
+        ? READ_ONLY
+        : undefined
     const refusal = this.#refusals.get(name)
     if (local !== undefined || refusal === undefined) return local
     const error = (this.raw.withholding(name) as StatusError | undefined) ?? refusal.error
@@ -321,8 +396,14 @@ export class Session {
   /** A closed document is subscribed to while it is sent, because only then does the daemon say if it is too old or of another kind. */
   #subscribe(name: string): void {
     const interests = [...this.#interests].filter((interest) => includes(interest, name))
-    const isErrand = this.#errands.has(name) && (this.#subscribed.has(name) || this.#subscribed.size < this.#interests.size + MAX_ERRANDS)
-    const isWanted = isErrand || this.#requested.has(name) || this.#unlisted.has(name) || interests.some(({ isPrefix }) => !isPrefix)
+    const isErrand =
+      this.#errands.has(name) &&
+      (this.#subscribed.has(name) || this.#subscribed.size < this.#interests.size + MAX_ERRANDS)
+    const isWanted =
+      isErrand ||
+      this.#requested.has(name) ||
+      this.#unlisted.has(name) ||
+      interests.some(({ isPrefix }) => !isPrefix)
     if (toggle(this.#subscribed, name, isWanted)) this.raw.subscribe(name, false, isWanted)
   }
 
@@ -331,8 +412,10 @@ export class Session {
     const before = this.#unlisted.size
     for (const [name, state] of this.#learned) {
       if (this.#unlisted.size >= MAX_UNLISTED) break
-      const isKept = state !== 'forgotten' && state !== 'deleted' && !this.#subscribed.has(name) && this.#wants(name)
-      if (!isKept || !this.raw.mayGrantMore(name) || this.raw.permission(name, false) !== Permission.Unknown) continue
+      const isKept =
+        state !== 'forgotten' && state !== 'deleted' && !this.#subscribed.has(name) && this.#wants(name)
+      if (!isKept || !this.raw.mayGrantMore(name) || this.raw.permission(name, false) !== Permission.Unknown)
+        continue
       this.#unlisted.add(name)
       this.#subscribe(name)
     }
@@ -355,13 +438,21 @@ export class Session {
   #release(name: string): void {
     const hosted = this.#hosted.get(name)
     const isOpen = this.#data.copies.isOpen(name) && this.#wants(name)
-    if (!hosted?.copy.isLoaded || !hosted.copy.isSettled || isOpen || this.#dirty.has(name) || !this.raw.evict(name)) return
+    if (
+      !hosted?.copy.isLoaded ||
+      !hosted.copy.isSettled ||
+      isOpen ||
+      this.#dirty.has(name) ||
+      !this.raw.evict(name)
+    )
+      return
     this.#hosted.delete(name)
     this.#data.copies.close(hosted.copy).catch(() => undefined)
   }
 
   #sweep(): void {
     for (const [name, hosted] of this.#hosted) if (hosted.idleMs >= IDLE_MS) this.#release(name)
-    this.#sweepTimer = this.#hosted.size === 0 ? undefined : unref(setTimeout(this.#sweep.bind(this), IDLE_MS))
+    this.#sweepTimer =
+      this.#hosted.size === 0 ? undefined : unref(setTimeout(this.#sweep.bind(this), IDLE_MS))
   }
 }

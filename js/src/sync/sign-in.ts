@@ -1,7 +1,17 @@
 // Checks the options that say whose data is opened, and finds that data on this device.
 
 import { checkArray, checkString, wrongType } from '../check.js'
-import { accountsAt, exclusively, findAccount, findHolder, isGuest, listAccounts, newAccount, type Account, type Owner } from '../storage/accounts.js'
+import {
+  accountsAt,
+  exclusively,
+  findAccount,
+  findHolder,
+  isGuest,
+  listAccounts,
+  newAccount,
+  type Account,
+  type Owner,
+} from '../storage/accounts.js'
 import { explain, isTolerable } from '../storage/partition.js'
 import type { Store } from '../storage/store.js'
 import { forEach } from '../tasks.js'
@@ -39,7 +49,8 @@ export interface Settings {
 
 export function parseServers(servers: SyncOptions['server'], option: string): URL[] {
   if (servers === undefined) return []
-  if (typeof servers !== 'string' && !Array.isArray(servers)) throw wrongType(option, 'a string or an array of strings', servers)
+  if (typeof servers !== 'string' && !Array.isArray(servers))
+    throw wrongType(option, 'a string or an array of strings', servers)
   const list = typeof servers === 'string' ? [servers] : checkArray(servers, option)
   if (list.length === 0 && option === 'server') throw new TypeError('server must have at least one address')
   return list.map((server) => parseServer(checkString(server, option)))
@@ -49,11 +60,16 @@ export function parseServers(servers: SyncOptions['server'], option: string): UR
 export function checkSettings(options: SyncOptions, source?: TokenSource): Settings {
   const { user, directory } = options
   const token = options.token ?? undefined
-  if (token !== undefined && typeof token !== 'string' && typeof token !== 'function') throw wrongType('token', 'a string or a function', token)
+  if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')
+    throw wrongType('token', 'a string or a function', token)
   if (directory !== undefined) checkString(directory, 'directory')
   if (user !== undefined && checkString(user, 'user') === '') throw new TypeError('user must not be empty')
-  const [servers, previous] = [parseServers(options.server, 'server'), parseServers(options.previousServer, 'previousServer')]
-  if (servers.length === 0 && previous.length > 0) throw new TypeError('previousServer needs a server to move to')
+  const [servers, previous] = [
+    parseServers(options.server, 'server'),
+    parseServers(options.previousServer, 'previousServer'),
+  ]
+  if (servers.length === 0 && previous.length > 0)
+    throw new TypeError('previousServer needs a server to move to')
   return {
     store: platform().store(directory),
     target: servers.length === 0 ? undefined : { servers, token: source ?? new TokenSource(token) },
@@ -61,12 +77,20 @@ export function checkSettings(options: SyncOptions, source?: TokenSource): Setti
   }
 }
 
-async function chooseAccount({ store, target, owner }: Settings, all: readonly Account[], interest: Interest): ReturnType<typeof findAccount> {
+async function chooseAccount(
+  { store, target, owner }: Settings,
+  all: readonly Account[],
+  interest: Interest,
+): ReturnType<typeof findAccount> {
   // Without a server, the app gets the copy that this device has, even if that was opened with one.
-  const holder = target === undefined ? await findHolder(store, all, owner.user, interest.name, interest.isPrefix) : undefined
+  const holder =
+    target === undefined
+      ? await findHolder(store, all, owner.user, interest.name, interest.isPrefix)
+      : undefined
   if (holder !== undefined) return { account: holder, others: [] }
   // The token function is waited for only if the choice depends on it.
-  const dependsOnToken = (account: Account) => owner.user === undefined || (account.user === undefined && !isGuest(account))
+  const dependsOnToken = (account: Account) =>
+    owner.user === undefined || (account.user === undefined && !isGuest(account))
   const isAmbiguous = accountsAt(all, [...owner.servers, ...owner.previous]).some(dependsOnToken)
   const subject = isAmbiguous ? await target?.token.peekSubject() : target?.token.subject
   return exclusively(() => findAccount(store, { ...owner, subject }))
@@ -76,11 +100,17 @@ async function chooseAccount({ store, target, owner }: Settings, all: readonly A
 export async function moveOldCopies(data: LocalData, interest: Interest): Promise<void> {
   const old = await data.store.oldCopies()
   if (old.size === 0 && interest.isPrefix) return
-  const known = interest.isPrefix ? [...data.catalogue.entries.keys(), ...Array.from(old.values(), ({ name }) => name ?? [])] : [interest.name]
-  await forEach(new Set(known.flat().filter((name) => includes(interest, name))), LOAD_WIDTH, async (name) => {
-    const copy = old.get(data.store.oldCopyId(name))
-    if (copy !== undefined) await moveOldCopy(data, name, copy)
-  })
+  const known = interest.isPrefix
+    ? [...data.catalogue.entries.keys(), ...Array.from(old.values(), ({ name }) => name ?? [])]
+    : [interest.name]
+  await forEach(
+    new Set(known.flat().filter((name) => includes(interest, name))),
+    LOAD_WIDTH,
+    async (name) => {
+      const copy = old.get(data.store.oldCopyId(name))
+      if (copy !== undefined) await moveOldCopy(data, name, copy)
+    },
+  )
 }
 
 /** Acquires the hub of the account that the settings name, and moves into it what this device has elsewhere within the interest. */
@@ -99,10 +129,12 @@ export async function signIn(settings: Settings, interest: Interest): Promise<Hu
     hub = Hub.acquire(store, account)
     const { data } = hub
     // Another tab may have the account open with its former owner or addresses.
-    if (JSON.stringify(account) !== JSON.stringify(all.find(({ id }) => id === account.id))) data.update(account)
+    if (JSON.stringify(account) !== JSON.stringify(all.find(({ id }) => id === account.id)))
+      data.update(account)
     for (const other of others) await mergeAccount(data, other)
     const isOwnLocal = ({ user }: Account) => user === undefined || user === (account.user ?? account.subject)
-    for (const local of target ? accountsAt(all, []).filter(isOwnLocal) : []) await adoptLocal(data, local, interest)
+    for (const local of target ? accountsAt(all, []).filter(isOwnLocal) : [])
+      await adoptLocal(data, local, interest)
     return hub
   } catch (cause) {
     hub?.release()

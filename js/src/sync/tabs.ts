@@ -62,7 +62,12 @@ export class Tabs<Facts, Messages> {
     return [...(this.#facts.get(kind)?.keys() ?? [])]
   }
 
-  state<Kind extends keyof Facts & string>(kind: Kind, name: string, id: string, value: Facts[Kind] | undefined): void {
+  state<Kind extends keyof Facts & string>(
+    kind: Kind,
+    name: string,
+    id: string,
+    value: Facts[Kind] | undefined,
+  ): void {
     const fact: Fact = [kind, name, id, value]
     if (!this.#record(this.#own, fact)) return
     this.#unsentFacts.set(keyOf(fact), fact)
@@ -80,7 +85,10 @@ export class Tabs<Facts, Messages> {
     this.#flushSoon()
   }
 
-  onMessage<Type extends keyof Messages & string>(type: Type, listener: (message: Messages[Type]) => void): Unsubscribe {
+  onMessage<Type extends keyof Messages & string>(
+    type: Type,
+    listener: (message: Messages[Type]) => void,
+  ): Unsubscribe {
     const listeners = this.#messageListeners.get(type) ?? new Listeners<never>()
     this.#messageListeners.set(type, listeners)
     return listeners.add((message) => {
@@ -123,7 +131,12 @@ export class Tabs<Facts, Messages> {
 
   #post(type: Envelope['type']): void {
     const facts = [...(type === 'update' ? this.#unsentFacts : this.#own).values()]
-    this.#channel?.postMessage({ from: this.#id, type, facts, messages: this.#unsentMessages } satisfies Envelope)
+    this.#channel?.postMessage({
+      from: this.#id,
+      type,
+      facts,
+      messages: this.#unsentMessages,
+    } satisfies Envelope)
     this.#unsentFacts = new Map()
     this.#unsentMessages = []
   }
@@ -146,7 +159,8 @@ export class Tabs<Facts, Messages> {
   }
 
   #withdraw(ofTab: Map<string, Fact>, kept = new Set<string>()): void {
-    for (const [key, [kind, name, id]] of ofTab) if (!kept.has(key)) this.#record(ofTab, [kind, name, id, undefined])
+    for (const [key, [kind, name, id]] of ofTab)
+      if (!kept.has(key)) this.#record(ofTab, [kind, name, id, undefined])
   }
 
   #remove(id: string): void {
@@ -173,5 +187,8 @@ export class Tabs<Facts, Messages> {
 
 function isEnvelope(data: unknown): data is Envelope {
   const { from, facts, messages } = (data ?? {}) as Partial<Record<keyof Envelope, unknown>>
-  return typeof from === 'string' && [facts, messages].every((list) => Array.isArray(list) && list.every(Array.isArray))
+  return (
+    typeof from === 'string' &&
+    [facts, messages].every((list) => Array.isArray(list) && list.every(Array.isArray))
+  )
 }

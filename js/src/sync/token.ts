@@ -14,8 +14,12 @@ export type Token = string | (() => string | null | undefined | Promise<string |
 function claimsOf(token: string): Record<string, unknown> | undefined {
   try {
     const [, payload = '', ...rest] = token.split('.')
-    const claims: unknown = JSON.parse(new TextDecoder().decode(fromBase64(payload.replaceAll('-', '+').replaceAll('_', '/'))))
-    return rest.length === 1 && typeof claims === 'object' && claims !== null ? (claims as Record<string, unknown>) : undefined
+    const claims: unknown = JSON.parse(
+      new TextDecoder().decode(fromBase64(payload.replaceAll('-', '+').replaceAll('_', '/'))),
+    )
+    return rest.length === 1 && typeof claims === 'object' && claims !== null
+      ? (claims as Record<string, unknown>)
+      : undefined
   } catch {
     return undefined
   }
@@ -31,7 +35,9 @@ export function subjectOf(token: string | null | undefined): string | null {
 /** A text that is equal for tokens that allow the same. */
 export function grantOf(token: string): string {
   const claims = claimsOf(token)
-  return claims === undefined ? token : JSON.stringify(Object.entries(claims).filter(([claim]) => !VOLATILE_CLAIMS.includes(claim)))
+  return claims === undefined
+    ? token
+    : JSON.stringify(Object.entries(claims).filter(([claim]) => !VOLATILE_CLAIMS.includes(claim)))
 }
 
 /** The token of a document or a workspace. An empty one stands for none. */
@@ -83,7 +89,10 @@ export class TokenSource {
     try {
       return await Promise.race([call, timeout])
     } catch (cause) {
-      throw new SyncError({ code: 'token-failed', message: `the token function has failed: ${messageOf(cause)}` }, { cause })
+      throw new SyncError(
+        { code: 'token-failed', message: `the token function has failed: ${messageOf(cause)}` },
+        { cause },
+      )
     } finally {
       signal.removeEventListener('abort', finish)
       finish()

@@ -47,7 +47,12 @@ export class Bridge {
 
   /** Whether all stored entries have been read, and all edits sealed. */
   get isSettled(): boolean {
-    return this.#hasScanned && this.#queue.size === 0 && this.#closing.size === 0 && [...this.#slots.values()].every(({ pair }) => pair.isSettled)
+    return (
+      this.#hasScanned &&
+      this.#queue.size === 0 &&
+      this.#closing.size === 0 &&
+      [...this.#slots.values()].every(({ pair }) => pair.isSettled)
+    )
   }
 
   async start(): Promise<void> {
@@ -66,7 +71,8 @@ export class Bridge {
   /** The carrier of a document. The device must have been admitted. */
   carrierOf(name: string): string {
     const id = this.#carriers.get(name) ?? this.sides.membership.keyring.carrier(name)
-    if (id === undefined) throw new SyncError({ code: 'not-a-member', message: 'this device has not been admitted to the vault' })
+    if (id === undefined)
+      throw new SyncError({ code: 'not-a-member', message: 'this device has not been admitted to the vault' })
     this.#carriers.set(name, id)
     this.#names.set(id, name)
     return id
@@ -136,8 +142,10 @@ export class Bridge {
     this.#stuck.clear()
     if (!this.#hasScanned && membership.hasKeys) {
       this.#hasScanned = true
-      for (const name of [...plain.catalogue.entries.keys(), ...plain.catalogue.stale]) this.#reviewDocument(name)
-      for (const name of [...sealed.catalogue.entries.keys(), ...sealed.catalogue.stale]) this.#reviewCarrier(name)
+      for (const name of [...plain.catalogue.entries.keys(), ...plain.catalogue.stale])
+        this.#reviewDocument(name)
+      for (const name of [...sealed.catalogue.entries.keys(), ...sealed.catalogue.stale])
+        this.#reviewCarrier(name)
     }
     this.#advanceSoon()
   }
@@ -163,11 +171,19 @@ export class Bridge {
     const { plain, sealed, carriers } = this.sides
     const [name, carrierName] = [this.#names.get(id) ?? '', carriers.prefix + id]
     const [doc, carrier] = [plain.catalogue.entries.get(name), sealed.catalogue.entries.get(carrierName)]
-    if (carrier?.deletion !== undefined) return doc !== undefined && (doc.deletion === undefined || doc.unsynced > 0) && !this.#stuck.has(id)
+    if (carrier?.deletion !== undefined)
+      return doc !== undefined && (doc.deletion === undefined || doc.unsynced > 0) && !this.#stuck.has(id)
     if (doc?.deletion !== undefined) return !this.#stuck.has(id)
     if (plain.catalogue.stale.has(name) || sealed.catalogue.stale.has(carrierName)) return true
     if (carrier?.version === undefined && doc?.version === undefined) return false
-    const stamp = hashOf(stampOf(carrier?.version, sealed.unsentOf(carrierName) === undefined, carrier?.isDownloaded === true, doc?.version))
+    const stamp = hashOf(
+      stampOf(
+        carrier?.version,
+        sealed.unsentOf(carrierName) === undefined,
+        carrier?.isDownloaded === true,
+        doc?.version,
+      ),
+    )
     return stamp !== this.#marks.values.get(id)?.stamp && stamp !== this.#stuck.get(id)
   }
 
@@ -180,11 +196,13 @@ export class Bridge {
       if (!this.#slots.has(id) && !this.#suspended.has(id) && this.#isDue(id)) this.#open(id)
     }
     if (this.#slots.size > 0) {
-      this.#sweepTimer ??= unref(setTimeout(() => {
-        this.#sweepTimer = undefined
-        this.#closeIdle(IDLE_MS, 0)
-        this.#advanceSoon()
-      }, IDLE_MS))
+      this.#sweepTimer ??= unref(
+        setTimeout(() => {
+          this.#sweepTimer = undefined
+          this.#closeIdle(IDLE_MS, 0)
+          this.#advanceSoon()
+        }, IDLE_MS),
+      )
     }
     this.#onChange()
   }
@@ -197,7 +215,9 @@ export class Bridge {
       this.#advanceSoon()
     })
     const fail = (error: unknown) => {
-      this.sides.problems.set(id, slot.pair.name, [{ code: error instanceof SyncError ? error.code : 'storage-failed', message: messageOf(error) }])
+      this.sides.problems.set(id, slot.pair.name, [
+        { code: error instanceof SyncError ? error.code : 'storage-failed', message: messageOf(error) },
+      ])
       this.#close(id)
     }
     this.#loading++
@@ -223,10 +243,13 @@ export class Bridge {
     if (this.sides.problems.carriers.includes(id)) this.#stuck.set(id, hashOf(pair.stamp))
     else if (pair.isSettled) this.#marks.set(id, { name: id, stamp: hashOf(pair.stamp) }, true)
     // The status of each side reports what its store has failed to write.
-    const closing: Promise<unknown> = pair.close().catch(() => undefined).finally(() => {
-      this.#closing.delete(closing)
-      this.#advanceSoon()
-    })
+    const closing: Promise<unknown> = pair
+      .close()
+      .catch(() => undefined)
+      .finally(() => {
+        this.#closing.delete(closing)
+        this.#advanceSoon()
+      })
     this.#closing.add(closing)
   }
 }

@@ -13,7 +13,12 @@ export function entryOf(carrier: Doc, key: string): Uint8Array | undefined {
 }
 
 export function entriesOf(carrier: Doc): Map<string, Uint8Array> {
-  return new Map(carrier.map(ENTRIES).keys().map((key) => [key, entryOf(carrier, key) ?? new Uint8Array()]))
+  return new Map(
+    carrier
+      .map(ENTRIES)
+      .keys()
+      .map((key) => [key, entryOf(carrier, key) ?? new Uint8Array()]),
+  )
 }
 
 /** The result is undefined if any key may have changed. */
@@ -22,7 +27,11 @@ export function changedKeys({ patches }: Change): string[] | undefined {
   return keys.length === patches.length ? keys : undefined
 }
 
-export function writeEntries(carrier: Doc, added: Iterable<[string, Uint8Array]>, removed: readonly string[] = []): void {
+export function writeEntries(
+  carrier: Doc,
+  added: Iterable<[string, Uint8Array]>,
+  removed: readonly string[] = [],
+): void {
   const kept = removed.length === 0 ? new Map<string, Uint8Array>() : entriesOf(carrier)
   for (const key of removed) kept.delete(key)
   carrier.transact(() => {

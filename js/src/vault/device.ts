@@ -11,17 +11,26 @@ export function recordsOf(keyring: RawKeyring): Map<string, Uint8Array> {
 }
 
 export async function loadRecords(partition: Partition, vault: string): Promise<Uint8Array[]> {
-  return [...(await partition.read(recordsKey(vault), () => false)).values()].flatMap((bytes) => (bytes ? [bytes] : []))
+  return [...(await partition.read(recordsKey(vault), () => false)).values()].flatMap((bytes) =>
+    bytes ? [bytes] : [],
+  )
 }
 
 export async function loadDevice(partition: Partition, vault: string): Promise<RawKeyring | undefined> {
-  const [secret, records] = await Promise.all([partition.bytes([VAULT_KEYS, vault]), loadRecords(partition, vault)])
+  const [secret, records] = await Promise.all([
+    partition.bytes([VAULT_KEYS, vault]),
+    loadRecords(partition, vault),
+  ])
   const keyring = secret && RawKeyring.load(secret)
   keyring?.addRecords(records)
   return keyring
 }
 
-export async function saveRecords(partition: Partition, vault: string, records: Iterable<[string, Uint8Array]>): Promise<void> {
+export async function saveRecords(
+  partition: Partition,
+  vault: string,
+  records: Iterable<[string, Uint8Array]>,
+): Promise<void> {
   await partition.write(Array.from(records, ([key, value]) => ({ key: [...recordsKey(vault), key], value })))
 }
 

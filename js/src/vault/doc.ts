@@ -55,7 +55,12 @@ export class VaultDoc extends SyncedDoc {
       emit()
     })
     super.onStatus(emit)
-    this.#link = { pair, carrier, presence: new SealedPresence(this.id, pair, carrier, membership), unsubscribe: this.#owner.onChange(emit) }
+    this.#link = {
+      pair,
+      carrier,
+      presence: new SealedPresence(this.id, pair, carrier, membership),
+      unsubscribe: this.#owner.onChange(emit),
+    }
     this.signal.addEventListener('abort', () => void this.close().catch(() => undefined))
   }
 
@@ -76,7 +81,11 @@ export class VaultDoc extends SyncedDoc {
     if (!this.signal.aborted) await this.#link?.pair.flush()
     await this.#status.until(() => {
       const { state, error } = this.status
-      return this.signal.aborted ? (this.signal.reason as SyncError) : isRefusal(error) ? error : state === 'synced'
+      return this.signal.aborted
+        ? (this.signal.reason as SyncError)
+        : isRefusal(error)
+          ? error
+          : state === 'synced'
     })
   }
 
@@ -88,7 +97,10 @@ export class VaultDoc extends SyncedDoc {
     return this.#owner.discard(this.name)
   }
 
-  override async attach(file: Blob | Uint8Array, options: { type?: string | undefined } = {}): Promise<SealedAttachment> {
+  override async attach(
+    file: Blob | Uint8Array,
+    options: { type?: string | undefined } = {},
+  ): Promise<SealedAttachment> {
     const { type } = checkOptions(options, ['type'])
     const [blob, key, carrier] = [checkSize(checkContent(file)), newFileKey(), this.#writableCarrier]
     const mediaType = checkMediaType(type === undefined ? blob.type : checkString(type, 'type'))
@@ -104,14 +116,23 @@ export class VaultDoc extends SyncedDoc {
   }
 
   override async attachment(attachment: Attachment, options: AttachmentOptions = {}): Promise<Blob> {
-    const [reference, { signal, onProgress }] = [checkSealed(attachment, this.#carrierId), checkOptions(options, ['signal', 'onProgress'])]
-    const [carried, carrier, { plain, sealed }] = [toCarried(reference), this.#carrier, this.#owner.bridge.sides]
-    if (plain.files.get({ ...carried, name: this.name })?.state === 'stored') return openFile(await super.attachment(carried, options), reference)
+    const [reference, { signal, onProgress }] = [
+      checkSealed(attachment, this.#carrierId),
+      checkOptions(options, ['signal', 'onProgress']),
+    ]
+    const [carried, carrier, { plain, sealed }] = [
+      toCarried(reference),
+      this.#carrier,
+      this.#owner.bridge.sides,
+    ]
+    if (plain.files.get({ ...carried, name: this.name })?.state === 'stored')
+      return openFile(await super.attachment(carried, options), reference)
 
     const either = AbortSignal.any([this.signal, ...(signal ? [signal] : [])])
     const downloaded = await carrier.attachment(carried, { signal: either, onProgress })
     const [file, id] = [await openFile(downloaded, reference), { ...carried, name: carrier.name }]
-    if ((await this.#keep(carried, downloaded)) && sealed.files.get(id)?.state === 'stored') await sealed.files.remove(id).catch(() => undefined)
+    if ((await this.#keep(carried, downloaded)) && sealed.files.get(id)?.state === 'stored')
+      await sealed.files.remove(id).catch(() => undefined)
     return file
   }
 
@@ -128,7 +149,10 @@ export class VaultDoc extends SyncedDoc {
 
   /** Without room for this copy, the carrier still has its own. */
   #keep(carried: Attachment, sealed: Blob): Promise<boolean> {
-    return keepFile(this.#owner.bridge.sides.plain.files, { ...carried, name: this.name }, sealed).then(() => true, () => false)
+    return keepFile(this.#owner.bridge.sides.plain.files, { ...carried, name: this.name }, sealed).then(
+      () => true,
+      () => false,
+    )
   }
 
   get #carrierId(): string {
@@ -149,7 +173,8 @@ export class VaultDoc extends SyncedDoc {
 
   async #close(): Promise<void> {
     // The pause lets the caller of `attach` write the reference into the document.
-    if (this.#attaching.size > 0) await Promise.allSettled(this.#attaching).then(() => new Promise((resolve) => setTimeout(resolve)))
+    if (this.#attaching.size > 0)
+      await Promise.allSettled(this.#attaching).then(() => new Promise((resolve) => setTimeout(resolve)))
     const link = this.#link
     link?.presence.close()
     link?.unsubscribe()
@@ -163,10 +188,15 @@ export class VaultDoc extends SyncedDoc {
 
   #read(): Reading {
     const own = super.status
-    if (this.#link === undefined || this.signal.aborted) return { state: 'offline', unsynced: own.unsynced, upload: undefined, error: own.error }
+    if (this.#link === undefined || this.signal.aborted)
+      return { state: 'offline', unsynced: own.unsynced, upload: undefined, error: own.error }
     const [{ pair, carrier }, { membership, problems, sealed }] = [this.#link, this.#owner.bridge.sides]
     const { state, upload, error } = carrier.status
-    const isCurrent = () => membership.isSynced && pair.isSettled && !problems.isInDoubt(pair.id) && covers(versionOf(this.engine.raw), pair.version)
+    const isCurrent = () =>
+      membership.isSynced &&
+      pair.isSettled &&
+      !problems.isInDoubt(pair.id) &&
+      covers(versionOf(this.engine.raw), pair.version)
     // Whether a deletion counts depends on its proof.
     const carried = error?.code === DELETED.code ? undefined : error
     const [problem] = problems.list(pair.id)

@@ -18,13 +18,22 @@ export interface SealedAttachment extends Attachment {
 }
 
 /** The last chunk is shorter than the others, even if it has to be empty. */
-async function transform(file: Blob, chunkBytes: number, type: string, change: (position: number, chunk: Uint8Array) => Uint8Array): Promise<Blob> {
+async function transform(
+  file: Blob,
+  chunkBytes: number,
+  type: string,
+  change: (position: number, chunk: Uint8Array) => Uint8Array,
+): Promise<Blob> {
   const chunks = Math.floor(file.size / chunkBytes) + 1
   const pieces = []
   for (let first = 0; first < chunks; first += CHUNKS_AT_ONCE) {
-    const bytes = new Uint8Array(await file.slice(first * chunkBytes, (first + CHUNKS_AT_ONCE) * chunkBytes).arrayBuffer())
+    const bytes = new Uint8Array(
+      await file.slice(first * chunkBytes, (first + CHUNKS_AT_ONCE) * chunkBytes).arrayBuffer(),
+    )
     const length = Math.min(CHUNKS_AT_ONCE, chunks - first)
-    const changed = Array.from({ length }, (_, index) => change(first + index, bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes)))
+    const changed = Array.from({ length }, (_, index) =>
+      change(first + index, bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes)),
+    )
     pieces.push(new Blob(changed as BlobPart[]))
   }
   return new Blob(pieces, { type })
@@ -46,8 +55,12 @@ export function openFile(file: Blob, { key, type }: SealedAttachment): Promise<B
 
 export function checkSealed(value: unknown, carrier: string): SealedAttachment {
   const [attachment, { key, of }] = [checkAttachment(value), value as { key?: unknown; of?: unknown }]
-  if (typeof key !== 'string' || typeof of !== 'string') throw wrongType('attachment', 'the result of attach in a vault', value)
-  if (of !== carrier) throw new TypeError('the attachment belongs to another document; read it there, and attach it to this one')
+  if (typeof key !== 'string' || typeof of !== 'string')
+    throw wrongType('attachment', 'the result of attach in a vault', value)
+  if (of !== carrier)
+    throw new TypeError(
+      'the attachment belongs to another document; read it there, and attach it to this one',
+    )
   return { ...attachment, key, of }
 }
 
@@ -61,5 +74,10 @@ export async function keepFile(files: LocalFiles, file: Attachment & FileId, sea
 
 /** The reference to the encrypted file, as the carrier has it. */
 export function toCarried({ hash, size, copy }: SealedAttachment): Attachment {
-  return { hash, size: size + TAG_BYTES * (Math.floor(size / CHUNK_BYTES) + 1), type: 'application/octet-stream', copy }
+  return {
+    hash,
+    size: size + TAG_BYTES * (Math.floor(size / CHUNK_BYTES) + 1),
+    type: 'application/octet-stream',
+    copy,
+  }
 }

@@ -36,7 +36,13 @@ type RawMember = [...RawDevice, role: Role, devices: RawDevice[]]
 const READER: StatusError = { code: 'read-only', message: 'this member may only read the vault' }
 
 function toMember([id, name, standing, role, devices]: RawMember): Member {
-  return { id, name, standing, role, devices: devices.map(([id, name, standing]) => ({ id, name, standing })) }
+  return {
+    id,
+    name,
+    standing,
+    role,
+    devices: devices.map(([id, name, standing]) => ({ id, name, standing })),
+  }
 }
 
 /** Keeps the keyring, its stored records and their carrier in step. It also has the proofs of deleted documents. */
@@ -76,13 +82,19 @@ export class Membership {
   /** Why this device is no member, and will not become one by waiting. */
   get exclusion(): StatusError | undefined {
     const [access, message] = this.keyring.access() as [Access, string]
-    return access === 'expired' || access === 'refused' || access === 'removed' ? { code: 'not-a-member', message } : undefined
+    return access === 'expired' || access === 'refused' || access === 'removed'
+      ? { code: 'not-a-member', message }
+      : undefined
   }
 
   /** Why this device may not change documents. */
   get writeRefusal(): StatusError | undefined {
     const [access, message] = this.keyring.access() as [Access, string]
-    return access === 'writer' || access === 'owner' ? undefined : access === 'reader' ? READER : { code: 'not-a-member', message }
+    return access === 'writer' || access === 'owner'
+      ? undefined
+      : access === 'reader'
+        ? READER
+        : { code: 'not-a-member', message }
   }
 
   /** Nothing may be sealed until the records are stored, because a crash could lose its key. */
@@ -92,14 +104,21 @@ export class Membership {
 
   /** Whether a daemon has all records and proofs from here, and this device has those of the daemon. */
   get isSynced(): boolean {
-    return this.isSaved && this.#members.status.state === 'synced' && this.#deletions.status.state === 'synced'
+    return (
+      this.isSaved && this.#members.status.state === 'synced' && this.#deletions.status.state === 'synced'
+    )
   }
 
   /** Why the records or the proofs do not sync. */
   get refusal(): StatusError | undefined {
     const [members, deletions] = [this.#members.status, this.#deletions.status]
-    const [what, error] = isRefusal(members.error) || deletions.unsynced === 0 ? ['members', members.error] : ['deletions', deletions.error]
-    return isRefusal(error) ? { code: error.code, message: `the list of ${what}: ${error.message}` } : undefined
+    const [what, error] =
+      isRefusal(members.error) || deletions.unsynced === 0
+        ? ['members', members.error]
+        : ['deletions', deletions.error]
+    return isRefusal(error)
+      ? { code: error.code, message: `the list of ${what}: ${error.message}` }
+      : undefined
   }
 
   get errors(): StatusError[] {
@@ -151,7 +170,12 @@ export class Membership {
 
   /** Removes the records that were not accepted from the carrier. */
   clean(): void {
-    if (this.#faults.length > 0) writeEntries(this.#members, [], this.#faults.map(([key]) => key))
+    if (this.#faults.length > 0)
+      writeEntries(
+        this.#members,
+        [],
+        this.#faults.map(([key]) => key),
+      )
     this.#update()
   }
 

@@ -33,7 +33,12 @@ export interface Sides {
 }
 
 /** What the catalogues say about a document and its carrier. If it is as it was when the two agreed, nothing is to be done. */
-export function stampOf(carrier: string | undefined, isSent: boolean, isDownloaded: boolean, plain: string | undefined): string {
+export function stampOf(
+  carrier: string | undefined,
+  isSent: boolean,
+  isDownloaded: boolean,
+  plain: string | undefined,
+): string {
   return [carrier, isSent, isDownloaded, plain].join()
 }
 
@@ -91,11 +96,19 @@ export class Pair {
   get isSettled(): boolean {
     const { sealed, plain } = this.#sides
     if (this.#carrier === undefined || this.#work !== undefined || this.#isDue) return false
-    const has = (version: Spans, stored: string | undefined) => stored === undefined || covers(version, fromBase64(stored))
-    const hasCarrier = has(versionOf(this.#carrier.engine.raw), sealed.catalogue.entries.get(this.#carrier.name)?.version)
+    const has = (version: Spans, stored: string | undefined) =>
+      stored === undefined || covers(version, fromBase64(stored))
+    const hasCarrier = has(
+      versionOf(this.#carrier.engine.raw),
+      sealed.catalogue.entries.get(this.#carrier.name)?.version,
+    )
     const [copy, entry] = [this.#copy, plain.catalogue.entries.get(this.#name ?? '')]
     // The list of documents comes from the catalogue, which learns of a download when that is stored.
-    const isUnlisted = copy?.replica.note.isDownloaded === true && entry?.isDownloaded !== true && !copy.isSettled && copy.failure === undefined
+    const isUnlisted =
+      copy?.replica.note.isDownloaded === true &&
+      entry?.isDownloaded !== true &&
+      !copy.isSettled &&
+      copy.failure === undefined
     return this.#failure !== undefined || (hasCarrier && has(this.version, entry?.version) && !isUnlisted)
   }
 
@@ -103,7 +116,12 @@ export class Pair {
     const encode = (version: Spans) => (version.length === noSpans().length ? undefined : toBase64(version))
     const carrier = this.#carrier
     const isSent = this.#sides.sealed.unsentOf(carrier?.name ?? '') === undefined
-    return stampOf(carrier && encode(versionOf(carrier.engine.raw)), isSent, carrier?.isDownloaded === true, encode(this.version))
+    return stampOf(
+      carrier && encode(versionOf(carrier.engine.raw)),
+      isSent,
+      carrier?.isDownloaded === true,
+      encode(this.version),
+    )
   }
 
   /** The listener is called after each update. */
@@ -152,7 +170,10 @@ export class Pair {
     this.#isClosed = true
     clearTimeout(this.#timer)
     await Promise.allSettled([this.ready, this.#work])
-    const closing = Promise.all([this.#carrier?.close(), this.#copy && this.#sides.plain.copies.close(this.#copy)])
+    const closing = Promise.all([
+      this.#carrier?.close(),
+      this.#copy && this.#sides.plain.copies.close(this.#copy),
+    ])
     await closing.finally(this.log.free.bind(this.log))
   }
 
@@ -182,7 +203,10 @@ export class Pair {
   /** Runs work that has to wait for the store, and updates afterwards. */
   #run(work: Promise<unknown>): void {
     const fail = (error: unknown) => {
-      this.#failure = { code: error instanceof SyncError ? error.code : 'storage-failed', message: messageOf(error) }
+      this.#failure = {
+        code: error instanceof SyncError ? error.code : 'storage-failed',
+        message: messageOf(error),
+      }
     }
     this.#work = work.catch(fail).then(() => {
       this.#work = undefined
@@ -209,7 +233,15 @@ export class Pair {
     } else {
       if (copy !== undefined) errors.push(...this.#import(copy))
       const faults = this.log.problems(this.version) as Fault[]
-      if (copy !== undefined) errors.push(...this.#export(copy, carrier, isUrgent, faults.some(([isFinal]) => !isFinal)))
+      if (copy !== undefined)
+        errors.push(
+          ...this.#export(
+            copy,
+            carrier,
+            isUrgent,
+            faults.some(([isFinal]) => !isFinal),
+          ),
+        )
       if (!isCarrierDeleted) errors.push(...faults.map(errorOf))
     }
     problems.set(this.id, this.#name, this.#failure ? [this.#failure, ...errors] : errors)
@@ -249,10 +281,14 @@ export class Pair {
     const [before, wasEmpty] = [replica.version, replica.isEmpty]
     let hasRemovedAuthor = false
     // An entry that has replaced a lost one comes after those that build on it, which then need another round.
-    for (let isRoundDue = true; isRoundDue; ) {
+    for (let isRoundDue = true; isRoundDue;) {
       const tried = replica.version
       let hasGap = false
-      for (const [key, delta, isPresent] of this.log.pending(this.#sides.membership.keyring, tried) as [string, Uint8Array, boolean][]) {
+      for (const [key, delta, isPresent] of this.log.pending(this.#sides.membership.keyring, tried) as [
+        string,
+        Uint8Array,
+        boolean,
+      ][]) {
         try {
           if (replica.load({ delta, note: {}, outbox: [] })) {
             replica.markReceived(spansOf(delta))
@@ -294,7 +330,8 @@ export class Pair {
     }
     const isOwn = this.log.lacksOwn(keyring, replica.version)
     if (writeRefusal !== undefined) return isOwn || replica.unsynced > 0 ? [writeRefusal] : []
-    const delayMs = isUrgent && isOwn ? 0 : this.#startOfSealing(replica.version, isOwn, isIncomplete) - performance.now()
+    const delayMs =
+      isUrgent && isOwn ? 0 : this.#startOfSealing(replica.version, isOwn, isIncomplete) - performance.now()
     if (delayMs > 0 || !membership.isSaved) {
       this.#isDue = true
       this.#isBatching = delayMs > 0 && this.#isEditedHere
@@ -327,14 +364,21 @@ export class Pair {
   #seal({ name, replica }: Copy, carrier: SyncedDoc, since: Spans, limit: number): void {
     const delta = replica.deltaAfter(since)
     if (delta === undefined || delta.length >= limit) return
-    const [key, bytes, removed] = this.log.seal(this.#sides.membership.keyring, name, since, replica.version, delta) as [string, Uint8Array, string[]]
+    const [key, bytes, removed] = this.log.seal(
+      this.#sides.membership.keyring,
+      name,
+      since,
+      replica.version,
+      delta,
+    ) as [string, Uint8Array, string[]]
     writeEntries(carrier, [[key, bytes]], removed)
   }
 
   #startOfSealing(version: Spans, isOwn: boolean, isIncomplete: boolean): number {
     if (this.#isEditedHere) return this.#sealedAt + BATCH_MS
     // While another tab keeps typing, the log always lacks something, but never the same for long.
-    if (this.#held === undefined || covers(this.log.covered(version), this.#held.version)) this.#held = { version, since: performance.now() }
+    if (this.#held === undefined || covers(this.log.covered(version), this.#held.version))
+      this.#held = { version, since: performance.now() }
     // What seems to be missing may be in a snapshot whose key is about to arrive.
     const waitMs = isIncomplete && !isOwn ? PATIENCE_MS : this.#sides.plain.tabs.hasOthers ? OTHER_TAB_MS : 0
     return Math.max(this.#held.since + waitMs, this.#sealedAt + BATCH_MS)

@@ -51,27 +51,38 @@ export class SealedPresence {
   /** The state is sent as often as the edits that its selection refers to. */
   #send(): void {
     const { id, json } = this.presence
-    if (this.#timer !== undefined || json === this.#sent || this.#isClosed || !this.#membership.isSaved) return
-    const sealed = json === undefined ? undefined : this.#pair.log.sealPresence(this.#membership.keyring, id, new TextEncoder().encode(json))
+    if (this.#timer !== undefined || json === this.#sent || this.#isClosed || !this.#membership.isSaved)
+      return
+    const sealed =
+      json === undefined
+        ? undefined
+        : this.#pair.log.sealPresence(this.#membership.keyring, id, new TextEncoder().encode(json))
     this.#carrier.presence.update({ [this.#field]: sealed && toBase64(sealed) })
     this.#sent = json
-    this.#timer = unref(setTimeout(() => {
-      this.#timer = undefined
-      this.#send()
-    }, BATCH_MS))
+    this.#timer = unref(
+      setTimeout(() => {
+        this.#timer = undefined
+        this.#send()
+      }, BATCH_MS),
+    )
   }
 
   #receive(): void {
     const values = [...this.#carrier.presence.peers().values()].flatMap((state) => Object.values(state))
     const before = this.#opened
     this.#opened = new Map()
-    for (const value of values) if (typeof value === 'string') this.#opened.set(value, before.has(value) ? before.get(value) : this.#open(value))
+    for (const value of values)
+      if (typeof value === 'string')
+        this.#opened.set(value, before.has(value) ? before.get(value) : this.#open(value))
     this.presence.setValues([...this.#opened.values()].flatMap((opened) => (opened ? [opened] : [])))
   }
 
   #open(sealed: string): [string, string] | undefined {
     try {
-      const [id, bytes] = this.#pair.log.openPresence(this.#membership.keyring, fromBase64(sealed)) as [string, Uint8Array]
+      const [id, bytes] = this.#pair.log.openPresence(this.#membership.keyring, fromBase64(sealed)) as [
+        string,
+        Uint8Array,
+      ]
       // Parsing keeps a member from speaking for others with text that is not one JSON value.
       return [id, encodeTabs([[id, JSON.stringify(JSON.parse(new TextDecoder().decode(bytes)))]]) ?? '']
     } catch {

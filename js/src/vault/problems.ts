@@ -14,11 +14,19 @@ export interface Problem extends StatusError {
 /** Whether nothing that arrives later can make an entry valid, and what is wrong with it. */
 export type Fault = [isFinal: boolean, reason: string, key?: string]
 
-export const ERASED: StatusError = { code: 'incomplete', message: 'it was deleted on the daemon, but not by a writer; copy it to another name' }
-export const REMOVED_AUTHOR: StatusError = { code: 'removed-author', message: 'edits have arrived from a device that has been removed' }
+export const ERASED: StatusError = {
+  code: 'incomplete',
+  message: 'it was deleted on the daemon, but not by a writer; copy it to another name',
+}
+export const REMOVED_AUTHOR: StatusError = {
+  code: 'removed-author',
+  message: 'edits have arrived from a device that has been removed',
+}
 
 export function errorOf([isFinal, reason]: Fault): StatusError {
-  return isFinal ? { code: 'skipped', message: `an entry was skipped, because ${reason}` } : { code: 'incomplete', message: `an entry cannot be read, because ${reason}` }
+  return isFinal
+    ? { code: 'skipped', message: `an entry was skipped, because ${reason}` }
+    : { code: 'incomplete', message: `an entry cannot be read, because ${reason}` }
 }
 
 const isNotice = ({ code }: StatusError) => code === 'skipped' || code === 'removed-author'
@@ -46,7 +54,11 @@ export class Problems {
     const found = []
     for (const { code, message } of new Map(errors.map((error) => [error.message, error])).values()) {
       const problem = { code, message, name }
-      if (!isNotice(problem)) found.push({ problem, dueAt: before?.find((it) => it.problem.message === message)?.dueAt ?? this.#dueTime(problem) })
+      if (!isNotice(problem))
+        found.push({
+          problem,
+          dueAt: before?.find((it) => it.problem.message === message)?.dueAt ?? this.#dueTime(problem),
+        })
       else if (this.#notices.size < MAX_NOTICES) this.#notices.set(carrier + message, { carrier, problem })
     }
     if (found.length > 0) this.#found.set(carrier, found)
@@ -60,8 +72,12 @@ export class Problems {
 
   /** The problems of this or of all carriers. Those that keep a document from syncing come first. */
   list(carrier?: string): Problem[] {
-    const found = this.#of(carrier).flatMap(({ problem, dueAt }) => (dueAt > performance.now() ? [] : problem))
-    const notices = [...this.#notices.values()].flatMap((notice) => (carrier === undefined || notice.carrier === carrier ? notice.problem : []))
+    const found = this.#of(carrier).flatMap(({ problem, dueAt }) =>
+      dueAt > performance.now() ? [] : problem,
+    )
+    const notices = [...this.#notices.values()].flatMap((notice) =>
+      carrier === undefined || notice.carrier === carrier ? notice.problem : [],
+    )
     return [...found.filter(isRefusal), ...found.filter((problem) => !isRefusal(problem)), ...notices]
   }
 

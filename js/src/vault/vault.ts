@@ -61,7 +61,10 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     this.id = membership.keyring.vault()
     this.device = membership.keyring.device()
     this.#parts = parts
-    this.#bridge = new Bridge({ plain: plain.data, sealed: sealed.data, carriers, membership, problems: this.#problems }, this.#updateSoon)
+    this.#bridge = new Bridge(
+      { plain: plain.data, sealed: sealed.data, carriers, membership, problems: this.#problems },
+      this.#updateSoon,
+    )
   }
 
   /** @internal */
@@ -133,7 +136,12 @@ export class Vault<Row = unknown> extends Workspace<Row> {
 
   /** Resolves when this device has been admitted. It rejects if its invitation is no longer valid, or a daemon refuses it. */
   whenAdmitted(): Promise<void> {
-    return this.#status.until(() => this.#end ?? this.#parts.membership.exclusion ?? (this.access !== 'waiting' || (this.#refusal ?? false)))
+    return this.#status.until(
+      () =>
+        this.#end ??
+        this.#parts.membership.exclusion ??
+        (this.access !== 'waiting' || (this.#refusal ?? false)),
+    )
   }
 
   /** What keeps documents from syncing now, and what has been skipped since the vault was opened. */
@@ -146,7 +154,8 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     const [bridge, { membership }] = [this.#open, this.#parts]
     if (membership.writeRefusal === undefined) {
       membership.clean()
-      for (const id of this.#problems.reported) if (id !== 'members') await bridge.use(id, (pair) => pair.clean())
+      for (const id of this.#problems.reported)
+        if (id !== 'members') await bridge.use(id, (pair) => pair.clean())
     }
     this.#problems.forgetNotices()
     this.#updateSoon()
@@ -172,11 +181,20 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     const { carriers, membership } = this.#parts
     const byName = new Map(super.unsent().map((unsent) => [unsent.name, unsent]))
     for (const { name: carrier, edits, attachments, error } of carriers.unsent()) {
-      const name = carrier.startsWith(carriers.prefix) ? this.#bridge.nameOf(carrier.slice(carriers.prefix.length)) : undefined
-      if (name !== undefined) byName.set(name, { name, edits: byName.get(name)?.edits ?? edits, attachments, ...(error && { error }) })
+      const name = carrier.startsWith(carriers.prefix)
+        ? this.#bridge.nameOf(carrier.slice(carriers.prefix.length))
+        : undefined
+      if (name !== undefined)
+        byName.set(name, {
+          name,
+          edits: byName.get(name)?.edits ?? edits,
+          attachments,
+          ...(error && { error }),
+        })
     }
     const explain = (unsent: Unsent): Unsent => {
-      const problem = this.#problems.list(this.#bridge.carrierOf(unsent.name)).find(isRefusal) ?? membership.writeRefusal
+      const problem =
+        this.#problems.list(this.#bridge.carrierOf(unsent.name)).find(isRefusal) ?? membership.writeRefusal
       return problem ? { ...unsent, error: { code: problem.code, message: problem.message } } : unsent
     }
     return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1)).map(explain)
@@ -192,9 +210,13 @@ export class Vault<Row = unknown> extends Workspace<Row> {
   override async forget(name: string): Promise<void> {
     checkName(checkString(name, 'name'))
     const [id, { carriers, plain }] = [this.#open.carrierOf(name), this.#parts]
-    if (plain.data.copies.isOpen(name)) throw new Error(`${name} is open in this or another tab; close it first`)
+    if (plain.data.copies.isOpen(name))
+      throw new Error(`${name} is open in this or another tab; close it first`)
     if (this.unsent().some((unsent) => unsent.name === name)) {
-      throw new SyncError({ code: 'unsent-edits', message: `${name} has changes that no daemon has; wait until it is synced, or discard them` })
+      throw new SyncError({
+        code: 'unsent-edits',
+        message: `${name} has changes that no daemon has; wait until it is synced, or discard them`,
+      })
     }
     this.#checkCarried(name, id)
     await this.#bridge.suspend(id, async () => {
@@ -208,11 +230,19 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     const [id, { carriers, plain, sealed }] = [this.#open.carrierOf(name), this.#parts]
     const carrier = carriers.prefix + id
     this.#checkCarried(name, id)
-    if ((sealed.data.unsentOf(carrier)?.edits ?? 0) > 0 && ['offline', 'connecting'].includes(carriers.status.state)) {
-      throw new SyncError({ code: 'incomplete', message: `${name}: only a connected daemon can tell whether it has a copy to return to` })
+    if (
+      (sealed.data.unsentOf(carrier)?.edits ?? 0) > 0 &&
+      ['offline', 'connecting'].includes(carriers.status.state)
+    ) {
+      throw new SyncError({
+        code: 'incomplete',
+        message: `${name}: only a connected daemon can tell whether it has a copy to return to`,
+      })
     }
     await this.#bridge.suspend(id, async () => {
-      const uploads = sealed.data.files.pending.filter((file) => file.name === carrier && file.state === 'upload')
+      const uploads = sealed.data.files.pending.filter(
+        (file) => file.name === carrier && file.state === 'upload',
+      )
       await carriers.discard(carrier)
       await discardChanges(plain.data, name)
       for (const file of uploads) await plain.data.files.put({ ...file, name }, 'deleted')
@@ -231,7 +261,9 @@ export class Vault<Row = unknown> extends Workspace<Row> {
       if (!(error instanceof SyncError)) throw error
       if (error.code !== 'deleted') throw new SyncError(this.#end ?? this.#translate(error))
     })
-    await this.#status.until(() => this.#end ?? this.#refusal ?? (this.#isCurrent && this.#countUnsent() === 0))
+    await this.#status.until(
+      () => this.#end ?? this.#refusal ?? (this.#isCurrent && this.#countUnsent() === 0),
+    )
     this.#markSynced()
     await this.whenIndexed()
   }
@@ -255,7 +287,11 @@ export class Vault<Row = unknown> extends Workspace<Row> {
 
   /** @internal */
   protected override createDoc(name: string, hub: Hub): SyncedDoc {
-    return new VaultDoc(name, hub, { bridge: this.#bridge, onChange: this.#changes.add.bind(this.#changes), discard: this.discard.bind(this) })
+    return new VaultDoc(name, hub, {
+      bridge: this.#bridge,
+      onChange: this.#changes.add.bind(this.#changes),
+      discard: this.discard.bind(this),
+    })
   }
 
   /** @internal */
@@ -291,11 +327,18 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     carriers.onStatus(this.#updateSoon)
   }
 
-  async #invite(mayWrite: boolean | undefined, { name, url, lifetimeMs }: DeviceInvitationOptions): Promise<string> {
-    const link = url === undefined ? undefined : new URL(url, (globalThis as { location?: Location }).location?.href)
-    if (lifetimeMs !== undefined && !(typeof lifetimeMs === 'number' && lifetimeMs > 0)) throw wrongType('lifetimeMs', 'a positive number', lifetimeMs)
+  async #invite(
+    mayWrite: boolean | undefined,
+    { name, url, lifetimeMs }: DeviceInvitationOptions,
+  ): Promise<string> {
+    const link =
+      url === undefined ? undefined : new URL(url, (globalThis as { location?: Location }).location?.href)
+    if (lifetimeMs !== undefined && !(typeof lifetimeMs === 'number' && lifetimeMs > 0))
+      throw wrongType('lifetimeMs', 'a positive number', lifetimeMs)
     checkString(name, 'name')
-    const code = await this.#open.sides.membership.change((keyring) => keyring.invite(mayWrite, name, lifetimeMs))
+    const code = await this.#open.sides.membership.change((keyring) =>
+      keyring.invite(mayWrite, name, lifetimeMs),
+    )
     if (link !== undefined) link.hash += (link.hash === '' ? '' : '/') + code
     return link?.href ?? code
   }
@@ -303,20 +346,35 @@ export class Vault<Row = unknown> extends Workspace<Row> {
   /** Throws if this device may have the last whole copy of a document. */
   #checkCarried(name: string, id: string): void {
     const { carriers, plain, sealed } = this.#parts
-    const isErased = sealed.data.catalogue.entries.get(carriers.prefix + id)?.deletion !== undefined && plain.data.catalogue.entries.get(name)?.deletion === undefined
-    if (isErased || this.#problems.isInDoubt(id) || this.#problems.list(id).some(({ code }) => code === 'incomplete')) {
-      throw new SyncError({ code: 'incomplete', message: `${name}: the daemon has no whole copy to return to; copy the document and all its attachments before you delete it` })
+    const isErased =
+      sealed.data.catalogue.entries.get(carriers.prefix + id)?.deletion !== undefined &&
+      plain.data.catalogue.entries.get(name)?.deletion === undefined
+    if (
+      isErased ||
+      this.#problems.isInDoubt(id) ||
+      this.#problems.list(id).some(({ code }) => code === 'incomplete')
+    ) {
+      throw new SyncError({
+        code: 'incomplete',
+        message: `${name}: the daemon has no whole copy to return to; copy the document and all its attachments before you delete it`,
+      })
     }
   }
 
   #update(): void {
     const { error, state } = this.#parts.carriers.status
-    if (this.#closing === undefined && (error?.code === 'logged-out' || error?.code === 'wrong-user' || this.#parts.sealed.data.ended !== undefined)) {
+    if (
+      this.#closing === undefined &&
+      (error?.code === 'logged-out' ||
+        error?.code === 'wrong-user' ||
+        this.#parts.sealed.data.ended !== undefined)
+    ) {
       this.#endedBy = this.#parts.sealed.data.ended ?? error
       if (this.#endedBy?.code === 'logged-out') this.#parts.plain.data.end(this.#endedBy)
       this.close().catch(() => undefined)
     }
-    if (this.#closing === undefined && !this.#hasSynced && state === 'synced' && this.#isCurrent) this.#markSynced()
+    if (this.#closing === undefined && !this.#hasSynced && state === 'synced' && this.#isCurrent)
+      this.#markSynced()
     this.#status.emit()
     this.#changes.emit(undefined)
   }
@@ -325,21 +383,32 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     if (this.#hasSynced) return
     this.#hasSynced = true
     this.publishRows(new Set())
-    this.#parts.plain.data.partition.write([{ key: [...SYNCED_KEY, 'once'], value: 'true' }]).catch(() => undefined)
+    this.#parts.plain.data.partition
+      .write([{ key: [...SYNCED_KEY, 'once'], value: 'true' }])
+      .catch(() => undefined)
   }
 
   /** A change of the members counts as one, and so does a deletion. */
   #countUnsent(): number {
     const { carriers, sealed, plain } = this.#parts
     const isCarrier = (name: string) => name.startsWith(carriers.prefix)
-    const isCounted = (name: string) => plain.data.unsentOf(this.#bridge.nameOf(name.slice(carriers.prefix.length)) ?? '') !== undefined
-    const others = sealed.data.unsent().filter(({ name, edits }) => edits > 0 && isCarrier(name) && !isCounted(name))
+    const isCounted = (name: string) =>
+      plain.data.unsentOf(this.#bridge.nameOf(name.slice(carriers.prefix.length)) ?? '') !== undefined
+    const others = sealed.data
+      .unsent()
+      .filter(({ name, edits }) => edits > 0 && isCarrier(name) && !isCounted(name))
     return plain.data.countUnsent() + sealed.data.countFiles(isCarrier) + others.length
   }
 
   /** Names the document in the place of its carrier. */
   #translate({ code, message }: StatusError): StatusError {
-    return { code, message: message.replace(/^\S*\/([0-9a-f]{32})(?=:)/, (carrier, id: string) => this.#bridge.nameOf(id) ?? carrier) }
+    return {
+      code,
+      message: message.replace(
+        /^\S*\/([0-9a-f]{32})(?=:)/,
+        (carrier, id: string) => this.#bridge.nameOf(id) ?? carrier,
+      ),
+    }
   }
 
   #errors(): StatusError[] {
@@ -347,15 +416,26 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     const { error } = carriers.status
     // Whether a deletion counts depends on its proof.
     const carried = error && error.code !== 'deleted' ? this.#translate(error) : undefined
-    const problems = this.problems().map(({ code, message, name }) => ({ code, message: name === undefined ? message : `${name}: ${message}` }))
-    return [super.status.error, membership.exclusion, carried, membership.refusal, ...problems].flatMap((it) => it ?? [])
+    const problems = this.problems().map(({ code, message, name }) => ({
+      code,
+      message: name === undefined ? message : `${name}: ${message}`,
+    }))
+    return [super.status.error, membership.exclusion, carried, membership.refusal, ...problems].flatMap(
+      (it) => it ?? [],
+    )
   }
 
   #read(): Reading {
     const { state, upload } = this.#parts.carriers.status
-    if (this.#closing !== undefined) return { state: 'offline', unsynced: super.status.unsynced, upload: undefined, error: this.#endedBy }
+    if (this.#closing !== undefined)
+      return { state: 'offline', unsynced: super.status.unsynced, upload: undefined, error: this.#endedBy }
     const errors = this.#errors()
     const isDone = () => this.#isCurrent && !errors.some(isRefusal)
-    return { state: state === 'synced' && !isDone() ? 'syncing' : state, unsynced: this.#countUnsent(), upload, error: errors[0] }
+    return {
+      state: state === 'synced' && !isDone() ? 'syncing' : state,
+      unsynced: this.#countUnsent(),
+      upload,
+      error: errors[0],
+    }
   }
 }

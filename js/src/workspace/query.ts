@@ -41,7 +41,8 @@ type Match<Row> = readonly [name: string, row: Row]
 
 /** Values of different types are in the order of their types, and missing ones come last. */
 function compareValues(a: unknown, b: unknown): number {
-  const rank = (value: unknown) => (value === null || value === undefined || Number.isNaN(value) ? '~' : typeof value)
+  const rank = (value: unknown) =>
+    value === null || value === undefined || Number.isNaN(value) ? '~' : typeof value
   if (rank(a) !== rank(b)) return rank(a) < rank(b) ? -1 : 1
   return (a as string) < (b as string) ? -1 : (a as string) > (b as string) ? 1 : 0
 }
@@ -70,7 +71,13 @@ export class Query<Row> {
 
   /** @internal */
   constructor(table: Table<Row>, options: QueryOptions<Row>) {
-    const { where = () => true, orderBy, descending = false, offset = 0, limit = Infinity } = checkOptions(options, ['where', 'orderBy', 'descending', 'offset', 'limit'])
+    const {
+      where = () => true,
+      orderBy,
+      descending = false,
+      offset = 0,
+      limit = Infinity,
+    } = checkOptions(options, ['where', 'orderBy', 'descending', 'offset', 'limit'])
     checkFunction(where, 'where')
     const [compare, sign] = [comparisonOf(orderBy), checkBoolean(descending, 'descending') ? -1 : 1]
     this.#table = table
@@ -95,7 +102,8 @@ export class Query<Row> {
     })
     this.#stopFollowing ??= this.#table.onChange((names) => {
       // `get` may have seen this change already.
-      if (this.#revision !== this.#table.revision) this.#update(this.#revision === this.#table.revision - 1 ? names : undefined)
+      if (this.#revision !== this.#table.revision)
+        this.#update(this.#revision === this.#table.revision - 1 ? names : undefined)
       this.#listeners.emit(this.get())
     })
     listener(last)
@@ -123,8 +131,15 @@ export class Query<Row> {
 
   #update(changed: ReadonlySet<string> | undefined): void {
     if (changed === undefined) this.#errors.clear()
-    const added = Array.from(changed ?? this.#table.rows.keys(), (name) => this.#match(name)).filter((match) => match !== undefined)
-    const kept = changed === undefined ? [] : changed.size === 0 ? this.#matches : this.#matches.filter(([name]) => !changed.has(name))
+    const added = Array.from(changed ?? this.#table.rows.keys(), (name) => this.#match(name)).filter(
+      (match) => match !== undefined,
+    )
+    const kept =
+      changed === undefined
+        ? []
+        : changed.size === 0
+          ? this.#matches
+          : this.#matches.filter(([name]) => !changed.has(name))
     if (added.length > MAX_MOVES) this.#matches = kept.concat(added).sort(this.#compare)
     else {
       for (const match of added) kept.splice(this.#placeOf(match, kept), 0, match)
@@ -134,7 +149,13 @@ export class Query<Row> {
 
     const page = this.#matches.slice(this.#offset, this.#offset + this.#limit)
     const errors = [...this.#table.errors, ...this.#errors].map(([name, message]) => ({ name, message }))
-    const result = { rows: page.map(([, row]) => row), names: page.map(([name]) => name), total: this.#matches.length, isComplete: this.#table.isComplete, errors }
+    const result = {
+      rows: page.map(([, row]) => row),
+      names: page.map(([name]) => name),
+      total: this.#matches.length,
+      isComplete: this.#table.isComplete,
+      errors,
+    }
     if (!isEqual(result, this.#result)) this.#result = Object.freeze(result)
   }
 

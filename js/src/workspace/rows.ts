@@ -27,7 +27,9 @@ export interface IndexOptions<Row> {
 
 /** It is undefined for a document that has no row whatever the function says. */
 function stampOf(entry: Entry | undefined): number | undefined {
-  return entry?.version === undefined || entry.deletion !== undefined ? undefined : hashOf(entry.epoch + entry.version)
+  return entry?.version === undefined || entry.deletion !== undefined
+    ? undefined
+    : hashOf(entry.epoch + entry.version)
 }
 
 function freeze<Value>(value: Value): Value {
@@ -94,7 +96,9 @@ export class Rows<Row> {
       this.#data.tabs.onMessage('rows', ({ prefix, rows }) => {
         if (prefix !== this.#prefix) return
         // A row that this tab has computed from an open document may be newer.
-        for (const row of rows) if (row.index === this.#index.version && this.#data.copies.opened(row.name) === undefined) this.#set(row, false)
+        for (const row of rows)
+          if (row.index === this.#index.version && this.#data.copies.opened(row.name) === undefined)
+            this.#set(row, false)
         for (const { name } of rows) this.#check(name)
       }),
     )
@@ -133,7 +137,8 @@ export class Rows<Row> {
     this.#isClosed = true
     for (const unsubscribe of this.#subscriptions) unsubscribe()
     for (const timer of Object.values(this.#timers)) clearTimeout(timer)
-    if (shouldClear) for (const name of [...this.#cache.values.keys(), ...this.#errors.keys()]) this.#remove(name)
+    if (shouldClear)
+      for (const name of [...this.#cache.values.keys(), ...this.#errors.keys()]) this.#remove(name)
     this.#stale.clear()
     this.#publish()
   }
@@ -154,7 +159,8 @@ export class Rows<Row> {
 
   #markStale(name: string): void {
     this.#stale.add(name)
-    const isNew = this.#stampOf(name) === undefined && stampOf(this.#data.catalogue.entries.get(name)) !== undefined
+    const isNew =
+      this.#stampOf(name) === undefined && stampOf(this.#data.catalogue.entries.get(name)) !== undefined
     if (toggle(this.#missing, name, isNew)) this.#publishSoon()
     this.#timers.resident ??= setTimeout(this.#computeResident.bind(this), this.#pauseMs)
   }
@@ -173,7 +179,10 @@ export class Rows<Row> {
     }
     this.#pauseMs = Math.min(OTHER_TAB_MS, (performance.now() - start) / BUSY_SHARE)
     if (this.#stale.size === 0) return
-    this.#timers.stored ??= setTimeout(() => void this.#loadStale(), this.#data.tabs.hasOthers ? OTHER_TAB_MS : 0)
+    this.#timers.stored ??= setTimeout(
+      () => void this.#loadStale(),
+      this.#data.tabs.hasOthers ? OTHER_TAB_MS : 0,
+    )
   }
 
   async #loadStale(): Promise<void> {
@@ -184,12 +193,15 @@ export class Rows<Row> {
     await forEach(this.#stale, LOAD_WIDTH, async (name) => {
       if (this.#isClosed || !this.#stale.has(name)) return
       // The row is computed when the copy leaves.
-      await this.#data.copies.use(name, () => undefined).catch((error: unknown) => {
-        this.#fail(name, stampOf(this.#data.catalogue.entries.get(name)) ?? 0, error)
-      })
+      await this.#data.copies
+        .use(name, () => undefined)
+        .catch((error: unknown) => {
+          this.#fail(name, stampOf(this.#data.catalogue.entries.get(name)) ?? 0, error)
+        })
     })
     this.#isLoading = false
-    if (this.#stale.size > 0 && !this.#isClosed) this.#timers.stored ??= unref(setTimeout(() => void this.#loadStale(), OTHER_TAB_MS))
+    if (this.#stale.size > 0 && !this.#isClosed)
+      this.#timers.stored ??= unref(setTimeout(() => void this.#loadStale(), OTHER_TAB_MS))
   }
 
   #compute({ name, replica }: Copy): void {
@@ -200,7 +212,9 @@ export class Rows<Row> {
         const result = replica.engine.withoutEdits(() => this.#index.row(new Doc(replica.engine), name))
         if (result instanceof Promise) throw new TypeError('the row function must not be async')
         // A row is the same before and after it is stored.
-        const stored = JSON.parse(JSON.stringify({ name, index: this.#index.version, stamp, row: result })) as StoredRow
+        const stored = JSON.parse(
+          JSON.stringify({ name, index: this.#index.version, stamp, row: result }),
+        ) as StoredRow
         this.#set(stored, true)
         this.#unshared.push(stored)
         this.#publishSoon()
@@ -242,7 +256,8 @@ export class Rows<Row> {
   #publish(): void {
     const changed = this.#changed
     this.#changed = new Set()
-    if (this.#unshared.length > 0) this.#data.tabs.send('rows', { prefix: this.#prefix, rows: this.#unshared.splice(0) })
+    if (this.#unshared.length > 0)
+      this.#data.tabs.send('rows', { prefix: this.#prefix, rows: this.#unshared.splice(0) })
     this.#listeners.emit(changed)
   }
 }

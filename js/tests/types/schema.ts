@@ -1,5 +1,14 @@
 // The compiler must accept this file. It checks the published declarations, and never runs.
-import { BoundedCounter, Doc, GCounter, schema as s, type HandleOf, type Infer, type InitOf, type TextHandle } from '@sync-daemon/crdt'
+import {
+  BoundedCounter,
+  Doc,
+  GCounter,
+  schema as s,
+  type HandleOf,
+  type Infer,
+  type InitOf,
+  type TextHandle,
+} from '@sync-daemon/crdt'
 
 type Same<A, B> = [A, B] extends [B, A] ? (0 extends 1 & A ? false : true) : false
 
@@ -14,7 +23,13 @@ export const Card = s.object({
   votes: s.counter(),
   tags: s.set(s.string()),
 })
-export const Board = s.object({ cards: s.list(Card), outline: s.tree(Card), people: s.record(Card), best: s.max(), names: s.list(s.string()) })
+export const Board = s.object({
+  cards: s.list(Card),
+  outline: s.tree(Card),
+  people: s.record(Card),
+  best: s.max(),
+  names: s.list(s.string()),
+})
 
 interface CardData {
   title: string

@@ -20,7 +20,11 @@ function apply(draft: Content, command: Command): void {
   else if (command[0] === 'delete' && command[1] in draft.map) Reflect.deleteProperty(draft.map, command[1])
   else if (command[0] === 'count') draft.count.increment(command[1])
   else if (command[0] === 'mark') {
-    const range = { start: command[1], end: command[2], expand: command[3] === 'bold' ? 'after' : 'none' } as const
+    const range = {
+      start: command[1],
+      end: command[2],
+      expand: command[3] === 'bold' ? 'after' : 'none',
+    } as const
     if (command[4]) Automerge.mark(draft, ['text'], range, command[3], true)
     else Automerge.unmark(draft, ['text'], range, command[3])
   }
@@ -45,7 +49,11 @@ export default class AutomergeDoc {
   }
 
   command(pick: Pick): Command {
-    return pickCommand(pick, [...COMMON, 'count'], { text: this.#doc.text.length, list: this.#doc.list.length, tree: 0 })
+    return pickCommand(pick, [...COMMON, 'count'], {
+      text: this.#doc.text.length,
+      list: this.#doc.list.length,
+      tree: 0,
+    })
   }
 
   edit(now: number, command: Command): void {
@@ -59,7 +67,9 @@ export default class AutomergeDoc {
   }
 
   view(): unknown {
-    const runs = Automerge.spans(this.#doc, ['text']).flatMap((span) => (span.type === 'text' ? [{ text: span.value, attributes: span.marks }] : []))
+    const runs = Automerge.spans(this.#doc, ['text']).flatMap((span) =>
+      span.type === 'text' ? [{ text: span.value, attributes: span.marks }] : [],
+    )
     return [characters(runs), this.#doc.list, this.#doc.map, this.#doc.count.value]
   }
 
@@ -69,7 +79,9 @@ export default class AutomergeDoc {
   }
 
   deltaSince(version: string[]): Uint8Array[] {
-    return Automerge.getAllChanges(this.#doc).filter((change) => !version.includes(Automerge.decodeChange(change).hash))
+    return Automerge.getAllChanges(this.#doc).filter(
+      (change) => !version.includes(Automerge.decodeChange(change).hash),
+    )
   }
 
   applyDelta(changes: Uint8Array[]): void {

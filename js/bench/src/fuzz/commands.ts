@@ -39,10 +39,13 @@ export function pickCommand(pick: Pick, actions: Command[0][], { text, list, tre
     case 'type':
     case 'erase':
     case 'mark': {
-      if (action === 'type' || text === 0) return ['type', pick.below(text + 1), pick.oneOf(['a', 'é', 'word'])]
+      if (action === 'type' || text === 0)
+        return ['type', pick.below(text + 1), pick.oneOf(['a', 'é', 'word'])]
       const at = pick.below(text)
       const length = 1 + pick.below(Math.min(text - at, 4))
-      return action === 'erase' ? [action, at, length] : [action, at, at + length, pick.oneOf(['bold', 'link']), pick.below(3) < 2]
+      return action === 'erase'
+        ? [action, at, length]
+        : [action, at, at + length, pick.oneOf(['bold', 'link']), pick.below(3) < 2]
     }
     case 'insert':
     case 'remove':

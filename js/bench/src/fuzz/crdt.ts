@@ -21,20 +21,33 @@ export default class Crdt {
   }
 
   #nodes(parent: string | null = null): string[] {
-    return this.#doc.tree('tree').children(parent).flatMap((node) => [node, ...this.#nodes(node)])
+    return this.#doc
+      .tree('tree')
+      .children(parent)
+      .flatMap((node) => [node, ...this.#nodes(node)])
   }
 
   command(pick: Pick): Command {
-    const sizes = { text: this.#doc.text('text').length, list: this.#doc.list('list').length, tree: this.#nodes().length }
+    const sizes = {
+      text: this.#doc.text('text').length,
+      list: this.#doc.list('list').length,
+      tree: this.#nodes().length,
+    }
     return pickCommand(pick, [...COMMON, 'move', 'count', 'plant', 'reparent', 'reparent'], sizes)
   }
 
   edit(now: number, command: Command): void {
     Date.now = () => now // the package reads the clock itself
-    const [text, list, map, tree] = [this.#doc.text('text'), this.#doc.list('list'), this.#doc.map('map'), this.#doc.tree('tree')]
+    const [text, list, map, tree] = [
+      this.#doc.text('text'),
+      this.#doc.list('list'),
+      this.#doc.map('map'),
+      this.#doc.tree('tree'),
+    ]
     if (command[0] === 'type') text.insert(command[1], command[2])
     else if (command[0] === 'erase') text.delete(command[1], command[2])
-    else if (command[0] === 'mark' && command[4]) text.mark(command[1], command[2], command[3], true, command[3] === 'bold' ? 'after' : 'none')
+    else if (command[0] === 'mark' && command[4])
+      text.mark(command[1], command[2], command[3], true, command[3] === 'bold' ? 'after' : 'none')
     else if (command[0] === 'mark') text.unmark(command[1], command[2], command[3])
     else if (command[0] === 'insert') list.insert(command[1], command[2])
     else if (command[0] === 'remove') list.delete(command[1])

@@ -36,7 +36,8 @@ export default class Loro {
   edit(_now: number, command: Command): void {
     if (command[0] === 'type') this.#text.insert(command[1], command[2])
     else if (command[0] === 'erase') this.#text.delete(command[1], command[2])
-    else if (command[0] === 'mark' && command[4]) this.#text.mark({ start: command[1], end: command[2] }, command[3], true)
+    else if (command[0] === 'mark' && command[4])
+      this.#text.mark({ start: command[1], end: command[2] }, command[3], true)
     else if (command[0] === 'mark') this.#text.unmark({ start: command[1], end: command[2] }, command[3])
     else if (command[0] === 'insert') this.#list.insert(command[1], command[2])
     else if (command[0] === 'remove') this.#list.delete(command[1], 1)
@@ -64,7 +65,13 @@ export default class Loro {
   view(): unknown {
     const runs = this.#text.toDelta().map(({ insert = '', attributes }) => ({ text: insert, attributes }))
     const tree = this.#nodes().map((node) => [node.id, node.parent()?.id, node.index()])
-    return [characters(runs), this.#list.toJSON(), this.#map.toJSON(), this.#doc.getCounter('count').value, tree]
+    return [
+      characters(runs),
+      this.#list.toJSON(),
+      this.#map.toJSON(),
+      this.#doc.getCounter('count').value,
+      tree,
+    ]
   }
 
   version(): Uint8Array {

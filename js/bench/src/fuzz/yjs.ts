@@ -29,7 +29,8 @@ export default class Yjs {
     this.#doc.clientID = this.replica + 1
     if (command[0] === 'type') this.#text.insert(command[1], command[2])
     else if (command[0] === 'erase') this.#text.delete(command[1], command[2])
-    else if (command[0] === 'mark') this.#text.format(command[1], command[2] - command[1], { [command[3]]: command[4] || null })
+    else if (command[0] === 'mark')
+      this.#text.format(command[1], command[2] - command[1], { [command[3]]: command[4] || null })
     else if (command[0] === 'insert') this.#list.insert(command[1], [command[2]])
     else if (command[0] === 'remove') this.#list.delete(command[1])
     else if (command[0] === 'put') this.#map.set(command[1], command[2])
@@ -42,7 +43,11 @@ export default class Yjs {
 
   view(): unknown {
     const runs = this.#text.toDelta() as { insert: string; attributes?: object }[]
-    return [characters(runs.map(({ insert, attributes }) => ({ text: insert, attributes }))), this.#list.toJSON(), this.#map.toJSON()]
+    return [
+      characters(runs.map(({ insert, attributes }) => ({ text: insert, attributes }))),
+      this.#list.toJSON(),
+      this.#map.toJSON(),
+    ]
   }
 
   version(): Uint8Array {

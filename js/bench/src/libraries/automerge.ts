@@ -11,7 +11,8 @@ const EMPTY = Automerge.save(Automerge.from<Content>({ text: '', list: [], map: 
 
 /** A plain string would become a collaborative text, which costs more than the strings of the other libraries. */
 function stored(value: Field): unknown {
-  if (typeof value === 'object') return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, stored(field)]))
+  if (typeof value === 'object')
+    return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, stored(field)]))
   return typeof value === 'string' ? new Automerge.ImmutableString(value) : value
 }
 

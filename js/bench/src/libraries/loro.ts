@@ -4,7 +4,11 @@ import type { Editor, Library, Replica } from '../library.js'
 
 function replicaOf(doc: LoroDoc): Replica {
   const [text, list, map] = [doc.getText('text'), doc.getList('list'), doc.getMap('map')]
-  const readers = { text: () => text.toString(), list: (): unknown => list.toJSON(), map: (): unknown => map.toJSON() }
+  const readers = {
+    text: () => text.toString(),
+    list: (): unknown => list.toJSON(),
+    map: (): unknown => map.toJSON(),
+  }
   const editor: Editor = {
     splice(index, length, inserted) {
       if (length > 0) text.delete(index, length)

@@ -58,7 +58,8 @@ function render(collection: Collection): number {
     renders++
     return createElement('li', null, issue.title)
   })
-  const List = () => Object.entries(collection.useIssues()).map(([key, issue]) => createElement(Row, { key, issue }))
+  const List = () =>
+    Object.entries(collection.useIssues()).map(([key, issue]) => createElement(Row, { key, issue }))
   flushSync(() => {
     createRoot(list).render(createElement(List))
   })

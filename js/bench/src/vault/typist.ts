@@ -29,7 +29,9 @@ const WARM_UP_KEYS = 40
 const PAUSE_MS = [60, 190] as const
 
 const { server, directory, name, invitation, hasCaret, keys } = JSON.parse(process.argv[2] ?? '') as Job
-const workspace = await (invitation === undefined ? openWorkspace({ server, directory, prefix: name }) : joinVault({ server, directory, invitation }))
+const workspace = await (invitation === undefined
+  ? openWorkspace({ server, directory, prefix: name })
+  : joinVault({ server, directory, invitation }))
 const doc = await workspace.open(name)
 const [text, random] = [doc.text('body'), new Random(1)]
 // The published types leave out a field that the editors use.

@@ -11,11 +11,15 @@ const page = {
   /** Resolves with the number of documents, once all are stored or the time is up. */
   async sync(server: string, urls: string[], limitMs: number): Promise<number> {
     await initializeBase64Wasm(automergeWasmBase64)
-    const repo = new Repo({ network: [new WebSocketClientAdapter(server)], storage: new IndexedDBStorageAdapter() })
+    const repo = new Repo({
+      network: [new WebSocketClientAdapter(server)],
+      storage: new IndexedDBStorageAdapter(),
+    })
     const [queue, titles] = [[...urls], new Set<string>()]
     // Requests for all documents at once time out.
     const drain = async () => {
-      for (let url; (url = queue.pop()) !== undefined; ) titles.add((await repo.find<Note>(url as AutomergeUrl)).doc().title)
+      for (let url; (url = queue.pop()) !== undefined;)
+        titles.add((await repo.find<Note>(url as AutomergeUrl)).doc().title)
     }
     const stored = Promise.all(Array.from({ length: 200 }, drain)).then(() => repo.flush())
     await Promise.race([stored, new Promise((resolve) => setTimeout(resolve, limitMs))])

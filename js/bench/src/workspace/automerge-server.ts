@@ -4,7 +4,13 @@ import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 
 import { free, from, save } from '@automerge/automerge'
-import { generateAutomergeUrl, parseAutomergeUrl, Repo, type Chunk, type StorageAdapterInterface } from '@automerge/automerge-repo'
+import {
+  generateAutomergeUrl,
+  parseAutomergeUrl,
+  Repo,
+  type Chunk,
+  type StorageAdapterInterface,
+} from '@automerge/automerge-repo'
 import { WebSocketServerAdapter } from '@automerge/automerge-repo-network-websocket'
 import { WebSocketServer } from 'ws'
 
@@ -30,5 +36,9 @@ const storage: StorageAdapterInterface = {
 
 const server = new WebSocketServer({ host: '127.0.0.1', port: 0 })
 await once(server, 'listening')
-new Repo({ storage, network: [new WebSocketServerAdapter(server as never)], sharePolicy: () => Promise.resolve(false) })
+new Repo({
+  storage,
+  network: [new WebSocketServerAdapter(server as never)],
+  sharePolicy: () => Promise.resolve(false),
+})
 process.send?.({ urls, port: (server.address() as AddressInfo).port })
