@@ -81,10 +81,10 @@ function runFor(event: Event, command: Command | undefined, view: EditorView): b
  */
 export function collaboration(text: TextHandle, options?: CollaborationOptions): Plugin[]
 /** @internal */
-// eslint-disable-next-line @typescript-eslint/unified-signatures -- the declarations leave this signature out
 export function collaboration(
   text: TextHandle,
   options: CollaborationOptions,
+  // eslint-disable-next-line @typescript-eslint/unified-signatures -- the declarations leave this signature out
   ids: UniqueIds | undefined,
 ): Plugin[]
 export function collaboration(
