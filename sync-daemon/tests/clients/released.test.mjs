@@ -1,18 +1,23 @@
-// The data directory and the backup that a released daemon wrote open whole; see ../released/store-format-10.
+// The stores and the backups that released daemons wrote open whole; see the samples in ../released.
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
-import { gunzipSync } from 'node:zlib'
+import { FILES, LARGE, pathOf, REST_OF_UPLOAD } from '../released/content.mjs'
 import { Backend } from './support/backend.mjs'
-import { BINARY, Daemon, env } from './support/daemon.mjs'
+import { Daemon, newKeys } from './support/daemon.mjs'
+import { Database } from './support/database.mjs'
+import { newFolder, offline, readJson, startFromBackup, thaw, thawBackup } from './support/samples.mjs'
 import { Postgres, skip, url } from './support/servers.mjs'
 
-const SAMPLE = fileURLToPath(new URL('../released/store-format-10', import.meta.url))
-const { board, fence, answers } = JSON.parse(readFileSync(join(SAMPLE, 'answers.json')))
-const offline = (...args) => execFileSync(BINARY, args, { env, stdio: 'pipe' })
+const RETENTION = ['--retention', 'notes/=36500d']
+
+function readSample(name) {
+  const folder = new URL(`../released/${name}/`, import.meta.url)
+  const recorded = readJson(folder, 'answers.json')
+  // The samples with attachments are those of ../released/content.mjs.
+  return { folder, hasLaterContent: 'attachments/notes/a' in recorded.answers, ...recorded }
+}
 
 /** `actual` without the fields that `expected` lacks, because later versions may add some. */
 function known(actual, expected) {
@@ -21,59 +26,116 @@ function known(actual, expected) {
   return Object.fromEntries(Object.keys(expected).map(key => [key, known(actual[key], expected[key])]))
 }
 
-const request = (daemon, method, path) => fetch(`http://127.0.0.1:${daemon.port}/v1/${path}`, { method })
-
 /** Checks everything that both a store and a backup keep. */
-async function assertWhole(daemon) {
+async function assertWhole(daemon, { board, answers, hasLaterContent }) {
   const backend = new Backend(daemon)
   for (const [path, expected] of Object.entries(answers)) {
     const actual = await backend.json(path)
     assert.deepEqual(path.startsWith('doc/') ? actual : known(actual, expected), expected, path)
   }
-  for (const name of ['notes/deleted', 'notes/deleted-in-log']) assert.equal((await request(daemon, 'GET', `doc/${name}`)).status, 410)
+  for (const name of ['notes/deleted', 'notes/deleted-in-log']) assert.equal((await backend.request('GET', `doc/${name}`)).status, 410)
   assert.deepEqual(await backend.json('version/notes/a?id=first'), { body: 'in the tables', city: 'Zürich', count: 3 })
   assert.deepEqual(await backend.json('version/notes/a?id=second'), answers['doc/notes/a'])
   assert.deepEqual(await backend.json('version/yjs/page?id=first'), { text: 'a draft in the tables' })
   assert.deepEqual(await backend.json(`version/${board}?id=first`), { cards: ['in the tables'] })
+  if (hasLaterContent) {
+    assert.deepEqual(await backend.json('doc/large'), { ...LARGE, 'key 7': 'changed' })
+    assert.deepEqual(await backend.json('version/large?id=first'), LARGE)
+    await assertHasFile(backend, FILES.small)
+    await assertHasFile(backend, FILES.large)
+    assert.equal((await backend.request('GET', pathOf(FILES.deleted))).status, 410)
+  }
   assert.doesNotMatch(daemon.log, /ERROR/)
 }
 
-/** Checks that the daemon can continue from there. */
-async function assertUsable(daemon) {
-  await new Backend(daemon).restore('yjs/page', 'first')
-  assert.deepEqual(await daemon.read('yjs/page'), { text: 'a draft in the tables' })
-  // The sample's lease may have expired or not.
-  await request(daemon, 'DELETE', `lease/jobs/mail?fence=${fence}`)
-  const lease = await (await request(daemon, 'POST', 'lease/jobs/mail?holder=bob')).json()
-  assert.ok(lease.holder === 'bob' && lease.fence > fence, JSON.stringify(lease))
+async function assertHasFile(backend, file) {
+  const { body } = await backend.succeed('GET', pathOf(file))
+  assert.ok(file.equals(body), `${pathOf(file)} has other bytes`)
 }
 
-test('a data directory of format 10 opens whole', async t => {
-  const daemon = await Daemon.create(t)
-  for (const file of readdirSync(join(SAMPLE, 'data'))) {
-    writeFileSync(join(daemon.dataDir, basename(file, '.gz')), gunzipSync(readFileSync(join(SAMPLE, 'data', file))))
+/** Checks that the daemon can continue from there. */
+async function assertUsable(daemon, { fence, hasLaterContent }) {
+  const backend = new Backend(daemon)
+  await backend.restore('yjs/page', 'first')
+  assert.deepEqual(await daemon.read('yjs/page'), { text: 'a draft in the tables' })
+  // The sample's lease may have expired or not.
+  await backend.request('DELETE', `lease/jobs/mail?fence=${fence}`)
+  const { body: lease } = await backend.succeed('POST', 'lease/jobs/mail?holder=bob')
+  assert.equal(lease.holder, 'bob')
+  assert.ok(lease.fence > fence, JSON.stringify(lease))
+  if (hasLaterContent) {
+    await backend.patch('large', { 'key 8': 'changed too' })
+    await backend.succeed(...REST_OF_UPLOAD)
+    await daemon.restart('SIGTERM')
+    assert.deepEqual(await backend.json('doc/large'), { ...LARGE, 'key 7': 'changed', 'key 8': 'changed too' })
+    await assertHasFile(backend, FILES.unfinished)
   }
-  offline('verify', '--data-dir', daemon.dataDir)
-  await daemon.start(['--retention', 'notes/=36500d'])
-  await assertWhole(daemon)
-  await daemon.restart('SIGTERM')
-  await assertWhole(daemon)
-  await assertUsable(daemon)
-})
+}
 
-test('its backup is restored into a data directory', async t => {
+/** Checks that Ada's four documents still count towards her quota. It leaves the daemon running with keys. */
+async function assertOwnersKept(daemon, ...args) {
+  const { keys, sign } = newKeys()
+  await daemon.stop('SIGTERM')
+  await daemon.start([...args, '--keys', keys, '--subject-quota', '* documents=5'])
+  const ada = new Backend(daemon, sign({ sub: 'ada', write: ['*'] }))
+  await ada.put('fifth', { n: 5 })
+  const refused = await ada.tryPut('sixth', { n: 6 })
+  assert.equal(refused.status, 403)
+}
+
+async function startFromDirectory(t, { folder }) {
   const daemon = await Daemon.create(t)
-  offline('restore', join(SAMPLE, 'backup.bin'), '--data-dir', daemon.dataDir)
-  await daemon.start()
-  await assertWhole(daemon)
-  await assertUsable(daemon)
+  thaw(new URL('data/', folder), daemon.dataDir)
+  offline('verify', '--data-dir', daemon.dataDir)
+  await daemon.start(RETENTION)
+  return daemon
+}
+
+for (const format of [10, 11]) {
+  const sample = readSample(`store-format-${format}`)
+
+  test(`a data directory of format ${format} opens whole`, async t => {
+    const daemon = await startFromDirectory(t, sample)
+    await assertWhole(daemon, sample)
+    await daemon.restart('SIGTERM')
+    await assertWhole(daemon, sample)
+    await assertUsable(daemon, sample)
+  })
+
+  test(`the backup of format ${format} is restored into a data directory`, async t => {
+    const daemon = await startFromBackup(t, sample.folder)
+    await assertWhole(daemon, sample)
+    await assertUsable(daemon, sample)
+  })
+
+  test(`the backup of format ${format} is restored into PostgreSQL`, { skip }, async t => {
+    const postgres = await Postgres.create(t)
+    await postgres.startAsPrimary()
+    offline('restore', thawBackup(t, sample.folder), '--store', url(postgres))
+    const daemon = await Daemon.start(t, '--store', url(postgres))
+    await assertWhole(daemon, sample)
+    await assertUsable(daemon, sample)
+  })
+}
+
+test('a data directory of format 11 keeps its change feed and the owners for quotas', async t => {
+  const sample = readSample('store-format-11')
+  const daemon = await startFromDirectory(t, sample)
+  const { changes } = await new Backend(daemon).json(`changes?cursor=${sample.cursor}`)
+  const summary = changes.map(({ doc, change, changed_by }) => [doc, change, changed_by])
+  assert.deepEqual(summary, [['notes/deleted-in-log', 'deleted', ['bob']]])
+  await assertOwnersKept(daemon)
 })
 
-test('its backup is restored into PostgreSQL', { skip }, async t => {
-  const postgres = await Postgres.create(t)
-  await postgres.startAsPrimary()
-  offline('restore', join(SAMPLE, 'backup.bin'), '--store', url(postgres))
-  const daemon = await Daemon.start(t, '--store', url(postgres))
-  await assertWhole(daemon)
-  await assertUsable(daemon)
+test('a PostgreSQL store of format 2 opens whole', { skip }, async t => {
+  const sample = readSample('database-format-2')
+  const database = await Database.start(t)
+  const folder = thaw(sample.folder, newFolder(t))
+  await database.sql(readFileSync(join(folder, 'dump.sql')))
+  const store = ['--store', database.url()]
+  const member = await Daemon.start(t, ...store, ...RETENTION)
+  await assertWhole(member, sample)
+  assert.deepEqual(await member.read('compacted'), { n: 514, after: true })
+  await assertUsable(member, sample)
+  await assertOwnersKept(member, ...store)
 })

@@ -141,10 +141,16 @@ export async function ring(t, latenciesMs) {
   return daemons
 }
 
-/** Starts a daemon that requires tokens. `sign` makes one, as an app's backend would. */
-export async function daemonWithKeys(t) {
+/** Writes a key file, whose path is `keys`. `sign` makes a token, as an app's backend would. */
+export function newKeys() {
   const key = 'the-signing-key-of-the-client-tests-0123456789'
   const file = join(mkdtempSync(join(scratch, 'keys-')), 'keys')
   writeFileSync(file, `${key}\n`, { mode: 0o600 })
-  return { daemon: await Daemon.start(t, '--keys', file), keys: file, sign: grant => jwt.sign(grant, key, { expiresIn: '1h' }) }
+  return { keys: file, sign: grant => jwt.sign(grant, key, { expiresIn: '1h' }) }
+}
+
+/** Starts a daemon that requires tokens, and returns it with the result of `newKeys`. */
+export async function daemonWithKeys(t) {
+  const { keys, sign } = newKeys()
+  return { daemon: await Daemon.start(t, '--keys', keys), keys, sign }
 }
