@@ -1,5 +1,6 @@
 // A released daemon and the current one sync in both directions. `.ci/compatibility` builds the released one and runs this file.
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { connectRepo, openDocument } from './support/automerge.mjs'
@@ -10,6 +11,9 @@ import { hocuspocus, sameState, synced, yWebsocket } from './support/yjs.mjs'
 
 const RELEASED = process.env.RELEASED_DAEMON
 assert.ok(RELEASED, 'set RELEASED_DAEMON to the path of a released daemon')
+
+/** The first releases had no pairing. */
+const canPair = spawnSync(RELEASED, ['pair', '--help']).status === 0
 
 async function startReleased(t, ...args) {
   const daemon = await Daemon.create(t)
@@ -50,6 +54,16 @@ for (const [who, listen, dial] of [['current', startReleased, Daemon.start], ['r
     await first.command('delete', 'notes/a')
     await second.command('delete', 'notes/text')
     for (const name of ['notes/a', 'notes/text']) await shows(both, name, undefined)
+  })
+
+  test(`the ${who} daemon joins with a ticket of the other`, { skip: !canPair && 'this release cannot pair' }, async t => {
+    const maker = await listen(t, '--pair-listen', '127.0.0.1:0')
+    const joiner = await dial(t, '--pair-listen', '127.0.0.1:0')
+    const ticket = await maker.command('pair', '--write', 'notes/*')
+    await joiner.command('join', ticket.trim())
+    await maker.command('put', 'notes/a', 'maker=1')
+    await joiner.command('put', 'notes/a', 'joiner=2')
+    await shows([maker, joiner], 'notes/a', { maker: 1, joiner: 2 })
   })
 }
 
