@@ -1,0 +1,52 @@
+// The rich text that a released editor wrote is shown as it was, and merges further edits; see fixtures/rich-text-with-ids.
+import { pause, resetClock } from './editors/environment.mjs'
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
+import { Doc } from '@sync-daemon/crdt'
+import { assertSame, replicaId, settle } from './editors/replicas.mjs'
+import { sync, User } from './editors/tiptap.mjs'
+
+const read = name => readFileSync(new URL(`fixtures/rich-text-with-ids/${name}`, import.meta.url))
+const SAVED = gunzipSync(read('document.bin.gz'))
+const SHOWN = JSON.parse(read('shown.json'))
+const DAY_MS = 24 * 60 * 60 * 1000
+
+async function openSample(t, number) {
+  const user = new User(Doc.load(SAVED, { id: replicaId(number) }))
+  t.after(() => user.close())
+  await settle()
+  return user
+}
+
+test('rich text with block ids is shown as its release showed it, without a write', async t => {
+  const user = await openSample(t, 3)
+  assertSame(user.state.doc, user.editor.schema.nodeFromJSON(SHOWN), 'The release showed another document.')
+  assert.deepEqual(user.doc.version, Doc.load(SAVED).version)
+})
+
+test('its blocks, rows and columns take concurrent edits', async t => {
+  // The sample was written on the same clock, and the later change of a field wins.
+  resetClock()
+  pause(DAY_MS)
+  const ada = await openSample(t, 3)
+  const bob = await openSample(t, 4)
+  ada.move('first', 'end')
+  bob.after('first').type('?')
+  ada.after('a1').moveColumn(0, 2)
+  bob.after('c1').type('?')
+  ada.setAttributes('tickets', 'taskItem', { checked: false })
+  bob.after('saved').run('setHeading', { level: 1 })
+  await sync(ada, bob)
+  assert.equal(ada.shown, [
+    'h{level=2}(Trip) p(bold<Grüße> 🙂hardBreaklink<map> mention)',
+    'p(sec) p(ond) p(third) p(leftright!) h(saved) quote(h{level=3}(quoted))',
+    'ul(li(p(tent) ul(li(p(pegs)))) li(p(stove))) tasks(task(p(tickets)))',
+    'details(detailsSummary(summary) detailsContent(p(hidden)))',
+    'code{language=javascript}(one()\\ntwo()) image{src=tent.png} horizontalRule',
+    'table(a3|b3|c3 / _|_|_ / a1|b1|c1? / {colspan=2}a2+b2|c2)',
+    'p(end) p(first?!)',
+  ].join(' '))
+  await ada.assertReopens()
+})
