@@ -1,11 +1,11 @@
 // Vaults in Chromium, with Tiptap, the Rust example, and real daemons in a mesh and in a fleet.
 /* global doc, edit, editor, hooked, notes, render, start */
 import assert from 'node:assert/strict'
-import { execFile, spawn } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import http from 'node:http'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -21,7 +21,7 @@ import { launch, newProfile, servePage } from './support/browser.mjs'
 import { eventually, filesIn, namesOf, newDirectory, SYNCED } from './support/devices.mjs'
 import { BINARY, Daemon, DEADLINE_MS, defer, until } from './support/index.mjs'
 import { Recorder, search } from './support/plaintext.mjs'
-import { World } from './support/vaults.mjs'
+import { startApp, World } from './support/vaults.mjs'
 
 /** `whenSynced` and `attachment` wait for good. */
 const timeout = 5 * DEADLINE_MS
@@ -68,33 +68,6 @@ async function focusEnd(page) {
 async function append(page, text) {
   await focusEnd(page)
   await page.keyboard.insertText(text)
-}
-
-/** Runs examples/vault.rs, which creates a vault. */
-async function startApp(t, server) {
-  const child = spawn(join(dirname(BINARY), 'examples', 'vault'), [server, newDirectory(t)], { env })
-  await once(child, 'spawn')
-  const closed = once(child, 'close')
-  defer(t, () => (child.kill('SIGKILL'), closed))
-  let [output, errors] = ['', '']
-  child.stdout.setEncoding('utf8').on('data', text => { output += text })
-  child.stderr.setEncoding('utf8').on('data', text => { errors += text })
-  const printed = label => Array.from(output.matchAll(new RegExp(`^${label} (.*)\n`, 'gm')), ([, value]) => value)
-  const next = (label, count) => until(`the app prints "${label}"`, () => (assert.equal(errors, ''), printed(label)[count]))
-  const enter = line => child.stdin.write(`${line}\n`)
-  return {
-    printed,
-    enter,
-    phrase: await next('recovery phrase:', 0),
-    invite(name) {
-      enter(`/invite ${name}`)
-      return next('invitation:', printed('invitation:').length)
-    },
-    async quit() {
-      child.stdin.end()
-      assert.deepEqual([await closed, errors], [[0, null], ''])
-    },
-  }
 }
 
 /** Writes a document with a name, a text and an attachment to search for. The text is long enough to be compressed. */

@@ -1,7 +1,12 @@
-// The devices of a vault in Node.
+// The devices of a vault: in Node, and the Rust example.
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { dirname, join } from 'node:path'
 import { createVault, joinVault, openVault } from '@sync-daemon/crdt/vault'
+import { env } from '../../../sync-daemon/tests/clients/support/daemon.mjs'
 import { Backend, newDirectory, TITLES } from './devices.mjs'
-import { Daemon, defer } from './index.mjs'
+import { BINARY, Daemon, defer, until } from './index.mjs'
 import { Wire } from './wire.mjs'
 
 /** A daemon, and a device for each name, with a directory and a wire of its own. */
@@ -52,5 +57,34 @@ export class World {
   /** The names under which the daemon has the documents of a vault. */
   async carriers(vault) {
     return (await this.backend.names(`vaults/${vault.id}/`)).filter(name => /\/[0-9a-f]{32}$/.test(name))
+  }
+}
+
+/** Runs examples/vault.rs, which opens the vault in the directory or creates one. */
+export async function startApp(t, server, directory = newDirectory(t)) {
+  const child = spawn(join(dirname(BINARY), 'examples', 'vault'), [server, directory], { env })
+  await once(child, 'spawn')
+  const closed = once(child, 'close')
+  defer(t, () => (child.kill('SIGKILL'), closed))
+  let [output, errors] = ['', '']
+  child.stdout.setEncoding('utf8').on('data', text => { output += text })
+  child.stderr.setEncoding('utf8').on('data', text => { errors += text })
+  const printed = label => Array.from(output.matchAll(new RegExp(`^${label} (.*)\n`, 'gm')), ([, value]) => value)
+  const next = (label, count) => until(`the app prints "${label}"`, () => (assert.equal(errors, ''), printed(label)[count]))
+  const enter = line => child.stdin.write(`${line}\n`)
+  await next('note:', 0)
+  return {
+    printed,
+    enter,
+    phrase: printed('recovery phrase:')[0],
+    note: () => JSON.parse(printed('note:').at(-1)),
+    invite(name) {
+      enter(`/invite ${name}`)
+      return next('invitation:', printed('invitation:').length)
+    },
+    async quit() {
+      child.stdin.end()
+      assert.deepEqual([await closed, errors], [[0, null], ''])
+    },
   }
 }
