@@ -150,6 +150,8 @@ pub use crdt_core::{
     codec, context, counter, dots, dvv, flag, lease, log, map, matrix, one_of, oplog, register, replica, set,
     traits, tree,
 };
+#[doc(hidden)] // for the daemon
+pub use crdt_core::delta::apply_as_peer;
 #[cfg(feature = "derive")]
 #[doc = include_str!("derive.md")]
 pub use crdt_derive::Crdt;

@@ -412,6 +412,31 @@ pub trait Replicated {
         let _ = (delta, latest_ms);
         None
     }
+
+    /// The limit that a sync peer gives to [`apply_until`](Self::apply_until) for a delta that is early for
+    /// `latest_ms`. It is later if the document already holds a timestamp from the future, so that the peer
+    /// takes every edit that had to sort after that one.
+    #[doc(hidden)]
+    fn peer_limit(&self, delta: &Delta, latest_ms: u64) -> u64 {
+        let _ = delta;
+        latest_ms
+    }
+}
+
+/// Like [`Replicated::apply_until`], with the more lenient [limit of a peer](Replicated::peer_limit).
+#[doc(hidden)]
+pub fn apply_as_peer(
+    doc: &mut impl Replicated,
+    delta: &Delta,
+    latest_ms: u64,
+) -> Result<Applied, ApplyError> {
+    let result = doc.apply_until(delta, latest_ms);
+    // Finding the peer's limit reads the whole document, so it is left until a delta is early.
+    if !matches!(result, Err(ApplyError::Early(_))) {
+        return result;
+    }
+    let limit = doc.peer_limit(delta, latest_ms);
+    if limit > latest_ms { doc.apply_until(delta, limit) } else { result }
 }
 
 /// The result of applying a delta.

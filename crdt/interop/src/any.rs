@@ -301,6 +301,10 @@ impl Replicated for AnyDoc {
         let part = self.inner().part_until(&section::strip(delta), latest_ms)?;
         Some(section::attach_listed(part, &section::decode(delta).ok()?))
     }
+
+    fn peer_limit(&self, delta: &Delta, latest_ms: u64) -> u64 {
+        self.inner().peer_limit(delta, latest_ms)
+    }
 }
 
 impl Document for AnyDoc {

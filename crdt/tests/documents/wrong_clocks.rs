@@ -1,13 +1,13 @@
 //! One edit under a wrong clock used to pull every later edit of the value, or of the whole replica, along to its
 //! timestamp. Conflicts among those edits were then decided by replica ids, and other devices lost all of theirs.
 
-use crdt::doc::Expand;
+use crdt::doc::{DeltaBuffer, Expand};
 use crdt::map::LwwMap;
 use crdt::oplog::{Append, LwwMapOp, PoLog};
 use crdt::replica::Replica;
 use crdt::traits::OpCrdt;
 use crdt::tree::Position;
-use crdt::{Doc, Replicated};
+use crdt::{ApplyError, Doc, Replicated};
 use serde_json::json;
 
 use crate::support::id;
@@ -175,6 +175,51 @@ fn a_replica_that_limits_drift_and_has_an_edit_from_the_future_takes_its_success
         let successor = written(kind, &bad, 1, NOW, 1);
         bad.apply_until(&successor.delta_since(bad.version()), NOW + MINUTE).unwrap();
         assert_eq!((kind.read)(&bad), 1, "{}", kind.name);
+    }
+}
+
+/// A document that held a timestamp beyond the limit accepted any clock that was up to 33 seconds further ahead.
+#[test]
+fn a_timestamp_beyond_the_limit_does_not_admit_a_clock_that_is_further_ahead() {
+    for (here, limit) in [(20_000, 15_000), (NOW + YEAR, NOW + MINUTE)] {
+        for has_seen_it in [false, true] {
+            let mut doc = Doc::new(id(1));
+            doc.transact(here, |tx| tx.put("key", 1));
+            let mut other = if has_seen_it { copy(&doc, 2) } else { Doc::new(id(2)) };
+            other.transact(here + 1_000, |tx| {
+                tx.put("key", 2);
+                tx.put("key", 3);
+            });
+            let delta = other.delta_since(doc.version());
+
+            let refused = doc.apply_until(&delta, limit);
+            assert!(matches!(refused, Err(ApplyError::Early(_))), "{refused:?}");
+            assert_eq!(doc.part_until(&delta, limit), None);
+            let buffered = DeltaBuffer::new().apply_until(&mut doc, &delta, limit);
+            assert!(buffered.is_err());
+            assert_eq!(number(&doc, "/key"), 1);
+
+            doc.apply_until(&delta, here + 1_000).unwrap();
+            assert_eq!(number(&doc, "/key"), 3);
+        }
+    }
+}
+
+#[test]
+fn a_peer_takes_a_successor_that_looks_like_the_reading_of_a_clock() {
+    // The successor carries this time in its low bits, so its counter is 0.
+    let now = NOW.next_multiple_of(1 << 16);
+    for kind in &SUCCESSORS {
+        let mut bad = written(kind, &start(), 9, NOW + YEAR, 0);
+        let successor = written(kind, &bad, 1, now, 1);
+        let delta = successor.delta_since(bad.version());
+        crdt::apply_as_peer(&mut bad, &delta, now + MINUTE).unwrap();
+        assert_eq!((kind.read)(&bad), 1, "{}", kind.name);
+
+        let much_later = written(kind, &bad, 2, NOW + 2 * YEAR, 2);
+        let delta = much_later.delta_since(bad.version());
+        let refused = crdt::apply_as_peer(&mut bad, &delta, now + MINUTE);
+        assert!(matches!(refused, Err(ApplyError::Early(_))), "{}: {refused:?}", kind.name);
     }
 }
 

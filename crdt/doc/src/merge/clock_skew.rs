@@ -1,14 +1,19 @@
 //! Handles clock skew: [`apply_until`](crdt_core::Replicated::apply_until) rejects events whose timestamps are
 //! too far in the future, and [`part_until`](crdt_core::Replicated::part_until) extracts the rest of their delta.
 
+use crdt_core::context::DotRanges;
 use std::collections::BTreeMap;
 
-use crdt_core::context::DotRanges;
 use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, Span};
 
 use super::diff::Diff;
 use crate::state::State;
 use crate::state::container::{Children, Container};
+
+/// An overwrite is stamped at least one tick after the value that it replaces, so a delta may run ahead of the
+/// document by one tick for each of its events. This caps that allowance, because a delta can claim any number of
+/// events.
+const MAX_TICKS: u64 = 1 << 16;
 
 /// An edit that has to sort after one from the future is stamped up to [`Hlc::MAX_STEP`] after it, so a delta
 /// may run ahead of the document by that much for each of its events. This caps the number of such steps,
@@ -51,14 +56,30 @@ impl<'a> ClockLimit<'a> {
                 }
             });
         }
-        if !future.is_empty() {
-            let mut here = Hlc::ZERO;
-            each_stamp(self.state.root(), &mut |_, stamp| here.observe(stamp));
-            let follows =
-                Hlc::from_bits(here.to_bits().saturating_add(events.min(MAX_STEPS) * Hlc::MAX_STEP));
-            future.retain(|(_, stamp)| here.millis() <= self.latest_ms || *stamp > follows);
+        if !future.is_empty()
+            && let Some(here) = self.future_stamp_here()
+        {
+            future.retain(|(_, stamp)| !may_follow(here, *stamp, events));
         }
         future
+    }
+
+    /// The limit under which a peer takes every edit of `delta` that may follow a timestamp from the future.
+    ///
+    /// It also lets through a clock that is slightly further ahead than that timestamp. The alternative is worse:
+    /// [`may_follow`] mistakes a few successors for such a clock, and they would wait until their time has come.
+    pub(crate) fn for_peers(&self, delta: &Delta) -> u64 {
+        match self.future_stamp_here() {
+            Some(here) => last_successor(here, delta.events()).millis(),
+            None => self.latest_ms,
+        }
+    }
+
+    /// The latest timestamp in the state, if it is beyond the limit.
+    fn future_stamp_here(&self) -> Option<Hlc> {
+        let mut here = Hlc::ZERO;
+        each_stamp(self.state.root(), &mut |_, stamp| here.observe(stamp));
+        (here.millis() > self.latest_ms).then_some(here)
     }
 
     /// Returns the delta without its future events and the events that depend on them. Events are left out in
@@ -93,6 +114,26 @@ impl<'a> ClockLimit<'a> {
         }
         None
     }
+}
+
+/// Whether a timestamp in a delta of `events` events is explained by having to sort after `here`, and not by a clock
+/// that is even further ahead.
+fn may_follow(here: Hlc, stamp: Hlc, events: u64) -> bool {
+    let ticks = events.min(MAX_TICKS);
+    if stamp.to_bits() <= here.to_bits().saturating_add(ticks) {
+        return true;
+    }
+    // A writer whose clock is far behind `here` takes a longer step, and puts its own time into the low bits. A
+    // clock gives the counter 0, which the events of this delta cannot have raised beyond their number.
+    let clock_reading = Hlc::new(stamp.millis(), 0);
+    let counter = stamp.to_bits() - clock_reading.to_bits();
+    counter >= ticks && stamp <= last_successor(here, events)
+}
+
+/// The latest timestamp that `events` edits can get by sorting after `here` and each other.
+fn last_successor(here: Hlc, events: u64) -> Hlc {
+    let lead = events.min(MAX_STEPS) * Hlc::MAX_STEP;
+    Hlc::from_bits(here.to_bits().saturating_add(lead))
 }
 
 /// Calls `f` with the event and timestamp of each stored write, including those that lost a conflict.

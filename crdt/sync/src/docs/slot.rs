@@ -5,7 +5,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::delta::apply_as_peer;
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Span, VersionVector};
 
 use crate::docs::delta_cache::{DeltaCache, LARGE_EVENTS};
@@ -591,7 +592,7 @@ impl<D: Document> Resident<D> {
                 return Err(ApplyError::Refused("the document would have too many writers"));
             }
         }
-        let applied = self.doc.apply_until(delta, latest)?;
+        let applied = apply_as_peer(&mut self.doc, delta, latest)?;
         let whole = applied.novel == delta.spans;
         let change = || if whole { delta.clone() } else { self.delta_of(&applied.novel) };
         let change = (!applied.novel.is_empty()).then(|| Arc::new(change()));

@@ -475,7 +475,8 @@ impl<D: Document> Node<D> {
         stamps: &BTreeMap<ReplicaId, Hlc>,
     ) {
         let latest = self.clock_skew.latest(now, self.config.max_drift);
-        let part = self.docs.get(doc).and_then(|slot| slot.doc()?.part_until(delta, latest));
+        let here = self.docs.get(doc).and_then(|slot| slot.doc());
+        let part = here.and_then(|here| here.part_until(delta, here.peer_limit(delta, latest)));
         if let Some(part) = part {
             // The part was checked when it was made; if it did not fit, it would come with the rest.
             let _ = self.apply_delta(now, doc, &part, Some(id));

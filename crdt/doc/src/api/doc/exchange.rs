@@ -78,6 +78,10 @@ impl Replicated for Doc {
         })
     }
 
+    fn peer_limit(&self, delta: &Delta, latest_ms: u64) -> u64 {
+        ClockLimit::new(&self.state, latest_ms).for_peers(delta)
+    }
+
     fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
         self.apply_with_history(delta, latest_ms, Source::Peer)
     }

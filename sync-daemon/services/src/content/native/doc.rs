@@ -37,7 +37,8 @@ pub(super) fn apply(doc: &mut AnyDoc, update: &[u8], rules: &Rules) -> Result<()
         let screened = screened.or_else(|error| on_copy(error).map(Some));
         delta = screened.map_err(NativeError::Conflict)?.unwrap_or(delta);
     }
-    doc.verify(&delta).and_then(|()| doc.apply_until(&delta, rules.latest_ms())).map_err(refused)?;
+    doc.verify(&delta).map_err(refused)?;
+    crdt::apply_as_peer(doc, &delta, rules.latest_ms()).map_err(refused)?;
     for (events, attribution) in attributed {
         doc.authors_mut().into_iter().for_each(|authors| authors.attribute(events, &attribution));
     }
