@@ -151,7 +151,7 @@ pub use crdt_core::{
     traits, tree,
 };
 #[doc(hidden)] // for the daemon
-pub use crdt_core::delta::apply_as_peer;
+pub use crdt_core::{delta::apply_as_peer, util::sorted};
 #[cfg(feature = "derive")]
 #[doc = include_str!("derive.md")]
 pub use crdt_derive::Crdt;

@@ -2,11 +2,11 @@
 
 pub mod section;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::clock::version::VersionVector;
 use crate::id::{ReplicaId, Span};
+use crate::util::sorted::{SortedMap, SortedSet};
 
 /// Why events are attributed to a subject.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -61,11 +61,11 @@ pub struct Authors(Option<Box<Records>>);
 #[derive(Clone, Debug, Default)]
 struct Records {
     /// Runs of events that do not overlap, by replica and last event.
-    runs: BTreeMap<(ReplicaId, u64), Run>,
+    runs: SortedMap<(ReplicaId, u64), Run>,
     /// An id has several owners only if daemons that were out of touch gave it to different subjects.
-    owners: BTreeSet<(ReplicaId, Arc<str>)>,
+    owners: SortedSet<(ReplicaId, Arc<str>)>,
     /// All subjects, so that their entries share one string.
-    subjects: BTreeSet<Arc<str>>,
+    subjects: SortedSet<Arc<str>>,
     /// The events that their owners have offered in deltas that could not be accepted. This is not stored.
     offered: VersionVector,
 }
@@ -190,7 +190,7 @@ mod tests {
         fn each_event_keeps_its_first_attribution_that_names_more_than_a_sender(
             steps in proptest::collection::vec((0..2_u128, 0..12_u64, 1..6_u64, 0..2_usize, 0..3_usize), 0..12)
         ) {
-            let (mut authors, mut model) = (Authors::default(), BTreeMap::new());
+            let (mut authors, mut model) = (Authors::default(), SortedMap::new());
             for (replica, after, len, subject, basis) in steps {
                 let basis = [Basis::Owner, Basis::Sender, Basis::Caller][basis];
                 let new = Attribution::new(["ada", "bob"][subject].into(), basis);

@@ -16,12 +16,12 @@ mod reader;
 mod type_name;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use crate::id::{Dot, ReplicaId};
 use crate::util::sort::LeanSort;
+use crate::util::sorted::SortedMap;
 
 use compact::Previous;
 #[doc(hidden)]
@@ -160,7 +160,7 @@ pub struct Writer {
     body: Vec<u8>,
     table: Vec<ReplicaId>,
     /// Where in the table those are that come after its sorted beginning.
-    index: BTreeMap<ReplicaId, usize>,
+    index: SortedMap<ReplicaId, usize>,
     /// Where in the table the id is that was named last.
     last: usize,
     compact: Option<Box<Previous>>,

@@ -14,7 +14,6 @@ mod sort;
 mod unread;
 mod values;
 
-use alloc::collections::BTreeMap;
 use core::fmt::Debug;
 
 use smallvec::SmallVec;
@@ -25,6 +24,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
+use crate::util::sorted::SortedMap;
 
 pub(crate) use index::ImplicitKey;
 pub use map::DotMap;
@@ -375,7 +375,7 @@ fn stays(dot: Dot, other_has: bool, other_seen: &CausalContext) -> bool {
 /// The entries whose dot is in one of the spans. Costs the spans and what is returned.
 #[doc(hidden)]
 pub fn within<V>(
-    map: &BTreeMap<Dot, V>,
+    map: &SortedMap<Dot, V>,
     spans: impl Iterator<Item = Span>,
 ) -> impl Iterator<Item = (&Dot, &V)> {
     spans

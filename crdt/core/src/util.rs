@@ -2,6 +2,7 @@
 
 #[macro_use]
 pub(crate) mod error_macro;
+pub(crate) mod gallop;
 pub(crate) mod ranked_set;
 pub mod sort;
-pub mod sorted_map;
+pub mod sorted;

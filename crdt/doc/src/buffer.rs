@@ -1,9 +1,9 @@
 //! [`DeltaBuffer`]: holds deltas that arrive before the events that they depend on.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Applied, ApplyError, Delta, Dot, Replicated, Span, VersionVector, messages};
 
 /// Applies deltas to a document in whatever order they arrive.
@@ -42,7 +42,7 @@ use crdt_core::{Applied, ApplyError, Delta, Dot, Replicated, Span, VersionVector
 #[derive(Clone, Debug)]
 pub struct DeltaBuffer {
     /// The deltas, by the event that they wait for. Under `None` are those for which that is unknown.
-    waiting: BTreeMap<Option<Dot>, BTreeMap<Waiting, Conditions>>,
+    waiting: SortedMap<Option<Dot>, SortedMap<Waiting, Conditions>>,
     len: usize,
     bytes: usize,
     max_deltas: usize,
@@ -141,7 +141,7 @@ impl DeltaBuffer {
     /// [encoded size](Delta::encoded_len) of at most `max_bytes`. A full buffer still takes every delta that
     /// does not have to wait.
     pub fn with_limits(max_deltas: usize, max_bytes: usize) -> Self {
-        DeltaBuffer { waiting: BTreeMap::new(), len: 0, bytes: 0, max_deltas, max_bytes, document_events: 0 }
+        DeltaBuffer { waiting: SortedMap::new(), len: 0, bytes: 0, max_deltas, max_bytes, document_events: 0 }
     }
 
     /// Applies a delta to `doc`, or keeps a copy if its dependencies are missing. Then applies all waiting

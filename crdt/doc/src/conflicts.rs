@@ -22,7 +22,6 @@ mod removed_parent;
 mod removers;
 mod resets;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crdt_core::context::DotRanges;
@@ -31,6 +30,7 @@ use crdt_core::flag::DwFlag;
 use crdt_core::register::LwwRegister;
 use crdt_core::tree::Parent;
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Hlc, ReplicaId, Span};
 
 use crate::change::{Candidate, Conflict, Rule};
@@ -106,7 +106,7 @@ impl ConflictFinder<'_> {
     }
 
     /// The conflicts of marks in a range of the text at a path, each with the events that made the marks.
-    fn mark_conflicts(&self, path: &Path, range: Range<usize>) -> Vec<(Conflict, BTreeSet<Dot>)> {
+    fn mark_conflicts(&self, path: &Path, range: Range<usize>) -> Vec<(Conflict, SortedSet<Dot>)> {
         let found = self.state.texts().get(path).zip(self.state.marks_of(path)).zip(self.state.pointer(path));
         found.map_or_else(Vec::new, |(text, pointer)| {
             marks::conflicts(&pointer, text, self.state.graph(), range)
@@ -276,7 +276,7 @@ impl ConflictFinder<'_> {
     /// more reports.
     fn removal_conflicts(&self, contested: &DotRanges) -> (Vec<Conflict>, DotRanges) {
         let mut unsettled = DotRanges::new();
-        let mut found: BTreeMap<Dot, Vec<Dot>> = BTreeMap::new();
+        let mut found: SortedMap<Dot, Vec<Dot>> = SortedMap::new();
         for ((edit, removal), both) in self.edits_and_removals(contested, &mut unsettled) {
             unsettled.extend(&both);
             found.entry(edit).or_default().push(removal);
@@ -318,17 +318,17 @@ impl ConflictFinder<'_> {
         &self,
         contested: &DotRanges,
         unsettled: &mut DotRanges,
-    ) -> BTreeMap<(Dot, Dot), DotRanges> {
+    ) -> SortedMap<(Dot, Dot), DotRanges> {
         if contested.is_empty() {
-            return BTreeMap::new();
+            return SortedMap::new();
         }
         let mut all: Vec<(Span, Dot)> = Vec::new();
         for (by, ended) in self.removals_naming(contested) {
             all.extend(ended.meet(contested).iter_ranges().map(|span| (span, by)));
         }
         all.lean_sort_unstable_by_key(|(span, by)| (span.replica, span.after, *by));
-        let mut pairs: BTreeMap<(Dot, Dot), DotRanges> = BTreeMap::new();
-        let (mut kinds, mut open) = (BTreeMap::new(), Vec::<(Span, Dot)>::new());
+        let mut pairs: SortedMap<(Dot, Dot), DotRanges> = SortedMap::new();
+        let (mut kinds, mut open) = (SortedMap::new(), Vec::<(Span, Dot)>::new());
         let mut is_edit = |by: Dot| *kinds.entry(by).or_insert_with(|| self.leaf_of(by).is_some());
         for (span, by) in all {
             open.retain(|(other, _)| other.replica == span.replica && other.to > span.after);

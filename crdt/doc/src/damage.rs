@@ -3,10 +3,10 @@
 //! Parts are decoded at first use, and reading cannot fail, so a malformed one reads as empty. The document then
 //! reports that from every call that can fail, sends none of the loaded events, and saves the bytes of the part.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{ApplyError, VersionVector, codec};
 
 /// What has been found wrong with one file or snapshot. Its parts and the copies of its document share this.
@@ -18,7 +18,7 @@ struct Findings {
     /// The events whose effects may be missing.
     loaded: VersionVector,
     first: OnceLock<DecodeError>,
-    parts: Mutex<BTreeSet<Vec<u8>>>,
+    parts: Mutex<SortedSet<Vec<u8>>>,
 }
 
 /// Why the first malformed part of a document was refused.
@@ -54,7 +54,7 @@ impl Damage {
         self.0.first.get_or_init(|| error);
     }
 
-    fn parts(&self) -> MutexGuard<'_, BTreeSet<Vec<u8>>> {
+    fn parts(&self) -> MutexGuard<'_, SortedSet<Vec<u8>>> {
         self.0.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

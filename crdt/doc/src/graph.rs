@@ -18,13 +18,12 @@ mod landmarks;
 mod linear_order;
 mod past;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::context::DotRanges;
 use crdt_core::util::sort::LeanSort;
-use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId, Span, VersionVector, messages};
 use smallvec::SmallVec;
 
@@ -183,7 +182,7 @@ impl EventGraph {
         EventGraph {
             version: VersionVector::new(),
             heads: Vec::new(),
-            parents: Parents(SortedMap::Few(Vec::new())),
+            parents: Parents(SortedMap::new()),
             stored: None,
             joined: OnceLock::new(),
             horizon: Horizon::new(VersionVector::new(), Vec::new()),
@@ -402,7 +401,7 @@ impl EventGraph {
         &self,
         since: &VersionVector,
         mut events: u64,
-        with: &BTreeSet<Dot>,
+        with: &SortedSet<Dot>,
         whole_runs: bool,
     ) -> VersionVector {
         let spans: Vec<Span> = self.version.since(since).collect();
@@ -532,7 +531,7 @@ struct TopologicalSort<'a> {
     /// the parents there have been checked.
     next: SmallVec<[(u64, usize, usize); 2]>,
     /// Spans that wait for an event.
-    waiting: BTreeMap<Dot, Vec<usize>>,
+    waiting: SortedMap<Dot, Vec<usize>>,
     out: Vec<Span>,
     #[cfg(test)]
     looked_for: usize,
@@ -557,7 +556,7 @@ impl<'a> TopologicalSort<'a> {
             spans,
             named,
             next,
-            waiting: BTreeMap::new(),
+            waiting: SortedMap::new(),
             out: Vec::with_capacity(spans.len()),
             #[cfg(test)]
             looked_for: 0,
@@ -742,7 +741,7 @@ mod tests {
             let events = graph.version().iter().flat_map(|(id, last)| (1..=last).map(move |seq| Dot::new(id, seq)));
             let all: Vec<Dot> = events.collect();
             for event in &all {
-                let (mut past, mut open) = (BTreeSet::new(), vec![*event]);
+                let (mut past, mut open) = (SortedSet::new(), vec![*event]);
                 while let Some(at) = open.pop() {
                     let before = (at.seq > 1).then(|| Dot::new(at.replica, at.seq - 1));
                     let causes = graph.parents(at).iter().copied().chain(before);

@@ -21,9 +21,8 @@ mod run_index;
 pub(crate) mod screen;
 pub(crate) mod validate;
 
-use std::collections::BTreeMap;
-
 use crdt_core::context::{CausalContext, DotRanges};
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Span};
 use smallvec::SmallVec;
 
@@ -130,7 +129,7 @@ impl<'a> Merge<'a> {
             self.record_lists(&ordered, &body.texts);
         }
         let mark_changes = if body.is_text_only() {
-            BTreeMap::new()
+            SortedMap::new()
         } else {
             self.join_state(&delta.spans, &body.state, !marks.is_empty())
         };
@@ -186,14 +185,14 @@ impl<'a> Merge<'a> {
         spans: &[Span],
         delta: &StateDelta,
         has_marks: bool,
-    ) -> BTreeMap<Path, MarkChanges> {
+    ) -> SortedMap<Path, MarkChanges> {
         let mut theirs: CausalContext = spans.iter().copied().collect();
         for span in delta.removals.removed().iter_ranges() {
             theirs.insert_span(span);
         }
         let ended: DotRanges = theirs.iter_ranges().collect();
         let ours = CausalContext::from(self.state.version().clone());
-        let mut mark_changes = BTreeMap::new();
+        let mut mark_changes = SortedMap::new();
         let mut recorder = self.observers.recorder_mut();
         if recorder.is_some() || self.state.marked_texts().next().is_some() || has_marks {
             for_each_touched(self.state.root(), &delta.fragment, &ended, |path, key, here, there| {
@@ -254,7 +253,7 @@ impl<'a> Merge<'a> {
     }
 
     /// Updates the mark indexes, and records the marks that were added and removed.
-    fn index_marks(&mut self, changes: BTreeMap<Path, MarkChanges>) {
+    fn index_marks(&mut self, changes: SortedMap<Path, MarkChanges>) {
         for (path, changes) in changes.into_iter().filter(|(_, changes)| !changes.is_empty()) {
             self.state.index_marks(&path, &changes);
             if let Some(recorder) = self.observers.recorder_mut() {

@@ -6,13 +6,13 @@
 
 mod existence;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
 use crdt_core::context::DotRanges;
 use crdt_core::dots::DotStore;
-use crdt_core::util::sort::{LeanCollect, LeanSort};
+use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Dot, Span, VersionVector};
 
 use crate::state::State;
@@ -131,7 +131,7 @@ impl fmt::Display for RescuedEdit {
 /// The edits that `stale` has and `onto` lacks, in the order in which they can be replayed.
 pub(crate) fn unsent_edits(stale: &State, onto: &State) -> Vec<RescuedEdit> {
     let spans: Vec<Span> = stale.version().since(onto.version()).collect();
-    let mut finder = Finder { stale, onto, edits: Vec::new(), deleted: BTreeSet::new() };
+    let mut finder = Finder { stale, onto, edits: Vec::new(), deleted: SortedSet::new() };
     if !spans.is_empty() {
         finder.all(&spans);
     }
@@ -144,7 +144,7 @@ struct Finder<'a> {
     stale: &'a State,
     onto: &'a State,
     /// The generation registers of the keys with unsent deletions.
-    deleted: BTreeSet<Path>,
+    deleted: SortedSet<Path>,
     edits: Vec<RescuedEdit>,
 }
 
@@ -446,7 +446,7 @@ impl Finder<'_> {
                 self.note(path, Rescued::Moved(value), redo);
             }
         }
-        let here: BTreeSet<Dot> = elements.into_iter().lean_collect();
+        let here: SortedSet<Dot> = elements.into_iter().collect();
         for element in onto.elements(path).into_iter().filter(|element| !here.contains(element)) {
             let slot = slot(onto, element);
             let dropped = gone
@@ -470,7 +470,7 @@ impl Finder<'_> {
         let nothing = TreeState::default();
         let now = onto.container(path.keys()).and_then(Container::tree).unwrap_or(&nothing);
         let known = |node: Dot| onto.version().contains(node);
-        let placed: BTreeSet<Dot> = written.placed().lean_collect();
+        let placed: SortedSet<Dot> = written.placed().collect();
         let walk: Vec<Dot> = tree.walk().map(|(_, node)| node).filter(|node| placed.contains(node)).collect();
         // A new node includes everything created below it, so only the topmost one is an edit.
         let (made, moved): (Vec<Dot>, Vec<Dot>) = walk.into_iter().partition(|node| !known(*node));

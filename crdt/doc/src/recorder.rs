@@ -20,12 +20,11 @@ pub(crate) mod set_values;
 mod tree_diff;
 mod visibility;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crdt_core::context::DotRanges;
 use crdt_core::log::Log;
-use crdt_core::util::sort::LeanCollect;
-use crdt_core::util::sorted_map::collect_small;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Span};
 
 use crate::change::Patch;
@@ -51,26 +50,26 @@ pub(crate) struct Recorder {
     /// Whether there is a listener, so that patches are needed.
     watched: bool,
     /// The containers that changed, with their old values.
-    touched: BTreeMap<Path, Option<Value>>,
+    touched: SortedMap<Path, Option<Value>>,
     /// The lists that changed, with the elements they had.
-    lists: BTreeMap<Path, ListDiff>,
+    lists: SortedMap<Path, ListDiff>,
     /// The logs that changed, with the entries they had.
-    logs: BTreeMap<Path, LogDiff>,
+    logs: SortedMap<Path, LogDiff>,
     /// The sets that changed, with the members they had.
-    sets: BTreeMap<Path, SetDiff>,
+    sets: SortedMap<Path, SetDiff>,
     /// The trees that changed, with where their nodes were.
-    trees: BTreeMap<Path, TreeDiff>,
+    trees: SortedMap<Path, TreeDiff>,
     /// The keys whose current generation may have changed, by the paths of their registers, with the old one.
-    generations: BTreeMap<Path, Generation>,
+    generations: SortedMap<Path, Generation>,
     texts: Vec<(Path, TextPatch)>,
     /// For texts that had marks before: the spans that were inserted, each in one place.
-    inserted: BTreeMap<Path, Vec<Span>>,
+    inserted: SortedMap<Path, Vec<Span>>,
     /// The marks that were added and removed, by the paths of their texts.
-    marks: BTreeMap<Path, MarkChanges>,
+    marks: SortedMap<Path, MarkChanges>,
     /// How to undo it, if that is wanted.
     inverses: Option<Inverses>,
     /// What a merge moved, at each list and tree.
-    moved: BTreeMap<Path, Moved>,
+    moved: SortedMap<Path, Moved>,
     /// The dots that a merge removed and that another event had removed too.
     contested: DotRanges,
     /// The events that a merge added.
@@ -81,8 +80,8 @@ pub(crate) struct Recorder {
 /// before it because they formed a cycle.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Moved {
-    pub(crate) placed: BTreeSet<Dot>,
-    pub(crate) gave_way: BTreeSet<Dot>,
+    pub(crate) placed: SortedSet<Dot>,
+    pub(crate) gave_way: SortedSet<Dot>,
 }
 
 impl Recorder {
@@ -221,7 +220,7 @@ impl Recorder {
     fn mark_patches(&self, state: &State, shown: impl Fn(&Path) -> Option<String>, patches: &mut Vec<Patch>) {
         let (nothing, none) = (MarkChanges::default(), Index::default());
         let marked = self.inserted.keys().filter(|path| state.has_marks(path));
-        let paths: BTreeSet<Path> = collect_small(marked.chain(self.marks.keys()).cloned());
+        let paths: SortedSet<Path> = marked.chain(self.marks.keys()).cloned().collect();
         for path in &paths {
             if let (Some(pointer), Some(text)) = (shown(path), state.texts().get(path)) {
                 let index = state.marks_of(path).unwrap_or(&none);
@@ -296,17 +295,17 @@ impl Recorder {
         let placed = match there {
             Some(Container::List(list)) => list.moved().collect(),
             Some(Container::Tree(tree)) => tree.placed().collect(),
-            _ => BTreeSet::new(),
+            _ => SortedSet::new(),
         };
         let gave_way = match here {
             Some(Container::Tree(tree)) => tree.gave_way().collect(),
-            _ => BTreeSet::new(),
+            _ => SortedSet::new(),
         };
         self.moved.insert(path.clone(), Moved { placed, gave_way });
     }
 
     /// What a merge moved, at each list and tree.
-    pub(crate) fn moved(&self) -> &BTreeMap<Path, Moved> {
+    pub(crate) fn moved(&self) -> &SortedMap<Path, Moved> {
         &self.moved
     }
 
@@ -329,9 +328,9 @@ impl Recorder {
     }
 
     /// The trees in which a merge may have changed something.
-    pub(crate) fn changed_trees(&self) -> BTreeSet<Path> {
+    pub(crate) fn changed_trees(&self) -> SortedSet<Path> {
         let changed = self.texts().chain(self.touched()).flat_map(Path::trees_above);
-        collect_small(changed.chain(self.moved.keys().filter(|path| path.is_tree()).cloned()))
+        changed.chain(self.moved.keys().filter(|path| path.is_tree()).cloned()).collect()
     }
 
     /// The list elements that were at a touched placeholder, each with the path of its list.
@@ -359,17 +358,17 @@ impl Recorder {
     /// all of its content.
     pub(crate) fn patches(&self, state: &State, sets: &mut SetValues) -> Vec<Patch> {
         let mut patches = Vec::new();
-        let mut came = BTreeSet::new();
+        let mut came = SortedSet::new();
         let visibility = Visibility::of(self, state);
-        let pointer = |path: &Path, came: &BTreeSet<Dot>| {
+        let pointer = |path: &Path, came: &SortedSet<Dot>| {
             // Content of a new element or node is part of the patch that creates it.
             let is_new = path.items().any(|element| came.contains(&element));
             if is_new { None } else { state.pointer(path).filter(|_| state.is_in_view(path)) }
         };
         let shown =
-            |path: &Path, came: &BTreeSet<Dot>| pointer(path, came).filter(|_| !visibility.is_muted(path));
+            |path: &Path, came: &SortedSet<Dot>| pointer(path, came).filter(|_| !visibility.is_muted(path));
         // A path sorts before those below it, so each pointer is valid by the time its patch is applied.
-        let mut structures = BTreeSet::new();
+        let mut structures = SortedSet::new();
         structures.extend(self.lists.keys().chain(self.logs.keys()).chain(self.trees.keys()));
         structures.extend(&visibility.reset);
         for path in structures {
@@ -419,7 +418,7 @@ impl Recorder {
         &self,
         state: &State,
         (path, pointer): (&Path, &str),
-        came: &mut BTreeSet<Dot>,
+        came: &mut SortedSet<Dot>,
         patches: &mut Vec<Patch>,
     ) {
         if let (Some(before), Some(order)) = (self.lists.get(path), state.texts().get(path)) {
@@ -460,7 +459,7 @@ fn list_patches(
     (pointer, from): (&str, usize),
     (old, new): (&[Dot], &[Dot]),
     value: &dyn Fn(Dot) -> Value,
-    came: &mut BTreeSet<Dot>,
+    came: &mut SortedSet<Dot>,
     out: &mut Vec<Patch>,
 ) {
     let stays = common(old, new);
@@ -483,7 +482,7 @@ fn list_patches(
 pub(crate) fn common(old: &[Dot], new: &[Dot]) -> Vec<Dot> {
     let prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let (old, rest) = (&old[prefix..], &new[prefix..]);
-    let place: BTreeMap<Dot, usize> = rest.iter().enumerate().map(|(i, dot)| (*dot, i)).lean_collect();
+    let place: SortedMap<Dot, usize> = rest.iter().enumerate().map(|(i, dot)| (*dot, i)).collect();
     // `tails[n]`: the run of length n + 1 that ends earliest, as an index into `links`.
     let (mut tails, mut links): (Vec<usize>, Vec<(usize, Option<usize>)>) = (Vec::new(), Vec::new());
     for at in old.iter().filter_map(|dot| place.get(dot)).copied() {

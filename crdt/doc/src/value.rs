@@ -365,6 +365,18 @@ impl Value {
         if let Value::Map(map) = self { Some(map) } else { None }
     }
 
+    /// Makes a map of these entries.
+    #[doc(hidden)]
+    pub fn map_of(entries: impl IntoIterator<Item = (String, Value)>) -> Value {
+        // Collecting straight into a `BTreeMap` would compile a sort for each caller's type of iterator.
+        Value::map_of_vec(entries.into_iter().collect())
+    }
+
+    #[inline(never)]
+    fn map_of_vec(entries: Vec<(String, Value)>) -> Value {
+        Value::Map(BTreeMap::from_iter(entries))
+    }
+
     pub(crate) fn as_scalar(&self) -> Option<&Scalar> {
         if let Value::Scalar(scalar) = self { Some(scalar) } else { None }
     }

@@ -12,7 +12,6 @@ mod rich;
 mod sync;
 mod validate;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -21,6 +20,7 @@ use automerge::{
 };
 use crdt_core::authors::{Authors, section};
 use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
 use crdt_doc::hosting::Lineage;
 use crdt_doc::{Scalar, Value};
@@ -70,8 +70,8 @@ pub struct AutomergeDoc {
     /// All changes, each after those it builds on.
     changes: Vec<Entry>,
     /// Where in `changes` the changes of each replica are, by number.
-    by_replica: BTreeMap<ReplicaId, Vec<usize>>,
-    by_hash: BTreeMap<ChangeHash, usize>,
+    by_replica: SortedMap<ReplicaId, Vec<usize>>,
+    by_hash: SortedMap<ChangeHash, usize>,
     /// How many operations they have.
     operations: u64,
     lineage: Lineage,
@@ -133,8 +133,8 @@ impl AutomergeDoc {
             author,
             version: VersionVector::new(),
             changes: Vec::new(),
-            by_replica: BTreeMap::new(),
-            by_hash: BTreeMap::new(),
+            by_replica: SortedMap::new(),
+            by_hash: SortedMap::new(),
             operations: 0,
             lineage: Lineage::default(),
             authors: Authors::default(),
@@ -240,7 +240,7 @@ impl AutomergeDoc {
         let get = |prop: Prop| self.doc.get(object, prop).ok().flatten().map_or_else(null, part);
         match kind {
             ObjType::Map | ObjType::Table => {
-                Value::Map(self.doc.keys(object).map(|key| (key.clone(), get(key.into()))).collect())
+                Value::map_of(self.doc.keys(object).map(|key| (key.clone(), get(key.into()))))
             }
             ObjType::List => Value::List((0..self.doc.length(object)).map(|at| get(at.into())).collect()),
             ObjType::Text => Scalar::from(self.doc.text(object).unwrap_or_default()).into(),
@@ -376,9 +376,9 @@ impl AutomergeDoc {
         if delta.spans.iter().any(|span| span.after > self.version.get(span.replica)) {
             return Err(ApplyError::Missing);
         }
-        let mut next: BTreeMap<ReplicaId, u64> =
+        let mut next: SortedMap<ReplicaId, u64> =
             delta.spans.iter().map(|s| (s.replica, s.after + 1)).collect();
-        let mut hashes: std::collections::BTreeSet<ChangeHash> = std::collections::BTreeSet::new();
+        let mut hashes: SortedSet<ChangeHash> = SortedSet::new();
         let mut new = Vec::new();
         for change in changes {
             let dot = dot(&change);
@@ -472,7 +472,7 @@ impl Replicated for AutomergeDoc {
 
     fn whole_step(&self, since: &VersionVector, events: u64) -> VersionVector {
         let lacking: Vec<Span> = self.version.since(since).collect();
-        let (mut until, mut unfinished) = (since.meet(&self.version), BTreeSet::new());
+        let (mut until, mut unfinished) = (since.meet(&self.version), SortedSet::new());
         for (entry, taken) in self.entries_of(&lacking).zip(0..) {
             if taken >= events.max(1) && unfinished.is_empty() {
                 break;

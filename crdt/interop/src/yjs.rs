@@ -40,11 +40,11 @@ mod v2;
 mod view;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use crdt_core::authors::{Authors, section};
 use crdt_core::codec::{DecodeError, Reader};
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
 use crdt_doc::hosting::Lineage;
 use crdt_doc::{Scalar, Value};
@@ -87,9 +87,9 @@ pub struct YjsDoc {
     author: ReplicaId,
     version: VersionVector,
     /// What each client wrote, without gaps.
-    written: BTreeMap<ReplicaId, Vec<Block>>,
+    written: SortedMap<ReplicaId, Vec<Block>>,
     /// What was deleted, by who heard of it first: one event each.
-    heard: BTreeMap<ReplicaId, Vec<Span>>,
+    heard: SortedMap<ReplicaId, Vec<Span>>,
     deleted: DotRanges,
     weight: redact::Weight,
     pub(crate) lineage: Lineage,
@@ -103,8 +103,8 @@ impl YjsDoc {
         YjsDoc {
             author,
             version: VersionVector::new(),
-            written: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            written: SortedMap::new(),
+            heard: SortedMap::new(),
             deleted: DotRanges::new(),
             weight: redact::Weight::default(),
             lineage: Lineage::default(),

@@ -12,9 +12,7 @@
 //! A query for `n` disks crosses at most `n` links at first, because a connected graph has at least `n`
 //! daemons within that reach. Some may have no disk, so each round doubles the reach (expanding ring search).
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{ReplicaId, VersionVector};
 
 use crate::docs::{DocSlot, Docs};
@@ -60,18 +58,18 @@ struct AckQuery {
     answered: bool,
     /// For a question asked here: until when it is repeated, and who has answered in any round.
     until: Millis,
-    by: BTreeSet<ReplicaId>,
+    by: SortedSet<ReplicaId>,
 }
 
 /// The open queries of this node and of others.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AckQueries {
-    all: BTreeMap<QueryId, AckQuery>,
-    of_doc: BTreeSet<(DocId, QueryId)>,
-    due: BTreeSet<(Millis, QueryId)>,
+    all: SortedMap<QueryId, AckQuery>,
+    of_doc: SortedSet<(DocId, QueryId)>,
+    due: SortedSet<(Millis, QueryId)>,
     /// The questions of each link, and their size in version entries, by who asked.
-    of_link: BTreeSet<(LinkId, QueryId)>,
-    asked: BTreeMap<LinkId, Quota>,
+    of_link: SortedSet<(LinkId, QueryId)>,
+    asked: SortedMap<LinkId, Quota>,
     last: u64,
 }
 
@@ -205,7 +203,7 @@ impl Question {
             due: now.saturating_add(KEPT_FOR),
             until: 0,
             answered: false,
-            by: BTreeSet::new(),
+            by: SortedSet::new(),
         };
         let may_ask = link.handshake.may_speak_for(asker) && asker != our_id;
         Ok(may_ask.then_some(Question { id: (asker, asked.number), query }))
@@ -236,7 +234,7 @@ impl AckQueries {
             due: until.min(now.saturating_add(FIRST_REPEAT)),
             until,
             answered: true,
-            by: BTreeSet::new(),
+            by: SortedSet::new(),
         };
         let query_id = (our_id, self.last);
         self.put(query_id, question);
@@ -265,7 +263,7 @@ impl AckQueries {
     /// Queues all queries that may cross a new link.
     pub(crate) fn queue_all(&self, link: &mut Link, our_role: Role) {
         let crossing = self.all.iter().filter(|(_, question)| question.may_forward(link, our_role));
-        let crossing = crossing.map(|(query_id, _)| *query_id).lean_collect();
+        let crossing = crossing.map(|(query_id, _)| *query_id).collect();
         link.queries.set_questions(crossing);
     }
 

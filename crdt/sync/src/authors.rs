@@ -11,10 +11,11 @@ mod doubts;
 mod sender;
 mod users;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crdt_core::authors::{Authors, section};
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{ApplyError, Delta, ReplicaId, Span};
 
 use crate::authors::doubts::Doubts;
@@ -69,7 +70,7 @@ pub(crate) struct AuthorChecks {
     deleters: VecDeque<(DocId, Arc<str>)>,
     doubts: Doubts,
     /// Presences that wait for their documents to be loaded, or for the earlier user of their id to be gone.
-    unchecked: BTreeMap<(DocId, LinkId), Update>,
+    unchecked: SortedMap<(DocId, LinkId), Update>,
 }
 
 impl AuthorChecks {
@@ -143,7 +144,7 @@ impl AuthorChecks {
             daemon,
             has_daemons: links.daemons().next().is_some(),
             present: presences.holders(doc).cloned(),
-            linked: BTreeMap::new(),
+            linked: SortedMap::new(),
         }
     }
 
@@ -237,7 +238,7 @@ impl AuthorChecks {
     /// Takes the presences that waited for a document.
     pub(crate) fn take_postponed(&mut self, doc: &DocId) -> impl Iterator<Item = (LinkId, Update)> + use<> {
         let all = std::mem::take(&mut self.unchecked);
-        let (due, others): (BTreeMap<_, _>, _) = all.into_iter().partition(|((of, _), _)| of == doc);
+        let (due, others): (SortedMap<_, _>, _) = all.into_iter().partition(|((of, _), _)| of == doc);
         self.unchecked = others;
         due.into_iter().map(|((_, link), update)| (link, update))
     }

@@ -6,9 +6,8 @@
 //! earlier ones. The highest number seen of each author is therefore enough to recognize duplicates, in any
 //! topology.
 
-use std::collections::BTreeMap;
-
 use crdt_core::ReplicaId;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::io::Outputs;
 use crate::link::broadcasts::{Backlog, Broadcast};
@@ -22,7 +21,7 @@ const AUTHORS: usize = 16_384;
 const HOPS: u8 = u8::MAX;
 
 /// The highest number of each author in each document, by the document's key.
-type Numbers = BTreeMap<([u64; 2], ReplicaId), u64>;
+type Numbers = SortedMap<([u64; 2], ReplicaId), u64>;
 
 /// The broadcasts that a node has seen.
 #[derive(Clone, Debug, Default)]

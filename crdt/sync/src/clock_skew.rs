@@ -4,9 +4,10 @@
 //! has them, which is told, and are requested once their time has come. Other events of the same document are
 //! requested without them.
 
-use std::collections::BTreeMap;
-
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Hlc, ReplicaId, Span};
+
+use std::collections::BTreeMap;
 
 use crate::docs::Docs;
 use crate::io::Outputs;
@@ -24,7 +25,7 @@ pub(crate) struct ClockSkew {
     /// A moment, and the wall clock at that time.
     clock: Option<(Millis, u64)>,
     /// The latest stamp of each author in a document.
-    docs: BTreeMap<DocId, BTreeMap<ReplicaId, Hlc>>,
+    docs: SortedMap<DocId, SortedMap<ReplicaId, Hlc>>,
     authors: usize,
     /// The earliest stamp of all, or a lower bound.
     first: Option<Hlc>,
@@ -77,7 +78,8 @@ impl ClockSkew {
 
     /// The documents in which something can be accepted now, limited to as many as are requested at once.
     fn due(&self, latest: u64) -> Vec<DocId> {
-        let any = |authors: &BTreeMap<ReplicaId, Hlc>| authors.values().any(|stamp| stamp.millis() <= latest);
+        let any =
+            |authors: &SortedMap<ReplicaId, Hlc>| authors.values().any(|stamp| stamp.millis() <= latest);
         let due = self.docs.iter().filter(|(_, authors)| any(authors));
         due.take(MAX_REQUESTS_AT_ONCE).map(|(doc, _)| doc.clone()).collect()
     }
@@ -156,6 +158,6 @@ impl ClockSkew {
         for doc in self.due(latest) {
             self.release(now, &doc, links, docs);
         }
-        self.first = self.docs.values().flat_map(BTreeMap::values).min().copied();
+        self.first = self.docs.values().flat_map(SortedMap::values).min().copied();
     }
 }

@@ -4,9 +4,8 @@
 //! A node tracks how much of its feed each peer has received, and tells the peer in a Cursor frame. The peer
 //! remembers that position, and returns it in its digest on the next link.
 
-use std::collections::BTreeMap;
-
 use crdt_core::ReplicaId;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::clock_skew::ClockSkew;
 use crate::docs::Docs;
@@ -20,7 +19,7 @@ const MAX_CURSORS: usize = 4096;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cursors {
     /// Our positions in the feeds of other nodes. A node has a new id, and a new feed, after each start.
-    ours: BTreeMap<ReplicaId, u64>,
+    ours: SortedMap<ReplicaId, u64>,
     /// When to advance the peers' positions in our feed next.
     check_at: Option<Millis>,
 }

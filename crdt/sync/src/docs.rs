@@ -17,10 +17,10 @@ pub(crate) mod slot;
 pub(crate) mod steps;
 pub(crate) mod tombstone;
 
-use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use crdt_core::util::sorted::{self, SortedMap};
 use crdt_core::{ReplicaId, VersionVector};
 
 use crate::docs::cache::DocCache;
@@ -47,13 +47,13 @@ const MEMORY_FOR_FEW: usize = 128;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Docs<D> {
-    here: BTreeMap<DocId, DocSlot<D>>,
+    here: SortedMap<DocId, DocSlot<D>>,
     /// The same documents sorted by name, for peers that want a prefix.
     names: PrefixIndex,
     /// The id under which local edits are made.
     author: ReplicaId,
     /// The ids that take its place in documents whose earlier local edits were forgotten.
-    renewed_authors: BTreeMap<DocId, ReplicaId>,
+    renewed_authors: SortedMap<DocId, ReplicaId>,
     cache: DocCache,
 
     /// All documents that have any content.
@@ -75,10 +75,10 @@ pub(crate) struct Docs<D> {
 impl<D: Document> Docs<D> {
     pub(crate) fn new(config: &Config) -> Self {
         Docs {
-            here: BTreeMap::new(),
+            here: SortedMap::new(),
             names: PrefixIndex::default(),
             author: config.id,
-            renewed_authors: BTreeMap::new(),
+            renewed_authors: SortedMap::new(),
             cache: DocCache::default(),
             index: Index::default(),
             scoped: ScopedIndexes::default(),
@@ -207,8 +207,8 @@ impl<D: Document> Docs<D> {
     /// Inserts a document that is new or whose [name is loaded](Self::load_name).
     fn insert_slot(&mut self, id: DocId, slot: DocSlot<D>) -> Option<DocSlot<D>> {
         match self.here.entry(id) {
-            btree_map::Entry::Occupied(mut old) => Some(old.insert(slot)),
-            btree_map::Entry::Vacant(new) => {
+            sorted::Entry::Occupied(mut old) => Some(old.insert(slot)),
+            sorted::Entry::Vacant(new) => {
                 self.names.insert(new.key());
                 new.insert(slot);
                 None
@@ -306,7 +306,7 @@ impl<D: Document> Docs<D> {
 
     /// The documents within an interest, in order. Costs the names in it and the documents with its prefixes,
     /// or everything kept here if names are not [sorted](Self::index_prefixes_for).
-    pub(crate) fn within(&self, interest: &Interest) -> BTreeMap<&DocId, &DocSlot<D>> {
+    pub(crate) fn within(&self, interest: &Interest) -> SortedMap<&DocId, &DocSlot<D>> {
         self.each_within(interest).collect()
     }
 

@@ -1,6 +1,8 @@
 //! [`Mux`]: the nodes of all lanes behind one interface, for a client that talks to a daemon from a single thread.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+
+use crdt_core::util::sorted::SortedMap;
 
 use crate::node::Node;
 use crate::{Config, DocId, Document, Input, Lane, LinkId, Millis, Output};
@@ -40,7 +42,7 @@ const LANES: usize = Lane::COUNT as usize;
 #[derive(Debug)]
 pub struct Mux<D> {
     nodes: Vec<Node<D>>,
-    links: BTreeMap<LinkId, Connection>,
+    links: SortedMap<LinkId, Connection>,
     /// The lane that sends first in the next call, so that a busy one cannot starve the others.
     next_sender: usize,
     /// The latest time that the shell has passed.
@@ -63,7 +65,7 @@ impl<D: Document> Mux<D> {
             Node::new(config, seed.wrapping_add(number.into()))
         };
         let nodes = (0..Lane::COUNT).map(node).collect();
-        Mux { nodes, links: BTreeMap::new(), next_sender: 0, now: 0, outputs: VecDeque::new() }
+        Mux { nodes, links: SortedMap::new(), next_sender: 0, now: 0, outputs: VecDeque::new() }
     }
 
     /// The node of a document's lane.

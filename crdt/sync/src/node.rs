@@ -18,9 +18,10 @@ mod transmit;
 
 pub use forget::ForgetError;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use crdt_core::VersionVector;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::ack_query::AckQueries;
 use crate::authors::AuthorChecks;
@@ -86,7 +87,7 @@ pub struct Node<D> {
     deleted: RecentlyDeleted<D>,
     clock_skew: ClockSkew,
     /// The documents within the interest that are [not to be received](Self::ignore).
-    ignored: BTreeSet<DocId>,
+    ignored: SortedSet<DocId>,
 
     // Links, and the protocol state that outlives or spans them.
     links: Links,
@@ -125,7 +126,7 @@ impl<D: Document> Node<D> {
             offload: Offload::default(),
             deleted: RecentlyDeleted::default(),
             clock_skew: ClockSkew::default(),
-            ignored: BTreeSet::new(),
+            ignored: SortedSet::new(),
             links: Links::default(),
             plumtree: Plumtree::new(&config),
             cursors: Cursors::default(),

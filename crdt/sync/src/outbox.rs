@@ -1,8 +1,9 @@
 //! [`Outbox`]: which of an app's edits to a document have not been replicated yet.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Delta, Dot, ReplicaId, Span, VersionVector};
 
 /// The version of a document that other peers have, and how the remaining events divide into edits. With it, an app
@@ -23,7 +24,7 @@ use crdt_core::{Delta, Dot, ReplicaId, Span, VersionVector};
 pub struct Outbox {
     remote_version: VersionVector,
     /// By author: the last event of each edit beyond `remote_version`, in order.
-    edits: BTreeMap<ReplicaId, VecDeque<u64>>,
+    edits: SortedMap<ReplicaId, VecDeque<u64>>,
 }
 
 impl Outbox {

@@ -4,9 +4,8 @@
 //! and stand by in case the parent breaks or becomes slower. Each link's side of this is a
 //! [`LinkTree`](crate::link::gossip::tree::LinkTree).
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Applied, ReplicaId, Span};
 
 use crate::clock_skew::ClockSkew;
@@ -34,11 +33,11 @@ struct Parent {
 #[derive(Clone, Debug)]
 pub(crate) struct Plumtree {
     our_id: ReplicaId,
-    parents: BTreeMap<ReplicaId, Parent>,
+    parents: SortedMap<ReplicaId, Parent>,
     /// The same by link, so that a broken link costs only its own authors.
-    by_link: BTreeSet<(LinkId, ReplicaId)>,
+    by_link: SortedSet<(LinkId, ReplicaId)>,
     /// The authors whose events were overdue, and the link on which they were requested.
-    requested: BTreeMap<ReplicaId, LinkId>,
+    requested: SortedMap<ReplicaId, LinkId>,
     /// How long announced events may take to arrive before they are requested. It adapts to the network.
     graft_timeout: Millis,
     min_timeout: Millis,
@@ -53,9 +52,9 @@ impl Plumtree {
     pub(crate) fn new(config: &Config) -> Self {
         Plumtree {
             our_id: config.id,
-            parents: BTreeMap::new(),
-            by_link: BTreeSet::new(),
-            requested: BTreeMap::new(),
+            parents: SortedMap::new(),
+            by_link: SortedSet::new(),
+            requested: SortedMap::new(),
             graft_timeout: config.want_delay,
             min_timeout: config.want_delay,
             last_rank: 0,
@@ -167,7 +166,7 @@ impl Plumtree {
         for parent in self.parents.values_mut() {
             parent.at = parent.at.saturating_sub(now);
         }
-        let ranks: BTreeSet<u64> = links.values().flat_map(|link| link.tree.ranks()).collect();
+        let ranks: SortedSet<u64> = links.values().flat_map(|link| link.tree.ranks()).collect();
         for link in links.values_mut() {
             link.tree.renumber(&ranks);
         }

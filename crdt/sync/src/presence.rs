@@ -3,10 +3,10 @@
 
 mod relay;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdt_core::ReplicaId;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use crate::docs::Docs;
 use crate::frame::{AGE_STEP, Frame};
@@ -38,7 +38,7 @@ struct PresenceState {
 }
 
 /// The subjects that are present in one document, by the ids that they use. Edits on other threads share it.
-pub(crate) type Holders = Arc<BTreeMap<ReplicaId, Arc<str>>>;
+pub(crate) type Holders = Arc<SortedMap<ReplicaId, Arc<str>>>;
 
 /// A message about one replica's presence.
 #[derive(Clone, Debug)]
@@ -63,11 +63,11 @@ impl Update {
 /// Everyone's presence in every document.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Presences {
-    states: BTreeMap<Key, PresenceState>,
+    states: SortedMap<Key, PresenceState>,
     /// The same documents by replica, and how many each replica has.
-    by_replica: BTreeMap<ReplicaId, BTreeSet<DocId>>,
+    by_replica: SortedMap<ReplicaId, SortedSet<DocId>>,
     /// Whose presences these are, as far as that is known.
-    holders: BTreeMap<DocId, Holders>,
+    holders: SortedMap<DocId, Holders>,
     quota: Quota,
     /// The total of [`PresenceState::large_bytes`].
     large_bytes: usize,
@@ -79,9 +79,9 @@ pub(crate) struct Presences {
     first_clock: u64,
     /// Nothing expires before this.
     expire_at: Option<Millis>,
-    renew_at: BTreeMap<DocId, Millis>,
+    renew_at: SortedMap<DocId, Millis>,
     /// The presences that the shell has yet to relay, if it [does that](crate::Node::relay_presence).
-    to_relay: Option<BTreeSet<Key>>,
+    to_relay: Option<SortedSet<Key>>,
 }
 
 /// What a message about presence changed.

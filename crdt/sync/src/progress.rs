@@ -2,8 +2,7 @@
 
 mod acks;
 
-use std::collections::BTreeSet;
-
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Delta, Span, VersionVector};
 
 use crate::docs::Docs;
@@ -21,9 +20,9 @@ pub(crate) struct Progress {
     /// The links that are owed an Ack for a document once more of it is durable.
     owed: DocLinks,
     /// For a client: the documents with own events that were sent but that no daemon has acknowledged.
-    unconfirmed: BTreeSet<DocId>,
+    unconfirmed: SortedSet<DocId>,
     /// The Acks to report as `Output::Acked`. Several are reported as one, because versions may be large.
-    unreported: BTreeSet<(LinkId, DocId)>,
+    unreported: SortedSet<(LinkId, DocId)>,
     /// The number of documents at which a link's dictionary is reset and its state is compacted.
     max_docs: usize,
 }
@@ -33,8 +32,8 @@ impl Progress {
         Progress {
             unsynced: DocLinks::default(),
             owed: DocLinks::default(),
-            unconfirmed: BTreeSet::new(),
-            unreported: BTreeSet::new(),
+            unconfirmed: SortedSet::new(),
+            unreported: SortedSet::new(),
             max_docs: DEFAULT_DOC_INDICES,
         }
     }

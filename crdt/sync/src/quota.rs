@@ -2,16 +2,15 @@
 //! most entries loses one to a replica with fewer. Keeping others out would take as many replicas as the
 //! table has entries.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::ReplicaId;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 /// How much of a table each replica uses.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Quota {
-    of: BTreeMap<ReplicaId, usize>,
+    of: SortedMap<ReplicaId, usize>,
     /// The same, ordered by size.
-    order: BTreeSet<(usize, ReplicaId)>,
+    order: SortedSet<(usize, ReplicaId)>,
     all: usize,
 }
 

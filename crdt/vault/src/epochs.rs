@@ -1,7 +1,6 @@
 //! [`Epochs`]: the keys that one device holds, which of them it may write under, and how it makes a new one.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use zeroize::Zeroizing;
 
 use crate::crypto::{PrivateKeys, Random, Secret};
@@ -16,7 +15,7 @@ const LINK_BYTES: usize = 64;
 
 #[derive(Clone, Default)]
 pub(crate) struct Epochs {
-    held: BTreeMap<Id, Held>,
+    held: SortedMap<Id, Held>,
     /// How many records have been searched for keys.
     searched: usize,
     current: Option<Id>,
@@ -94,7 +93,7 @@ impl Epochs {
             latest.extend((!followed.has(node.position)).then_some(node.id));
             followed.add(node);
         }
-        let (mut reached, mut due) = (BTreeSet::new(), latest.clone());
+        let (mut reached, mut due) = (SortedSet::new(), latest.clone());
         while let Some(epoch) = due.pop() {
             if let Some(held) = self.held.get(&epoch).filter(|_| reached.insert(epoch)) {
                 due.extend(&held.links);
@@ -114,7 +113,7 @@ impl Epochs {
             })
             .collect();
 
-        let mut linked = BTreeSet::<Id>::new();
+        let mut linked = SortedSet::<Id>::new();
         self.held.values().for_each(|held| linked.extend(&held.links));
         let mut links = Zeroizing::new(Vec::with_capacity(LINK_BYTES * self.held.len()));
         for (id, held) in self.held.iter().filter(|(id, _)| !linked.contains(id)) {

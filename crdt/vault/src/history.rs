@@ -2,7 +2,7 @@
 //!
 //! A record is judged by its own past alone, so all devices accept the same ones.
 
-use std::collections::BTreeMap;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::crypto::hash;
 use crate::error::Fault;
@@ -19,8 +19,8 @@ pub(crate) struct History {
     all: Past,
     members: Members,
     /// The records that wait for a parent, by its id.
-    early: BTreeMap<Id, Vec<(Id, Vec<u8>)>>,
-    faults: BTreeMap<Id, Fault>,
+    early: SortedMap<Id, Vec<(Id, Vec<u8>)>>,
+    faults: SortedMap<Id, Fault>,
 }
 
 impl History {

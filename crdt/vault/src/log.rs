@@ -1,9 +1,9 @@
 //! [`Log`]: the entries in the carrier of one document, and what a device has to apply or write.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use crdt_core::codec::{Reader, Writer};
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Delta, Span, VersionVector};
 
 use crate::crypto::{Random, hash};
@@ -30,7 +30,7 @@ const DERIVED: [u8; 3] = [0x00, 0x00, 0xde];
 pub struct Log {
     carrier: CarrierId,
     name: Option<String>,
-    entries: BTreeMap<String, Entry>,
+    entries: SortedMap<String, Entry>,
 }
 
 struct Entry {
@@ -77,7 +77,7 @@ impl fmt::Debug for Log {
 impl Log {
     /// An empty log.
     pub fn new(carrier: CarrierId) -> Self {
-        Log { carrier, name: None, entries: BTreeMap::new() }
+        Log { carrier, name: None, entries: SortedMap::new() }
     }
 
     /// The name of the document, once a snapshot has been read.

@@ -1,9 +1,8 @@
 //! [`Presences`]: seals and opens the presence in one document.
 
-use std::collections::BTreeMap;
-
 use crdt_core::ReplicaId;
 use crdt_core::codec::{Reader, Writer};
+use crdt_core::util::sorted::SortedMap;
 
 use crate::crypto::Random;
 use crate::entry::Kind;
@@ -15,13 +14,13 @@ use crate::keyring::Keyring;
 #[derive(Clone, Debug)]
 pub struct Presences {
     carrier: CarrierId,
-    counters: BTreeMap<ReplicaId, u64>,
+    counters: SortedMap<ReplicaId, u64>,
 }
 
 impl Presences {
     /// For the document with this carrier.
     pub fn new(carrier: CarrierId) -> Self {
-        Presences { carrier, counters: BTreeMap::new() }
+        Presences { carrier, counters: SortedMap::new() }
     }
 
     /// Seals the value of one of this device's replicas.

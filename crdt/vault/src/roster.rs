@@ -3,7 +3,7 @@
 //! Two rules make concurrent changes converge. A removal always counts, and is permanent. And an invitation or an
 //! admission counts only if every removal of its signer had seen it, so a removed device cannot backdate one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use crate::crypto::PublicKeys;
 use crate::id::Id;
@@ -54,7 +54,7 @@ pub(crate) struct Seat {
 pub(crate) struct Roster {
     /// Each record comes after its parents.
     nodes: Vec<Node>,
-    positions: BTreeMap<Id, usize>,
+    positions: SortedMap<Id, usize>,
 }
 
 impl Roster {
@@ -114,7 +114,7 @@ impl Roster {
     pub(crate) fn after(&self, past: &Past) -> Members {
         let nodes = || self.nodes.iter().filter(|node| past.has(node.position));
         let (mut removals, mut admitted) =
-            (BTreeMap::<Id, Vec<&Node>>::new(), BTreeMap::<Id, Vec<&Node>>::new());
+            (SortedMap::<Id, Vec<&Node>>::new(), SortedMap::<Id, Vec<&Node>>::new());
         for node in nodes() {
             match node.record.body {
                 Body::Remove(target) => removals.entry(target).or_default().push(node),
@@ -136,8 +136,8 @@ impl Roster {
 
         let mut members = Members::default();
         // The admissions that count, for each device.
-        let mut admissions = BTreeMap::<Id, Vec<&Node>>::new();
-        let mut invites = BTreeSet::new();
+        let mut admissions = SortedMap::<Id, Vec<&Node>>::new();
+        let mut invites = SortedSet::new();
         for node in nodes() {
             let signer = node.record.signer;
             let counts = || {
@@ -175,9 +175,9 @@ pub(crate) struct Members {
     /// The present devices and the root key, in the order of their ids.
     devices: Vec<Id>,
     /// The devices that anyone has admitted, also those that are out again.
-    admitted: BTreeSet<Id>,
+    admitted: SortedSet<Id>,
     /// The invitations that are neither used nor cancelled, and whose signers are still members.
-    open_invites: BTreeSet<Id>,
+    open_invites: SortedSet<Id>,
 }
 
 impl Members {
@@ -189,11 +189,11 @@ impl Members {
         self.devices.binary_search(&device).is_ok()
     }
 
-    pub(crate) fn admitted(&self) -> &BTreeSet<Id> {
+    pub(crate) fn admitted(&self) -> &SortedSet<Id> {
         &self.admitted
     }
 
-    pub(crate) fn open_invites(&self) -> &BTreeSet<Id> {
+    pub(crate) fn open_invites(&self) -> &SortedSet<Id> {
         &self.open_invites
     }
 }

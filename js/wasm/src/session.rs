@@ -3,8 +3,8 @@
 //!
 //! Each `now` is a monotonic time in milliseconds, and each version is in the bytes of `spans.rs`.
 
-use std::collections::BTreeSet;
 
+use crdt::sorted::SortedSet;
 use crdt::sync::{
     Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role,
 };
@@ -26,7 +26,7 @@ const WANT_DELAY: Millis = 10_000;
 pub struct RawSession {
     mux: Mux<Hosted>,
     /// The documents whose acknowledgements are reported even while they are evicted. One frame can acknowledge all others.
-    unsent: BTreeSet<DocId>,
+    unsent: SortedSet<DocId>,
     /// What `events` returns next.
     outputs: Vec<Output>,
 }
@@ -75,7 +75,7 @@ impl RawSession {
         let config = Config { interest: Interest::default(), want_delay: WANT_DELAY, ..config };
         let mut mux = Mux::new(config, seed.into());
         mux.nodes_mut().iter_mut().for_each(|node| node.succeed(now as u64));
-        Ok(RawSession { mux, unsent: BTreeSet::new(), outputs: Vec::new() })
+        Ok(RawSession { mux, unsent: SortedSet::new(), outputs: Vec::new() })
     }
 
     pub fn connect(&mut self, now: f64) {

@@ -3,6 +3,7 @@
 //!
 //! The bytes are a delta without a body. A version is the spans that start at the first event of each replica.
 
+use crdt::sorted::SortedSet;
 use crdt::{Delta, Replicated, Span, VersionVector};
 use js_sys::Uint8Array;
 use wasm_bindgen::prelude::*;
@@ -49,7 +50,7 @@ pub fn spans_of(delta: &[u8]) -> Result<Vec<u8>> {
 /// The latest version that these spans cover together without a gap.
 #[wasm_bindgen(js_name = joinSpans)]
 pub fn join_spans(parts: Vec<Uint8Array>) -> Result<Vec<u8>> {
-    let mut spans = std::collections::BTreeSet::new();
+    let mut spans = SortedSet::new();
     for part in parts {
         spans.extend(decode(&part.to_vec())?.iter().map(|span| (span.replica, span.after, span.to)));
     }

@@ -1,7 +1,7 @@
 //! [`UndoManagers`]: lets each editor on a document have its own undo steps.
 
-use std::collections::BTreeMap;
 
+use crdt::sorted::SortedMap;
 use crdt::Doc;
 use crdt::doc::{UndoManager, UndoOptions};
 use wasm_bindgen::prelude::*;
@@ -13,7 +13,7 @@ use crate::error::{Result, error};
 #[derive(Default)]
 pub(crate) struct UndoManagers {
     /// Each manager by its number, with its options. One without origins tracks all that no other one names.
-    all: BTreeMap<u32, (UndoOptions, UndoManager)>,
+    all: SortedMap<u32, (UndoOptions, UndoManager)>,
     recording: Option<u32>,
     created: u32,
 }

@@ -22,8 +22,7 @@ mod reader;
 pub mod sweep;
 pub mod upload;
 
-use std::collections::BTreeMap;
-
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Role};
 use serde::Serialize;
 use sync_daemon_store::reserved;
@@ -95,7 +94,7 @@ impl Attachments {
     /// See [`AttachmentError`].
     pub async fn list(&self) -> Result<Vec<Attachment>, AttachmentError> {
         self.check_document().await?;
-        let mut by_hash = BTreeMap::<FileHash, Vec<FileCopy>>::new();
+        let mut by_hash = SortedMap::<FileHash, Vec<FileCopy>>::new();
         for copy in self.copies(None).await?.into_iter().filter(FileCopy::is_live) {
             by_hash.entry(copy.hash()).or_default().push(copy);
         }

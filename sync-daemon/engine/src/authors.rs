@@ -4,11 +4,11 @@
 pub(crate) mod inquiries;
 pub mod uses;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{Attribution, Basis, DocId, Document, Node, Sender};
 #[cfg(feature = "gateways")]
 use crdt::yjs::YjsDoc;
@@ -97,8 +97,8 @@ pub fn list(doc: &AnyDoc, limit: usize) -> AuthorList {
     AuthorList { authors, total }
 }
 
-fn runs_by_attribution(doc: &AnyDoc, all: Span) -> BTreeMap<Option<&Attribution>, Vec<(u64, u64)>> {
-    let (mut groups, mut end) = (BTreeMap::<_, Vec<(u64, u64)>>::new(), all.after);
+fn runs_by_attribution(doc: &AnyDoc, all: Span) -> SortedMap<Option<&Attribution>, Vec<(u64, u64)>> {
+    let (mut groups, mut end) = (SortedMap::<_, Vec<(u64, u64)>>::new(), all.after);
     let mut add = |attribution, after: u64, to: u64| {
         if after < to {
             let ranges = groups.entry(attribution).or_default();

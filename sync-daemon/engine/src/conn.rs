@@ -15,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdt::sync::LinkId;
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use sync_daemon_store::backoff::Backoff;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, Take};
 use tokio::sync::oneshot;
@@ -97,10 +98,9 @@ pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
 
 /// Counts what the WebSocket layer reads. What that layer writes itself, such as pongs, goes through [`Wire`] like everything
 /// else.
-#[derive(Debug)]
-pub struct Pipe<R> {
+pub struct Pipe {
     /// `None` once the connection has moved to another pipe.
-    inner: Option<Take<Spool<R>>>,
+    inner: Option<Take<Spool<Reader>>>,
     /// Of a client; a dialed peer sends no longer messages than our own.
     frames: Option<Frames>,
     read: u64,
@@ -111,8 +111,8 @@ pub struct Pipe<R> {
     wire: Arc<Wire>,
 }
 
-impl<R: AsyncRead + Unpin> Pipe<R> {
-    pub fn new(inner: R, wire: Arc<Wire>) -> Self {
+impl Pipe {
+    pub fn new(inner: Reader, wire: Arc<Wire>) -> Self {
         let frames = (!wire.is_dialed()).then(Frames::default);
         let inner = Some(Spool::new(inner).take(0));
         Pipe { inner, frames, read: 0, whole: 0, long: LARGE_MESSAGES.permit(), wire }
@@ -125,9 +125,7 @@ impl<R: AsyncRead + Unpin> Pipe<R> {
         }
         tokio::time::sleep_until(until).await;
     }
-}
 
-impl<R> Pipe<R> {
     pub(crate) fn wire(&self) -> &Arc<Wire> {
         &self.wire
     }
@@ -166,7 +164,7 @@ impl<R> Pipe<R> {
     }
 }
 
-impl<R: AsyncRead + Unpin> AsyncRead for Pipe<R> {
+impl AsyncRead for Pipe {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -189,7 +187,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for Pipe<R> {
     }
 }
 
-impl<R: Unpin> AsyncWrite for Pipe<R> {
+impl AsyncWrite for Pipe {
     /// Accepts everything: these are whole frames, which must not be interleaved with others.
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
         let mut out = self.wire.out();
@@ -212,55 +210,54 @@ impl<R: Unpin> AsyncWrite for Pipe<R> {
 
 /// Serves a link until either side closes it, and returns the reason. `ticket` is its admission slot, which a dialed
 /// connection does not need.
-pub async fn serve<R>(
-    ws: WebSocketStream<Pipe<R>>,
+pub fn serve(
+    ws: WebSocketStream<Pipe>,
     dialed: bool,
     ticket: Option<Ticket>,
     lanes: Lanes,
-) -> String
-where
-    R: AsyncRead + Unpin,
-{
-    let (wire, link) = (Arc::clone(&ws.get_ref().wire), lanes.new_link());
-    if dialed {
+) -> BoxFuture<'static, String> {
+    Box::pin(async move {
+        let (wire, link) = (Arc::clone(&ws.get_ref().wire), lanes.new_link());
+        if dialed {
+            for lane in lanes.all() {
+                let up = Command::LinkUp { link, dialed, wire: Arc::clone(&wire) };
+                if lane.send(up).await.is_err() {
+                    return "stopped".to_owned();
+                }
+            }
+        }
+        let mut flushing = std::pin::pin!(flush(&wire, link, &lanes));
+        let mut reading = std::pin::pin!(read(ws, link, dialed, &wire, &lanes));
+        let reason = tokio::select! {
+            biased; // deterministic, so that simulations are reproducible
+            end = &mut reading => {
+                if let Err(refusal) = &end {
+                    wire.close(CloseCode::Policy, refusal.reason());
+                }
+                if wire.is_closed() {
+                    let _ = tokio::time::timeout(GOODBYE_WITHIN, &mut flushing).await;
+                }
+                end.unwrap_or_else(|refusal| refusal.to_string())
+            }
+            reason = &mut flushing => {
+                // Closing a socket with unread input resets it, which would lose what is still on its way.
+                if wire.is_leaving() {
+                    let _ = tokio::time::timeout(LEAVE_WITHIN, &mut reading).await;
+                } else if wire.has_failed() && !wire.is_closed() {
+                    // The peer has left, and its last edits may still be unread.
+                    let _ = (&mut reading).await;
+                }
+                reason
+            }
+            never = watch_handshake(link, &wire, &lanes, ticket) => match never {},
+        };
+        tracing::debug!(link = link.0, reason, "a connection ended");
+        wire.meter().set_end(&reason);
         for lane in lanes.all() {
-            let up = Command::LinkUp { link, dialed, wire: Arc::clone(&wire) };
-            if lane.send(up).await.is_err() {
-                return "stopped".to_owned();
-            }
+            let _ = lane.send(Command::LinkDown { link }).await;
         }
-    }
-    let mut flushing = std::pin::pin!(flush(&wire, link, &lanes));
-    let mut reading = std::pin::pin!(read(ws, link, dialed, &wire, &lanes));
-    let reason = tokio::select! {
-        biased; // deterministic, so that simulations are reproducible
-        end = &mut reading => {
-            if let Err(refusal) = &end {
-                wire.close(CloseCode::Policy, refusal.reason());
-            }
-            if wire.is_closed() {
-                let _ = tokio::time::timeout(GOODBYE_WITHIN, &mut flushing).await;
-            }
-            end.unwrap_or_else(|refusal| refusal.to_string())
-        }
-        reason = &mut flushing => {
-            // Closing a socket with unread input resets it, which would lose what is still on its way.
-            if wire.is_leaving() {
-                let _ = tokio::time::timeout(LEAVE_WITHIN, &mut reading).await;
-            } else if wire.has_failed() && !wire.is_closed() {
-                // The peer has left, and its last edits may still be unread.
-                let _ = (&mut reading).await;
-            }
-            reason
-        }
-        never = watch_handshake(link, &wire, &lanes, ticket) => match never {},
-    };
-    tracing::debug!(link = link.0, reason, "a connection ended");
-    wire.meter().set_end(&reason);
-    for lane in lanes.all() {
-        let _ = lane.send(Command::LinkDown { link }).await;
-    }
-    reason
+        reason
+    })
 }
 
 /// Writes what lanes could not write, until the connection ends; returns the reason.
@@ -318,8 +315,8 @@ async fn owes(link: LinkId, lanes: &Lanes) -> bool {
 pub type End = Result<String, Refusal>;
 
 /// The messages from a connection, and whether the peer is alive.
-pub struct Incoming<R> {
-    ws: WebSocketStream<Pipe<R>>,
+pub struct Incoming {
+    ws: WebSocketStream<Pipe>,
     wire: Arc<Wire>,
     /// The bytes read at the last check, and when that number last grew.
     read: u64,
@@ -331,8 +328,8 @@ pub struct Incoming<R> {
     look: Interval,
 }
 
-impl<R: AsyncRead + Unpin> Incoming<R> {
-    pub fn new(mut ws: WebSocketStream<Pipe<R>>) -> Self {
+impl Incoming {
+    pub fn new(mut ws: WebSocketStream<Pipe>) -> Self {
         ws.get_mut().mark_complete(); // the bytes so far were the handshake
         let now = Instant::now();
         let mut look = tokio::time::interval_at(now + LOOK_EVERY, LOOK_EVERY);
@@ -366,25 +363,29 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
 
     /// Ends the connection with a close frame, unless one was sent already. Discards what still arrives for a while: otherwise
     /// the connection would be reset, which can lose the frame and crashes programs in Node.
-    pub async fn close(mut self, code: CloseCode, reason: &str) {
-        self.wire.close(code, reason);
-        let pipe = self.ws.get_mut();
-        let goodbye = async {
-            pipe.flush().await?;
-            pipe.shutdown().await?;
-            let Some(rest) = &mut pipe.inner else { return Ok(0) };
-            tokio::io::copy(rest.get_mut(), &mut tokio::io::sink()).await
-        };
-        let _ = tokio::time::timeout(GOODBYE_WITHIN, goodbye).await;
+    pub fn close(mut self, code: CloseCode, reason: &str) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.wire.close(code, reason);
+            let pipe = self.ws.get_mut();
+            let goodbye = async {
+                pipe.flush().await?;
+                pipe.shutdown().await?;
+                let Some(rest) = &mut pipe.inner else { return Ok(0) };
+                tokio::io::copy(rest.get_mut(), &mut tokio::io::sink()).await
+            };
+            let _ = tokio::time::timeout(GOODBYE_WITHIN, goodbye).await;
+        })
     }
 
     /// The next message, or `None` after some seconds without one. Cancel safe.
-    pub async fn next(&mut self) -> Result<Option<Bytes>, End> {
-        let next = self.receive().await;
-        if next.is_err() && !self.wire.is_closed() {
-            self.wire.mark_cut();
-        }
-        next
+    pub fn next_message(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, End>> {
+        Box::pin(async move {
+            let next = self.receive().await;
+            if next.is_err() && !self.wire.is_closed() {
+                self.wire.mark_cut();
+            }
+            next
+        })
     }
 
     async fn receive(&mut self) -> Result<Option<Bytes>, End> {

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, StatusCode};
 use sync_daemon_store::backoff::jitter;
 use sync_daemon_store::error::StartError;
@@ -75,7 +76,7 @@ enum Route {
 }
 
 /// A WebSocket connection, and the headers of the response that has accepted it.
-pub(crate) type Upgraded = (WebSocketStream<Pipe<Reader>>, HeaderMap);
+pub(crate) type Upgraded = (WebSocketStream<Pipe>, HeaderMap);
 
 #[derive(Clone, Debug)]
 struct State {
@@ -150,33 +151,35 @@ impl Dialer {
 
     /// Connects to the address of the host that accepts first. That address is tried last from now on, until
     /// [`note_answer`](Self::note_answer) is called for it.
-    pub async fn open(&self, host: &str, port: u16, is_tls: bool) -> io::Result<Stream> {
-        let tls = if is_tls {
-            let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-            Some((self.connector().map_err(io::Error::other)?, name))
-        } else {
-            None
-        };
-        let mut addresses = match (self.route, Proxy::of(host, port, is_tls)) {
-            (Route::Usual, Some(proxy)) => return finish(proxy.tunnel(host, port).await?, tls).await,
-            (Route::Pinned(address), _) => vec![SocketAddr::new(address, port)],
-            _ => happy_eyeballs::resolve(host, port).await?,
-        };
-        let suspects = self.state().suspects.clone();
-        addresses.sort_by_key(|address| suspects.iter().position(|suspect| suspect == address));
-        let open = |address| {
-            let tls = tls.clone();
-            async move { finish(TcpStream::connect(address).await?, tls).await }
-        };
-        let stream = happy_eyeballs::race(addresses, open).await?;
+    pub fn open<'a>(&'a self, host: &'a str, port: u16, is_tls: bool) -> BoxFuture<'a, io::Result<Stream>> {
+        Box::pin(async move {
+            let tls = if is_tls {
+                let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+                Some((self.connector().map_err(io::Error::other)?, name))
+            } else {
+                None
+            };
+            let mut addresses = match (self.route, Proxy::of(host, port, is_tls)) {
+                (Route::Usual, Some(proxy)) => return finish(proxy.tunnel(host, port).await?, tls).await,
+                (Route::Pinned(address), _) => vec![SocketAddr::new(address, port)],
+                _ => happy_eyeballs::resolve(host, port).await?,
+            };
+            let suspects = self.state().suspects.clone();
+            addresses.sort_by_key(|address| suspects.iter().position(|suspect| suspect == address));
+            let open = |address| {
+                let tls = tls.clone();
+                async move { finish(TcpStream::connect(address).await?, tls).await }
+            };
+            let stream = happy_eyeballs::race(addresses, open).await?;
 
-        let suspects = &mut self.state().suspects;
-        suspects.retain(|suspect| *suspect != stream.address);
-        suspects.push_back(stream.address);
-        if suspects.len() > MAX_SUSPECTS {
-            suspects.pop_front();
-        }
-        Ok(stream)
+            let suspects = &mut self.state().suspects;
+            suspects.retain(|suspect| *suspect != stream.address);
+            suspects.push_back(stream.address);
+            if suspects.len() > MAX_SUSPECTS {
+                suspects.pop_front();
+            }
+            Ok(stream)
+        })
     }
 
     /// Records that the server at this address has answered.

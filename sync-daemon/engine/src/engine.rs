@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crdt::Replicated;
 use crdt::sync::DocId;
+use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
@@ -74,24 +75,27 @@ impl Engine {
 
     /// Closes the connections of clients, and hands all edits to the linked daemons. This ends once `limit` has passed
     /// since `started`.
-    pub async fn drain(&self, started: Instant, limit: Duration) {
-        let left = || limit.saturating_sub(started.elapsed());
-        let daemons = timeout(left(), self.documents.lanes().with_each(|driver| driver.daemon_wires())).await;
-        let daemons = daemons.ok().and_then(Result::ok).unwrap_or_default().concat();
-        self.sockets.close_except(&daemons, (left() / 2).min(CLIENTS_CLOSE_WITHIN)).await;
-        if !daemons.is_empty() && timeout(left(), self.hand_over()).await.is_err() {
-            tracing::warn!(
-                "a linked daemon did not take all edits in time; it gets them after the next start"
-            );
-        }
-        drop(daemons);
-        // A daemon answers the close frame after it has read everything before it.
-        self.sockets.close_except(&[], left()).await;
-        if !limit.is_zero() && left().is_zero() {
-            tracing::warn!(
-                "the time for draining has run out; peers get what they lack after the next start"
-            );
-        }
+    pub fn drain(&self, started: Instant, limit: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let left = || limit.saturating_sub(started.elapsed());
+            let daemons =
+                timeout(left(), self.documents.lanes().with_each(|driver| driver.daemon_wires())).await;
+            let daemons = daemons.ok().and_then(Result::ok).unwrap_or_default().concat();
+            self.sockets.close_except(&daemons, (left() / 2).min(CLIENTS_CLOSE_WITHIN)).await;
+            if !daemons.is_empty() && timeout(left(), self.hand_over()).await.is_err() {
+                tracing::warn!(
+                    "a linked daemon did not take all edits in time; it gets them after the next start"
+                );
+            }
+            drop(daemons);
+            // A daemon answers the close frame after it has read everything before it.
+            self.sockets.close_except(&[], left()).await;
+            if !limit.is_zero() && left().is_zero() {
+                tracing::warn!(
+                    "the time for draining has run out; peers get what they lack after the next start"
+                );
+            }
+        })
     }
 
     /// Waits until everything that the linked daemons want has been sent to them.

@@ -18,6 +18,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use crdt::sync::{Interest, Lane, LinkId, Millis};
+use futures_util::future::BoxFuture;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::lanes::LANES;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -101,17 +102,29 @@ impl Lanes {
     }
 
     /// Sends a command to the lane with this number.
-    pub(crate) async fn send(&self, number: usize, command: Command) -> Result<(), PeerError> {
-        self.get(number).ok_or(PeerError::Stopped)?.send(command).await.map_err(|_| PeerError::Stopped)
+    pub(crate) fn send(&self, number: usize, command: Command) -> BoxFuture<'_, Result<(), PeerError>> {
+        Box::pin(async move {
+            self.get(number).ok_or(PeerError::Stopped)?.send(command).await.map_err(|_| PeerError::Stopped)
+        })
     }
 
     /// Runs `work` in the driver of the lane with this number, between two of its inputs.
-    pub(crate) async fn run<R: Send + 'static>(
+    pub(crate) fn run<R: Send + 'static>(
         &self,
         number: usize,
         work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
-    ) -> Result<R, PeerError> {
+    ) -> impl Future<Output = Result<R, PeerError>> {
+        // Boxing the work outside the future leaves one type of future for each `R`, and not for each caller.
         let (work, answer) = answered(work);
+        self.request(number, work, answer)
+    }
+
+    async fn request<R>(
+        &self,
+        number: usize,
+        work: Work,
+        answer: oneshot::Receiver<R>,
+    ) -> Result<R, PeerError> {
         self.send(number, Command::Run(work)).await?;
         answer.await.map_err(|_| PeerError::Stopped)
     }

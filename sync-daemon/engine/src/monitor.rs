@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::supervisor::Supervisor;
 
@@ -25,28 +26,30 @@ impl Monitor {
     }
 
     /// The status for the documents whose names start with `prefix`. It lists at most `list` of them.
-    pub async fn status(&self, prefix: &str, list: usize) -> Result<Status, PeerError> {
-        let prefix: Arc<str> = prefix.into();
-        let lanes = self.of_lanes(list, move |driver| driver.status(&prefix, list)).await?;
-        let store = self.documents.store();
-        let failed = store.failure().await?.map(|reason| format!("failed: {reason}"));
-        let failed = failed.or_else(|| store.outage().map(|reason| format!("unavailable: {reason}")));
-        let fine = if store.exists() { "ok" } else { "memory" };
-        Ok(Status {
-            cluster_size: self.documents.cluster_size(),
-            store: failed.unwrap_or_else(|| fine.to_owned()),
-            fleet: store.fleet_status(),
-            failure: self.supervisor.death().map(ToString::to_string),
-            quarantined: store.quarantined(),
-            copies: store.copies(),
-            compaction: store.embedded().map(|store| store.compaction()).unwrap_or_default(),
-            ..lanes
+    pub fn status<'a>(&'a self, prefix: &'a str, list: usize) -> BoxFuture<'a, Result<Status, PeerError>> {
+        Box::pin(async move {
+            let prefix: Arc<str> = prefix.into();
+            let lanes = self.of_lanes(list, move |driver| driver.status(&prefix, list)).await?;
+            let store = self.documents.store();
+            let failed = store.failure().await?.map(|reason| format!("failed: {reason}"));
+            let failed = failed.or_else(|| store.outage().map(|reason| format!("unavailable: {reason}")));
+            let fine = if store.exists() { "ok" } else { "memory" };
+            Ok(Status {
+                cluster_size: self.documents.cluster_size(),
+                store: failed.unwrap_or_else(|| fine.to_owned()),
+                fleet: store.fleet_status(),
+                failure: self.supervisor.death().map(ToString::to_string),
+                quarantined: store.quarantined(),
+                copies: store.copies(),
+                compaction: store.embedded().map(|store| store.compaction()).unwrap_or_default(),
+                ..lanes
+            })
         })
     }
 
     /// The links, clients and traffic, without what is slow to collect.
-    pub async fn brief_status(&self) -> Result<Status, PeerError> {
-        self.of_lanes(0, |driver| driver.brief_status("", 0)).await
+    pub fn brief_status(&self) -> BoxFuture<'_, Result<Status, PeerError>> {
+        Box::pin(async move { self.of_lanes(0, |driver| driver.brief_status("", 0)).await })
     }
 
     /// A summary of the task that has died, if any. It reveals no panic message.

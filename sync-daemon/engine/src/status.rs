@@ -4,9 +4,10 @@ mod devices;
 mod fleet;
 mod peers;
 
+use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use std::collections::BTreeMap;
 
-use crdt::doc::AnyDoc;
 use crdt::sync::{Interest, Node, Role, Traffic};
 use crdt::{Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
@@ -91,7 +92,7 @@ pub struct Status {
     pub devices: Vec<DeviceStatus>,
     /// What the lanes know about the configured peers that have answered, by URL, and the lag of the others.
     #[serde(skip)]
-    pub(crate) reached: BTreeMap<String, Reached>,
+    pub(crate) reached: SortedMap<String, Reached>,
     #[serde(skip)]
     pub(crate) unreached: Lag,
     /// Its links to daemons, and to apps that speak the native protocol.
@@ -397,7 +398,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         cluster: None,
         device: None,
         devices: Vec::new(),
-        reached: BTreeMap::new(),
+        reached: SortedMap::new(),
         unreached: Lag::default(),
         clients: BTreeMap::new(),
         quarantined: Vec::new(),

@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, StatusCode};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -16,7 +17,7 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use crate::access::Granted;
-use crate::conn::{self, Pipe, Reader};
+use crate::conn::{self, Pipe};
 use crate::dial;
 use crate::lane::WeakLanes;
 use crate::net::greeting::Greeting;
@@ -40,7 +41,7 @@ pub struct Streams {
 
 /// A link whose handshake is complete. Nothing is exchanged on it until it [runs](Self::run).
 pub struct Link {
-    ws: WebSocketStream<Pipe<Reader>>,
+    ws: WebSocketStream<Pipe>,
     streams: Streams,
 }
 
@@ -97,7 +98,7 @@ impl Streams {
         let (reader, writer) = tokio::io::split(stream);
         let wire = Wire::accepted(Box::new(writer), granted);
         wire.throttle().limit_to(self.greeting.answer_to(&theirs).limit_with(&theirs));
-        let pipe = Pipe::new(Box::new(reader) as Reader, wire);
+        let pipe = Pipe::new(Box::new(reader), wire);
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(conn::settings())).await;
         Ok(Link { ws, streams: self.clone() })
     }
@@ -122,20 +123,22 @@ fn failed(error: &Error) -> io::Error {
 
 impl Link {
     /// Syncs until the link ends, and returns the reason. Dropping the future closes the link.
-    pub async fn run(self) -> String {
-        let Link { ws, streams } = self;
-        let stopped = || "the peer has been shut down".to_owned();
-        let Some(lanes) = streams.lanes.upgrade().filter(|lanes| !lanes.is_stopped()) else {
-            return stopped();
-        };
-        let wire = Arc::clone(ws.get_ref().wire());
-        let _close = CloseOnDrop(Arc::clone(&wire));
-        // The lanes must hear of the link's end even if the caller stops waiting.
-        let task = tokio::spawn(async move {
-            let _open = streams.sockets.register(&wire);
-            conn::serve(ws, wire.is_dialed(), None, lanes).await
-        });
-        task.await.unwrap_or_else(|_| stopped())
+    pub fn run(self) -> BoxFuture<'static, String> {
+        Box::pin(async move {
+            let Link { ws, streams } = self;
+            let stopped = || "the peer has been shut down".to_owned();
+            let Some(lanes) = streams.lanes.upgrade().filter(|lanes| !lanes.is_stopped()) else {
+                return stopped();
+            };
+            let wire = Arc::clone(ws.get_ref().wire());
+            let _close = CloseOnDrop(Arc::clone(&wire));
+            // The lanes must hear of the link's end even if the caller stops waiting.
+            let task = tokio::spawn(async move {
+                let _open = streams.sockets.register(&wire);
+                conn::serve(ws, wire.is_dialed(), None, lanes).await
+            });
+            task.await.unwrap_or_else(|_| stopped())
+        })
     }
 }
 

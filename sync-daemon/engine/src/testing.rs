@@ -68,7 +68,8 @@ impl Running {
                 };
                 accept_async(&mut stream).await.unwrap();
                 let (reader, writer) = stream.into_split();
-                let pipe = Pipe::new(reader, Wire::accepted(Box::new(writer), Granted::everything()));
+                let pipe =
+                    Pipe::new(Box::new(reader), Wire::accepted(Box::new(writer), Granted::everything()));
                 let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(conn::settings())).await;
                 tokio::spawn(conn::serve(ws, false, None, lanes.clone()));
             }

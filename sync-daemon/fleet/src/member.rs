@@ -7,13 +7,14 @@ mod standby;
 mod storage;
 mod writer;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::metrics::Metrics;
 use sync_daemon_store::error::{PeerError, StartError};
 use sync_daemon_store::lanes::{LANES, lane};
@@ -81,36 +82,39 @@ pub struct Member {
     /// Changes when clients should connect again.
     reconnect: watch::Sender<()>,
     /// The documents that the lanes keep failing to read, with the reasons.
-    read_failures: Mutex<BTreeMap<DocId, String>>,
+    read_failures: Mutex<SortedMap<DocId, String>>,
     /// The writer, and the tasks that end when the member closes or is dropped.
     tasks: Mutex<Option<(JoinHandle<()>, JoinSet<()>)>>,
 }
 
 impl Member {
     /// Opens the database, and connects to the bus.
-    pub async fn join(settings: Settings<'_>) -> Result<Arc<Self>, StartError> {
-        let Settings { name, url, bus, authority, retention, metrics } = settings;
-        let refuse = |reason: String| StartError::Fleet { reason };
-        let unusable = |error: &dyn std::fmt::Display| refuse(format!("cannot use the database: {error}"));
-        let own = platform::new_number();
-        let database = Database::open(url, authority, own).await.map_err(|error| unusable(&error))?;
-        let relay = Relay::start(bus, authority, database.epochs(), own).await;
-        let member = Member::start(Parts {
-            own,
-            relay: relay.map_err(|error| refuse(format!("cannot use the bus: {error}")))?,
-            health: Health::default(),
-            feed: FeedEnd::new(&database.epoch()),
-            compactor: Compactor::new(retention),
-            leadership: bus.is_none().then(|| Leadership::new(name, own)),
-            metrics,
-            has_dropped_edits: AtomicBool::new(false),
-            database,
-        });
-        if let Some(leadership) = &member.parts.leadership {
-            leadership.contend(&*member).await.map_err(|error| unusable(&error))?;
-        }
-        standby::warn_of_mixed_settings(&member).await;
-        Ok(member)
+    pub fn join(settings: Settings<'_>) -> BoxFuture<'_, Result<Arc<Self>, StartError>> {
+        Box::pin(async move {
+            let Settings { name, url, bus, authority, retention, metrics } = settings;
+            let refuse = |reason: String| StartError::Fleet { reason };
+            let unusable =
+                |error: &dyn std::fmt::Display| refuse(format!("cannot use the database: {error}"));
+            let own = platform::new_number();
+            let database = Database::open(url, authority, own).await.map_err(|error| unusable(&error))?;
+            let relay = Relay::start(bus, authority, database.epochs(), own).await;
+            let member = Member::start(Parts {
+                own,
+                relay: relay.map_err(|error| refuse(format!("cannot use the bus: {error}")))?,
+                health: Health::default(),
+                feed: FeedEnd::new(&database.epoch()),
+                compactor: Compactor::new(retention),
+                leadership: bus.is_none().then(|| Leadership::new(name, own)),
+                metrics,
+                has_dropped_edits: AtomicBool::new(false),
+                database,
+            });
+            if let Some(leadership) = &member.parts.leadership {
+                leadership.contend(&*member).await.map_err(|error| unusable(&error))?;
+            }
+            standby::warn_of_mixed_settings(&member).await;
+            Ok(member)
+        })
     }
 
     fn start(parts: Parts) -> Arc<Self> {
@@ -146,7 +150,7 @@ impl Member {
         &self.reconnect
     }
 
-    fn read_failures(&self) -> MutexGuard<'_, BTreeMap<DocId, String>> {
+    fn read_failures(&self) -> MutexGuard<'_, SortedMap<DocId, String>> {
         self.read_failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -4,10 +4,10 @@
 //! so every signal also goes to the channels of the document's outer two folders, and to one for all documents.
 //! The names of the channels have the id of the database's epoch, which no copy of the database shares.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use crdt::sorted::SortedMap;
 use futures_util::future::BoxFuture;
 use sync_daemon_store::lanes::{LANES, lane};
 use sync_daemon_store::storage::shared::{Mailbox, Report, Signal, Subscription, Topic};
@@ -120,7 +120,7 @@ impl Relay {
     /// Sends one message on each channel that any of the items belongs to.
     pub(super) fn publish(&self, epoch: &Epoch, items: &[Item<'_>]) {
         let Some(bus) = &self.bus else { return };
-        let mut by_channel: BTreeMap<(bool, &str), Vec<&Item<'_>>> = BTreeMap::new();
+        let mut by_channel: SortedMap<(bool, &str), Vec<&Item<'_>>> = SortedMap::new();
         for item in items {
             let (name, is_prefix) = item.subject();
             let own = (!is_prefix).then_some((false, name));

@@ -1,11 +1,11 @@
 //! [`Caller`]: where a request came from, and the log and the counters of refused clients.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use hyper::header::{HeaderMap, HeaderValue};
 use sync_daemon_engine::metrics::Metrics;
 use sync_daemon_services::auth::Denied;
@@ -84,7 +84,7 @@ fn lossy(value: Option<&HeaderValue>) -> String {
 
 /// Bounds the rate at which a peer logs refusals. It holds the current period of each cause.
 #[derive(Debug, Default)]
-pub(crate) struct RefusalLog(Mutex<BTreeMap<&'static str, Period>>);
+pub(crate) struct RefusalLog(Mutex<SortedMap<&'static str, Period>>);
 
 /// What distinguishes one refusal from another: the address, the claimed address and the reason.
 type Line = (IpAddr, Option<String>, String);
@@ -96,7 +96,7 @@ struct Period {
 }
 
 impl RefusalLog {
-    fn periods(&self) -> MutexGuard<'_, BTreeMap<&'static str, Period>> {
+    fn periods(&self) -> MutexGuard<'_, SortedMap<&'static str, Period>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -29,7 +29,6 @@ use sync_daemon_engine::lane::driver::Driver;
 use sync_daemon_engine::lane::waiters::Condition;
 use sync_daemon_engine::wire::{Code, Refusal};
 use sync_daemon_store::throttle::warn_throttled;
-use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -43,7 +42,7 @@ const AT_ONCE: usize = 64 << 10;
 const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 
 /// Closes a connection and logs why; `client` names its library.
-async fn close<R: AsyncRead + Unpin>(incoming: Incoming<R>, client: &str, end: End) {
+async fn close(incoming: Incoming, client: &str, end: End) {
     match end {
         Ok(reason) => {
             tracing::debug!(client, reason, "a client disconnected");
@@ -57,7 +56,7 @@ async fn close<R: AsyncRead + Unpin>(incoming: Incoming<R>, client: &str, end: E
 }
 
 /// Closes the connection of a y-websocket client that may not open its room.
-pub(crate) async fn refuse<R: AsyncRead + Unpin>(incoming: Incoming<R>, refusal: Refusal) {
+pub(crate) async fn refuse(incoming: Incoming, refusal: Refusal) {
     tokio::time::sleep(REFUSAL_DELAY).await;
     close(incoming, "y-websocket", Err(refusal)).await;
 }

@@ -3,11 +3,11 @@
 //! Clients never get all the files that the process may open. Some are kept for the store, the database and outgoing
 //! connections. Others are for spare slots, on which a full daemon answers health checks, and tells clients to come back.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use sync_daemon_engine::metrics::Metrics;
 use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -35,7 +35,7 @@ pub(crate) struct ConnectionLimits {
 struct OpenConnections {
     /// Without those in spare slots.
     total: usize,
-    by_address: BTreeMap<IpAddr, usize>,
+    by_address: SortedMap<IpAddr, usize>,
 }
 
 /// Counts one connection towards the limits until it is dropped.

@@ -46,7 +46,7 @@ impl Socket {
         &self.wire
     }
 
-    pub(crate) async fn into_websocket(self, settings: WebSocketConfig) -> WebSocketStream<Pipe<Reader>> {
+    pub(crate) async fn into_websocket(self, settings: WebSocketConfig) -> WebSocketStream<Pipe> {
         let pipe = Pipe::new(self.reader, self.wire);
         WebSocketStream::from_partially_read(pipe, self.read_ahead, Role::Server, Some(settings)).await
     }

@@ -3,9 +3,9 @@
 //!
 //! Readers do not depend on it: they check the document themselves.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crdt::sorted::SortedSet;
 use crdt::sync::Role;
 use futures_util::FutureExt;
 use sync_daemon_engine::documents::Documents;
@@ -66,7 +66,7 @@ impl Sweeper {
         }
         loop {
             let page = changes_after(&self.feed, self.bookmark.cursor.as_ref(), "", PAGE).await?;
-            let suspects = BTreeSet::from_iter(page.changes.iter().filter_map(|change| {
+            let suspects = SortedSet::from_iter(page.changes.iter().filter_map(|change| {
                 let deleted = || (change.change == ChangeKind::Deleted).then(|| change.doc.clone());
                 reserved::owner(&change.doc).or_else(deleted)
             }));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::Interest;
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::store_handle::StoreHandle;
 use sync_daemon_store::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
 use sync_daemon_store::reserved;
@@ -37,27 +38,30 @@ impl Feed {
     }
 
     /// Like [`changes`](Self::changes). The page reveals no name outside of `readable`.
-    pub async fn changes_within(
-        &self,
-        readable: &Interest,
-        query: &ChangeQuery,
-    ) -> Result<ChangePage, FeedError> {
-        let scope = readable
-            .meet(&Interest { prefixes: vec![query.prefix.clone()], names: vec![] })
-            .meet(&self.scope);
-        let store = self.store_with_feed()?;
-        let scope = if self.has_parts { scope } else { reserved::strip(&scope) };
-        let mut cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
-        loop {
-            let mut page =
-                store.changes(cursor, scope.clone(), query.limit.clamp(1, ChangeQuery::MAX_LIMIT)).await?;
-            let had_changes = !page.changes.is_empty();
-            page.changes.retain(|change| self.has_parts || !reserved::is_reserved(change.doc.as_str()));
-            if !(had_changes && page.changes.is_empty() && page.more) {
-                return Ok(page);
+    pub fn changes_within<'a>(
+        &'a self,
+        readable: &'a Interest,
+        query: &'a ChangeQuery,
+    ) -> BoxFuture<'a, Result<ChangePage, FeedError>> {
+        Box::pin(async move {
+            let scope = readable
+                .meet(&Interest { prefixes: vec![query.prefix.clone()], names: vec![] })
+                .meet(&self.scope);
+            let store = self.store_with_feed()?;
+            let scope = if self.has_parts { scope } else { reserved::strip(&scope) };
+            let mut cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
+            loop {
+                let mut page = store
+                    .changes(cursor, scope.clone(), query.limit.clamp(1, ChangeQuery::MAX_LIMIT))
+                    .await?;
+                let had_changes = !page.changes.is_empty();
+                page.changes.retain(|change| self.has_parts || !reserved::is_reserved(change.doc.as_str()));
+                if !(had_changes && page.changes.is_empty() && page.more) {
+                    return Ok(page);
+                }
+                cursor = page.cursor;
             }
-            cursor = page.cursor;
-        }
+        })
     }
 
     /// Returns when the feed no longer ends here, or the peer has stopped. It may take a second longer than that.

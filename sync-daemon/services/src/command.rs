@@ -14,6 +14,7 @@ use crdt::doc::{AnyDoc, TextMut};
 use crdt::sync::{DocId, Document, Kind};
 use crdt::typed::TypedDoc;
 use crdt::{Doc, Replicated, VersionVector};
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::authors::attribute_to_caller;
 use sync_daemon_engine::documents::Documents;
@@ -121,31 +122,33 @@ impl Command {
     }
 
     /// Like [`run`](Self::run), and attributes the new events to the subject that sent the command.
-    pub async fn run_for(
+    pub fn run_for<'a>(
         self,
-        documents: &Documents,
-        name: &DocId,
+        documents: &'a Documents,
+        name: &'a DocId,
         subject: Option<Arc<str>>,
-    ) -> Result<VersionVector, CommandError> {
-        let found = documents.read_any(name, AnyDoc::kind).await?;
-        let kind = self.kind_to_edit(name, found)?;
-        // Editing creates the document, so a command that fails or changes nothing must not get that far.
-        if found.is_none()
-            && let Some(mut trial) = AnyDoc::create(kind, documents.id())
-            && self.apply(&mut trial, name, platform::wall_clock_ms())?.is_empty()
-        {
-            return Ok(VersionVector::new());
-        }
-        let id = name.clone();
-        let edit = move |doc: &mut AnyDoc, now| {
-            let before = doc.version().clone();
-            let result = self.apply(doc, &id, now);
-            if let Some(subject) = subject {
-                attribute_to_caller(doc, &before, subject);
+    ) -> BoxFuture<'a, Result<VersionVector, CommandError>> {
+        Box::pin(async move {
+            let found = documents.read_any(name, AnyDoc::kind).await?;
+            let kind = self.kind_to_edit(name, found)?;
+            // Editing creates the document, so a command that fails or changes nothing must not get that far.
+            if found.is_none()
+                && let Some(mut trial) = AnyDoc::create(kind, documents.id())
+                && self.apply(&mut trial, name, platform::wall_clock_ms())?.is_empty()
+            {
+                return Ok(VersionVector::new());
             }
-            result
-        };
-        documents.edit_any(name, kind, edit).await?.value
+            let id = name.clone();
+            let edit = move |doc: &mut AnyDoc, now| {
+                let before = doc.version().clone();
+                let result = self.apply(doc, &id, now);
+                if let Some(subject) = subject {
+                    attribute_to_caller(doc, &before, subject);
+                }
+                result
+            };
+            documents.edit_any(name, kind, edit).await?.value
+        })
     }
 
     /// The kind of document that the command edits, given the kind that exists.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crdt::VersionVector;
 use crdt::sync::DocId;
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::lane::driver::Driver;
 use sync_daemon_engine::store_handle::MIN_PATIENCE;
@@ -94,26 +95,28 @@ impl Decision {
     }
 
     /// Starts an attempt: catches up with other daemons, and checks the fence. After an error, nothing was written.
-    pub async fn begin(&mut self) -> Result<(), PeerError> {
-        if self.attempts > 0 {
-            // The rest of the time is for the last attempt.
-            if self.started.elapsed() > self.patience / 4 * 3 {
-                return Err(PeerError::Conflict);
+    pub fn begin(&mut self) -> BoxFuture<'_, Result<(), PeerError>> {
+        Box::pin(async move {
+            if self.attempts > 0 {
+                // The rest of the time is for the last attempt.
+                if self.started.elapsed() > self.patience / 4 * 3 {
+                    return Err(PeerError::Conflict);
+                }
+                sleep(Duration::from_millis(fastrand::u64(..self.backoff.advance()))).await;
             }
-            sleep(Duration::from_millis(fastrand::u64(..self.backoff.advance()))).await;
-        }
-        self.attempts += 1;
-        if self.guard.is_none() {
-            self.is_current = self.documents.try_refresh(&self.doc).await.is_ok();
-            return Ok(());
-        }
-        let prepare = async {
-            self.documents.refresh(&self.doc).await?;
-            self.check_fence().await
-        };
-        self.documents.store().ask(self.patience.saturating_sub(self.started.elapsed()), prepare).await?;
-        self.is_current = true;
-        Ok(())
+            self.attempts += 1;
+            if self.guard.is_none() {
+                self.is_current = self.documents.try_refresh(&self.doc).await.is_ok();
+                return Ok(());
+            }
+            let prepare = async {
+                self.documents.refresh(&self.doc).await?;
+                self.check_fence().await
+            };
+            self.documents.store().ask(self.patience.saturating_sub(self.started.elapsed()), prepare).await?;
+            self.is_current = true;
+            Ok(())
+        })
     }
 
     /// Fails if the document may exist although this daemon has not found it.
@@ -130,14 +133,16 @@ impl Decision {
     }
 
     /// Like [`confirm`](Self::confirm), for a result that holds for all later versions too, such as "it exists".
-    pub async fn confirm_lasting(&self, version: &VersionVector) -> Result<(), PeerError> {
-        if self.guard.is_none() {
-            return Ok(());
-        }
-        if !self.documents.wait_saved(&self.doc, version, self.patience).await? {
-            return Err(self.documents.store().no_answer());
-        }
-        self.check_fence().await
+    pub fn confirm_lasting<'a>(&'a self, version: &'a VersionVector) -> BoxFuture<'a, Result<(), PeerError>> {
+        Box::pin(async move {
+            if self.guard.is_none() {
+                return Ok(());
+            }
+            if !self.documents.wait_saved(&self.doc, version, self.patience).await? {
+                return Err(self.documents.store().no_answer());
+            }
+            self.check_fence().await
+        })
     }
 
     async fn check_fence(&self) -> Result<(), PeerError> {

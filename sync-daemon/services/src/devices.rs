@@ -31,6 +31,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crdt::sync::Interest;
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::access::Granted;
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::peers::Peers;
@@ -137,26 +138,28 @@ impl std::fmt::Debug for Devices {
 
 impl Devices {
     /// Starts to link to the devices that were paired in earlier runs.
-    pub async fn start(prepared: Prepared, host: Host) -> Result<Devices, StartError> {
-        let Prepared { options, saved, obstacle } = prepared;
-        let (registry, invitations) = (Registry::new(saved), Invitations::default());
-        let devices = Devices(Arc::new(Inner {
-            run: fastrand::u64(1..),
-            publishing: Mutex::default(),
-            host,
-            options,
-            obstacle,
-            registry,
-            invitations,
-            port: OnceCell::new(),
-        }));
-        devices.publish_mirrored();
-        let paired = devices.0.registry.all();
-        if devices.0.options.discover || !paired.is_empty() {
-            devices.port().await.map_err(|error| StartError::Links { reason: error.to_string() })?;
-        }
-        paired.into_iter().for_each(|device| devices.keep_linked(device));
-        Ok(devices)
+    pub fn start(prepared: Prepared, host: Host) -> BoxFuture<'static, Result<Devices, StartError>> {
+        Box::pin(async move {
+            let Prepared { options, saved, obstacle } = prepared;
+            let (registry, invitations) = (Registry::new(saved), Invitations::default());
+            let devices = Devices(Arc::new(Inner {
+                run: fastrand::u64(1..),
+                publishing: Mutex::default(),
+                host,
+                options,
+                obstacle,
+                registry,
+                invitations,
+                port: OnceCell::new(),
+            }));
+            devices.publish_mirrored();
+            let paired = devices.0.registry.all();
+            if devices.0.options.discover || !paired.is_empty() {
+                devices.port().await.map_err(|error| StartError::Links { reason: error.to_string() })?;
+            }
+            paired.into_iter().for_each(|device| devices.keep_linked(device));
+            Ok(devices)
+        })
     }
 
     /// Closes the port, so that it is free when this returns.
@@ -167,41 +170,53 @@ impl Devices {
     }
 
     /// Makes a ticket with which one device can join, unless the permissions of its `maker` are withdrawn first.
-    pub async fn pair(&self, grant: &Grant, lifetime: Duration, maker: Granted) -> Result<Ticket, PairError> {
-        grant.check()?;
-        if grant.read.is_empty() && grant.write.is_empty() {
-            return Err(PairError::Invalid("a ticket must grant some documents; \"*\" stands for all"));
-        } else if grant.sub.is_some() || grant.nbf.is_some() || grant.exp.is_some() {
-            return Err(PairError::Invalid("the grant of a ticket cannot have sub, nbf or exp"));
-        } else if lifetime.is_zero() || lifetime > MAX_TICKET_LIFETIME {
-            return Err(PairError::Invalid("the lifetime of a ticket must be above zero and at most 7 days"));
-        }
-        self.check_carried(grant)?;
-        let port = self.port().await?;
-        let ticket = Ticket::new(port.key().id(), self.own_addresses(port), grant, lifetime)?;
-        self.0.invitations.add(&ticket, maker)?;
-        Ok(ticket)
+    pub fn pair<'a>(
+        &'a self,
+        grant: &'a Grant,
+        lifetime: Duration,
+        maker: Granted,
+    ) -> BoxFuture<'a, Result<Ticket, PairError>> {
+        Box::pin(async move {
+            grant.check()?;
+            if grant.read.is_empty() && grant.write.is_empty() {
+                return Err(PairError::Invalid("a ticket must grant some documents; \"*\" stands for all"));
+            } else if grant.sub.is_some() || grant.nbf.is_some() || grant.exp.is_some() {
+                return Err(PairError::Invalid("the grant of a ticket cannot have sub, nbf or exp"));
+            } else if lifetime.is_zero() || lifetime > MAX_TICKET_LIFETIME {
+                return Err(PairError::Invalid(
+                    "the lifetime of a ticket must be above zero and at most 7 days",
+                ));
+            }
+            self.check_carried(grant)?;
+            let port = self.port().await?;
+            let ticket = Ticket::new(port.key().id(), self.own_addresses(port), grant, lifetime)?;
+            self.0.invitations.add(&ticket, maker)?;
+            Ok(ticket)
+        })
     }
 
     /// Pairs with the device that has made a ticket. This goes on even if the caller stops waiting.
-    pub async fn join(&self, ticket: &Ticket) -> Result<DeviceStatus, PairError> {
-        let task = tokio::spawn(dialing::join(self.clone(), ticket.clone()));
-        task.await.unwrap_or(Err(PairError::Stopped))
+    pub fn join<'a>(&'a self, ticket: &'a Ticket) -> BoxFuture<'a, Result<DeviceStatus, PairError>> {
+        Box::pin(async move {
+            let task = tokio::spawn(dialing::join(self.clone(), ticket.clone()));
+            task.await.unwrap_or(Err(PairError::Stopped))
+        })
     }
 
     /// Forgets a device and ends its link. It is named by its name, its id or the start of its id.
-    pub async fn unpair(&self, name: &str) -> Result<DeviceStatus, PairError> {
-        let device = self.0.registry.find(name)?;
-        // Otherwise the device could repeat its `join`.
-        self.0.invitations.withdraw_from(device.id());
-        let (devices, id) = (self.clone(), device.id());
-        let task =
-            tokio::spawn(
-                async move { devices.0.registry.remove(id).await.map(|()| devices.publish_mirrored()) },
-            );
-        task.await.unwrap_or(Err(PairError::Stopped))?;
-        tracing::info!(device = %id, "unpaired a device");
-        Ok(device.status())
+    pub fn unpair<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<DeviceStatus, PairError>> {
+        Box::pin(async move {
+            let device = self.0.registry.find(name)?;
+            // Otherwise the device could repeat its `join`.
+            self.0.invitations.withdraw_from(device.id());
+            let (devices, id) = (self.clone(), device.id());
+            let task = tokio::spawn(async move {
+                devices.0.registry.remove(id).await.map(|()| devices.publish_mirrored())
+            });
+            task.await.unwrap_or(Err(PairError::Stopped))?;
+            tracing::info!(device = %id, "unpaired a device");
+            Ok(device.status())
+        })
     }
 
     /// This daemon's device id, if it has one yet.

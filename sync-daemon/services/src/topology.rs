@@ -11,10 +11,11 @@ pub mod exchange;
 mod report;
 mod view;
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::monitor::Monitor;
 use sync_daemon_engine::store_handle::StoreHandle;
@@ -69,7 +70,7 @@ pub struct Topology {
 #[derive(Debug, Default)]
 struct State {
     /// By replica id.
-    reports: BTreeMap<String, Kept>,
+    reports: SortedMap<String, Kept>,
     watched_until: Option<Instant>,
 }
 
@@ -111,17 +112,21 @@ impl Topology {
     }
 
     /// The whole network, for somebody who watches it.
-    pub async fn network(&self) -> Result<Network, PeerError> {
-        self.watch(WATCH_FOR);
-        let own = self.own_report().await?;
-        Ok(view::network(own, self.reports(usize::MAX)))
+    pub fn network(&self) -> BoxFuture<'_, Result<Network, PeerError>> {
+        Box::pin(async move {
+            self.watch(WATCH_FOR);
+            let own = self.own_report().await?;
+            Ok(view::network(own, self.reports(usize::MAX)))
+        })
     }
 
     /// What to tell another daemon.
-    pub async fn message(&self) -> Result<Message, PeerError> {
-        let mut reports = vec![self.own_report().await?];
-        reports.extend(self.reports(MAX_MESSAGE_BYTES - 2 * MAX_REPORT_BYTES));
-        Ok(Message { watched_ms: self.watched_for().as_millis() as u64, reports })
+    pub fn message(&self) -> BoxFuture<'_, Result<Message, PeerError>> {
+        Box::pin(async move {
+            let mut reports = vec![self.own_report().await?];
+            reports.extend(self.reports(MAX_MESSAGE_BYTES - 2 * MAX_REPORT_BYTES));
+            Ok(Message { watched_ms: self.watched_for().as_millis() as u64, reports })
+        })
     }
 
     /// Keeps what is new in another daemon's message.

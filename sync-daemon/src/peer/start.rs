@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdt::sync::{Interest, Role};
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::backend::Backend;
 use sync_daemon_engine::engine::{Launch, Settings};
 use sync_daemon_engine::metrics::Metrics;
@@ -82,87 +83,100 @@ impl Peer {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
-        let Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices } =
-            Checked::new(&config, &options)?;
-        let data_dir = config.data_dir.as_deref();
-        let listener =
-            Listener::bind(server_settings(&config, &options, authenticator.is_required())).await?;
-        let backend = open_store(&launch, &config, &options, metrics).await?;
-        authenticator.use_store(backend.shared()).await?;
+        Peer::assemble(config, options).await
+    }
 
-        let engine =
-            launch.start(backend, listener.as_ref().and_then(Listener::url).unwrap_or_default()).await?;
-        let documents = engine.documents();
-        let store = documents.store();
-        let peers = engine.peers();
-        let tasks = engine.tasks();
+    /// Starts each part, and gives it the handles of the others.
+    fn assemble(config: PeerConfig, options: PeerOptions) -> BoxFuture<'static, Result<Peer, StartError>> {
+        Box::pin(async move {
+            let Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices } =
+                Checked::new(&config, &options)?;
+            let data_dir = config.data_dir.as_deref();
+            let listener =
+                Listener::bind(server_settings(&config, &options, authenticator.is_required())).await?;
+            let backend = open_store(&launch, &config, &options, metrics).await?;
+            authenticator.use_store(backend.shared()).await?;
 
-        let host = devices::Host {
-            documents: documents.clone(),
-            longest_pause: config.dial_backoff_max,
-            authenticator: authenticator.clone(),
-            peers: peers.clone(),
-            streams: engine.streams().clone(),
-            tasks: tasks.clone(),
-        };
-        let devices = match Devices::start(devices, host).await {
-            Ok(devices) => devices,
-            Err(error) => {
-                engine.shutdown().await; // frees the data directory for another attempt
-                return Err(error);
-            }
-        };
+            let engine =
+                launch.start(backend, listener.as_ref().and_then(Listener::url).unwrap_or_default()).await?;
+            let documents = engine.documents();
+            let store = documents.store();
+            let peers = engine.peers();
+            let tasks = engine.tasks();
 
-        // An app's interest can grow, so its feed has everything that it has stored.
-        let served =
-            if config.role == Role::Daemon { config.interest.clone() } else { Interest::everything() };
-        let feed = Feed::new(store.clone(), served);
-        let jobs = Jobs::new(config.name.clone(), store.shared().cloned(), tasks.clone());
-        let leases =
-            Leases::new(decider, config.role, peers.clone(), store.clone(), engine.sockets().clone());
-        let topology = Arc::new(Topology::new(engine.monitor(), store.clone()));
-        let versions = Versions::new(documents.clone(), feed.clone(), options.versions, options.retention);
-        let accountant =
-            Accountant::start(documents.clone(), versions.clone(), tasks.clone(), data_dir, &options.quotas)
-                .await;
-        webhooks.start(documents, &feed, &jobs, &instruments).await;
-        versions.start(&jobs, tasks);
-        attachments::spawn(documents, &feed, &jobs);
-        retention::spawn(documents, &jobs, tasks);
-        topology::exchange::spawn(&topology, documents.config(), peers, tasks);
-        authenticator.start(tasks, peers, config.role);
-
-        let server = listener.map(|listener| {
-            listener.serve(Services {
+            let host = devices::Host {
                 documents: documents.clone(),
-                monitor: engine.monitor(),
-                peers: peers.clone(),
-                sockets: engine.sockets().clone(),
-                tasks: tasks.clone(),
-                greeting: engine.streams().greeting().clone(),
-                devices: devices.clone(),
+                longest_pause: config.dial_backoff_max,
                 authenticator: authenticator.clone(),
-                feed: feed.clone(),
-                instruments: Arc::clone(&instruments),
-                leases: leases.clone(),
-                topology,
-                versions: versions.clone(),
-                keep_deleted: KeepDeleted(options.yjs_keep_deleted),
-                reload_requests: options.reload_requests,
-            })
-        });
-        Ok(Peer(Arc::new(Inner {
-            engine,
-            server,
-            accountant,
-            authenticator,
-            devices,
-            feed,
-            instruments,
-            jobs,
-            leases,
-            versions,
-        })))
+                peers: peers.clone(),
+                streams: engine.streams().clone(),
+                tasks: tasks.clone(),
+            };
+            let devices = match Devices::start(devices, host).await {
+                Ok(devices) => devices,
+                Err(error) => {
+                    engine.shutdown().await; // frees the data directory for another attempt
+                    return Err(error);
+                }
+            };
+
+            // An app's interest can grow, so its feed has everything that it has stored.
+            let served =
+                if config.role == Role::Daemon { config.interest.clone() } else { Interest::everything() };
+            let feed = Feed::new(store.clone(), served);
+            let jobs = Jobs::new(config.name.clone(), store.shared().cloned(), tasks.clone());
+            let leases =
+                Leases::new(decider, config.role, peers.clone(), store.clone(), engine.sockets().clone());
+            let topology = Arc::new(Topology::new(engine.monitor(), store.clone()));
+            let versions =
+                Versions::new(documents.clone(), feed.clone(), options.versions, options.retention);
+            let accountant = Accountant::start(
+                documents.clone(),
+                versions.clone(),
+                tasks.clone(),
+                data_dir,
+                &options.quotas,
+            )
+            .await;
+            webhooks.start(documents, &feed, &jobs, &instruments).await;
+            versions.start(&jobs, tasks);
+            attachments::spawn(documents, &feed, &jobs);
+            retention::spawn(documents, &jobs, tasks);
+            topology::exchange::spawn(&topology, documents.config(), peers, tasks);
+            authenticator.start(tasks, peers, config.role);
+
+            let server = listener.map(|listener| {
+                listener.serve(Services {
+                    documents: documents.clone(),
+                    monitor: engine.monitor(),
+                    peers: peers.clone(),
+                    sockets: engine.sockets().clone(),
+                    tasks: tasks.clone(),
+                    greeting: engine.streams().greeting().clone(),
+                    devices: devices.clone(),
+                    authenticator: authenticator.clone(),
+                    feed: feed.clone(),
+                    instruments: Arc::clone(&instruments),
+                    leases: leases.clone(),
+                    topology,
+                    versions: versions.clone(),
+                    keep_deleted: KeepDeleted(options.yjs_keep_deleted),
+                    reload_requests: options.reload_requests,
+                })
+            });
+            Ok(Peer(Arc::new(Inner {
+                engine,
+                server,
+                accountant,
+                authenticator,
+                devices,
+                feed,
+                instruments,
+                jobs,
+                leases,
+                versions,
+            })))
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 
 use super::{Inner, Peer};
@@ -14,15 +15,21 @@ impl Peer {
     /// If some edits cannot be saved, it logs that, and [`has_dropped_edits`](Self::has_dropped_edits) is true
     /// afterwards. [`try_shutdown`](Self::try_shutdown) returns the error.
     pub async fn shutdown(&self) {
-        let Inner { engine, server, accountant, devices, jobs, .. } = &*self.0;
-        engine.begin_stopping();
-        if let Some(server) = server {
-            server.stop().await;
-        }
-        tokio::join!(devices.stop(), jobs.stop(), accountant.leave_fleet());
-        engine.stop_lanes().await;
-        accountant.stop().await;
-        engine.tasks().stopped().await;
+        self.stop_parts().await;
+    }
+
+    fn stop_parts(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Inner { engine, server, accountant, devices, jobs, .. } = &*self.0;
+            engine.begin_stopping();
+            if let Some(server) = server {
+                server.stop().await;
+            }
+            tokio::join!(devices.stop(), jobs.stop(), accountant.leave_fleet());
+            engine.stop_lanes().await;
+            accountant.stop().await;
+            engine.tasks().stopped().await;
+        })
     }
 
     /// Like [`shutdown`](Self::shutdown), but says whether all edits were saved. On a peer that has stopped already, it

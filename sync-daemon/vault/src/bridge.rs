@@ -4,10 +4,10 @@ mod delivery;
 mod pair;
 mod problems;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use crdt_vault::{CarrierId, Keyring, VaultError};
 use sync_daemon_client::{DocQuery, Documents, Event as StoreEvent, PeerError};
@@ -36,10 +36,10 @@ pub(crate) struct Bridge {
     document_events: Receiver<StoreEvent>,
     carrier_events: Receiver<StoreEvent>,
     events: Sender<Event>,
-    names: BTreeMap<CarrierId, DocId>,
+    names: SortedMap<CarrierId, DocId>,
     /// The pairs in memory, the one that was used last at the end.
     pairs: Vec<(CarrierId, Pair)>,
-    due: BTreeMap<CarrierId, Instant>,
+    due: SortedMap<CarrierId, Instant>,
     members_due: Option<Instant>,
     /// Whether all documents have to be compared with their marks.
     must_scan: bool,
@@ -65,9 +65,9 @@ impl Bridge {
             carriers,
             membership,
             events,
-            names: BTreeMap::new(),
+            names: SortedMap::new(),
             pairs: Vec::new(),
-            due: BTreeMap::new(),
+            due: SortedMap::new(),
             members_due: Some(Instant::now()),
             must_scan: true,
             marks: saved.marks().await,

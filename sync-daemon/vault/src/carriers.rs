@@ -1,8 +1,7 @@
 //! [`Carriers`]: the client that syncs the encrypted side of a vault, and the names there.
 
-use std::collections::BTreeMap;
-
 use crdt::doc::{Scalar, Value};
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Interest};
 use crdt::{Doc, Replicated, VersionVector};
 use crdt_vault::{CarrierId, DELETIONS, ENTRIES, MEMBERS, VaultId};
@@ -13,7 +12,7 @@ use crate::config::VaultConfig;
 use crate::error::Error;
 
 /// The keys and values of a carrier. A value that is not bytes counts as empty, and so as damaged.
-pub(crate) type Entries = BTreeMap<String, Vec<u8>>;
+pub(crate) type Entries = SortedMap<String, Vec<u8>>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Carriers {

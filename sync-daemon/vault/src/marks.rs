@@ -1,7 +1,6 @@
 //! [`Marks`]: how far each document had come when it was last compared with its carrier.
 
-use std::collections::BTreeMap;
-
+use crdt::sorted::SortedMap;
 use crdt_vault::CarrierId;
 use serde::{Deserialize, Serialize};
 
@@ -9,11 +8,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Marks {
     /// The fingerprints of the versions of a carrier and of its document when the two last agreed.
-    agreed: BTreeMap<String, (u128, u128)>,
+    agreed: SortedMap<String, (u128, u128)>,
     /// How many events of this device a carrier has, while a daemon may lack some of them.
-    sealed: BTreeMap<String, u64>,
+    sealed: SortedMap<String, u64>,
     /// How many events of this device a daemon has had on its disk.
-    delivered: BTreeMap<String, u64>,
+    delivered: SortedMap<String, u64>,
 }
 
 impl Marks {

@@ -5,11 +5,11 @@ mod documents;
 mod members;
 mod presence;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Interest, Role};
 use crdt_vault::{Access, CarrierId, Invitation, Keyring, Phrase, Presences, VaultError, VaultId};
 use sync_daemon_client::{AccessToken, PeerStatus, Phase};
@@ -47,7 +47,7 @@ struct Inner {
     worker: JoinHandle<()>,
     keyring: watch::Receiver<Arc<Keyring>>,
     events: broadcast::Sender<Event>,
-    presences: Mutex<BTreeMap<CarrierId, Presences>>,
+    presences: Mutex<SortedMap<CarrierId, Presences>>,
     invitation_lifetime: Duration,
 }
 

@@ -8,14 +8,13 @@
 //! ```
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Attribution, Authors, Basis};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::delta::Delta;
 use crate::id::Span;
-use crate::util::sort::LeanCollect;
+use crate::util::sorted::SortedMap;
 
 /// The first byte of a body with this section. No body of any kind starts with it.
 const AUTHORS: u8 = 129;
@@ -119,7 +118,7 @@ fn encode(mut delta: Delta, mut runs: &[(Span, &Attribution)]) -> Delta {
     if runs.is_empty() {
         return delta;
     }
-    let mut subjects: BTreeMap<&str, u64> = runs.iter().map(|(_, of)| (&*of.subject, 0)).lean_collect();
+    let mut subjects: SortedMap<&str, u64> = runs.iter().map(|(_, of)| (&*of.subject, 0)).collect();
     let mut w = Writer::new();
     w.u64(subjects.len() as u64);
     for (index, (subject, number)) in (0..).zip(&mut subjects) {

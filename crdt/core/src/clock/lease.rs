@@ -15,12 +15,12 @@
 //!
 //! The argument does not depend on clocks. They only decide how long to wait for a silent replica.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::id::{ReplicaId, Span};
+use crate::util::sorted::{SortedMap, SortedSet};
 
 /// A membership table that computes which version is safe to garbage-collect.
 ///
@@ -88,8 +88,8 @@ pub struct Leases {
     term_ms: u64,
     /// The time of the last tick. Not saved.
     last_ms: Option<u64>,
-    rows: BTreeMap<ReplicaId, Row>,
-    out: BTreeSet<ReplicaId>,
+    rows: SortedMap<ReplicaId, Row>,
+    out: SortedSet<ReplicaId>,
 }
 
 /// The state of one member. Every field except `silent_ms` only grows, so rows can be merged in any order.
@@ -102,14 +102,14 @@ struct Row {
     /// The version in its last report.
     seen: VersionVector,
     /// The evictions that it knew of at its last report. It rejects new events from these replicas.
-    refuses: BTreeSet<ReplicaId>,
+    refuses: SortedSet<ReplicaId>,
     /// The time since this replica last saw a new report from the member.
     silent_ms: u64,
 }
 
 impl Row {
     fn new(by: ReplicaId) -> Row {
-        Row { by, reports: 0, seen: VersionVector::new(), refuses: BTreeSet::new(), silent_ms: 0 }
+        Row { by, reports: 0, seen: VersionVector::new(), refuses: SortedSet::new(), silent_ms: 0 }
     }
 
     fn merge(&mut self, other: &Row) {
@@ -155,7 +155,7 @@ impl Leases {
     pub fn new(me: ReplicaId, members: impl IntoIterator<Item = ReplicaId>, term_ms: u64) -> Leases {
         let members = members.into_iter().chain([me]);
         let rows = members.map(|member| (member, Row::new(member))).collect();
-        Leases { me, term_ms, last_ms: None, rows, out: BTreeSet::new() }
+        Leases { me, term_ms, last_ms: None, rows, out: SortedSet::new() }
     }
 
     /// Adds a member, and returns the table that it starts with.
@@ -393,13 +393,13 @@ impl Leases {
     }
 }
 
-fn write_ids(ids: &BTreeSet<ReplicaId>, w: &mut Writer) {
+fn write_ids(ids: &SortedSet<ReplicaId>, w: &mut Writer) {
     w.u64(ids.len() as u64);
     ids.iter().for_each(|id| w.replica(*id));
 }
 
-fn read_ids(r: &mut Reader<'_>) -> Result<BTreeSet<ReplicaId>, DecodeError> {
-    let mut ids = BTreeSet::new();
+fn read_ids(r: &mut Reader<'_>) -> Result<SortedSet<ReplicaId>, DecodeError> {
+    let mut ids = SortedSet::new();
     for _ in 0..r.count(1)? {
         let id = r.replica()?;
         if ids.last().is_some_and(|last| *last >= id) {
@@ -445,7 +445,7 @@ impl Encode for Leases {
 impl Decode for Leases {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (me, term_ms) = (r.replica()?, r.u64()?);
-        let mut rows = BTreeMap::new();
+        let mut rows = SortedMap::new();
         for _ in 0..r.count(6)? {
             let member = r.replica()?;
             if rows.last_key_value().is_some_and(|(last, _)| *last >= member) {

@@ -1,11 +1,11 @@
 //! Matrix clocks, which track what each replica has seen in order to find the causally stable version.
 
-use alloc::collections::BTreeMap;
 use core::cmp::Ordering;
 
 use crate::clock::version::{VersionVector, causal_order};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::id::ReplicaId;
+use crate::util::sorted::SortedMap;
 
 /// A matrix clock: for each member of a group, the version that it is known to have seen.
 ///
@@ -50,7 +50,7 @@ use crate::id::ReplicaId;
 /// ```
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct MatrixClock {
-    rows: BTreeMap<ReplicaId, VersionVector>,
+    rows: SortedMap<ReplicaId, VersionVector>,
 }
 
 impl MatrixClock {

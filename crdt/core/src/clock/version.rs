@@ -11,8 +11,8 @@ use core::hash::{Hash, Hasher};
 
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::id::{Dot, ReplicaId, Span};
+use crate::util::gallop::{GallopCursor, is_small_batch};
 use crate::util::sort::LeanSort;
-use crate::util::sorted_map::{GallopCursor, is_small_batch};
 use list::Entry;
 pub use list::entry_hash;
 use shared::Shared;

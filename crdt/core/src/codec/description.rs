@@ -1,12 +1,12 @@
 //! [`Description`]: the fields and variants of a type, which tell whether two versions of it can share a document.
 
-use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::frames::{Layout, ShortStruct};
 use super::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::util::sorted::SortedSet;
 
 /// Follows the name of a derived type in the type of a [`Member`].
 pub(super) const MENTION: char = '\0';
@@ -79,7 +79,7 @@ impl Description {
         other: &Description,
         mut conflict: impl FnMut(&Definition, &Definition) -> Option<[String; 2]>,
     ) -> Option<[String; 2]> {
-        let (mut pending, mut visited) = (vec![(0, 0)], BTreeSet::from([(0, 0)]));
+        let (mut pending, mut visited) = (vec![(0, 0)], SortedSet::from([(0, 0)]));
         while let Some((ours, theirs)) = pending.pop() {
             let (ours, theirs) = (self.definitions.get(ours)?, other.definitions.get(theirs)?);
             if let Some(conflict) = conflict(ours, theirs) {
@@ -126,8 +126,8 @@ impl Description {
     }
 
     /// The structs whose fields the name of the type lists.
-    fn outside_enums(&self) -> BTreeSet<&str> {
-        let (mut pending, mut names) = (vec![0], BTreeSet::new());
+    fn outside_enums(&self) -> SortedSet<&str> {
+        let (mut pending, mut names) = (vec![0], SortedSet::new());
         while let Some(definition) = pending.pop().and_then(|index| self.definitions.get(index)) {
             if definition.kind != DerivedKind::Enum && names.insert(definition.name.as_str()) {
                 pending.extend(definition.members.iter().flat_map(|member| &member.mentions));

@@ -7,7 +7,10 @@ use smallvec::SmallVec;
 use super::DotSorter;
 use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
-use crate::util::sorted_map::{FEW, SortedMap};
+use crate::util::sorted::SortedMap;
+
+/// The most dots that are searched without an index.
+pub(super) const FEW: usize = 32;
 
 /// Maps each live dot to the key under which it is stored.
 ///

@@ -8,15 +8,14 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
-use super::index::{ImplicitKey, Index, is_implicit};
+use super::index::{FEW, ImplicitKey, Index, is_implicit};
 use super::{Changes, Cx, DotSorter, DotStore, Unread};
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crate::id::{Dot, Span};
 use crate::util::sort::LeanSort;
-use crate::util::sorted_map::collect_small;
-use crate::util::sorted_map::{FEW, SortedMap};
+use crate::util::sorted::{SortedMap, SortedSet};
 use smallvec::SmallVec;
 
 /// A nested store for each key, and an index from live dot to key.
@@ -103,7 +102,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     /// The number of visible keys that are less than `key`.
     #[doc(hidden)]
     pub fn rank(&self, key: &K) -> usize {
-        self.entries.ranks(core::iter::once(key)).sum()
+        self.entries.rank(key)
     }
 
     /// How many keys are visible.
@@ -118,9 +117,13 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
 
     /// The keys under which a dot in one of the spans is live.
     pub fn keys_within(&self, spans: impl Iterator<Item = Span>) -> BTreeSet<K> {
+        self.sorted_keys_within(spans).into_iter().collect()
+    }
+
+    pub(crate) fn sorted_keys_within(&self, spans: impl Iterator<Item = Span>) -> SortedSet<K> {
         let events: DotRanges = spans.collect();
         let live = |dot| events.contains(dot);
-        collect_small(self.find(events.iter_ranges(), live).into_iter().cloned())
+        self.find(events.iter_ranges(), live).into_iter().cloned().collect()
     }
 
     /// The keys under which a dot of some events is live, sorted. The events are given in both ways.

@@ -10,7 +10,7 @@ use crate::clock::context::DotRanges;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::id::{Dot, Span};
-use crate::util::sorted_map::SortedMap;
+use crate::util::sorted::SortedMap;
 
 /// Which event ended which dots: what one who missed the event must still be told.
 ///

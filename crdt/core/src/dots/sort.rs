@@ -1,12 +1,12 @@
 //! Sorts many dots and detects duplicates, in linear time when their sequence numbers are dense.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::clock::context::DotRanges;
 use crate::id::Span;
 use crate::id::{Dot, ReplicaId};
 use crate::util::sort::LeanSort;
+use crate::util::sorted::SortedMap;
 
 /// Collects dots in any order, each with a payload, and then sorts them.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl<T: Copy> DotSorter<T> {
         if self.in_order {
             return Some(self.dots);
         }
-        let mut replicas: BTreeMap<ReplicaId, Vec<(Dot, T)>> = BTreeMap::new();
+        let mut replicas: SortedMap<ReplicaId, Vec<(Dot, T)>> = SortedMap::new();
         for run in self.dots.chunk_by(|a, b| a.0.replica == b.0.replica) {
             replicas.entry(run[0].0.replica).or_default().extend_from_slice(run);
         }
@@ -152,7 +152,7 @@ mod tests {
             let dots = || dots.iter().map(|(replica, seq)| Dot::new(ReplicaId::from_u128(*replica), *seq));
             let mut gathered = DotSorter::new();
             (0u32..).zip(dots()).for_each(|(i, dot)| gathered.push(dot, i));
-            let once: BTreeMap<Dot, u32> = dots().zip(0..).collect();
+            let once: SortedMap<Dot, u32> = dots().zip(0..).collect();
             let wanted = (once.len() == dots().count()).then(|| once.into_iter().collect::<Vec<_>>());
             prop_assert_eq!(gathered.sorted(), wanted);
         }

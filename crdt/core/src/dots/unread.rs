@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::{Changes, Cx};
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::id::{Dot, Span};
-use crate::util::sorted_map::SortedMap;
+use crate::util::sorted::SortedMap;
 
 /// The live dots of what a later version of a type has written, each with its place `P` in the store. They are
 /// joined and ended like all others, so a removal covers them. Only the stores of typed documents have any.

@@ -1,7 +1,6 @@
 //! Causal delivery. [`CausalBuffer`] releases each operation exactly once, after all operations that its
 //! author had seen.
 
-use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -9,6 +8,7 @@ use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::hlc::Hlc;
 use crate::id::{Dot, Span};
+use crate::util::sorted::SortedMap;
 
 /// An operation tagged with its event id, its causal past and its timestamp. This is the message of *tagged
 /// causal broadcast*.
@@ -70,16 +70,21 @@ messages! { ReceiveError {
 #[derive(Clone, PartialEq, Debug)]
 pub struct CausalBuffer<O> {
     seen: VersionVector,
-    waiting: BTreeMap<Dot, Tagged<O>>,
+    waiting: SortedMap<Dot, Tagged<O>>,
     /// Which operations wait for an event.
-    blocked: BTreeMap<Dot, Vec<Dot>>,
+    blocked: SortedMap<Dot, Vec<Dot>>,
     limit: usize,
 }
 
 impl<O> CausalBuffer<O> {
     /// Creates a buffer that holds at most `limit` waiting operations.
     pub fn new(limit: usize) -> Self {
-        CausalBuffer { seen: VersionVector::new(), waiting: BTreeMap::new(), blocked: BTreeMap::new(), limit }
+        CausalBuffer {
+            seen: VersionVector::new(),
+            waiting: SortedMap::new(),
+            blocked: SortedMap::new(),
+            limit,
+        }
     }
 
     /// A buffer behind which these operations have been delivered.

@@ -36,7 +36,7 @@ mod join;
 mod keyed;
 mod wire;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt::Debug;
@@ -46,6 +46,7 @@ use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::{CausalBuffer, ReceiveError, Tagged};
 use crate::traits::OpCrdt;
+use crate::util::sorted::SortedMap;
 
 pub use grow::{Insert, MaxWrite, MinWrite, TwoPhaseOp};
 pub use keyed::{LwwMapOp, LwwSetOp, MapOp};
@@ -145,7 +146,7 @@ pub struct PoLog<O: PureOp> {
     /// Those that are causally stable and still matter, in order: before all others, and seen by all that will come.
     stable: Vec<O>,
     /// The others that still matter, with their stamps.
-    ops: BTreeMap<Dot, (Hlc, O)>,
+    ops: SortedMap<Dot, (Hlc, O)>,
     /// In a typed document, the last operation of each author that could not be decoded.
     unread: VersionVector,
 }
@@ -160,7 +161,7 @@ impl<O: PureOp> PoLog<O> {
             clock: Hlc::ZERO,
             buffer,
             stable: Vec::new(),
-            ops: BTreeMap::new(),
+            ops: SortedMap::new(),
             unread: VersionVector::new(),
         }
     }

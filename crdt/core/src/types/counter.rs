@@ -14,7 +14,8 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore};
 use crate::id::{Dot, ReplicaId, Span};
-use crate::util::sorted_map::{SortedMap, is_small_batch};
+use crate::util::gallop::is_small_batch;
+use crate::util::sorted::SortedMap;
 
 pub use bounded::{BoundedCounter, NotEnoughRights};
 pub use grow::GCounter;

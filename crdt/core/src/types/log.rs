@@ -1,6 +1,5 @@
 //! An append-only [`Log`], whose entries have the same order on every replica.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
@@ -10,6 +9,7 @@ use crate::dots::{Changes, Cx, DotStore, Unread, within};
 use crate::hlc::Hlc;
 use crate::id::Dot;
 use crate::util::ranked_set::{self, RankedSet};
+use crate::util::sorted::SortedMap;
 
 /// An append-only log. Entries from all replicas are ordered by timestamp, and ties are broken by event id.
 ///
@@ -38,14 +38,14 @@ use crate::util::ranked_set::{self, RankedSet};
 /// ```
 #[derive(Clone, PartialEq, Debug)]
 pub struct Log<T> {
-    entries: BTreeMap<Dot, (Hlc, T)>,
+    entries: SortedMap<Dot, (Hlc, T)>,
     order: RankedSet<(Hlc, Dot)>,
     unread: Unread,
 }
 
 impl<T> Default for Log<T> {
     fn default() -> Self {
-        Log { entries: BTreeMap::new(), order: RankedSet::default(), unread: Unread::NONE }
+        Log { entries: SortedMap::new(), order: RankedSet::default(), unread: Unread::NONE }
     }
 }
 

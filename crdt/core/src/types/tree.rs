@@ -6,7 +6,6 @@ mod rows;
 mod tour;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 use core::fmt::Debug;
@@ -19,6 +18,7 @@ use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, TypeName
 use crate::dots::{Changes, Cx, DotStore};
 use crate::hlc::Hlc;
 use crate::id::Dot;
+use crate::util::sorted::SortedSet;
 
 #[doc(hidden)]
 pub use fractional_index::OrderKey;
@@ -395,8 +395,8 @@ impl<V: DotStore> Tree<V> {
     /// The nodes that may stand elsewhere after a join with another tree that has seen that these events ended, besides
     /// those that give way or no longer do.
     #[doc(hidden)]
-    pub fn put_by(&self, other: &Self, ended: &DotRanges) -> BTreeSet<NodeId> {
-        let mut put = self.nodes.keys_within(ended.iter_ranges());
+    pub fn put_by(&self, other: &Self, ended: &DotRanges) -> SortedSet<NodeId> {
+        let mut put = self.nodes.sorted_keys_within(ended.iter_ranges());
         put.extend(other.nodes.iter().map(|(node, _)| *node));
         put
     }

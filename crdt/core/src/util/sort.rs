@@ -1,4 +1,4 @@
-//! [`LeanSort`] and `LeanCollect`: sorting with less code in WebAssembly.
+//! [`LeanSort`]: sorting with less code in WebAssembly.
 //!
 //! The standard library compiles about 8 KB of code for each type and comparison that is sorted, and a browser has to
 //! download all of it. In WebAssembly, these methods therefore share one sort of indices. On other targets they are the
@@ -46,16 +46,6 @@ pub trait LeanSort<T>: AsMut<[T]> {
 }
 
 impl<T> LeanSort<T> for [T] {}
-
-pub trait LeanCollect: IntoIterator + Sized {
-    /// Like `collect` into a `BTreeMap` or a `BTreeSet`, which sorts first. In WebAssembly it inserts one by one instead.
-    #[inline]
-    fn lean_collect<M: Default + Extend<Self::Item> + FromIterator<Self::Item>>(self) -> M {
-        if IS_WASM { super::sorted_map::collect_small(self) } else { M::from_iter(self) }
-    }
-}
-
-impl<I: IntoIterator> LeanCollect for I {}
 
 /// A stable sort, of which only the comparison and the swap are compiled for each type.
 fn sort_shared<T>(items: &mut [T], mut compare: impl FnMut(&T, &T) -> Ordering) {

@@ -1,7 +1,6 @@
 //! Converts a whole document to and from the JSON of ProseMirror.
 
-use std::collections::BTreeSet;
-
+use crdt_core::util::sorted::SortedSet;
 use serde_json::{Map, Value as Json, json};
 
 use super::error::{BlocksError, invalid};
@@ -53,7 +52,7 @@ pub(super) fn to_edit(document: &Json, outline: &Outline) -> Result<Json, Blocks
 
 struct Rows<'a> {
     /// The types whose content is inline.
-    textblocks: BTreeSet<&'a str>,
+    textblocks: SortedSet<&'a str>,
     /// The containers that start with the next row.
     opened: Vec<Json>,
     all: Vec<Json>,

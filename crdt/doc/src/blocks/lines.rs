@@ -1,8 +1,8 @@
 //! [`Lines`]: the blocks without children, in the order that moves give them and with the text that joins add.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use smallvec::{SmallVec, smallvec};
 
 use super::deleted::was_joined_silently;
@@ -58,7 +58,7 @@ impl Lines {
 
     /// Two users who start an empty text, or who restore the same block, make two lines with one id.
     fn separate_duplicates(&mut self, pieces: &[Piece], text: &Text) {
-        let mut owners: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut owners: SortedMap<&str, usize> = SortedMap::new();
         let mut duplicates = Vec::new();
         for (index, line) in self.all.iter().enumerate() {
             let owner = owners.entry(line.node.id()).or_insert(index);
@@ -88,7 +88,7 @@ impl Lines {
         }
         let mut containers: Vec<Found> = Vec::new();
         let (mut open, mut paths): (Vec<usize>, Vec<Vec<usize>>) = Default::default();
-        let mut used: BTreeSet<&str> = BTreeSet::new();
+        let mut used: SortedSet<&str> = SortedSet::new();
         for line in &self.all {
             let first = &pieces[line.pieces[0]];
             let continues = |(parent, open): &(&Parent, &usize)| {
@@ -144,7 +144,7 @@ fn id_at(piece: &Piece, text: &Text) -> String {
 
 /// The pieces other than slots, each at the slot to which it was moved.
 fn sequence(pieces: &[Piece]) -> Vec<usize> {
-    let mut slots: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut slots: SortedMap<&str, usize> = SortedMap::new();
     for (index, piece) in pieces.iter().enumerate().filter(|(_, piece)| piece.head.kind == Kind::Slot) {
         slots.entry(piece.head.get(SLOT).unwrap_or_default()).or_insert(index);
     }
@@ -156,7 +156,7 @@ fn sequence(pieces: &[Piece]) -> Vec<usize> {
     // Concurrent moves can put slots inside each other. One of them is then shown where it was inserted.
     break_cycles(&mut places);
 
-    let mut groups: BTreeMap<Option<usize>, Vec<usize>> = BTreeMap::new();
+    let mut groups: SortedMap<Option<usize>, Vec<usize>> = SortedMap::new();
     for (index, place) in places.into_iter().enumerate() {
         let group = groups.entry(place).or_default();
         // Text that was typed at the end of a block stays in it, on whichever side of a slot it has landed.
@@ -184,7 +184,7 @@ fn sequence(pieces: &[Piece]) -> Vec<usize> {
 fn join(pieces: &[Piece], sequence: &[usize], view: View<'_>) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     // The families of the blocks that were joined to the last line.
-    let mut joined: BTreeSet<&str> = BTreeSet::new();
+    let mut joined: SortedSet<&str> = SortedSet::new();
     for (index, piece) in sequence.iter().map(|index| (*index, &pieces[*index])) {
         let (head, leaf) = (&piece.head, &piece.head.description.leaf);
         // Text that was typed at the end of a block before that had an end names only its family.

@@ -1,8 +1,8 @@
 //! [`Outline`]: the tree of a rich text, which an editor keeps up to date.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
+use crdt_core::util::sorted::SortedMap;
 use serde_json::Value as Json;
 
 use super::error::{BlocksError, invalid};
@@ -51,7 +51,7 @@ struct Layout {
     rows: Vec<usize>,
     row_of_piece: Vec<Option<usize>>,
     /// The columns of each table.
-    columns: BTreeMap<usize, Vec<Column>>,
+    columns: SortedMap<usize, Vec<Column>>,
     is_outdated: bool,
 }
 
@@ -59,7 +59,7 @@ impl Layout {
     fn new(pieces: &[Piece], view: View<'_>, schema: &Schema) -> Layout {
         let lines = Lines::new(pieces, view);
         let mut tree = nest(&lines, pieces, schema);
-        let mut columns = BTreeMap::new();
+        let mut columns = SortedMap::new();
         for node in tree.numbers().rev() {
             // Only a faulty program puts text directly in a table, and that is then shown as it is stored.
             let has_text =

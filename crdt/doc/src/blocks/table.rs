@@ -1,9 +1,9 @@
 //! Makes a rectangle of each table. A cell names its row and its columns by id, and these are sorted by their [`Order`].
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use serde_json::{Value as Json, json};
 
 use super::format::{ATOM, ID, Node, TYPE};
@@ -62,7 +62,7 @@ impl Column {
 }
 
 /// The id of a new cell, which is the same for everyone who adds it. A merged cell may have it already, if its columns have moved.
-pub(super) fn cell_id(row: &str, column: &str, taken: &BTreeSet<String>) -> String {
+pub(super) fn cell_id(row: &str, column: &str, taken: &SortedSet<String>) -> String {
     let mut id = format!("{row}/{column}");
     while taken.contains(&id) {
         id.push('+');
@@ -146,7 +146,7 @@ fn align_widths(tree: &mut Tree<Source>, table: usize) {
     }
     let placed: Vec<(usize, usize)> =
         cells.into_iter().zip(positions(tree, table).into_iter().flatten()).collect();
-    let mut widths: BTreeMap<usize, Json> = BTreeMap::new();
+    let mut widths: SortedMap<usize, Json> = SortedMap::new();
     for (cell, first) in &placed {
         let own = tree[*cell]
             .node
@@ -234,7 +234,7 @@ fn add_missing_fields(tree: &mut Tree<Source>, table: usize) {
 
 /// Each column once, in order.
 fn sorted(tree: &Tree<Source>, table: usize, all: impl Iterator<Item = Column>) -> Vec<Column> {
-    let mut orders: BTreeMap<String, Order> = BTreeMap::new();
+    let mut orders: SortedMap<String, Order> = SortedMap::new();
     all.for_each(|column| _ = orders.entry(column.id).or_insert(column.order));
     let column = |(id, order): (String, Order)| Column {
         order: order_in(tree[table].node.get(&Column::order_field(&id))).unwrap_or(order),
@@ -257,7 +257,7 @@ fn drop_deleted(tree: &Tree<Source>, table: usize, cells: &mut Vec<Cell>) -> Vec
         has_content && !cells.iter().flat_map(|cell| &cell.columns).any(|column| column.is_kept);
     let keeps_row = |cell: &Cell| keeps_all_rows || !cell.is_blank || tree[cell.node].node.is(KEEPS_ROW);
     loop {
-        let (mut rows, mut kept, count) = (BTreeMap::new(), BTreeMap::new(), cells.len());
+        let (mut rows, mut kept, count) = (SortedMap::new(), SortedMap::new(), cells.len());
         for cell in cells.iter() {
             *rows.entry(cell.row).or_insert(false) |= keeps_row(cell);
             for column in &cell.columns {
@@ -297,8 +297,8 @@ struct Grid<'a> {
 
 impl<'a> Grid<'a> {
     fn new(tree: &mut Tree<Source>, rows: &[usize], columns: &'a [Column], mut cells: Vec<Cell>) -> Self {
-        let numbers: BTreeMap<&str, usize> = columns.iter().map(|column| &*column.id).zip(0..).collect();
-        let row_numbers: BTreeMap<usize, usize> = rows.iter().copied().zip(0..).collect();
+        let numbers: SortedMap<&str, usize> = columns.iter().map(|column| &*column.id).zip(0..).collect();
+        let row_numbers: SortedMap<usize, usize> = rows.iter().copied().zip(0..).collect();
         let mut places = vec![vec![Place::Vacant; columns.len()]; rows.len()];
         let mut covered = Vec::new();
         for index in 0..cells.len() {
@@ -394,7 +394,7 @@ fn resized(cell: &Node, (rows, columns): (usize, usize)) -> Node {
 
 /// The type that most blocks of text in a table have.
 fn usual_text_type(tree: &Tree<Source>, table: usize, cells: &[Cell]) -> String {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut counts: SortedMap<&str, usize> = SortedMap::new();
     for block in
         cells.iter().filter(|cell| tree[cell.row].parent == table).flat_map(|cell| &tree[cell.node].children)
     {

@@ -1,9 +1,10 @@
 //! [`Tree`]: the lines, nested in their containers.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut, Range};
 use std::sync::Arc;
+
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::format::{ID, JOINS, MAX_PARENTS, Node, PARENTS, Parent, parse_parents, split_time};
 use super::lines::{Lines, break_cycles};
@@ -123,14 +124,14 @@ struct Container {
 /// The containers that the lines name, with their changed fields.
 struct Containers<'a> {
     all: Vec<Container>,
-    by_id: BTreeMap<String, usize>,
+    by_id: SortedMap<String, usize>,
     /// The time and JSON of each changed field, by the id of its container and its name.
-    fields: BTreeMap<(&'a str, &'a str), (u64, &'a str)>,
+    fields: SortedMap<(&'a str, &'a str), (u64, &'a str)>,
 }
 
 impl<'a> Containers<'a> {
     fn new(pieces: &'a [Piece]) -> Self {
-        let mut fields = BTreeMap::new();
+        let mut fields = SortedMap::new();
         for (id, field, json) in
             pieces.iter().flat_map(|piece| piece.head.fields()).filter(|(id, ..)| !id.is_empty())
         {
@@ -139,7 +140,7 @@ impl<'a> Containers<'a> {
                 *latest = own;
             }
         }
-        Containers { all: Vec::new(), by_id: BTreeMap::new(), fields }
+        Containers { all: Vec::new(), by_id: SortedMap::new(), fields }
     }
 
     /// Adds the containers that are new, and returns the innermost. All copies of one agree in its unchanged fields.
@@ -253,8 +254,8 @@ pub(super) fn nest(lines: &Lines, pieces: &[Piece], schema: &Schema) -> Tree<Sou
 fn gather_tables(paths: &mut Vec<(usize, Vec<usize>)>, containers: &Containers<'_>) {
     let table_of =
         |(_, path): &(usize, Vec<usize>)| path.iter().copied().find(|index| containers.all[*index].is_whole);
-    let mut longest: BTreeMap<usize, Range<usize>> = BTreeMap::new();
-    let (mut start, mut scattered) = (0, BTreeSet::new());
+    let mut longest: SortedMap<usize, Range<usize>> = SortedMap::new();
+    let (mut start, mut scattered) = (0, SortedSet::new());
     for run in paths.chunk_by(|a, b| table_of(a) == table_of(b)) {
         if let Some(table) = table_of(&run[0]) {
             let known = longest.entry(table).or_insert(start..start);
@@ -266,7 +267,7 @@ fn gather_tables(paths: &mut Vec<(usize, Vec<usize>)>, containers: &Containers<'
         start += run.len();
     }
     if !scattered.is_empty() {
-        let mut places: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+        let mut places: SortedMap<usize, Vec<_>> = SortedMap::new();
         for (index, path) in paths.drain(..).enumerate() {
             let place = table_of(&path).and_then(|table| longest.get(&table)).map_or(index, |run| run.start);
             places.entry(place).or_default().push(path);

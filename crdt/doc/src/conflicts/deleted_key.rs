@@ -5,10 +5,10 @@
 //! concurrently, and is lost.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 use crdt_core::Dot;
-use crdt_core::util::sort::{LeanCollect, LeanSort};
+use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedSet;
 
 use super::{ConflictFinder, as_scalar, is_initial};
 use crate::change::{Candidate, Conflict, Rule};
@@ -20,8 +20,8 @@ use crate::state::path::{ContainerType, Key, Name, Path};
 impl ConflictFinder<'_> {
     /// The conflicts of all deleted keys.
     pub(super) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
-        let mut deleted: BTreeSet<_> =
-            self.state.texts().paths().filter_map(|text| self.state.deleted_on(text)).lean_collect();
+        let mut deleted: SortedSet<_> =
+            self.state.texts().paths().filter_map(|text| self.state.deleted_on(text)).collect();
         self.state.root().walk(&Path::default(), &mut |path, siblings, key, _| {
             let is_deleted = is_deleted(Some(siblings), key);
             if is_deleted {
@@ -37,7 +37,7 @@ impl ConflictFinder<'_> {
         if recorder.new_events().is_empty() {
             return Vec::new();
         }
-        let mut deleted = BTreeSet::new();
+        let mut deleted = SortedSet::new();
         deleted.extend(
             recorder.touched().chain(recorder.texts()).filter_map(|path| self.state.deleted_on(path)),
         );
@@ -48,8 +48,8 @@ impl ConflictFinder<'_> {
     }
 
     /// The conflicts of these hidden generations, each with the events involved.
-    fn losses(&self, hidden: BTreeSet<(Path, Name)>) -> Vec<(Conflict, Vec<Dot>)> {
-        let (mut found, mut contested) = (Vec::new(), BTreeSet::new());
+    fn losses(&self, hidden: SortedSet<(Path, Name)>) -> Vec<(Conflict, Vec<Dot>)> {
+        let (mut found, mut contested) = (Vec::new(), SortedSet::new());
         for (map, name) in &hidden {
             let Some(key) = name.as_str() else { continue };
             let current = self.state.current_name(map, key);

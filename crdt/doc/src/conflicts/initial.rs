@@ -1,7 +1,6 @@
 //! Finds the keys that show [superseded initial content](crate::state::initial).
 
-use std::collections::BTreeSet;
-
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Dot, Span};
 
 use super::{ConflictFinder, as_scalar};
@@ -39,7 +38,7 @@ impl ConflictFinder<'_> {
         if initial.is_empty() {
             return Vec::new();
         }
-        let mut keys = BTreeSet::new();
+        let mut keys = SortedSet::new();
         for path in recorder.touched().chain(recorder.texts()).chain(recorder.lists()) {
             // Initial content is under the first key that is no map, or in an enum above it.
             for (depth, key) in path.keys().iter().enumerate() {

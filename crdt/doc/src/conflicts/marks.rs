@@ -1,8 +1,8 @@
 //! Finds the ranges in which concurrent marks of one key give the same characters different values.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId};
 
 use crate::change::{Candidate, Conflict, MarkedRange, Rule};
@@ -27,12 +27,12 @@ pub(super) fn conflicts(
     (text, index): (&Text, &Index),
     graph: &EventGraph,
     range: Range<usize>,
-) -> Vec<(Conflict, BTreeSet<Dot>)> {
+) -> Vec<(Conflict, SortedSet<Dot>)> {
     let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
     let mut sweep = Sweep::new(index.between(from, to, text), range);
-    let mut seen = BTreeMap::new();
+    let mut seen = SortedMap::new();
     let mut found: Vec<Overlap<'_>> = Vec::new();
-    let mut last_of_key: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut last_of_key: SortedMap<&str, usize> = SortedMap::new();
     while !sweep.is_done() {
         let from = sweep.at();
         let here: Vec<(&str, Vec<Placed<'_>>)> =
@@ -59,10 +59,10 @@ pub(super) fn conflicts(
 fn contenders<'a>(
     marks: impl Iterator<Item = Placed<'a>>,
     graph: &EventGraph,
-    seen: &mut BTreeMap<(Dot, Dot), bool>,
+    seen: &mut SortedMap<(Dot, Dot), bool>,
 ) -> Vec<Placed<'a>> {
     // Each mark of an author has seen that author's earlier ones.
-    let (mut authors, mut last): (BTreeSet<ReplicaId>, Vec<Placed<'a>>) = Default::default();
+    let (mut authors, mut last): (SortedSet<ReplicaId>, Vec<Placed<'a>>) = Default::default();
     last.extend(marks.filter(|placed| authors.insert(placed.dot.replica)).take(MAX_AUTHORS));
     let mut saw = |a: Dot, b: Dot| *seen.entry((a, b)).or_insert_with(|| graph.saw(a, b));
     let Some(winner) = last.first().copied() else { return last };
@@ -78,7 +78,7 @@ fn contenders<'a>(
 }
 
 impl Overlap<'_> {
-    fn into_conflict(self, path: &str) -> Option<(Conflict, BTreeSet<Dot>)> {
+    fn into_conflict(self, path: &str) -> Option<(Conflict, SortedSet<Dot>)> {
         let dots = self.marks.iter().map(|placed| placed.dot).collect();
         let mut all = self.marks.iter().map(|placed| Candidate {
             value: placed.mark.value.clone(),

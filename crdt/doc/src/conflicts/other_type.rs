@@ -1,8 +1,7 @@
 //! Finds the values that a value of another type with the same name hides.
 
-use std::collections::BTreeSet;
-
 use crdt_core::Dot;
+use crdt_core::util::sorted::SortedSet;
 
 use super::{ConflictFinder, as_scalar, is_initial};
 use crate::change::{Candidate, Conflict, Rule};
@@ -13,7 +12,7 @@ use crate::value::{Scalar, Value};
 impl ConflictFinder<'_> {
     /// The conflicts of all names that have several types.
     pub(super) fn type_conflicts(&self) -> Vec<Conflict> {
-        let (mut names, mut previous) = (BTreeSet::new(), None);
+        let (mut names, mut previous) = (SortedSet::new(), None);
         // The containers with one name are adjacent, unless the first has children. Those and texts are looked up.
         self.state.root().walk(&Path::default(), &mut |parent, _, key, _| {
             let repeats = previous.replace(key.name.clone()).is_some_and(|name| name == key.name);
@@ -30,7 +29,7 @@ impl ConflictFinder<'_> {
 
     /// The conflicts of the names under which a change has made a container appear or disappear.
     pub(super) fn new_type_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
-        let mut names = BTreeSet::new();
+        let mut names = SortedSet::new();
         for path in recorder.may_have_appeared(self.state) {
             names.extend(self.names_with_several_types(path));
         }

@@ -4,13 +4,11 @@
 //! node in the trash keeps all its content, and a removed element keeps the content that its removal had not
 //! seen.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::context::DotRanges;
 use crdt_core::dots::DotStore;
 use crdt_core::tree::{NodeId, Parent};
-use crdt_core::util::sort::{LeanCollect, LeanSort};
-use crdt_core::util::sorted_map::collect_small;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::ConflictFinder;
@@ -56,8 +54,7 @@ impl ConflictFinder<'_> {
             let written = part.items().iter().filter_map(|(key, _)| key.item_name());
             let typed = recorder.texts().filter_map(|text| node_below(&path, text));
             let changed = moved.iter().copied().chain(written).chain(typed);
-            let removed: BTreeSet<NodeId> =
-                changed.filter_map(|node| removed_with(tree, node)).lean_collect();
+            let removed: SortedSet<NodeId> = changed.filter_map(|node| removed_with(tree, node)).collect();
             for node in removed {
                 let Some((conflict, events)) = self.lost_with(&path, tree, node) else { continue };
                 let way_is_new = || moved.iter().any(|moved| removed_with(tree, *moved) == Some(node));
@@ -114,7 +111,7 @@ impl ConflictFinder<'_> {
         lost.retain(|(event, _)| Purpose::of(event.replica).is_none());
         lost.lean_sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
         // Two additions to a number by one author are reported as one.
-        let mut told: BTreeSet<(ReplicaId, String)> = BTreeSet::new();
+        let mut told: SortedSet<(ReplicaId, String)> = SortedSet::new();
         lost.retain(|(dot, value)| told.insert((dot.replica, value.to_string())));
         let of = |value: Scalar, dot: Dot| Candidate { value, author: dot.replica, stamp: None };
         let events: Vec<Dot> = lost.iter().map(|(dot, _)| *dot).chain([removal]).collect();
@@ -127,7 +124,7 @@ impl ConflictFinder<'_> {
 
     /// The edits in removed elements of lists that the removals had not seen.
     pub(super) fn removed_element_conflicts(&self) -> impl Iterator<Item = Conflict> {
-        let mut elements = BTreeSet::new();
+        let mut elements = SortedSet::new();
         self.state.root().walk(&Path::default(), &mut |path, _, key, _| {
             if path.is_list() {
                 let gone = key.item_name().filter(|element| self.is_gone(path, *element));
@@ -146,18 +143,16 @@ impl ConflictFinder<'_> {
     }
 
     /// The removed elements in which a merge changed something, or that it removed.
-    fn changed_elements(&self, recorder: &Recorder) -> BTreeSet<(Path, Dot)> {
+    fn changed_elements(&self, recorder: &Recorder) -> SortedSet<(Path, Dot)> {
         if recorder.new_events().is_empty() {
-            return BTreeSet::new();
+            return SortedSet::new();
         }
         let changed = recorder.touched().chain(recorder.texts()).flat_map(Path::elements_above);
-        collect_small(
-            changed.chain(recorder.elements()).filter(|(list, element)| self.is_gone(list, *element)),
-        )
+        changed.chain(recorder.elements()).filter(|(list, element)| self.is_gone(list, *element)).collect()
     }
 
     /// What was lost with removed elements, each with its events.
-    fn lost_elements(&self, elements: BTreeSet<(Path, Dot)>) -> Vec<(Conflict, Vec<Dot>)> {
+    fn lost_elements(&self, elements: SortedSet<(Path, Dot)>) -> Vec<(Conflict, Vec<Dot>)> {
         let lost = elements.into_iter().map(|(list, element)| {
             let left = self.left_in(&list, &Name::Item(element));
             (list, element, left)
@@ -183,7 +178,7 @@ impl ConflictFinder<'_> {
                 let Some(text) = self.state.texts().get(text).filter(|text| !text.is_empty()) else {
                     continue;
                 };
-                let mut last: BTreeMap<ReplicaId, Dot> = BTreeMap::new();
+                let mut last: SortedMap<ReplicaId, Dot> = SortedMap::new();
                 for dot in text.dots() {
                     last.entry(dot.replica).and_modify(|last| *last = dot.max(*last)).or_insert(dot);
                 }
@@ -194,7 +189,7 @@ impl ConflictFinder<'_> {
     }
 
     /// Events that wrote earlier contents of an element, one of which its removal has ended.
-    fn earlier_contents(&self, list: &Path, element: Dot) -> BTreeSet<Dot> {
+    fn earlier_contents(&self, list: &Path, element: Dot) -> SortedSet<Dot> {
         let mut replacing = Vec::new();
         for (ty, offset) in [(ContainerType::Register, 0), (ContainerType::Present, 1)] {
             // A string that becomes a text is cleared by the event after its marker.
@@ -204,7 +199,7 @@ impl ConflictFinder<'_> {
             });
         }
         // An entry of the log names only the last few values that were overwritten before.
-        let mut contents = BTreeSet::new();
+        let mut contents = SortedSet::new();
         while let Some(event) = replacing.pop() {
             let replaced = self.state.removals().of(event).into_iter().flat_map(DotRanges::iter_ranges);
             let replaced = replaced.flat_map(|span| span.dots().take(MAX_REPLACED));
@@ -220,16 +215,16 @@ impl ConflictFinder<'_> {
     }
 
     /// The events that removed elements; if several removed one element, the greatest.
-    fn removals_of<'p>(&self, elements: impl Iterator<Item = (&'p Path, Dot)>) -> BTreeMap<Dot, Dot> {
+    fn removals_of<'p>(&self, elements: impl Iterator<Item = (&'p Path, Dot)>) -> SortedMap<Dot, Dot> {
         let held = |(list, element)| {
             self.earlier_contents(list, element).into_iter().map(move |event| (event, element))
         };
-        let mut ended: BTreeMap<Dot, Dot> = elements.flat_map(held).lean_collect();
+        let mut ended: SortedMap<Dot, Dot> = elements.flat_map(held).collect();
         // Forged events may have ended each other, so each is followed only once.
-        let (mut removals, mut followed) = (BTreeMap::new(), BTreeSet::new());
+        let (mut removals, mut followed) = (SortedMap::new(), SortedSet::new());
         while !ended.is_empty() {
             let events: DotRanges = ended.keys().copied().collect();
-            let mut later = BTreeMap::new();
+            let mut later = SortedMap::new();
             for (by, all) in self.removals_naming(&events) {
                 let of = all.meet(&events).iter_ranges().flat_map(Span::dots).collect::<Vec<Dot>>();
                 for element in of.iter().filter_map(|dot| ended.get(dot)) {
@@ -249,10 +244,11 @@ impl ConflictFinder<'_> {
 }
 
 /// The nodes that a merge moved, or that are elsewhere because others were moved.
-fn moved_in(recorder: &Recorder, path: &Path, tree: &TreeState) -> BTreeSet<NodeId> {
-    let Some(Moved { placed, gave_way }) = recorder.moved().get(path) else { return BTreeSet::new() };
-    let now: BTreeSet<NodeId> = tree.gave_way().lean_collect();
-    placed.iter().chain(now.symmetric_difference(gave_way)).copied().collect()
+fn moved_in(recorder: &Recorder, path: &Path, tree: &TreeState) -> SortedSet<NodeId> {
+    let Some(Moved { placed, gave_way }) = recorder.moved().get(path) else { return SortedSet::new() };
+    let now: SortedSet<NodeId> = tree.gave_way().collect();
+    let changed = now.difference(gave_way).chain(gave_way.difference(&now));
+    placed.iter().chain(changed).copied().collect()
 }
 
 /// The removed node that is this node or one above it.

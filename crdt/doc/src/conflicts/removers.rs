@@ -1,9 +1,8 @@
 //! [`Removers`]: finds the events that removed some dots, without scanning the removal log.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::context::DotRanges;
 use crdt_core::dots::RemovalLog;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Span, VersionVector};
 use smallvec::SmallVec;
 
@@ -14,7 +13,7 @@ pub(super) struct Removers {
     /// The events whose entries are indexed.
     version: VersionVector,
     /// Disjoint runs of dots, by their last dot.
-    runs: BTreeMap<Dot, Run>,
+    runs: SortedMap<Dot, Run>,
 }
 
 #[derive(Clone, Debug)]
@@ -43,9 +42,9 @@ impl Removers {
     }
 
     /// The events that removed any of these dots.
-    pub(super) fn of(&self, dots: &DotRanges) -> BTreeSet<Dot> {
+    pub(super) fn of(&self, dots: &DotRanges) -> SortedSet<Dot> {
         let runs = dots.iter_ranges().flat_map(|span| self.overlapping(span));
-        let mut events = BTreeSet::new();
+        let mut events = SortedSet::new();
         events.extend(runs.flat_map(|(_, run)| run.by.iter().copied()));
         events
     }
@@ -84,7 +83,7 @@ impl Removers {
 
     /// Makes `last` the end of its run, if it is in one.
     fn split(&mut self, last: Dot) {
-        if let Some((end, run)) = self.runs.range_mut(last..).next()
+        if let Some((end, run)) = self.runs.first_from_mut(&last)
             && end.replica == last.replica
             && (run.after + 1..end.seq).contains(&last.seq)
         {

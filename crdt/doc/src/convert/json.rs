@@ -5,6 +5,8 @@
 //! one JSON form, and every JSON value stands for exactly one value.
 
 use serde::de::Error as _;
+use std::collections::BTreeMap;
+
 use serde_json::Value as Json;
 
 use super::serialize::parse_number;
@@ -138,11 +140,11 @@ fn from_json(json: &Json, depth: usize) -> Result<Value, ValueError> {
                 && let Some(scalar) = tagged(key, content)
             {
                 return Ok(match key.strip_prefix('$').filter(|key| key.starts_with('$')) {
-                    Some(unescaped) => Value::Map([(unescaped.to_owned(), content.into())].into()),
+                    Some(unescaped) => Value::map_of([(unescaped.to_owned(), content.into())]),
                     None => scalar.into(),
                 });
             }
-            let (mut map, depth) = (std::collections::BTreeMap::new(), deeper(depth)?);
+            let (mut map, depth) = (BTreeMap::new(), deeper(depth)?);
             for (key, entry) in entries {
                 map.insert(key.clone(), from_json(entry, depth).map_err(|error| error.under(key))?);
             }

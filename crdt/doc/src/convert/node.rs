@@ -1,8 +1,7 @@
 //! [`Node`]: a value that is about to be written, with what its Rust type and its shape say about each part.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::codec::Reader;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::{ValueError, ValueErrorKind};
 use crate::value::{Scalar, Value};
@@ -11,7 +10,7 @@ use crate::value::{Scalar, Value};
 pub(crate) enum Node {
     Scalar(Scalar, ScalarKind),
     List(Vec<Node>, ListKind),
-    Map(BTreeMap<String, Node>, Absent, MapKind),
+    Map(SortedMap<String, Node>, Absent, MapKind),
 }
 
 /// The container that is created for a plain value.
@@ -83,11 +82,11 @@ pub(crate) enum Absent {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Intent {
     /// The fields that held a collection, and are skipped now.
-    pub(crate) emptied: BTreeSet<String>,
+    pub(crate) emptied: SortedSet<String>,
     /// The untouched fields that are written only to keep the value readable.
-    pub(crate) defaults: BTreeSet<String>,
+    pub(crate) defaults: SortedSet<String>,
     /// The defaults that have to be written first, because they would add up with those of other replicas.
-    pub(crate) starts: BTreeMap<String, Node>,
+    pub(crate) starts: SortedMap<String, Node>,
     /// For a record that was moved, its index among the moved records.
     pub(crate) moved: Option<usize>,
 }
@@ -167,7 +166,7 @@ impl Node {
             Node::Scalar(scalar, _) => Value::Scalar(scalar.clone()),
             Node::List(items, _) => Value::List(items.iter().map(Node::to_value).collect()),
             Node::Map(entries, ..) => {
-                Value::Map(entries.iter().map(|(key, entry)| (key.clone(), entry.to_value())).collect())
+                Value::map_of(entries.iter().map(|(key, entry)| (key.clone(), entry.to_value())))
             }
         }
     }

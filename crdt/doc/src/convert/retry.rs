@@ -6,8 +6,10 @@
 //!   holds a list, and some other types only if it holds bytes.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::mem::discriminant;
+
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
 use crate::pointer::keys_of;
@@ -29,7 +31,7 @@ pub(super) struct Reading {
 }
 
 /// The name and the alias of each field that a map has under both, by the address of the map.
-pub(crate) type PassedOver = BTreeMap<*const BTreeMap<String, Value>, BTreeSet<(String, String)>>;
+pub(crate) type PassedOver = SortedMap<*const BTreeMap<String, Value>, SortedSet<(String, String)>>;
 
 /// A key that the type `ty` passes over in maps that also have the key `field`.
 #[derive(Clone)]
@@ -164,9 +166,9 @@ struct Candidates<'a> {
     field: &'a str,
     /// The path of the error. Inside a buffer, the faulty map can be further down.
     path: Vec<String>,
-    all: BTreeSet<&'a str>,
-    above: BTreeSet<&'a str>,
-    of_same_kind: BTreeSet<&'a str>,
+    all: SortedSet<&'a str>,
+    above: SortedSet<&'a str>,
+    of_same_kind: SortedSet<&'a str>,
 }
 
 impl<'a> Candidates<'a> {

@@ -1,9 +1,9 @@
 //! Turns a `Serialize` type into a [`Node`]. Enums, options and map keys take the same form as in `serde_json`.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use crdt_core::codec::Reader;
+use crdt_core::util::sorted::SortedMap;
 use serde::ser::{self, Error as _, Serialize};
 
 use super::node::{Absent, ListKind, MapKind, Node, ScalarKind};
@@ -70,7 +70,7 @@ impl Serializer {
     }
 
     fn map(self, name: &'static str, variant: Option<&'static str>) -> Result<MapBuilder, ValueError> {
-        let (entries, skipped) = (BTreeMap::new(), Vec::new());
+        let (entries, skipped) = (SortedMap::new(), Vec::new());
         let inner = Serializer { field_of: variant.is_none().then_some(name), ..self.nested()? };
         Ok(MapBuilder { inner, entries, skipped, key: String::new(), name, variant, is_flattened: false })
     }
@@ -93,7 +93,7 @@ fn collection(mut items: Vec<Node>, type_name: &str) -> Node {
     match type_name.split('<').next().and_then(|path| path.rsplit("::").next()) {
         Some("HashSet") => {
             // Equal sets give equal nodes, whatever their hashers.
-            let sorted: BTreeMap<String, Node> =
+            let sorted: SortedMap<String, Node> =
                 items.into_iter().map(|item| (format!("{:?}", item.to_value()), item)).collect();
             items = sorted.into_values().collect();
         }
@@ -299,7 +299,7 @@ list_traits! {
 
 struct MapBuilder {
     inner: Serializer,
-    entries: BTreeMap<String, Node>,
+    entries: SortedMap<String, Node>,
     skipped: Vec<&'static str>,
     /// The key of the next value of a map.
     key: String,

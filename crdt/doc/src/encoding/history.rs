@@ -14,10 +14,10 @@
 //! `after` counts from the end of the replica's span in the previous step that has one.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use crdt_core::codec::{DecodeError, Reader, Writer, seal, unseal};
 use crdt_core::delta::{read_id, span};
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Delta, ReplicaId};
 
 use super::delta::Source;
@@ -77,7 +77,7 @@ fn with_body(delta: &Delta, body: Vec<u8>) -> Delta {
 
 fn encode_steps(outer: &Delta, steps: impl Iterator<Item = Step>) -> Vec<u8> {
     let mut w = Writer::with_table(outer.replicas());
-    let mut ends = BTreeMap::new();
+    let mut ends = SortedMap::new();
     for Step { delta, is_start } in steps {
         w.u64(delta.spans.len() as u64 * 2 + u64::from(is_start));
         for span in &delta.spans {
@@ -199,7 +199,7 @@ impl<'a> Steps<'a> {
 
     fn decode(&self, mut visit: impl FnMut(&Step)) -> Result<(), DecodeError> {
         let mut r = Reader::new(self.bytes.get(self.start..).unwrap_or_default(), &self.table);
-        let (mut step, mut ends) = (Step::default(), BTreeMap::new());
+        let (mut step, mut ends) = (Step::default(), SortedMap::new());
         while r.remaining() > 0 {
             decode_step(&mut r, &mut ends, &mut step)?;
             visit(&step);
@@ -211,7 +211,7 @@ impl<'a> Steps<'a> {
 /// Decodes the next step into `step`. `ends` has the end of each replica's last span.
 fn decode_step(
     r: &mut Reader<'_>,
-    ends: &mut BTreeMap<ReplicaId, u64>,
+    ends: &mut SortedMap<ReplicaId, u64>,
     step: &mut Step,
 ) -> Result<(), DecodeError> {
     let (head, delta) = (r.u64()?, &mut step.delta);

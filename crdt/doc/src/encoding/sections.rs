@@ -18,7 +18,6 @@ use std::sync::{Arc, OnceLock};
 
 use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::dots::DotStore;
-use crdt_core::util::sorted_map::collect_small;
 use crdt_core::{ApplyError, Dot, ReplicaId, Span, VersionVector};
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
@@ -123,7 +122,7 @@ pub(super) fn decode_sections(
     s.end()?;
     r.end()?;
     check(&version, horizon.cut(), &heads, &all, &delta)?;
-    let marks = collect_small(delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
+    let marks = delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())).collect();
     let graph = EventGraph::restored(version, heads, order, horizon);
     Ok(State::restored(author, graph, delta.fragment, delta.removals.into(), texts, marks, Some(damage)))
 }

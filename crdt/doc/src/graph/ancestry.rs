@@ -9,8 +9,9 @@
 
 mod clocks;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::{EventGraph, Parents};
@@ -33,7 +34,7 @@ const CLOCKS_FROM: usize = if cfg!(all(debug_assertions, feature = "small-blocks
 /// A cache of searches, by author. It must be cleared when events that it was asked about are not added to the graph.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ancestry {
-    searches: BTreeMap<ReplicaId, Search>,
+    searches: SortedMap<ReplicaId, Search>,
     /// The number of replicas that the searches have reached, added up.
     reached: usize,
     /// The last answer: an event, and the latest event of another replica that it is known to have seen.
@@ -47,7 +48,7 @@ struct Search {
     /// The author's event from which the search runs.
     tip: u64,
     /// For each replica, the events that were seen but whose parents are not followed yet. Earlier ones are followed.
-    reached: BTreeMap<ReplicaId, Span>,
+    reached: SortedMap<ReplicaId, Span>,
     /// The replicas that may have such events.
     open: VecDeque<ReplicaId>,
 }

@@ -1,8 +1,8 @@
 //! Draws an event graph: [`EventGraph::to_dot`] for Graphviz, and [`EventGraph::to_mermaid`] for Markdown.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::EventGraph;
@@ -58,13 +58,13 @@ impl EventGraph {
 
     /// The events as runs, split before events with other parents and after events that others build on; by first
     /// event.
-    fn segments(&self) -> BTreeMap<Dot, Span> {
-        let mut ends: BTreeSet<Dot> = BTreeSet::new();
+    fn segments(&self) -> SortedMap<Dot, Span> {
+        let mut ends: SortedSet<Dot> = SortedSet::new();
         for (event, parents) in self.all_parents().0.iter() {
             ends.insert(Dot::new(event.replica, event.seq - 1));
             ends.extend(parents.iter().copied());
         }
-        let mut segments = BTreeMap::new();
+        let mut segments = SortedMap::new();
         for (replica, last) in self.version.iter() {
             let cuts = ends.range(Dot::new(replica, 1)..Dot::new(replica, last)).map(|end| end.seq);
             let mut after = 0;
@@ -76,7 +76,7 @@ impl EventGraph {
         segments
     }
 
-    fn arrows(&self, segments: &BTreeMap<Dot, Span>) -> Vec<(Span, Span)> {
+    fn arrows(&self, segments: &SortedMap<Dot, Span>) -> Vec<(Span, Span)> {
         let ending_with = |dot: Dot| segments.range(..=dot).next_back().map(|(_, span)| *span);
         let mut arrows = Vec::new();
         for (first, to) in segments {
@@ -88,8 +88,8 @@ impl EventGraph {
     }
 }
 
-fn by_replica(segments: &BTreeMap<Dot, Span>) -> BTreeMap<ReplicaId, Vec<Span>> {
-    let mut all: BTreeMap<ReplicaId, Vec<Span>> = BTreeMap::new();
+fn by_replica(segments: &SortedMap<Dot, Span>) -> SortedMap<ReplicaId, Vec<Span>> {
+    let mut all: SortedMap<ReplicaId, Vec<Span>> = SortedMap::new();
     segments.values().for_each(|span| all.entry(span.replica).or_default().push(*span));
     all
 }

@@ -1,8 +1,6 @@
 //! [`Horizon`]: the version up to which an event graph has been garbage-collected, and the check that new events depend on all of it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Span, VersionVector};
 
 use super::Parents;
@@ -18,7 +16,7 @@ pub(crate) struct Horizon {
 
 /// The heads of the horizon that events have seen. There is an entry for each event that has seen more of
 /// them than the previous event of its replica.
-pub(crate) type Sightings = BTreeMap<Dot, Vec<Dot>>;
+pub(crate) type Sightings = SortedMap<Dot, Vec<Dot>>;
 
 impl Horizon {
     pub(crate) const fn new(cut: VersionVector, heads: Vec<Dot>) -> Horizon {
@@ -40,7 +38,7 @@ impl Horizon {
     /// The horizon moved forward to `cut`; `parents` are those of the events after the current one.
     pub(super) fn moved(&self, cut: VersionVector, parents: &Parents) -> Horizon {
         let named = parents.0.iter().filter(|(event, _)| cut.contains(**event)).flat_map(|(_, named)| named);
-        let named: BTreeSet<Dot> = named.copied().lean_collect();
+        let named: SortedSet<Dot> = named.copied().collect();
         let last = cut.iter().map(|(replica, seq)| Dot::new(replica, seq));
         let is_head = |dot: &Dot| {
             let new = self.cut.get(dot.replica) < dot.seq;
@@ -89,7 +87,7 @@ impl Horizon {
             }
             let named = parents.0.get(&first).into_iter().flatten();
             let others = named.flat_map(|parent| self.seen(*parent, &[known, &fresh]));
-            let seen: BTreeSet<Dot> = before.iter().chain(others).copied().lean_collect();
+            let seen: SortedSet<Dot> = before.iter().chain(others).copied().collect();
             if all && seen.len() < self.heads.len() && Purpose::of(span.replica).is_none() {
                 return None;
             }

@@ -1,8 +1,7 @@
 //! [`LinearOrder`]: all events of a document in one causal order, in which files store text operations.
 
-use std::collections::BTreeMap;
-
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
 
 const FEW_TURNS: usize = 8;
@@ -16,13 +15,13 @@ pub(crate) type Turn = (u64, Span);
 pub(crate) struct LinearOrder {
     all: Vec<Turn>,
     /// The turns of each replica, as indices into `all`.
-    of: BTreeMap<ReplicaId, Vec<u32>>,
+    of: SortedMap<ReplicaId, Vec<u32>>,
 }
 
 impl LinearOrder {
     /// The spans of each replica ascend.
     pub(crate) fn new(order: Vec<Span>) -> LinearOrder {
-        let mut of: BTreeMap<ReplicaId, Vec<u32>> = BTreeMap::new();
+        let mut of: SortedMap<ReplicaId, Vec<u32>> = SortedMap::new();
         let mut before = 0;
         let turn = |(n, span): (u32, Span)| {
             of.entry(span.replica).or_default().push(n);

@@ -1,8 +1,7 @@
 //! [`Log`]: consecutive steps of a history, with an index by their events.
 
-use std::collections::BTreeMap;
-
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
 use crate::encoding::history::Step;
@@ -16,7 +15,7 @@ pub(super) struct Log {
     /// The offset of each step in `bytes`.
     offsets: Vec<usize>,
     /// For each author, the steps that brought new events of it: the last such event, and the index of the step.
-    by_author: BTreeMap<ReplicaId, Vec<(u64, usize)>>,
+    by_author: SortedMap<ReplicaId, Vec<(u64, usize)>>,
 }
 
 impl Log {

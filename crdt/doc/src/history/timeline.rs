@@ -9,9 +9,9 @@
 //! which they arrived here. A further one is made for an author whose versions it misses, and takes them in that
 //! author's order.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::{History, HistoryError, Replay};
@@ -92,7 +92,7 @@ struct Timeline {
     /// The versions in order, beginning with the empty one.
     points: Vec<Point>,
     /// For the last event of each author in each step, the number of events in the version after that step.
-    reached: BTreeMap<Dot, u128>,
+    reached: SortedMap<Dot, u128>,
     /// The version that was found last and its number of events. Others are located relative to it, which avoids
     /// a pass over all authors.
     anchor: (VersionVector, u128),
@@ -119,7 +119,7 @@ impl Timeline {
             end: VersionVector::new(),
             patches: Vec::new(),
             points: vec![Point::default()],
-            reached: BTreeMap::new(),
+            reached: SortedMap::new(),
             anchor: (VersionVector::new(), 0),
         }
     }

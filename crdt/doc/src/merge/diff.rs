@@ -6,11 +6,11 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
 
 use crdt_core::context::DotRanges;
 use crdt_core::dots::DotStore;
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Delta, Dot, Span, VersionVector};
 
 use crate::derived::Purpose;
@@ -146,7 +146,7 @@ impl<'a> Diff<'a> {
         if self.state.is_behind(self.since) {
             return self.state.version().clone();
         }
-        let mut with = BTreeSet::new();
+        let mut with = SortedSet::new();
         loop {
             let until = self.state.graph().step(self.since, events, &with, whole_runs);
             let spans: Vec<Span> = until.since(self.since).collect();

@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use crdt_core::tree::NodeId;
-use crdt_core::util::sorted_map::collect_small;
 
 use super::{PatchError, check_length};
 use crate::change::TreePatch;
@@ -19,7 +18,7 @@ pub(super) fn apply(rows: &mut Vec<Value>, patch: &TreePatch, path: &str) -> Res
             }
             let (at, depth) = outline.place(*parent, *index, &(0..0))?;
             let row = [("data", data.clone()), ("depth", depth.into()), ("id", id_of(*node).into())];
-            rows.insert(at, Value::Map(collect_small(row.map(|(key, value)| (key.to_owned(), value)))));
+            rows.insert(at, Value::map_of(row.map(|(key, value)| (key.to_owned(), value))));
         }
         TreePatch::Move { node, parent, index } => {
             let moved = outline.subtree(*node)?;

@@ -1,11 +1,11 @@
 //! Formats a document for people, as an outline that shows who wrote each value.
 
-use std::collections::BTreeMap;
 use std::fmt::{self, Formatter};
 
 use crdt_core::dots::{DotSet, DotStore};
 use crdt_core::register::LwwRegister;
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId};
 
 use crate::state::State;
@@ -90,7 +90,7 @@ impl Lines<'_> {
 fn text(f: &mut Formatter<'_>, state: &State, path: &Path) -> fmt::Result {
     let Some(text) = state.texts().get(path) else { return Ok(()) };
     write!(f, " {}", Value::from(text.to_string()))?;
-    let mut by_author: BTreeMap<ReplicaId, i64> = BTreeMap::new();
+    let mut by_author: SortedMap<ReplicaId, i64> = SortedMap::new();
     text.dots().for_each(|dot| *by_author.entry(dot.replica).or_default() += 1);
     shares(f, by_author.into_iter())
 }

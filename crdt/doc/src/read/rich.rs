@@ -45,7 +45,7 @@ impl Formatter {
         if attributes.is_empty() {
             return content;
         }
-        Value::Map([("insert".to_owned(), content), ("attributes".to_owned(), Value::Map(attributes))].into())
+        Value::map_of([("insert".to_owned(), content), ("attributes".to_owned(), Value::Map(attributes))])
     }
 
     /// Replaces each formatted text in `value`, which is at `pointer`, with what `blocks` gives for it, or else

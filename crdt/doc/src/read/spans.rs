@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use crdt_core::util::sorted_map::collect_small;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::state::State;
 use crate::state::marks::{Index, Rank, Sweep, winners};
@@ -16,7 +16,7 @@ use crate::value::{Scalar, Value};
 pub struct Attributes<'a>(Vec<(&'a str, &'a Scalar)>);
 
 impl<'a> Attributes<'a> {
-    fn of(shown: &BTreeMap<&'a str, &'a Scalar>) -> Attributes<'a> {
+    fn of(shown: &SortedMap<&'a str, &'a Scalar>) -> Attributes<'a> {
         Attributes(shown.iter().map(|(key, value)| (*key, *value)).collect())
     }
 
@@ -42,7 +42,7 @@ impl<'a> Attributes<'a> {
 
     /// A copy as plain data.
     pub fn to_value(&self) -> Value {
-        Value::Map(collect_small(self.iter().map(|(key, value)| (key.to_owned(), value.clone().into()))))
+        Value::map_of(self.iter().map(|(key, value)| (key.to_owned(), value.clone().into())))
     }
 }
 
@@ -125,8 +125,8 @@ impl<'a> Spans<'a> {
     /// The spans as a Quill delta.
     pub(crate) fn into_delta(self) -> Value {
         let piece = |span: TextSpan<'_>| {
-            let mut piece: BTreeMap<_, Value> =
-                collect_small([("insert".to_owned(), span.to_string().into())]);
+            let mut piece = BTreeMap::new();
+            piece.insert("insert".to_owned(), span.to_string().into());
             if !span.attributes().is_empty() {
                 piece.insert("attributes".to_owned(), span.attributes().to_value());
             }

@@ -1,8 +1,6 @@
 //! Records the deletions and replacements of keys, and reports each by one patch with the key's whole new value.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::Recorder;
 use super::set_values::SetValues;
@@ -54,7 +52,7 @@ impl Recorder {
     /// Replaces the patches under each deleted key by one at the end. They describe the new value, and so do not
     /// apply to the old one.
     pub(super) fn report_deleted_keys(&self, state: &State, patches: &mut Vec<Patch>, sets: &mut SetValues) {
-        let (mut whole, mut visible) = (BTreeMap::new(), BTreeMap::new());
+        let (mut whole, mut visible) = (SortedMap::new(), SortedMap::new());
         // Finding out that a map is empty takes a pass over its deleted keys, so it is done once.
         let mut is_visible =
             |map: &Path| *visible.entry(map.clone()).or_insert_with(|| state.is_visible(map));
@@ -64,7 +62,7 @@ impl Recorder {
             return;
         }
         sets.forget_positions();
-        let pointers: BTreeSet<String> = whole.keys().cloned().lean_collect();
+        let pointers: SortedSet<String> = whole.keys().cloned().collect();
         let is_below = |path: &str| path.match_indices('/').any(|(end, _)| pointers.contains(&path[..end]));
         patches.retain(|patch| !pointers.contains(patch.path()) && !is_below(patch.path()));
         let outermost = whole.into_iter().filter(|(path, _)| !is_below(path));

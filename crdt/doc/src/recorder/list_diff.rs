@@ -4,10 +4,9 @@
 //! elements were at the placeholders that a change touches, and to compare them with the elements there
 //! afterwards. The cost does not depend on the length of the list.
 
-use std::collections::BTreeMap;
-
 use crdt_core::log::Log;
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, Hlc};
 
 use crate::state::list::List;
@@ -20,7 +19,7 @@ pub(super) struct ListDiff {
     /// Whether there was any element.
     pub(super) was_shown: bool,
     /// For each placeholder that was touched: the element there.
-    at: BTreeMap<Dot, Option<Dot>>,
+    at: SortedMap<Dot, Option<Dot>>,
 }
 
 /// A splice: adjacent elements that were removed (`gone`), and those inserted in their place (`come`).
@@ -58,7 +57,7 @@ impl ListDiff {
     /// The state before a change of the list with this order, if there is one.
     pub(super) fn new(list: Option<&List>, order: Option<&Text>) -> Self {
         let len = order.map_or(0, |order| list.map_or(order.len(), |list| list.len(order)));
-        ListDiff { was_shown: len > 0, at: BTreeMap::new() }
+        ListDiff { was_shown: len > 0, at: SortedMap::new() }
     }
 
     /// Records which elements are at placeholders before that may change; the first record of each counts.
@@ -101,12 +100,12 @@ pub(super) struct LogDiff {
     /// Whether there was any entry.
     pub(super) was_shown: bool,
     /// For each entry that was touched: its stamp, if it was there.
-    at: BTreeMap<Dot, Option<Hlc>>,
+    at: SortedMap<Dot, Option<Hlc>>,
 }
 
 impl LogDiff {
     pub(super) fn new(log: Option<&Log<Scalar>>) -> Self {
-        LogDiff { was_shown: log.is_some_and(|log| !log.is_empty()), at: BTreeMap::new() }
+        LogDiff { was_shown: log.is_some_and(|log| !log.is_empty()), at: SortedMap::new() }
     }
 
     /// Records entries before they are added or removed; the first record of each counts.

@@ -1,9 +1,9 @@
 //! Computes the [`Patch`]es that describe how a transaction or merge changed the attributes of a text.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crdt_core::util::sort::{LeanCollect, LeanSort};
+use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Span};
 
 use crate::change::Patch;
@@ -14,7 +14,7 @@ use crate::text::Text;
 use crate::value::Scalar;
 
 /// For each key, the ranges where its value changed, with the new value.
-type Found<'a> = BTreeMap<&'a str, Vec<(Range<usize>, Option<&'a Scalar>)>>;
+type Found<'a> = SortedMap<&'a str, Vec<(Range<usize>, Option<&'a Scalar>)>>;
 
 /// The attribute patches of the text at a pointer, after the marks in `changes` were added and removed, and the spans in
 /// `inserted` were written. Each span was inserted in one place, and anything within it later. Inserted text has no
@@ -38,8 +38,8 @@ pub(super) fn patches(
     for range in &new {
         note_all(text, index, range.clone(), &mut found);
     }
-    let added: BTreeSet<Dot> = changes.added.iter().map(|(dot, _)| *dot).lean_collect();
-    let mut changed: BTreeMap<&str, Vec<Placed<'_>>> = BTreeMap::new();
+    let added: SortedSet<Dot> = changes.added.iter().map(|(dot, _)| *dot).collect();
+    let mut changed: SortedMap<&str, Vec<Placed<'_>>> = SortedMap::new();
     for made in changes.added.iter().chain(&changes.removed) {
         if let Some(placed) = Placed::new(made, text).filter(|placed| placed.start.pos < placed.end.pos) {
             changed.entry(&made.1.key).or_default().push(placed);

@@ -1,10 +1,8 @@
 //! Records the change that a snapshot makes when it replaces a document.
 
-use std::collections::BTreeSet;
-
 use crdt_core::VersionVector;
 use crdt_core::context::DotRanges;
-use crdt_core::util::sorted_map::collect_small;
+use crdt_core::util::sorted::SortedSet;
 
 use super::Recorder;
 use crate::state::State;
@@ -22,8 +20,7 @@ impl Recorder {
             recorder.before_join(path, key, [here, there], &ended, old);
             recorder.moves(path, here, there);
         });
-        let paths: BTreeSet<Path> =
-            collect_small(old.texts().paths().chain(snapshot.texts().paths()).cloned());
+        let paths: SortedSet<Path> = old.texts().paths().chain(snapshot.texts().paths()).cloned().collect();
         for path in &paths {
             if path.is_list() {
                 recorder.whole_list(path, old);

@@ -1,9 +1,8 @@
 //! [`SetDiff`]: computes what a transaction or merge changed in a set.
 
-use std::collections::BTreeMap;
-
 use crdt_core::context::DotRanges;
 use crdt_core::set::{AwSet, RwSet};
+use crdt_core::util::sorted::SortedMap;
 
 use crate::change::Patch;
 use crate::state::container::Container;
@@ -73,12 +72,12 @@ impl<'a> Set<'a> {
 pub(super) struct SetDiff {
     len: usize,
     /// For each touched member, whether it was in the set.
-    touched: BTreeMap<Scalar, bool>,
+    touched: SortedMap<Scalar, bool>,
 }
 
 impl SetDiff {
     pub(super) fn new(set: Option<Set<'_>>) -> Self {
-        SetDiff { len: set.map_or(0, Set::len), touched: BTreeMap::new() }
+        SetDiff { len: set.map_or(0, Set::len), touched: SortedMap::new() }
     }
 
     /// Whether the set was too large to be reported by its whole value.

@@ -4,12 +4,10 @@
 //! enough to record the old positions of the touched nodes, as [`ListDiff`](super::list_diff::ListDiff) does
 //! for lists.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::Dot;
 use crdt_core::tree::{NodeId, OrderKey, Parent, Sibling, Tree};
 use crdt_core::util::sort::LeanSort;
-use crdt_core::util::sorted_map::collect_small;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::common;
 use super::list_diff::Splice;
@@ -23,14 +21,13 @@ pub(super) struct TreeDiff {
     pub(super) was_shown: bool,
     /// The old place of each touched node, if it existed. Nodes whose last move was ignored are here from the start,
     /// because any change may affect them; all others were where they had been put.
-    at: BTreeMap<NodeId, Option<(Parent, OrderKey)>>,
+    at: SortedMap<NodeId, Option<(Parent, OrderKey)>>,
 }
 
 impl TreeDiff {
     /// The state before a change of a tree, if there is one.
     pub(super) fn new(tree: Option<&Tree<()>>) -> Self {
-        let gave_way =
-            |tree: &Tree<()>| collect_small(tree.gave_way().map(|node| (node, tree.standing(node))));
+        let gave_way = |tree: &Tree<()>| tree.gave_way().map(|node| (node, tree.standing(node))).collect();
         TreeDiff {
             was_shown: tree.is_some_and(|tree| tree.child_count(None) > 0),
             at: tree.map(gave_way).unwrap_or_default(),
@@ -54,20 +51,20 @@ impl TreeDiff {
     pub(super) fn patches(
         &self,
         now: &Tree<()>,
-        came: &mut BTreeSet<Dot>,
+        came: &mut SortedSet<Dot>,
         data: impl Fn(NodeId) -> Value,
     ) -> Vec<TreePatch> {
         let gave_way = || now.gave_way().filter(|node| !self.at.contains_key(node));
         let touched = || self.at.keys().copied().chain(gave_way());
         let mut before =
-            OldTree { diff: self, now, nearest_touched: now.nearest_of(touched()), shown: BTreeMap::new() };
+            OldTree { diff: self, now, nearest_touched: now.nearest_of(touched()), shown: SortedMap::new() };
         let depth = |place: Parent| match place {
             Parent::Root => Some(0),
             Parent::Trash => None,
             Parent::Node(node) => Some(now.depth(node)? + 1),
         };
         // The visible places, from the top down, with what was removed and inserted at each.
-        let mut places: BTreeMap<(usize, Parent), Vec<(Sibling, bool)>> = BTreeMap::new();
+        let mut places: SortedMap<(usize, Parent), Vec<(Sibling, bool)>> = SortedMap::new();
         let mut removed = Vec::new();
         for node in touched() {
             let (stood, stands) = (self.stood(now, node), now.standing(node));
@@ -87,7 +84,7 @@ impl TreeDiff {
                 }
             }
         }
-        let (mut patches, mut moved) = (Vec::new(), BTreeSet::new());
+        let (mut patches, mut moved) = (Vec::new(), SortedSet::new());
         while let Some(((depth, place), mut changed)) = places.pop_first() {
             changed.lean_sort_unstable();
             let parent = match place {
@@ -100,7 +97,7 @@ impl TreeDiff {
                 Splice::add(&mut splices, index, (!has_come).then_some(*node), has_come.then_some(*node));
             }
             // Nodes that are still to be removed, and precede the place of the next new one.
-            let mut waiting = BTreeSet::new();
+            let mut waiting = SortedSet::new();
             for Splice { index, gone, come } in splices {
                 let mut stays = common(&gone, &come).into_iter().peekable();
                 let mut gone = gone.into_iter();
@@ -139,7 +136,7 @@ struct OldTree<'a, F> {
     /// Finds the nearest touched node at or above a node of the current tree.
     nearest_touched: F,
     /// The answers so far.
-    shown: BTreeMap<NodeId, bool>,
+    shown: SortedMap<NodeId, bool>,
 }
 
 impl<F: Fn(NodeId) -> Option<NodeId>> OldTree<'_, F> {

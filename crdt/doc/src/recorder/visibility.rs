@@ -3,7 +3,7 @@
 //! Several containers can share a name, and only one of them is shown. The patches of a container describe
 //! its own content, so they are only meaningful while that container is the one that is shown.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::{Recorder, empty_value};
 use crate::state::State;
@@ -15,11 +15,11 @@ use crate::text::TextPatch;
 #[derive(Debug, Default)]
 pub(super) struct Visibility {
     /// Containers whose patches are left out, together with those of everything below them.
-    muted: BTreeSet<Path>,
+    muted: SortedSet<Path>,
     /// Containers that now hide another value. A patch sets each to an empty value before its own patches.
-    pub(super) reset: BTreeSet<Path>,
+    pub(super) reset: SortedSet<Path>,
     /// Containers whose whole value is reported after all other patches.
-    pub(super) whole: BTreeSet<Path>,
+    pub(super) whole: SortedSet<Path>,
 }
 
 impl Visibility {
@@ -29,7 +29,7 @@ impl Visibility {
         }
         let before = Before::new(recorder, state);
         let mut visibility = Visibility::default();
-        let mut checked = BTreeSet::new();
+        let mut checked = SortedSet::new();
         for path in before.changed.iter().copied() {
             let Some((_, key)) = path.parent() else { continue };
             if key.ty == ContainerType::Present {
@@ -163,7 +163,7 @@ impl Recorder {
     }
 
     /// Keeps the names, each with its parent, under which a container has appeared or disappeared.
-    pub(crate) fn retain_changed_types(&self, state: &State, names: &mut BTreeSet<(Path, Name)>) {
+    pub(crate) fn retain_changed_types(&self, state: &State, names: &mut SortedSet<(Path, Name)>) {
         if !names.is_empty() {
             let before = Before::new(self, state);
             names.retain(|(parent, name)| {
@@ -198,21 +198,21 @@ struct Before<'a> {
     recorder: &'a Recorder,
     state: &'a State,
     /// The containers that changed.
-    changed: BTreeSet<&'a Path>,
+    changed: SortedSet<&'a Path>,
     /// How many characters each changed text has gained.
-    growth: BTreeMap<&'a Path, isize>,
+    growth: SortedMap<&'a Path, isize>,
 }
 
 impl<'a> Before<'a> {
     fn new(recorder: &'a Recorder, state: &'a State) -> Self {
-        let mut growth = BTreeMap::new();
+        let mut growth = SortedMap::new();
         for (path, patch) in &recorder.texts {
             *growth.entry(path).or_default() += match patch {
                 TextPatch::Insert { text, .. } => text.chars().count() as isize,
                 TextPatch::Delete { len, .. } => -(len.chars() as isize),
             };
         }
-        let mut changed = BTreeSet::new();
+        let mut changed = SortedSet::new();
         changed.extend(growth.keys().copied());
         changed.extend(recorder.lists.keys().chain(recorder.logs.keys()).chain(recorder.trees.keys()));
         let is_marks = |path: &Path| path.parent().is_some_and(|(_, key)| key.ty == ContainerType::Marks);
@@ -259,7 +259,7 @@ impl<'a> Before<'a> {
             ContainerType::Map if self.changed_below(path).next().is_some() => {
                 let children = state.children(path);
                 let changed = self.changed_below(path).filter_map(|below| below.keys().get(path.depth()));
-                let mut seen = BTreeSet::new();
+                let mut seen = SortedSet::new();
                 let keys = state.child_keys(path, children).chain(changed).filter(|key| seen.insert(*key));
                 let mut keys = keys.filter(|key| recorder.was_current(path, children, key));
                 let was_cleared = recorder.touched.get(path).is_some_and(Option::is_some);

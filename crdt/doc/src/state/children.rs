@@ -21,14 +21,13 @@ mod row_cache;
 mod stored;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use std::fmt;
 
 use crdt_core::codec::{DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotSorter, DotStore};
 use crdt_core::util::sort::LeanSort;
-use crdt_core::util::sorted_map::collect_small;
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Dot, Span, VersionVector};
 use smallvec::SmallVec;
 
@@ -225,9 +224,9 @@ impl Children {
     }
 
     /// The keys under which one of these events has a live dot.
-    pub(crate) fn keys_within(&self, events: &DotRanges) -> BTreeSet<Key> {
+    pub(crate) fn keys_within(&self, events: &DotRanges) -> SortedSet<Key> {
         let keys = self.candidates(events.iter_ranges(), &|dot| events.contains(dot));
-        collect_small(keys.into_iter().filter(|key| self.candidate_holds_any(key, events)))
+        keys.into_iter().filter(|key| self.candidate_holds_any(key, events)).collect()
     }
 
     /// Whether one of these events has a live dot here.

@@ -7,8 +7,7 @@
 
 mod list;
 
-use std::collections::BTreeMap;
-
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::State;
@@ -45,12 +44,12 @@ pub(crate) fn family_of_key(purpose: Purpose, map: &Path, key: &str) -> Family {
 pub(crate) struct InitialContent<'a> {
     state: &'a State,
     /// A key has several authors if versions of an app disagree.
-    authors: BTreeMap<Family, Vec<ReplicaId>>,
+    authors: SortedMap<Family, Vec<ReplicaId>>,
 }
 
 impl<'a> InitialContent<'a> {
     pub(crate) fn of(state: &'a State) -> Self {
-        let mut authors = BTreeMap::<Family, Vec<ReplicaId>>::new();
+        let mut authors = SortedMap::<Family, Vec<ReplicaId>>::new();
         for id in Purpose::Initial.ids_in(state.version()) {
             if let Some(family) = Family::of(id, Purpose::Initial) {
                 authors.entry(family).or_default().push(id);
@@ -147,7 +146,7 @@ impl<'a> InitialContent<'a> {
 
     /// The first event of each replica that has written to some containers without the content of these authors.
     fn written_apart(&self, paths: &[Path], authors: &[ReplicaId]) -> Vec<Dot> {
-        let mut first = BTreeMap::<ReplicaId, Dot>::new();
+        let mut first = SortedMap::<ReplicaId, Dot>::new();
         let mut note = |event: Dot| {
             first.entry(event.replica).and_modify(|first| *first = event.min(*first)).or_insert(event);
         };

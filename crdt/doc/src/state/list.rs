@@ -14,13 +14,12 @@
 
 pub(crate) mod move_index;
 
-use std::collections::BTreeSet;
-
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotStore, is_within};
 use crdt_core::map::OrMap;
 use crdt_core::register::LwwRegister;
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Dot, Hlc, Span, VersionVector};
 use smallvec::SmallVec;
 
@@ -220,9 +219,9 @@ impl List {
     }
 
     /// The elements whose position may change in a join with `other`, which has seen the `ended` dots.
-    fn unsettled_by(&self, other: &List, ended: &DotRanges) -> BTreeSet<Dot> {
+    fn unsettled_by(&self, other: &List, ended: &DotRanges) -> SortedSet<Dot> {
         if self.slots.is_empty() && other.slots.is_empty() {
-            return BTreeSet::new();
+            return SortedSet::new();
         }
         let mut moved = self.slots.keys_within(ended);
         moved.extend(other.moved());

@@ -23,13 +23,12 @@ mod pieces;
 mod style;
 pub(crate) mod sweep;
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotStore, within};
-use crdt_core::util::sorted_map::collect_small;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, Hlc};
 use smol_str::SmolStr;
 
@@ -154,7 +153,7 @@ pub(crate) type MarkEntry = (Dot, Arc<Mark>);
 
 /// The marks of one text, except those that a newer one has ended.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(crate) struct Marks(BTreeMap<Dot, Arc<Mark>>);
+pub(crate) struct Marks(SortedMap<Dot, Arc<Mark>>);
 
 impl Marks {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Dot, &Arc<Mark>)> {
@@ -199,7 +198,7 @@ impl Marks {
 }
 
 /// The indexes of all texts that have marks, by path; each is built when first needed.
-pub(crate) type Indexes = BTreeMap<Path, OnceLock<Index>>;
+pub(crate) type Indexes = SortedMap<Path, OnceLock<Index>>;
 
 /// The marks that a transaction or merge added to and removed from one text.
 #[derive(Clone, Debug, Default)]
@@ -244,7 +243,7 @@ impl DotStore for Marks {
 
     fn part(&self, wanted: &DotRanges) -> Self {
         let part = within(&self.0, wanted.iter_ranges());
-        Marks(collect_small(part.map(|(dot, mark)| (*dot, Arc::clone(mark)))))
+        Marks(part.map(|(dot, mark)| (*dot, Arc::clone(mark))).collect())
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
@@ -266,7 +265,7 @@ impl Encode for Marks {
 
 impl Decode for Marks {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let mut marks: BTreeMap<Dot, Arc<Mark>> = BTreeMap::new();
+        let mut marks: SortedMap<Dot, Arc<Mark>> = SortedMap::new();
         for _ in 0..r.count(7)? {
             let dot = r.dot()?;
             if marks.last_key_value().is_some_and(|(last, _)| *last >= dot) {

@@ -1,6 +1,6 @@
 //! Translates the keys of maps into the names of their current [generations](Generation).
 
-use std::collections::BTreeSet;
+use crdt_core::util::sorted::SortedSet;
 
 use super::State;
 use super::container::Container;
@@ -14,8 +14,8 @@ impl State {
     }
 
     /// The names of the generations of a key that may have content. It may leave out the first one if there is no other.
-    pub(crate) fn generation_names(&self, map: &Path, key: &str) -> BTreeSet<Name> {
-        let mut names = BTreeSet::new();
+    pub(crate) fn generation_names(&self, map: &Path, key: &str) -> SortedSet<Name> {
+        let mut names = SortedSet::new();
         let Some(children) = self.children(map).filter(|map| has_deleted_keys(map)) else { return names };
         let first = Name::from(key);
         names.extend(children.types_of(&first).next().map(|_| first));

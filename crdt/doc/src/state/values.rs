@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use crdt_core::Dot;
 use crdt_core::tree::NodeId;
-use crdt_core::util::sorted_map::collect_small;
 
 use super::State;
 use super::container::{Children, Container};
@@ -175,7 +174,7 @@ impl State {
             ("depth", Value::from(depth as i64)),
             ("id", id_of(node).into()),
         ];
-        Value::Map(collect_small(row.map(|(key, value)| (key.to_owned(), value))))
+        Value::map_of(row.map(|(key, value)| (key.to_owned(), value)))
     }
 
     pub(super) fn row_value(&self, path: &Path, node: NodeId) -> Option<Value> {

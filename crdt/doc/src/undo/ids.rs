@@ -4,9 +4,8 @@
 //! does not restore the tombstones, though, and a redo may leave them in another order. The cursor therefore
 //! takes its place from the text in which an ordinary edit deleted the character.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::inverse::{Inverse, Inverses};
@@ -23,13 +22,13 @@ pub(crate) struct IdMap {
     characters: IdRuns,
     elements: IdRuns,
     /// The text or list that holds the copies from an event on, up to the next entry.
-    containers: BTreeMap<Dot, Path>,
+    containers: SortedMap<Dot, Path>,
     /// The copies that an undo or a redo has deleted again.
     deleted_by_undo: DotRanges,
     /// The list elements that were restored under their own ids, and so can be deleted several times.
-    revived: BTreeMap<Dot, Revived>,
+    revived: SortedMap<Dot, Revived>,
     /// The deleted keys that were restored: the path of the map and the new name of each.
-    keys: BTreeSet<(Path, Name)>,
+    keys: SortedSet<(Path, Name)>,
     /// The marks that have been undone, and those that undoing and redoing wrote.
     own_marks: DotRanges,
     /// The replica ids under which the document has written the steps.
@@ -242,7 +241,7 @@ impl IdMap {
 #[derive(Clone, Debug, Default)]
 struct IdRuns {
     /// From the first event of a run to the length of the run and its new first event.
-    runs: BTreeMap<Dot, (u64, Dot)>,
+    runs: SortedMap<Dot, (u64, Dot)>,
 }
 
 impl IdRuns {

@@ -3,8 +3,7 @@
 //! It records the attributes that the text had, because the marks that gave them may be gone by the time of the undo,
 //! or anchored to characters that have been restored under new ids.
 
-use std::collections::BTreeMap;
-
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, Hlc};
 use smol_str::SmolStr;
 
@@ -50,7 +49,7 @@ impl Boundary {
         (anchor, rank): Edge,
         index: &Index,
         text: &Text,
-        typed_behind: &mut BTreeMap<usize, Option<Dot>>,
+        typed_behind: &mut SortedMap<usize, Option<Dot>>,
     ) -> Self {
         // Text typed in the gap must stay on the same side of the anchor.
         let fallback = rank.deleted().map(|(deleted, _)| {
@@ -74,7 +73,7 @@ impl Reformat {
         (from, to): (Edge, Edge),
         (text, index): (&Text, &Index),
     ) -> Reformat {
-        let mut typed_behind = BTreeMap::new();
+        let mut typed_behind = SortedMap::new();
         let mut boundary = |edge: Edge| Boundary::new(edge, index, text, &mut typed_behind);
         let start = boundary(from);
         let run = |piece: Piece<'_>| Run {
@@ -90,7 +89,7 @@ impl Reformat {
     pub(super) fn whole_text(text: &Text, index: &Index, event: Dot) -> Vec<Reformat> {
         let from = (Cursor::new(None, Side::After), Rank::behind(0));
         let to = (Cursor::new(None, Side::Before), Rank::before(text.len()));
-        let mut by_key: BTreeMap<&SmolStr, Vec<Placed<'_>>> = BTreeMap::new();
+        let mut by_key: SortedMap<&SmolStr, Vec<Placed<'_>>> = SortedMap::new();
         for placed in index.between(from.1, to.1, text) {
             by_key.entry(&placed.mark.key).or_default().push(placed);
         }

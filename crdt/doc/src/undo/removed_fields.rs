@@ -1,9 +1,8 @@
 //! Keeps an undo from restoring the fields of a record that others have removed in the meantime.
 
-use std::collections::BTreeMap;
-
 use crdt_core::context::DotRanges;
 use crdt_core::dots::DotStore;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::inverse::Inverse;
@@ -13,7 +12,7 @@ use crate::state::path::{Key, Path};
 
 /// Drops the inverses that would restore such a plain field together with the rest of its record.
 pub(crate) fn drop_removed_fields(step: &mut Vec<Inverse>, state: &State, own: &[ReplicaId]) {
-    let mut fields = BTreeMap::new();
+    let mut fields = SortedMap::new();
     restored_fields(step, &mut fields);
     if fields.len() < 2 || state.version().len() <= own.len() {
         return;
@@ -30,7 +29,7 @@ fn field_of(inverse: &Inverse) -> Option<(Dot, &Path)> {
     path.parent().filter(|(_, key)| key.item_name().is_none()).map(|_| (old.event, path))
 }
 
-fn restored_fields<'a>(inverses: &'a [Inverse], fields: &mut BTreeMap<Dot, &'a Path>) {
+fn restored_fields<'a>(inverses: &'a [Inverse], fields: &mut SortedMap<Dot, &'a Path>) {
     for inverse in inverses {
         match inverse {
             Inverse::All(all) | Inverse::RestoreKey { content: all, .. } => restored_fields(all, fields),
@@ -50,9 +49,9 @@ fn retain(inverses: &mut Vec<Inverse>, removed: &DotRanges) {
 
 /// The fields that another replica has removed while it kept another field of their map. Otherwise it may have removed
 /// the whole record, which the undo restores.
-fn removed_alone(fields: &BTreeMap<Dot, &Path>, state: &State, own: &[ReplicaId]) -> DotRanges {
+fn removed_alone(fields: &SortedMap<Dot, &Path>, state: &State, own: &[ReplicaId]) -> DotRanges {
     let (all, log): (DotRanges, _) = (fields.keys().copied().collect(), state.removals());
-    let mut removers = BTreeMap::new();
+    let mut removers = SortedMap::new();
     for (by, ended) in log.iter().filter(|(by, _)| is_foreign(*by, own) && !log.removed().contains(*by)) {
         for field in ended.meet(&all).iter_ranges().flat_map(Span::dots) {
             let mut is_overwritten = false;
@@ -63,7 +62,7 @@ fn removed_alone(fields: &BTreeMap<Dot, &Path>, state: &State, own: &[ReplicaId]
         }
     }
     let map_of = |field: &Dot| fields.get(field).and_then(|path| path.parent()).map(|(map, _)| map);
-    let mut kept = BTreeMap::<Option<&[Key]>, Vec<Dot>>::new();
+    let mut kept = SortedMap::<Option<&[Key]>, Vec<Dot>>::new();
     for field in fields.keys().filter(|field| !removers.is_empty() && !removers.contains_key(*field)) {
         kept.entry(map_of(field)).or_default().push(*field);
     }

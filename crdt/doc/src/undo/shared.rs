@@ -1,9 +1,8 @@
 //! [`SharedRecords`]: the records that an undo would remove or replace as a whole, although others have written into
 //! them. It leaves those as they are, because their fields belong together.
 
-use std::collections::BTreeSet;
-
 use crdt_core::Dot;
+use crdt_core::util::sorted::SortedSet;
 
 use super::ids::IdMap;
 use super::inverse::{Existence, Inverse};
@@ -20,7 +19,7 @@ pub(crate) enum Direction {
 
 /// Each record is a name in a map, list or tree. The name of a key stands for all its generations.
 #[derive(Debug, Default)]
-pub(crate) struct SharedRecords(BTreeSet<(Path, Name)>);
+pub(crate) struct SharedRecords(SortedSet<(Path, Name)>);
 
 impl SharedRecords {
     /// Finds the records of a step, before any of its inverses has run.

@@ -24,7 +24,6 @@
 
 mod frame;
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use super::AutomergeDoc;
@@ -32,6 +31,7 @@ use super::sync::Exchange;
 pub use super::sync::{Behind, News};
 use crdt_core::authors::Authors;
 use crdt_core::codec::DecodeError;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated};
 use crdt_sync::{DocId, MAX_TRANSFER};
 
@@ -186,7 +186,7 @@ pub struct Session {
     me: String,
     storage: Option<String>,
     peer: Option<String>,
-    docs: BTreeMap<DocId, Open>,
+    docs: SortedMap<DocId, Open>,
     /// See [`waiting`](Self::waiting).
     waiting: usize,
 }
@@ -206,7 +206,7 @@ struct Open {
 impl Session {
     /// Creates the session for a new connection. `me` is the peer id that the server announces to the client.
     pub fn new(me: &str) -> Self {
-        Session { me: me.to_owned(), storage: None, peer: None, docs: BTreeMap::new(), waiting: 0 }
+        Session { me: me.to_owned(), storage: None, peer: None, docs: SortedMap::new(), waiting: 0 }
     }
 
     /// Sets the storage id that the client is told when it joins. The client then reports the heads in each sync message as saved
@@ -517,8 +517,8 @@ mod tests {
     /// acknowledgement of an acknowledgement, and an empty document before they hear that there is none.
     #[test]
     fn a_recorded_session_goes_as_it_went() {
-        let mut sessions = BTreeMap::from(["alice", "bob"].map(|name| (name, Session::new("server-1"))));
-        let mut docs: BTreeMap<DocId, AutomergeDoc> = BTreeMap::new();
+        let mut sessions = SortedMap::from(["alice", "bob"].map(|name| (name, Session::new("server-1"))));
+        let mut docs: SortedMap<DocId, AutomergeDoc> = SortedMap::new();
         let mut sent: Vec<(&str, Vec<u8>)> = Vec::new();
         let (mut heard, mut last) = (0, ("", Vec::<u8>::new()));
         for (who, to_server, message) in recorded() {

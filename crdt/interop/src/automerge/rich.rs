@@ -1,9 +1,8 @@
 //! An automerge document as plain data that includes the marks and the block markers of its texts.
 
-use std::collections::BTreeMap;
-
 use automerge::{ObjId, ObjType, Prop, ROOT, ReadDoc};
 use crdt_core::codec::Reader;
+use crdt_core::util::sorted::SortedMap;
 use crdt_doc::hosting::Formatter;
 use crdt_doc::{Scalar, Value};
 
@@ -44,13 +43,13 @@ impl AutomergeDoc {
     fn runs(&self, object: &ObjId, text: &str, formatter: &mut Formatter) -> Vec<Value> {
         let marks = self.doc.marks(object).unwrap_or_default();
         // At each position, the marks that start there with their values, and those that end there.
-        let mut changes = BTreeMap::<usize, BTreeMap<&str, Option<Scalar>>>::new();
+        let mut changes = SortedMap::<usize, SortedMap<&str, Option<Scalar>>>::new();
         for mark in marks.iter().filter(|mark| mark.start < mark.end) {
             changes.entry(mark.start).or_default().insert(mark.name(), Some(mark.value().into()));
             changes.entry(mark.end).or_default().entry(mark.name()).or_insert(None);
         }
-        let (mut runs, mut run, mut active) = (Vec::new(), String::new(), BTreeMap::new());
-        let mut push = |content: Value, active: &BTreeMap<&str, Scalar>| {
+        let (mut runs, mut run, mut active) = (Vec::new(), String::new(), SortedMap::new());
+        let mut push = |content: Value, active: &SortedMap<&str, Scalar>| {
             runs.push(formatter.run(content, active.iter().map(|(name, value)| (*name, value))));
         };
         for (index, character) in text.chars().enumerate() {

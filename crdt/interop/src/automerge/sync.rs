@@ -8,13 +8,14 @@
 //! Automerge scans the whole history for each message to find what a peer lacks. This module asks it once,
 //! and then tracks what it has sent until the peer reports that something is missing.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
 use automerge::sync::{BloomFilter, ChunkList, Have, Message, MessageFlags, MessageVersion, State, SyncDoc};
 use automerge::{AutoCommit, Change, ChangeHash, LoadOptions, TextEncoding};
 use crdt_core::codec::Writer;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{ApplyError, Delta, ReplicaId, Span, VersionVector};
 use crdt_sync::MAX_CLIENTS;
 
@@ -40,7 +41,7 @@ pub(super) struct Exchange {
     read_only: bool,
     incoming: VecDeque<Change>,
     /// Changes with missing dependencies, keyed by one of those dependencies.
-    waiting: BTreeMap<ChangeHash, Vec<Change>>,
+    waiting: SortedMap<ChangeHash, Vec<Change>>,
     /// The version that the peer will have once everything sent has arrived, if that is known.
     peer_version: Option<Arc<VersionVector>>,
     /// The heads of each message sent, starting with the last that the peer acknowledged.
@@ -232,7 +233,7 @@ impl Exchange {
         let free: Vec<ChangeHash> = self.waiting.iter().filter(is_free).map(|(hash, _)| *hash).collect();
         let freed = free.iter().filter_map(|hash| self.waiting.remove(hash)).flatten();
         let mut incoming: VecDeque<Change> = freed.chain(std::mem::take(&mut self.incoming)).collect();
-        let (mut taken, mut version) = (BTreeSet::new(), doc.version.clone());
+        let (mut taken, mut version) = (SortedSet::new(), doc.version.clone());
         let (mut count, mut bodies) = (0, Writer::new());
         while let Some(change) = incoming.pop_front() {
             let known = |hash: &ChangeHash| doc.by_hash.contains_key(hash) || taken.contains(hash);
@@ -373,11 +374,11 @@ impl Exchange {
             self.claims = 0;
         }
         if !self.waiting.is_empty() {
-            let waits: BTreeSet<ChangeHash> = self.waits().map(Change::hash).collect();
+            let waits: SortedSet<ChangeHash> = self.waits().map(Change::hash).collect();
             let theirs = self.state.their_heads.as_deref().unwrap_or_default();
             let lacks = |hash: &&ChangeHash| !doc.by_hash.contains_key(*hash) && !waits.contains(*hash);
             let need = self.waits().flat_map(Change::deps).chain(theirs).filter(lacks);
-            message.need = need.copied().collect::<BTreeSet<_>>().into_iter().collect();
+            message.need = need.copied().collect::<SortedSet<_>>().into_iter().collect();
             if !message.need.iter().all(|hash| theirs.contains(hash)) {
                 message.have.clear(); // so that it sends just these
             }

@@ -3,8 +3,7 @@
 mod delivery;
 mod wire;
 
-use std::collections::BTreeMap;
-
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Applied, ApplyError, Delta, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector};
 
 /// The approximate size of an entry apart from its payload.
@@ -55,12 +54,12 @@ pub(super) struct OpaqueLog {
     horizon: VersionVector,
     clock: Hlc,
     /// The entries above the horizon, each with its position in the order of delivery.
-    entries: BTreeMap<(ReplicaId, u64), (u64, Entry)>,
+    entries: SortedMap<(ReplicaId, u64), (u64, Entry)>,
     next_position: u64,
     /// The entries that no other entry depends on. An author has at most one.
-    heads: BTreeMap<ReplicaId, u64>,
+    heads: SortedMap<ReplicaId, u64>,
     /// The snapshots among the entries. An author has at most one.
-    snapshots: BTreeMap<ReplicaId, u64>,
+    snapshots: SortedMap<ReplicaId, u64>,
     edit_bytes: usize,
     snapshot_bytes: usize,
 }
@@ -251,7 +250,7 @@ impl Replicated for OpaqueLog {
 
     fn part_until(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
         let plan = self.plan(delta, latest_ms).ok().filter(|plan| !plan.order.is_empty())?;
-        let by_id: BTreeMap<_, _> =
+        let by_id: SortedMap<_, _> =
             plan.order.iter().map(|(dot, entry)| ((dot.replica, dot.seq), entry)).collect();
         let entries = |span: Span| {
             by_id.range((span.replica, 0)..=(span.replica, span.to)).map(|(_, entry)| *entry).collect()

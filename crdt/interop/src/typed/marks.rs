@@ -4,10 +4,9 @@
 //! Releases that know no headers refuse any unknown bytes in a payload, and their snapshots keep nothing but the
 //! state. The state lists the events that it has seen, though, so an event without effect is both accepted and kept.
 
-use std::collections::BTreeMap;
-
 use crdt_core::ReplicaId;
 use crdt_core::codec::{Reader, Writer};
+use crdt_core::util::sorted::SortedMap;
 
 use super::payload::{Fingerprint, fingerprint};
 
@@ -30,7 +29,7 @@ pub(super) fn of(description: &[u8]) -> impl Iterator<Item = ReplicaId> + use<> 
 }
 
 /// The descriptions that some replica ids refer to, each with its bytes if the ids have them all.
-pub(super) fn find(replicas: &[[u8; 16]]) -> BTreeMap<Fingerprint, Option<Vec<u8>>> {
+pub(super) fn find(replicas: &[[u8; 16]]) -> SortedMap<Fingerprint, Option<Vec<u8>>> {
     let mut marks: Vec<_> = replicas.iter().filter(|id| id.starts_with(&PREFIX)).collect();
     marks.sort_unstable();
     let descriptions = marks.chunk_by(|a, b| a[4..8] == b[4..8]).filter(|marks| marks[0][8..11] == [0; 3]);

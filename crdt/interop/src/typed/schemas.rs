@@ -1,9 +1,8 @@
 //! [`Schemas`]: the versions of a type that a log describes, and how the reader's version relates to each.
 
-use std::collections::BTreeMap;
-
 use crdt_core::ReplicaId;
 use crdt_core::codec::{Description, Layout, from_bytes, to_bytes};
+use crdt_core::util::sorted::SortedMap;
 
 use super::log::Form;
 use super::payload::{Fingerprint, Header, fingerprint};
@@ -30,9 +29,9 @@ pub(super) struct Schemas {
     named_layout: Option<Layout>,
     /// The same, completed by the marked versions.
     headerless: Option<Layout>,
-    described: BTreeMap<Fingerprint, Schema>,
+    described: SortedMap<Fingerprint, Schema>,
     /// The versions that marks describe, with the layout of their payloads without a header.
-    marked: BTreeMap<Fingerprint, Result<Layout, Conflict>>,
+    marked: SortedMap<Fingerprint, Result<Layout, Conflict>>,
     /// Whether some entries have a header, and whether some have none.
     has_headers: bool,
     has_headerless: bool,
@@ -62,8 +61,8 @@ impl Schemas {
             recorded: recorded.map(str::to_owned),
             headerless: named_layout.clone(),
             named_layout,
-            described: BTreeMap::new(),
-            marked: BTreeMap::new(),
+            described: SortedMap::new(),
+            marked: SortedMap::new(),
             has_headers: false,
             has_headerless: false,
         })
@@ -94,7 +93,7 @@ impl Schemas {
         }
     }
 
-    fn marks_in(&self, replicas: &[[u8; 16]]) -> BTreeMap<Fingerprint, Option<Vec<u8>>> {
+    fn marks_in(&self, replicas: &[[u8; 16]]) -> SortedMap<Fingerprint, Option<Vec<u8>>> {
         marks::find(if self.own.description.has_derived_types() { replicas } else { &[] })
     }
 

@@ -602,7 +602,7 @@ fn nested(r: &mut Reader<'_>, depth: usize) -> Result<Value, DecodeError> {
             for _ in 0..r.count(2)? {
                 entries.push((r.str()?.to_owned(), nested(r, depth + 1)?));
             }
-            Ok(Value::Map(entries.into_iter().collect()))
+            Ok(Value::map_of(entries))
         }
         tag => scalar(r, tag),
     }

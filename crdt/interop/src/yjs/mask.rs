@@ -1,10 +1,10 @@
 //! [`Masked`]: two states of a document in a form that another Yjs implementation can revert without changing content.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 
 use crdt_core::codec::{Reader, Writer};
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{ApplyError, Dot, ReplicaId, Span, VersionVector};
 use crdt_doc::{Scalar, Value};
 
@@ -77,7 +77,7 @@ impl YjsDoc {
         let kept = redact(old.between(&VersionVector::new(), &then).0, &old.deleted);
         let mut pairs = SurrogatePairs::of(&kept);
         let mut placeholders =
-            Placeholders { holder, roots: BTreeMap::new(), contents: Vec::new(), count: 0 };
+            Placeholders { holder, roots: SortedMap::new(), contents: Vec::new(), count: 0 };
 
         let added = map_blocks(self.between(&then, &now).0, |client, block| {
             pairs.note_insertion(&block);
@@ -138,7 +138,7 @@ impl Masked {
     pub fn unmask(&self, update: &[u8]) -> Result<Vec<u8>, ApplyError> {
         let Update { written, deleted } = Update::read(update)?;
         let roots =
-            self.placeholders.roots.iter().map(|(name, item)| (*item, name)).collect::<BTreeMap<_, _>>();
+            self.placeholders.roots.iter().map(|(name, item)| (*item, name)).collect::<SortedMap<_, _>>();
         let mut copies = Vec::new();
         for mut block in written.into_iter().filter(|(by, _)| *by == self.client).flat_map(|(_, all)| all) {
             if let Some(place) = &mut block.place
@@ -203,7 +203,7 @@ fn map_blocks<'a>(all: Blocks<'a>, mut f: impl FnMut(ReplicaId, Cow<'a, Block>) 
 struct Placeholders {
     /// The client whose items stand for the roots.
     holder: ReplicaId,
-    roots: BTreeMap<String, Dot>,
+    roots: SortedMap<String, Dot>,
     /// The content of each masked block, with the number of its first placeholder.
     contents: Vec<(u64, Content)>,
     count: u64,
@@ -290,13 +290,13 @@ fn numbers(content: &Content) -> Result<Option<Vec<u64>>, ApplyError> {
 /// a character therefore counts as deleted, and is brought back whole.
 struct SurrogatePairs {
     /// The first unit of each.
-    all: BTreeSet<Dot>,
+    all: SortedSet<Dot>,
     split: Vec<Span>,
 }
 
 impl SurrogatePairs {
     fn of(blocks: &Blocks<'_>) -> Self {
-        let mut all = BTreeSet::new();
+        let mut all = SortedSet::new();
         for (client, block) in blocks.iter().flat_map(|(client, all)| all.iter().map(move |it| (*client, it)))
         {
             if let Content::Text(text) = &block.content {

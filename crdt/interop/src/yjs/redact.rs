@@ -2,9 +2,9 @@
 //! or in the document itself.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::YjsDoc;
@@ -192,7 +192,7 @@ fn orphans(blocks: &Blocks<'_>, deleted: &DotRanges) -> Vec<Position> {
         let block = blocks.get(index).filter(|block| block.after < dot.seq)?;
         Some(((dot.replica, index), block))
     };
-    let mut is_orphan: BTreeMap<Position, bool> = BTreeMap::new();
+    let mut is_orphan: SortedMap<Position, bool> = SortedMap::new();
     let mut path = Vec::new();
     for (client, blocks) in blocks {
         for (index, block) in blocks.iter().enumerate() {

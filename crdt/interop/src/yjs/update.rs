@@ -1,10 +1,10 @@
 //! Parses and writes a Yjs [`Update`]: the blocks and deletions of one message.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use crdt_core::codec::{Reader, Writer};
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{ApplyError, ReplicaId, Span, VersionVector};
 use crdt_sync::MAX_CLIENTS;
 use smallvec::SmallVec;
@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use super::block::{Block, IdFormat, client, further, read_client, read_clock};
 
 /// The blocks of an update to be written: for each client, a range of its events without gaps.
-pub(super) type Blocks<'a> = BTreeMap<ReplicaId, Vec<Cow<'a, Block>>>;
+pub(super) type Blocks<'a> = SortedMap<ReplicaId, Vec<Cow<'a, Block>>>;
 
 /// An update of Yjs, in its first version.
 #[derive(Debug, Default)]
@@ -86,7 +86,7 @@ impl Update {
 
     /// The events of each client from `version` up to its last item here, sorted by replica.
     pub(super) fn new_events(&self, version: &VersionVector) -> Vec<Span> {
-        let mut ends = BTreeMap::new();
+        let mut ends = SortedMap::new();
         for (client, blocks) in &self.written {
             let end = ends.entry(*client).or_insert(0);
             *end = blocks.last().map_or(0, |block| block.to).max(*end);

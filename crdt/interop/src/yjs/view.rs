@@ -12,10 +12,10 @@ mod show;
 mod tree;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId};
 use crdt_doc::Value;
 
@@ -52,14 +52,14 @@ impl Piece<'_> {
 }
 
 /// The lists of one type: that of its items, and one for each key, in which the last piece counts.
-type Lists<'a> = BTreeMap<Option<&'a str>, usize>;
+type Lists<'a> = SortedMap<Option<&'a str>, usize>;
 
 pub(super) struct View<'a> {
     pieces: Vec<Piece<'a>>,
     clients: Vec<(ReplicaId, Range<usize>)>,
     /// For each client, the first of its pieces that could not be put in.
     placed: Vec<usize>,
-    names: BTreeMap<&'a Parent, Lists<'a>>,
+    names: SortedMap<&'a Parent, Lists<'a>>,
     /// Where each list begins.
     lists: Vec<Option<usize>>,
     deleted: &'a DotRanges,
@@ -78,7 +78,7 @@ impl<'a> View<'a> {
         let blocks = doc.written.values().flatten();
         let named = blocks.flat_map(|block| block.origin.into_iter().chain(block.right.map(before)));
         let ends = |span: crdt_core::Span| [span.after, span.to].map(|seq| Dot::new(span.replica, seq));
-        let cuts: BTreeSet<Dot> = named.chain(doc.deleted.iter_ranges().flat_map(ends)).collect();
+        let cuts: SortedSet<Dot> = named.chain(doc.deleted.iter_ranges().flat_map(ends)).collect();
         let (mut pieces, mut clients) = (Vec::new(), Vec::new());
         for (client, blocks) in &doc.written {
             let start = pieces.len();
@@ -97,7 +97,7 @@ impl<'a> View<'a> {
             clients.push((*client, start..pieces.len()));
         }
         let steps = STEPS * pieces.len() + MORE_STEPS;
-        let (names, lists, deleted) = (BTreeMap::new(), Vec::new(), &doc.deleted);
+        let (names, lists, deleted) = (SortedMap::new(), Vec::new(), &doc.deleted);
         let mut view = View { pieces, clients, placed: Vec::new(), names, lists, deleted, steps };
         view.put_all()?;
         Some(view)
@@ -115,7 +115,7 @@ impl<'a> View<'a> {
     /// wrote after it.
     fn put_all(&mut self) -> Option<()> {
         let mut next: Vec<usize> = self.clients.iter().map(|(_, range)| range.start).collect();
-        let mut waiting: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        let mut waiting: SortedMap<usize, Vec<usize>> = SortedMap::new();
         // The greatest client first: of those who wrote at one place each then stands before the last.
         let mut ready: Vec<usize> = (0..next.len()).collect();
         while let Some(client) = ready.pop() {
@@ -172,7 +172,7 @@ impl<'a> View<'a> {
 
         let mut left = before;
         let mut other = left.map_or(self.lists[list], |left| self.pieces[left].next);
-        let (mut passed, mut unsure) = (BTreeSet::new(), BTreeSet::new());
+        let (mut passed, mut unsure) = (SortedSet::new(), SortedSet::new());
         while let Some(at) = other.filter(|other| Some(*other) != behind) {
             self.steps = self.steps.checked_sub(1)?;
             let piece = &self.pieces[at];

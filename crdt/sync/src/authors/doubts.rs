@@ -3,9 +3,9 @@
 //! Such a delta is buffered, so that it is applied even if its sender leaves. Once the refusal is certain, the
 //! sender is told. Its deltas are then dropped and requested again, like those that came too early.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Delta, ReplicaId, Span};
 
 use crate::authors::{AuthorChecks, IdUser, IdUsers, Sender, Verdict};
@@ -26,9 +26,9 @@ const MAX_UNREPORTED: usize = 65_536;
 #[derive(Clone, Debug)]
 pub(super) struct Doubts {
     strict: Interest,
-    users: BTreeMap<DocId, Arc<BTreeMap<ReplicaId, IdUsers>>>,
-    unreported: BTreeSet<(DocId, ReplicaId)>,
-    waits: BTreeMap<DocId, BTreeMap<LinkId, Wait>>,
+    users: SortedMap<DocId, Arc<SortedMap<ReplicaId, IdUsers>>>,
+    unreported: SortedSet<(DocId, ReplicaId)>,
+    waits: SortedMap<DocId, SortedMap<LinkId, Wait>>,
 }
 
 /// The events of others for which a link's deltas wait.
@@ -51,7 +51,7 @@ impl Doubts {
         self.strict.includes(doc)
     }
 
-    pub(super) fn users(&self, doc: &DocId) -> Option<Arc<BTreeMap<ReplicaId, IdUsers>>> {
+    pub(super) fn users(&self, doc: &DocId) -> Option<Arc<SortedMap<ReplicaId, IdUsers>>> {
         self.users.get(doc).cloned()
     }
 
@@ -95,7 +95,7 @@ impl AuthorChecks {
     }
 
     /// Replaces what is known about the users of ids in a document. Returns whether any deltas wait for that.
-    pub(crate) fn set_users(&mut self, doc: &DocId, users: BTreeMap<ReplicaId, IdUsers>) -> bool {
+    pub(crate) fn set_users(&mut self, doc: &DocId, users: SortedMap<ReplicaId, IdUsers>) -> bool {
         if users.is_empty() {
             self.doubts.users.remove(doc);
         } else {

@@ -1,9 +1,9 @@
 //! [`Sender`]: decides under which replica ids a client may write, and to whom its events are attributed.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt_core::authors::{Attribution, Authors, Basis};
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{ReplicaId, Span};
 
 use crate::DocId;
@@ -44,7 +44,7 @@ pub struct Sender {
     /// Whether the ids of others are protected even while they are not in use.
     pub(super) is_strict: bool,
     /// Who uses the ids that the shell has looked into.
-    pub(super) users: Option<Arc<BTreeMap<ReplicaId, IdUsers>>>,
+    pub(super) users: Option<Arc<SortedMap<ReplicaId, IdUsers>>>,
     pub(super) ignores_guesses: bool,
     /// The id of the node itself.
     pub(super) daemon: ReplicaId,
@@ -53,7 +53,7 @@ pub struct Sender {
     /// The subjects that are present in the document, by the ids that they use.
     pub(super) present: Option<Holders>,
     /// Ids that peers have greeted with: the subject of a client, or `None` for a daemon.
-    pub(super) linked: BTreeMap<ReplicaId, Option<Arc<str>>>,
+    pub(super) linked: SortedMap<ReplicaId, Option<Arc<str>>>,
 }
 
 /// Whom an id belongs to, as a client sees it.

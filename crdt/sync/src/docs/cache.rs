@@ -4,7 +4,9 @@
 //! last turn goes to the back. Documents that are [unlikely to be needed](crate::Node::evict_early) wait in a
 //! short queue of their own, so that an import neither fills the cache nor displaces the documents in use.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
+
+use crdt_core::util::sorted::SortedSet;
 
 use crate::docs::{DocSlot, Docs};
 use crate::io::Outputs;
@@ -39,7 +41,7 @@ pub(super) struct DocCache {
     memory: usize,
     pinned: Option<Pinned>,
     /// Documents that could not be loaded. They can be received from peers, but not edited here.
-    lost: BTreeSet<DocId>,
+    lost: SortedSet<DocId>,
 }
 
 impl DocCache {

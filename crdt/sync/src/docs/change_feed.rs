@@ -1,7 +1,7 @@
 //! The change feed: the order in which documents changed, so that a returning peer is told only about those
 //! that changed while it was away.
 
-use std::collections::BTreeMap;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::DocId;
 
@@ -12,8 +12,8 @@ const MAX_FEED: usize = 65_536;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChangeFeed {
     last: u64,
-    order: BTreeMap<u64, DocId>,
-    positions: BTreeMap<DocId, u64>,
+    order: SortedMap<u64, DocId>,
+    positions: SortedMap<DocId, u64>,
     /// Changes up to this position may have been dropped.
     floor: u64,
 }

@@ -1,7 +1,8 @@
 //! [`Lookups`]: the documents that were found in the catalogue while one input was handled.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
+
+use crdt_core::util::sorted::SortedMap;
 
 use crate::DocId;
 use crate::docs::DocSlot;
@@ -10,7 +11,7 @@ use crate::docs::DocSlot;
 #[derive(Debug)]
 pub(super) struct Lookups<D> {
     /// The number of each document.
-    numbers: Mutex<BTreeMap<DocId, usize>>,
+    numbers: Mutex<SortedMap<DocId, usize>>,
     /// The documents are in rows that never move, each with twice the capacity of the previous one.
     rows: [OnceLock<Row<D>>; 32],
 }

@@ -2,15 +2,16 @@
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 use std::ops::Bound;
+
+use crdt_core::util::sorted::SortedSet;
 
 use crate::DocId;
 
 /// The names of the documents in memory. It is built only once a peer wants a prefix; elsewhere, documents
 /// are ordered by hash.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PrefixIndex(Option<BTreeSet<Named>>);
+pub(crate) struct PrefixIndex(Option<SortedSet<Named>>);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Named(DocId);

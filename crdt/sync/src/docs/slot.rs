@@ -1,7 +1,7 @@
 //! [`DocSlot`]: one document in a node. It is resident in memory, evicted to disk, or in transit: being
 //! loaded, or offloaded to another thread.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -220,7 +220,7 @@ impl<D: Document> DocSlot<D> {
     /// the changes since are examined.
     pub(crate) fn missing_from(&self, known: &VersionVector, at: u64) -> Vec<Span> {
         let Some(novel) = self.since(at) else { return self.version().since(known).collect() };
-        let authors: BTreeSet<ReplicaId> = novel.map(|span| span.replica).lean_collect();
+        let authors: SortedSet<ReplicaId> = novel.map(|span| span.replica).collect();
         let span = |replica| Span { replica, after: known.get(replica), to: self.version().get(replica) };
         authors.into_iter().map(span).filter(|span| span.after < span.to).collect()
     }

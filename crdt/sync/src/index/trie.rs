@@ -1,9 +1,10 @@
 //! The storage of an [`Index`](crate::reconcile::Index): a trie of the documents in memory, and a total
 //! for each bucket of those that are only on disk.
 
-use std::collections::{BTreeMap, btree_map};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+use crdt_core::util::sorted::{self, SortedMap};
 
 use crate::doc_id::{fold, part};
 use crate::index::catalogue::Catalogue;
@@ -16,7 +17,7 @@ pub(super) struct OnDisk {
     pub(super) disk: Arc<dyn Catalogue>,
     /// Their names start with one of these, and with no other of them.
     pub(super) prefixes: Vec<String>,
-    pub(super) parts: BTreeMap<u64, Total>,
+    pub(super) parts: SortedMap<u64, Total>,
     pub(super) all: Total,
 }
 
@@ -35,7 +36,7 @@ impl OnDisk {
     }
 
     pub(super) fn take(&mut self, item: &Item) {
-        if let btree_map::Entry::Occupied(mut part) = self.parts.entry(part(item.place())) {
+        if let sorted::Entry::Occupied(mut part) = self.parts.entry(part(item.place())) {
             part.get_mut().take(item);
             if part.get().count == 0 {
                 part.remove();

@@ -1,6 +1,6 @@
 //! [`LinkAcks`]: the Ack and AckAll frames that a link has to send.
 
-use std::collections::BTreeSet;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::frame::Frame;
 use crate::link::Wire;
@@ -10,7 +10,7 @@ use crate::{DocId, Millis};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkAcks {
     /// The documents to send an Ack for.
-    docs: BTreeSet<DocId>,
+    docs: SortedSet<DocId>,
     /// The digest to send an AckAll for.
     send_all: Option<[u8; 16]>,
     /// The last equal digest whose documents have been dealt with.

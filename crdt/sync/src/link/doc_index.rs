@@ -1,12 +1,12 @@
 //! [`DocLinks`]: an index from documents to links, so that an event in one document does not scan all links.
 
-use std::collections::BTreeSet;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::{DocId, LinkId};
 
 /// A set of pairs of a document and a link.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DocLinks(BTreeSet<(DocId, LinkId)>);
+pub(crate) struct DocLinks(SortedSet<(DocId, LinkId)>);
 
 impl DocLinks {
     pub(crate) fn insert(&mut self, doc: &DocId, link: LinkId) {

@@ -1,7 +1,6 @@
 //! [`PeerDocState`]: what the peer on a link has of one document, and what it has been told about it.
 
-use std::collections::BTreeSet;
-
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
 use crate::docs::DocSlot;
@@ -389,7 +388,7 @@ impl PeerDocState {
 
     /// Skips the announced events of authors that the peer has just grafted: it has received them by another
     /// path, or will request them.
-    pub(crate) fn skip_announced(&mut self, authors: &BTreeSet<ReplicaId>) {
+    pub(crate) fn skip_announced(&mut self, authors: &SortedSet<ReplicaId>) {
         // Atomic delivery must know for certain what the peer has.
         let Some(announced) = self.announced.as_ref().filter(|_| !self.atomic) else { return };
         for (author, seq) in announced.iter().filter(|(author, _)| authors.contains(author)) {

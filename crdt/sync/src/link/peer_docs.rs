@@ -4,8 +4,7 @@
 //! equal, a document without an entry is known to be unchanged since then, and its entry is recreated from
 //! the local version when it is next needed. Entries that the peer causes are charged to it.
 
-use std::collections::BTreeMap;
-
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Delta, Span, VersionVector};
 
 use crate::link::peer_doc::{PeerDocState, Reservation};
@@ -15,10 +14,10 @@ use crate::{DocId, Interest, Kind, MAX_VERSION_ENTRIES};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocs {
     /// Boxed because a `BTreeMap` allocates eleven entries at once, and most links carry one document.
-    states: BTreeMap<DocId, Box<PeerDocState>>,
+    states: SortedMap<DocId, Box<PeerDocState>>,
     /// The keys of idle documents that have the same version on both sides, and whether that version is
     /// durable at the peer.
-    compacted: BTreeMap<[u64; 2], bool>,
+    compacted: SortedMap<[u64; 2], bool>,
     /// The sum of [`PeerDocState::charged_entries`].
     charged_entries: usize,
     /// The sum of [`PeerDocState::reservation`].
@@ -261,7 +260,7 @@ impl PeerDocs {
         }
         // A client reports the version of a document that it writes but does not want only once.
         let states = std::mem::take(&mut self.states).into_iter();
-        let (dropped, kept): (BTreeMap<_, _>, _) =
+        let (dropped, kept): (SortedMap<_, _>, _) =
             states.partition(|(doc, _)| self.was_in_sync(ours, scope, doc));
         self.states = kept;
         self.compacted.clear();

@@ -1,8 +1,7 @@
 //! [`LinkPresence`]: the rate limit for [presence](crate::presence) on one link.
 
-use std::collections::BTreeSet;
-
 use crdt_core::ReplicaId;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::{DocId, Millis, PRESENCE_INTERVAL};
 
@@ -15,9 +14,9 @@ pub(crate) type Key = (DocId, ReplicaId);
 /// The presences to send on one link, at most one batch per [`PRESENCE_INTERVAL`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkPresence {
-    due: BTreeSet<Key>,
+    due: SortedSet<Key>,
     /// Presences that changed too soon after the last batch.
-    throttled: BTreeSet<Key>,
+    throttled: SortedSet<Key>,
     /// The earliest time for the next batch.
     next_at: Millis,
 }

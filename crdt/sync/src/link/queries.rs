@@ -1,8 +1,7 @@
 //! [`LinkQueries`]: the [queries](crate::ack_query) and answers that wait on a link.
 
-use std::collections::BTreeSet;
-
 use crdt_core::ReplicaId;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::frame::Frame;
 use crate::link::{Fault, Wire};
@@ -16,8 +15,8 @@ pub(crate) type QueryId = (ReplicaId, u64);
 /// The Question and Answer frames to send on one link. What does not fit is sent in a later round.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkQueries {
-    questions: BTreeSet<QueryId>,
-    answers: BTreeSet<(QueryId, ReplicaId)>,
+    questions: SortedSet<QueryId>,
+    answers: SortedSet<(QueryId, ReplicaId)>,
 }
 
 impl LinkQueries {
@@ -35,7 +34,7 @@ impl LinkQueries {
     }
 
     /// Replaces the waiting questions.
-    pub(crate) fn set_questions(&mut self, questions: BTreeSet<QueryId>) {
+    pub(crate) fn set_questions(&mut self, questions: SortedSet<QueryId>) {
         self.questions = questions;
     }
 

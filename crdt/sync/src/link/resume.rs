@@ -5,9 +5,10 @@
 //! bytes, because a delta computed later might differ. Both sides limit the size and the time of what they
 //! keep. A transfer that either side has dropped starts again from the beginning.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Delta, ReplicaId, VersionVector};
 
 use crate::docs::Docs;
@@ -146,7 +147,7 @@ fn trim<T>(kept: &mut VecDeque<Kept<T>>, size: impl Fn(&VecDeque<Kept<T>>) -> us
 
 /// The memory that these transfers take. A delta that several peers share counts once.
 fn size_of_sent(sent: &VecDeque<Kept<Arc<Transfer>>>) -> usize {
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     let mut shared = |delta: &Arc<Delta>| if seen.insert(Arc::as_ptr(delta)) { 0 } else { delta.body.len() };
     sent.iter().map(|kept| kept.part.len() - shared(kept.part.delta())).sum()
 }

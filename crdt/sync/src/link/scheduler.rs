@@ -3,8 +3,10 @@
 //! Live changes go before the backlog, so that a keystroke does not wait for the ten thousand documents of a
 //! first sync. The backlog still gets a third of a busy link. Within each group, documents take turns.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Bound;
+
+use crdt_core::util::sorted::SortedSet;
 
 use crate::DocId;
 use crate::link::send_queue::SMALL_BYTES_PER_TURN;
@@ -16,7 +18,7 @@ const MAX_CREATED: usize = 8;
 /// Documents that take turns.
 #[derive(Clone, Debug, Default)]
 struct RoundRobin {
-    docs: BTreeSet<DocId>,
+    docs: SortedSet<DocId>,
     /// The last one that had its turn.
     last: Option<DocId>,
     /// The bytes sent for this group in the current cycle.
@@ -42,7 +44,7 @@ pub(crate) struct Scheduler {
     /// The last few documents that were created here. They are urgent under a bandwidth limit, wherever they wait.
     created: VecDeque<DocId>,
     /// The live documents that the peer has asked for and lacks much of. They are not urgent under a bandwidth limit.
-    requested: BTreeSet<DocId>,
+    requested: SortedSet<DocId>,
     /// Whether it is the backlog's turn.
     is_backlog_turn: bool,
 }

@@ -6,7 +6,7 @@
 //! the two sides can agree. Our Hello is sent before the peer's version is known, so the long names in our
 //! interest travel just before it in a LongInterest frame, which legacy peers skip.
 
-use std::collections::BTreeSet;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::docs::Docs;
 use crate::docs::scoped_index::Compared;
@@ -38,7 +38,7 @@ pub(crate) struct Scope {
     /// The documents that the peer lets us write; `None` means all that it wants.
     writable: Option<Interest>,
     /// For a legacy peer, the documents that it wants but whose names are too long for it.
-    legacy_hidden: Option<BTreeSet<DocId>>,
+    legacy_hidden: Option<SortedSet<DocId>>,
     send_interest: bool,
     send_writable: bool,
 }
@@ -179,7 +179,7 @@ impl Scope {
         if role == Role::Daemon && self.access.as_ref().is_some_and(|access| !access.daemon) {
             return Err("the peer may connect only as an app, not as a daemon".into());
         }
-        self.legacy_hidden = is_legacy.then(BTreeSet::new);
+        self.legacy_hidden = is_legacy.then(SortedSet::new);
         if let Some(long) = self.long_interest.take() {
             interest = interest.join(&long);
             if interest.prefixes.len() + interest.names.len() > MAX_INTERESTS {

@@ -3,7 +3,7 @@
 //! Presence and broadcasts go before small deltas, and small deltas before large ones. Byte counters keep
 //! each class from starving the next.
 
-use std::collections::BTreeSet;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::DocId;
 use crate::link::scheduler::Scheduler;
@@ -20,11 +20,11 @@ pub(crate) struct SendQueue {
     /// Documents of which the peer may lack something.
     dirty: Scheduler,
     /// Documents whose deltas wait for the current transfer to end.
-    large: BTreeSet<DocId>,
+    large: SortedSet<DocId>,
     /// Dirty documents that are not in memory.
-    evicted: BTreeSet<DocId>,
+    evicted: SortedSet<DocId>,
     /// Dirty documents that are on their way into memory.
-    loading: BTreeSet<DocId>,
+    loading: SortedSet<DocId>,
     /// The bytes of small deltas sent since large ones last had a turn.
     small_bytes: usize,
     /// The bytes of presence and broadcasts sent since the last delta or fragment.

@@ -6,9 +6,8 @@
 //! table it asks for a larger one, and in the end for the entries themselves, which come in Page frames. Each
 //! answer describes the sender's version at that moment, so edits in between do no harm.
 
-use std::collections::BTreeMap;
-
 use crdt_core::VersionVector;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::docs::{DocSlot, Docs};
 use crate::frame::table::PARTS;
@@ -33,11 +32,11 @@ pub(crate) const MAX_WRITERS_OF_OLDER_PEERS: usize = MAX_FRAME_ENTRIES - 256;
 pub(crate) struct Summaries {
     /// The documents whose announced version has not been recovered yet, each with the summaries that have
     /// arrived since. Those are easier to recover afterwards.
-    awaited: BTreeMap<DocId, BTreeMap<Subject, Summary>>,
-    to_request: BTreeMap<(DocId, Subject), Request>,
+    awaited: SortedMap<DocId, SortedMap<Subject, Summary>>,
+    to_request: SortedMap<(DocId, Subject), Request>,
     /// Requests for pages that wait until the peer's earlier ones no longer take memory.
-    postponed: BTreeMap<(DocId, Subject), Request>,
-    to_answer: BTreeMap<(DocId, Subject), Answer>,
+    postponed: SortedMap<(DocId, Subject), Request>,
+    to_answer: SortedMap<(DocId, Subject), Answer>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +66,7 @@ impl Summaries {
     }
 
     /// Stops waiting for the version of a document, and returns the summaries that waited for it.
-    pub(crate) fn finish(&mut self, doc: &DocId) -> BTreeMap<Subject, Summary> {
+    pub(crate) fn finish(&mut self, doc: &DocId) -> SortedMap<Subject, Summary> {
         self.awaited.remove(doc).unwrap_or_default()
     }
 

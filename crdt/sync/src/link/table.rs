@@ -3,10 +3,9 @@
 //! A node may have thousands of links. Borrowing one mutably marks it as touched, and only touched links are
 //! checked for work and deadlines, once per batch of events.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::ReplicaId;
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use crate::link::doc_index::DocLinks;
 use crate::link::wildcard::wildcard_of;
@@ -15,19 +14,19 @@ use crate::{DocId, Interest, LinkId, Millis, PeerInfo, Role};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
-    all: BTreeMap<LinkId, Box<Entry>>,
+    all: SortedMap<LinkId, Box<Entry>>,
     /// The links that may have changed since the last [`poll_ready`](Self::poll_ready).
     touched: Vec<LinkId>,
     /// The deadline of each link at that time.
-    deadlines: BTreeSet<(Millis, LinkId)>,
+    deadlines: SortedSet<(Millis, LinkId)>,
     /// The links whose peers want a document by name.
     by_name: DocLinks,
     /// The links whose peers want any prefix.
-    by_prefix: BTreeSet<LinkId>,
+    by_prefix: SortedSet<LinkId>,
     /// The links that have completed the handshake.
-    by_peer: BTreeSet<(ReplicaId, LinkId)>,
+    by_peer: SortedSet<(ReplicaId, LinkId)>,
     /// The links to daemons, usually a few among thousands.
-    daemons: BTreeSet<LinkId>,
+    daemons: SortedSet<LinkId>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -234,7 +233,7 @@ impl Links {
     }
 
     /// The links whose deadlines have come, and possibly others.
-    pub(crate) fn due(&self, now: Millis) -> BTreeSet<LinkId> {
+    pub(crate) fn due(&self, now: Millis) -> SortedSet<LinkId> {
         let due = self.deadlines.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| *id);
         due.chain(self.touched.iter().copied()).collect()
     }

@@ -4,10 +4,11 @@
 //! Frames refer to documents and replicas by small indices. Each side defines its own with DefineDoc and
 //! DefineReplica frames, and starts again from 0 with ResetDictionary.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use crdt_core::codec::Reader;
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Delta, ReplicaId, VersionVector};
 
 use crate::frame::{Entry, Frame};
@@ -28,9 +29,9 @@ const LARGE_DICTIONARY: usize = 256;
 pub(crate) struct Wire {
     /// Our latest index for each document, and the kind it was defined with. The kind is a guess for a
     /// document that we do not have, so a document may be defined more than once.
-    our_docs: BTreeMap<DocId, (u64, Kind)>,
+    our_docs: SortedMap<DocId, (u64, Kind)>,
     next_doc_index: usize,
-    our_replicas: BTreeMap<ReplicaId, u64>,
+    our_replicas: SortedMap<ReplicaId, u64>,
     their_docs: Vec<(DocId, Kind)>,
     their_replicas: Vec<ReplicaId>,
     /// Encoded frames that go into the next message before anything else.

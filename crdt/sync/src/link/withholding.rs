@@ -5,10 +5,11 @@
 //! The message is a Refused frame whose reason has one of two prefixes, so that older peers report it too.
 //! Nothing takes it back. It holds until the daemon has everything that the peer had when it was told.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Delta, ReplicaId, VersionVector};
 
 use crate::docs::Docs;
@@ -70,11 +71,11 @@ pub(crate) enum Verdict {
 /// What is withheld on one link, in either direction.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkWithholding {
-    to_send: BTreeMap<DocId, Withholding>,
+    to_send: SortedMap<DocId, Withholding>,
     /// What the peer has said, with our version at that time.
-    received: BTreeMap<DocId, (Withholding, VersionVector)>,
+    received: SortedMap<DocId, (Withholding, VersionVector)>,
     /// The documents whose last delta has got [`Verdict::Load`].
-    postponed: BTreeSet<DocId>,
+    postponed: SortedSet<DocId>,
 }
 
 impl LinkWithholding {

@@ -210,7 +210,7 @@ impl<D: Document> Node<D> {
     /// Replaces what the node knows about the users of ids in a document, and checks again what has waited for
     /// that. An empty map frees the memory.
     pub fn set_id_users(&mut self, now: Millis, doc: &DocId, users: BTreeMap<ReplicaId, IdUsers>) {
-        if self.author_checks.set_users(doc, users) {
+        if self.author_checks.set_users(doc, users.into_iter().collect()) {
             self.retry_buffered(now, doc);
             // What was dropped during a wait is requested again.
             for id in self.author_checks.review_waits(doc, &self.links, &self.docs, &self.presences) {

@@ -1,9 +1,10 @@
 //! Gets parts from other peers. An app subscribes to them for as long as a [`Watch`] exists.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
+use futures_util::future::BoxFuture;
 use sync_daemon_store::backoff::Backoff;
 use sync_daemon_store::error::PeerError;
 use tokio::sync::oneshot;
@@ -91,7 +92,7 @@ impl Attachments {
             return Ok(copy.clone());
         }
         let mut heads = self.watch(layout::heads(&self.prefix()?, Some(hash))).await?;
-        let mut downloads = BTreeMap::<DocId, Watch>::new();
+        let mut downloads = SortedMap::<DocId, Watch>::new();
         loop {
             self.check_document().await?;
             let (is_current, copies) = (heads.is_current().await?, self.copies(Some(hash)).await?);
@@ -124,16 +125,19 @@ impl Attachments {
     }
 }
 
-async fn subscribe(
+fn subscribe(
     documents: Documents,
     prefix: String,
     begun: oneshot::Sender<Result<(), PeerError>>,
     has_ended: oneshot::Receiver<()>,
-) {
-    let wanted = prefix.clone();
-    let fits = documents.lanes().with_each(move |driver| driver.hold_prefix(&wanted)).await;
-    let all_fit = |fits: Vec<bool>| (!fits.contains(&false)).then_some(()).ok_or(PeerError::TooManyInterests);
-    let _ = begun.send(fits.and_then(all_fit));
-    let _ = has_ended.await;
-    let _ = documents.lanes().with_each(move |driver| driver.release_prefix(&prefix)).await;
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let wanted = prefix.clone();
+        let fits = documents.lanes().with_each(move |driver| driver.hold_prefix(&wanted)).await;
+        let all_fit =
+            |fits: Vec<bool>| (!fits.contains(&false)).then_some(()).ok_or(PeerError::TooManyInterests);
+        let _ = begun.send(fits.and_then(all_fit));
+        let _ = has_ended.await;
+        let _ = documents.lanes().with_each(move |driver| driver.release_prefix(&prefix)).await;
+    })
 }

@@ -1,9 +1,9 @@
 //! The names of the parts of an attachment, and the copies that a list of names makes up. `docs/formats.md` specifies them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 use data_encoding::HEXLOWER;
 use ring::digest::{Context, SHA256};
@@ -130,7 +130,7 @@ pub(super) fn copy_id(rest: &str) -> Option<&str> {
 }
 
 /// A stored name, and whether it is a tombstone.
-pub(super) type Listed = BTreeMap<DocId, bool>;
+pub(super) type Listed = SortedMap<DocId, bool>;
 
 /// One copy of a file, and which of its parts this peer has.
 #[derive(Clone, Debug)]
@@ -141,7 +141,7 @@ pub(super) struct FileCopy {
     hash: FileHash,
     size: u64,
     /// The numbers of the pieces that are here.
-    here: BTreeSet<u64>,
+    here: SortedSet<u64>,
     is_dead: bool,
 }
 
@@ -169,7 +169,7 @@ impl FileCopy {
         let (hash, size) = (hash.parse().ok()?, size.parse().ok().filter(|size| *size <= MAX_SIZE)?);
         let pieces = format!("{prefix}p/{id}/");
         let is_id = id.len() == ID_BYTES && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
-        is_id.then_some(FileCopy { head, pieces, hash, size, here: BTreeSet::new(), is_dead })
+        is_id.then_some(FileCopy { head, pieces, hash, size, here: SortedSet::new(), is_dead })
     }
 
     /// Takes note of those of these parts that are its pieces.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crdt::doc::{AnyDoc, Scalar, Value};
 use crdt::sync::{DocId, Interest, Kind, Millis, OpenError, Role};
 use crdt::{Replicated, VersionVector};
+use futures_util::future::BoxFuture;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::storage::Selection;
 
@@ -29,33 +30,42 @@ impl Documents {
     }
 
     /// The parts whose names start with a reserved prefix.
-    pub(crate) async fn list_parts(&self, prefix: &str) -> Result<Listed, PeerError> {
-        let scope = Interest { prefixes: vec![prefix.to_owned()], names: Vec::new() };
-        if !self.finds_parts_in_store() {
-            let list = move |driver: &mut Driver| {
-                let written = driver.node.versions_within(&scope).filter(|(.., version)| !version.is_empty());
-                Vec::from_iter(written.map(|(name, kind, _)| (name.clone(), kind == Kind::DELETED)))
-            };
-            return Ok(self.lanes().with_each(list).await?.into_iter().flatten().collect());
-        }
-        let (mut listed, mut after) = (Listed::new(), Some(String::new()));
-        while let Some(start) = after {
-            let page;
-            (page, after) =
-                self.store().storage()?.list(Selection::new(scope.clone(), &start, ""), PAGE).await?;
-            listed.extend(page.into_iter().map(|part| (part.doc, part.kind == Kind::DELETED)));
-        }
-        Ok(listed)
+    pub(crate) fn list_parts<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Listed, PeerError>> {
+        Box::pin(async move {
+            let scope = Interest { prefixes: vec![prefix.to_owned()], names: Vec::new() };
+            if !self.finds_parts_in_store() {
+                let list = move |driver: &mut Driver| {
+                    let written =
+                        driver.node.versions_within(&scope).filter(|(.., version)| !version.is_empty());
+                    Vec::from_iter(written.map(|(name, kind, _)| (name.clone(), kind == Kind::DELETED)))
+                };
+                return Ok(self.lanes().with_each(list).await?.into_iter().flatten().collect());
+            }
+            let (mut listed, mut after) = (Listed::new(), Some(String::new()));
+            while let Some(start) = after {
+                let page;
+                (page, after) =
+                    self.store().storage()?.list(Selection::new(scope.clone(), &start, ""), PAGE).await?;
+                listed.extend(page.into_iter().map(|part| (part.doc, part.kind == Kind::DELETED)));
+            }
+            Ok(listed)
+        })
     }
 
     /// The value of a part; `None` if it has none, or is deleted.
-    async fn read_part(&self, part: &DocId, key: &'static str) -> Result<Option<Value>, PeerError> {
-        let value = move |doc: &AnyDoc| doc.as_doc()?.get(&format!("/{key}"));
-        if self.finds_parts_in_store() {
-            return Ok(self.store().storage()?.load(part).await?.as_ref().and_then(value));
-        }
-        let id = part.clone();
-        self.with_doc(part, move |driver, _| driver.node.doc(&id).and_then(value)).await
+    fn read_part<'a>(
+        &'a self,
+        part: &'a DocId,
+        key: &'static str,
+    ) -> BoxFuture<'a, Result<Option<Value>, PeerError>> {
+        Box::pin(async move {
+            let value = move |doc: &AnyDoc| doc.as_doc()?.get(&format!("/{key}"));
+            if self.finds_parts_in_store() {
+                return Ok(self.store().storage()?.load(part).await?.as_ref().and_then(value));
+            }
+            let id = part.clone();
+            self.with_doc(part, move |driver, _| driver.node.doc(&id).and_then(value)).await
+        })
     }
 
     /// Creates a part with one value, unless it exists. Returns its version.
@@ -79,25 +89,33 @@ impl Documents {
     }
 
     /// Deletes parts, also those that have not arrived, and waits until that is on this peer's disk.
-    pub(super) async fn delete_parts(&self, parts: Vec<DocId>) -> Result<(), PeerError> {
-        let mut deletions = Vec::new();
-        for part in parts {
-            let delete = |id: DocId| move |driver: &mut Driver, now| bury(driver, now, &id);
-            let version = match self.with(&part, delete(part.clone())).await? {
-                Err(OpenError::Parked) => self.with_doc(&part, delete(part.clone())).await?,
-                deleted => deleted,
-            };
-            deletions.push((part, version?));
-        }
-        for (part, version) in deletions {
-            self.wait_part_saved(&part, &version).await?;
-        }
-        Ok(())
+    pub(super) fn delete_parts(&self, parts: Vec<DocId>) -> BoxFuture<'_, Result<(), PeerError>> {
+        Box::pin(async move {
+            let mut deletions = Vec::new();
+            for part in parts {
+                let delete = |id: DocId| move |driver: &mut Driver, now| bury(driver, now, &id);
+                let version = match self.with(&part, delete(part.clone())).await? {
+                    Err(OpenError::Parked) => self.with_doc(&part, delete(part.clone())).await?,
+                    deleted => deleted,
+                };
+                deletions.push((part, version?));
+            }
+            for (part, version) in deletions {
+                self.wait_part_saved(&part, &version).await?;
+            }
+            Ok(())
+        })
     }
 
-    async fn wait_part_saved(&self, part: &DocId, version: &VersionVector) -> Result<(), PeerError> {
-        let is_saved = self.wait_saved(part, version, SAVE_WITHIN).await?;
-        is_saved.then_some(()).ok_or_else(|| self.store().no_answer())
+    fn wait_part_saved<'a>(
+        &'a self,
+        part: &'a DocId,
+        version: &'a VersionVector,
+    ) -> BoxFuture<'a, Result<(), PeerError>> {
+        Box::pin(async move {
+            let is_saved = self.wait_saved(part, version, SAVE_WITHIN).await?;
+            is_saved.then_some(()).ok_or_else(|| self.store().no_answer())
+        })
     }
 }
 
@@ -140,20 +158,26 @@ impl Attachments {
     }
 
     /// The copies of one file, or of all, whose heads are here.
-    pub(super) async fn copies(&self, hash: Option<&FileHash>) -> Result<Vec<FileCopy>, AttachmentError> {
-        let prefix = self.prefix()?;
-        let wanted = hash.map_or(prefix.clone(), |hash| layout::heads(&prefix, Some(hash)));
-        let listed = self.documents.list_parts(&wanted).await?;
-        let heads = listed.iter().map(|(name, is_dead)| FileCopy::of_head(&prefix, name.clone(), *is_dead));
-        let is_selected = |copy: &FileCopy| self.only.is_none_or(|number| copy.has_number(number));
-        let mut copies = Vec::from_iter(heads.flatten().filter(is_selected));
-        for copy in copies.iter_mut().filter(|copy| copy.is_live()) {
-            match hash {
-                Some(_) => copy.add_pieces(&self.documents.list_parts(copy.pieces_prefix()).await?),
-                None => copy.add_pieces(&listed),
+    pub(super) fn copies<'a>(
+        &'a self,
+        hash: Option<&'a FileHash>,
+    ) -> BoxFuture<'a, Result<Vec<FileCopy>, AttachmentError>> {
+        Box::pin(async move {
+            let prefix = self.prefix()?;
+            let wanted = hash.map_or(prefix.clone(), |hash| layout::heads(&prefix, Some(hash)));
+            let listed = self.documents.list_parts(&wanted).await?;
+            let heads =
+                listed.iter().map(|(name, is_dead)| FileCopy::of_head(&prefix, name.clone(), *is_dead));
+            let is_selected = |copy: &FileCopy| self.only.is_none_or(|number| copy.has_number(number));
+            let mut copies = Vec::from_iter(heads.flatten().filter(is_selected));
+            for copy in copies.iter_mut().filter(|copy| copy.is_live()) {
+                match hash {
+                    Some(_) => copy.add_pieces(&self.documents.list_parts(copy.pieces_prefix()).await?),
+                    None => copy.add_pieces(&listed),
+                }
             }
-        }
-        Ok(copies)
+            Ok(copies)
+        })
     }
 
     pub(super) async fn describe(&self, copy: &FileCopy) -> Result<Attachment, AttachmentError> {
@@ -169,16 +193,19 @@ impl Attachments {
     }
 
     /// How many bytes of a copy are on the disk of a daemon.
-    pub(super) async fn confirmed(&self, copy: &FileCopy) -> Result<u64, AttachmentError> {
-        if !self.is_app() {
-            return Ok(if self.documents.store().exists() { copy.stored() } else { 0 });
-        }
-        let copy = copy.clone();
-        let count = move |driver: &mut Driver| {
-            let is_safe = |index: &u64| copy.piece(*index).is_ok_and(|piece| driver.is_replicated(&piece));
-            (0..copy.piece_count()).filter(is_safe).map(|index| copy.piece_len(index) as u64).sum::<u64>()
-        };
-        Ok(self.documents.lanes().with_each(count).await?.into_iter().sum())
+    pub(super) fn confirmed<'a>(&'a self, copy: &'a FileCopy) -> BoxFuture<'a, Result<u64, AttachmentError>> {
+        Box::pin(async move {
+            if !self.is_app() {
+                return Ok(if self.documents.store().exists() { copy.stored() } else { 0 });
+            }
+            let copy = copy.clone();
+            let count = move |driver: &mut Driver| {
+                let is_safe =
+                    |index: &u64| copy.piece(*index).is_ok_and(|piece| driver.is_replicated(&piece));
+                (0..copy.piece_count()).filter(is_safe).map(|index| copy.piece_len(index) as u64).sum::<u64>()
+            };
+            Ok(self.documents.lanes().with_each(count).await?.into_iter().sum())
+        })
     }
 
     /// Waits until a part is on the disk of a daemon. Returns `false` if it is deleted or gone instead.

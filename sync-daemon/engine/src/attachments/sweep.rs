@@ -3,10 +3,11 @@
 //! A daemon deletes them, and an app drops its own. A daemon with a store learns from its change feed where to look. For
 //! any other peer, the lanes note that in [`Suspects`].
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Interest, Kind, Role};
+use futures_util::future::BoxFuture;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::reserved::{self, MARK};
 use sync_daemon_store::storage::Selection;
@@ -42,14 +43,16 @@ impl Documents {
     }
 
     /// Removes the parts of a document that nobody can read any more.
-    pub async fn sweep_attachments(&self, doc: &DocId) -> Result<(), PeerError> {
-        let Some(prefix) = reserved::prefix_of(doc) else { return Ok(()) };
-        self.sweep(doc, &self.list_parts(&prefix).await?).await
+    pub fn sweep_attachments<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), PeerError>> {
+        Box::pin(async move {
+            let Some(prefix) = reserved::prefix_of(doc) else { return Ok(()) };
+            self.sweep(doc, &self.list_parts(&prefix).await?).await
+        })
     }
 
     /// Sweeps these documents, or all, with one pass over the names.
-    async fn sweep_listed(&self, suspects: Option<&BTreeSet<DocId>>) -> Result<(), PeerError> {
-        let mut by_doc = BTreeMap::<DocId, Listed>::new();
+    async fn sweep_listed(&self, suspects: Option<&SortedSet<DocId>>) -> Result<(), PeerError> {
+        let mut by_doc = SortedMap::<DocId, Listed>::new();
         for (part, is_deleted) in self.list_parts(&MARK.to_string()).await? {
             if let Some(doc) =
                 reserved::owner(&part).filter(|doc| suspects.is_none_or(|all| all.contains(doc)))
@@ -67,7 +70,7 @@ impl Documents {
         let Some(prefix) = reserved::prefix_of(doc) else { return Ok(()) };
         let copy_of = |part: &DocId| layout::copy_id(part.as_str().strip_prefix(&prefix)?).map(str::to_owned);
         let tombstones = parts.iter().filter(|(_, is_deleted)| **is_deleted);
-        let dead = BTreeSet::from_iter(tombstones.filter_map(|(part, _)| copy_of(part)));
+        let dead = SortedSet::from_iter(tombstones.filter_map(|(part, _)| copy_of(part)));
         let live = parts.iter().filter(|(part, is_deleted)| !**is_deleted && self.config().carries(part));
         let mut garbage = Vec::from_iter(live.map(|(part, _)| part.clone()));
         if !garbage.is_empty() && !self.is_stored_as_deleted(doc).await? {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdt::sync::DocId;
+use futures_util::future::BoxFuture;
 
 use super::layout::{self, FileCopy, FileHash, Hasher, Origin, PIECE_BYTES};
 use super::parts::Writer;
@@ -34,23 +35,25 @@ pub struct Upload {
 
 impl Upload {
     /// Finds out how much of the file is stored, and checks that the rest fits into the quotas. It writes nothing.
-    pub async fn open(
+    pub fn open(
         attachments: Attachments,
         (hash, size): (FileHash, u64),
         media_type: String,
         subject: Option<Arc<str>>,
-    ) -> Result<Self, UploadError> {
-        let copy = FileCopy::new(&attachments.prefix()?, hash, size, Origin::Upload, attachments.only)?;
-        attachments.check_document().await?;
-        let writer = Writer::new(attachments.documents.clone());
-        let mut upload =
-            Upload { attachments, writer, subject, media_type, copy, has_begun: false, stored: 0 };
-        upload.find_copy().await?;
-        if !upload.is_complete() {
-            let parts = upload.copy.piece_count() - upload.stored / PIECE_BYTES + 1;
-            upload.reserve(upload.copy.head(), size - upload.stored + parts * OVERHEAD).await?.release();
-        }
-        Ok(upload)
+    ) -> BoxFuture<'static, Result<Self, UploadError>> {
+        Box::pin(async move {
+            let copy = FileCopy::new(&attachments.prefix()?, hash, size, Origin::Upload, attachments.only)?;
+            attachments.check_document().await?;
+            let writer = Writer::new(attachments.documents.clone());
+            let mut upload =
+                Upload { attachments, writer, subject, media_type, copy, has_begun: false, stored: 0 };
+            upload.find_copy().await?;
+            if !upload.is_complete() {
+                let parts = upload.copy.piece_count() - upload.stored / PIECE_BYTES + 1;
+                upload.reserve(upload.copy.head(), size - upload.stored + parts * OVERHEAD).await?.release();
+            }
+            Ok(upload)
+        })
     }
 
     /// Switches to a complete copy, or else to the furthest one that uploads may continue, if there is one.
@@ -81,38 +84,42 @@ impl Upload {
 
     /// Stores the whole piece that starts at `offset`, which must not be beyond [`stored`](Self::stored), unless it is
     /// there already. The one piece of an empty file is empty.
-    pub async fn write(&mut self, offset: u64, bytes: Vec<u8>) -> Result<(), UploadError> {
-        let (index, end) = (offset / PIECE_BYTES, offset + bytes.len() as u64);
-        // Later pieces may have come from another daemon, so it need not be the last one that completes the copy.
-        if !self.is_complete() && (end > self.stored || end == 0) && self.copy.has_all_after(index) {
-            self.check_hash(index, &bytes).await?;
-        }
-        if !self.has_begun {
-            self.begin().await?;
-        }
-        if end > self.stored {
-            let piece = self.copy.piece(index).map_err(UploadError::from)?;
-            let mut room = self.reserve(&piece, bytes.len() as u64).await?;
-            room.keep();
-            self.writer.write_piece(piece, bytes).await.inspect_err(|_| room.clear())?;
-            self.stored = end;
-        }
-        Ok(())
+    pub fn write(&mut self, offset: u64, bytes: Vec<u8>) -> BoxFuture<'_, Result<(), UploadError>> {
+        Box::pin(async move {
+            let (index, end) = (offset / PIECE_BYTES, offset + bytes.len() as u64);
+            // Later pieces may have come from another daemon, so it need not be the last one that completes the copy.
+            if !self.is_complete() && (end > self.stored || end == 0) && self.copy.has_all_after(index) {
+                self.check_hash(index, &bytes).await?;
+            }
+            if !self.has_begun {
+                self.begin().await?;
+            }
+            if end > self.stored {
+                let piece = self.copy.piece(index).map_err(UploadError::from)?;
+                let mut room = self.reserve(&piece, bytes.len() as u64).await?;
+                room.keep();
+                self.writer.write_piece(piece, bytes).await.inspect_err(|_| room.clear())?;
+                self.stored = end;
+            }
+            Ok(())
+        })
     }
 
     /// Waits until everything is durable, and describes the attachment.
-    pub async fn finish(mut self) -> Result<Attachment, AttachmentError> {
-        self.writer.flush().await?;
-        self.attachments.check_document().await?;
-        let written = self.stored;
-        self.find_copy().await?;
-        if self.stored < written {
-            return Err(AttachmentError::Deleted);
-        } else if self.has_begun {
-            return self.attachments.describe(&self.copy).await;
-        }
-        let (hash, size) = (self.copy.hash(), self.copy.size());
-        Ok(Attachment { hash, size, media_type: self.media_type, stored: 0, confirmed: 0 })
+    pub fn finish(mut self) -> BoxFuture<'static, Result<Attachment, AttachmentError>> {
+        Box::pin(async move {
+            self.writer.flush().await?;
+            self.attachments.check_document().await?;
+            let written = self.stored;
+            self.find_copy().await?;
+            if self.stored < written {
+                return Err(AttachmentError::Deleted);
+            } else if self.has_begun {
+                return self.attachments.describe(&self.copy).await;
+            }
+            let (hash, size) = (self.copy.hash(), self.copy.size());
+            Ok(Attachment { hash, size, media_type: self.media_type, stored: 0, confirmed: 0 })
+        })
     }
 
     async fn begin(&mut self) -> Result<(), UploadError> {

@@ -4,9 +4,8 @@
 //! which that id is in use answers. The others stay silent, so an id that nobody names for some rounds is unused.
 //! Nothing is sent while clients deliver only their own events.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt::ReplicaId;
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{Broadcast, DocId, IdUser, IdUsers, Millis};
 use serde::{Deserialize, Serialize};
 
@@ -73,7 +72,7 @@ impl Message {
 /// The inquiries of one lane.
 #[derive(Debug, Default)]
 pub(crate) struct Inquiries {
-    open: BTreeMap<DocId, BTreeMap<ReplicaId, Inquiry>>,
+    open: SortedMap<DocId, SortedMap<ReplicaId, Inquiry>>,
     round: u64,
     next_round: Millis,
     /// How many broadcasts were made.
@@ -86,7 +85,7 @@ struct Inquiry {
     began: u64,
     needed: u64,
     /// The last answer of each daemon, with its round.
-    answers: BTreeMap<ReplicaId, (u64, Vec<IdUser>)>,
+    answers: SortedMap<ReplicaId, (u64, Vec<IdUser>)>,
 }
 
 impl Inquiries {
@@ -97,7 +96,7 @@ impl Inquiries {
         }
         let (round, of_doc) = (self.round, self.open.entry(doc.clone()).or_default());
         let is_new = !of_doc.contains_key(&replica);
-        let new = || Inquiry { began: round, needed: round, answers: BTreeMap::new() };
+        let new = || Inquiry { began: round, needed: round, answers: SortedMap::new() };
         of_doc.entry(replica).or_insert_with(new).needed = round;
         is_new
     }
@@ -112,7 +111,7 @@ impl Inquiries {
     }
 
     pub(crate) fn ids(&self, doc: &DocId) -> Vec<ReplicaId> {
-        self.open.get(doc).into_iter().flat_map(BTreeMap::keys).copied().collect()
+        self.open.get(doc).into_iter().flat_map(SortedMap::keys).copied().collect()
     }
 
     pub(crate) fn deadline(&self) -> Option<Millis> {
@@ -159,7 +158,7 @@ impl Inquiries {
         let mut found = Vec::from_iter(here.into_iter().chain(answers.flat_map(|(_, users)| users).cloned()));
         // A subject keeps its id protected if any of its connections under that id can deliver events.
         let writers = found.iter().filter(|user| user.claimed != ALL_EVENTS);
-        let writers = BTreeSet::from_iter(writers.map(|user| user.subject.clone()));
+        let writers = SortedSet::from_iter(writers.map(|user| user.subject.clone()));
         found.retain(|user| user.claimed != ALL_EVENTS || !writers.contains(&user.subject));
         IdUsers::new(found, is_alone || inquiry.is_some_and(|it| self.round - it.began >= ANSWER_ROUNDS))
     }

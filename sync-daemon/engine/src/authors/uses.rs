@@ -1,9 +1,9 @@
 //! Under which ids the clients of gateways write and are present. The sync node knows that only of its links.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use crdt::ReplicaId;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, IdUser};
 
 use crate::wire::Wire;
@@ -26,7 +26,7 @@ pub struct IdUse {
 /// The uses of ids in the documents of one lane.
 #[derive(Debug, Default)]
 pub(crate) struct IdUses {
-    all: BTreeMap<(DocId, ReplicaId), Vec<Weak<IdUse>>>,
+    all: SortedMap<(DocId, ReplicaId), Vec<Weak<IdUse>>>,
     /// How many ids there were after the last sweep. The next sweep comes when that has doubled.
     after_sweep: usize,
 }

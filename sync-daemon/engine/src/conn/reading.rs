@@ -1,14 +1,14 @@
 //! Passes the messages of a link to their lanes, after granting the documents that they ask for.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use crdt::sorted::SortedSet;
 use crdt::sync::{Interest, Lane, LinkId};
 use futures_util::FutureExt;
 use sync_daemon_store::lanes::LANES;
 use sync_daemon_store::throttle::warn_throttled;
-use tokio::io::AsyncRead;
 use tokio_tungstenite::WebSocketStream;
 
 use super::{End, Incoming, Pipe};
@@ -23,16 +23,13 @@ const MAX_AHEAD_BYTES: usize = 256 << 10;
 type Next = Result<Option<Bytes>, End>;
 
 /// Reads until the connection ends.
-pub(super) async fn read<R>(
-    ws: WebSocketStream<Pipe<R>>,
+pub(super) async fn read(
+    ws: WebSocketStream<Pipe>,
     link: LinkId,
     dialed: bool,
     wire: &Arc<Wire>,
     lanes: &Lanes,
-) -> End
-where
-    R: AsyncRead + Unpin,
-{
+) -> End {
     // A lane learns of an accepted connection when the first message for it arrives.
     let mut open = [dialed; LANES];
     let mut queues = [const { None }; LANES];
@@ -43,7 +40,7 @@ where
     loop {
         let next = match ahead.pop_front() {
             Some(next) => next,
-            None => incoming.next().await,
+            None => incoming.next_message().await,
         };
         let mut bytes = match next {
             Ok(Some(bytes)) => bytes,
@@ -71,7 +68,7 @@ where
                 // An app that opens many documents sends many messages, and each would wait for a call of its own.
                 ahead = arrived(&mut incoming, bytes.len());
                 let later = ahead.iter().flatten().flatten().filter_map(|message| Lane::split(message));
-                let mut docs = BTreeSet::from_iter(docs_in(&asked));
+                let mut docs = SortedSet::from_iter(docs_in(&asked));
                 later.for_each(|(_, frames)| docs.extend(docs_in(&Node::requests(frames))));
                 wire.granted().decide(&docs).await?;
             }
@@ -92,10 +89,10 @@ where
 
 /// The messages that are here already, after one of `size` bytes. Only the last may be long, because the connection
 /// accounts for the memory of one message at a time.
-fn arrived<R: AsyncRead + Unpin>(incoming: &mut Incoming<R>, mut size: usize) -> VecDeque<Next> {
+fn arrived(incoming: &mut Incoming, mut size: usize) -> VecDeque<Next> {
     let mut messages = VecDeque::new();
     while size < MAX_AHEAD_BYTES
-        && let Some(next) = incoming.next().now_or_never()
+        && let Some(next) = incoming.next_message().now_or_never()
     {
         size = match &next {
             Ok(Some(message)) => size + message.len().max(size_of::<Next>()),

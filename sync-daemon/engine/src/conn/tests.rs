@@ -26,7 +26,7 @@ async fn a_lane_hears_of_room_whoever_made_it() {
     let (near, mut far) = tokio::io::duplex(64);
     let (read, write) = tokio::io::split(near);
     let wire = Wire::accepted(Box::new(write), Granted::everything());
-    let mut pipe = Pipe::new(read, Arc::clone(&wire));
+    let mut pipe = Pipe::new(Box::new(read), Arc::clone(&wire));
     let (commands, mut inputs) = mpsc::channel(8);
     let lanes = Lanes::new(vec![commands]);
     wire.send(0, &[7; 100], &mut Vec::new());
@@ -52,7 +52,7 @@ async fn a_lane_that_is_behind_takes_so_much_and_the_rest_comes_later() {
     for _ in 0..2 {
         let (near, mut far) = tokio::io::duplex(1 << 16);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
+        let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), Granted::everything()));
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
         tokio::spawn(serve(ws, false, None, lanes.clone()));
         far_ends.push(tokio::spawn(async move {
@@ -103,7 +103,7 @@ async fn a_connection_ends_with_its_access_token() {
     let (near, mut far) = tokio::io::duplex(1 << 20);
     let (read, write) = tokio::io::split(near);
     let pipe = Pipe::new(
-        read,
+        Box::new(read),
         Wire::accepted(
             Box::new(write),
             Granted::new(crate::access::Permissions::everything(), None, Some(1)),
@@ -125,12 +125,12 @@ async fn a_stranger_is_heard_briefly() {
     for (granted, heard) in [(Granted::default(), false), (Granted::everything(), true)] {
         let (near, mut far) = tokio::io::duplex(1 << 20);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), granted));
+        let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), granted));
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
         let mut incoming = Incoming::new(ws);
         for (size, heard) in [(100, true), (2 * MAX_UNAUTHENTICATED_MESSAGE as usize, heard)] {
             far.write_all(&frame(BINARY, &vec![0; size])).await.unwrap();
-            let next = incoming.next().await;
+            let next = incoming.next_message().await;
             assert_eq!(matches!(next, Ok(Some(message)) if message.len() == size), heard);
         }
     }
@@ -141,7 +141,7 @@ async fn a_stranger_is_heard_briefly() {
 async fn a_long_message_that_stalls_ends_soon() {
     let (near, mut far) = tokio::io::duplex(1 << 20);
     let (read, write) = tokio::io::split(near);
-    let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
+    let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), Granted::everything()));
     let settings = settings_for(crdt::sync::MAX_TRANSFER);
     let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings)).await;
     let (mut incoming, began) = (Incoming::new(ws), Instant::now());
@@ -152,7 +152,7 @@ async fn a_long_message_that_stalls_ends_soon() {
             tokio::time::sleep(Duration::from_secs(10)).await;
         }
     };
-    let ends = async { while incoming.next().await.is_ok() {} };
+    let ends = async { while incoming.next_message().await.is_ok() {} };
     tokio::select! {
         () = ends => assert!(began.elapsed() < 2 * MESSAGE_WITHIN, "{:?}", began.elapsed()),
         () = sends => panic!("the connection did not end"),
@@ -164,17 +164,17 @@ async fn a_long_message_that_stalls_ends_soon() {
 async fn a_long_message_counts_until_the_next_is_asked_for() {
     let (near, mut far) = tokio::io::duplex(1 << 20);
     let (read, write) = tokio::io::split(near);
-    let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
+    let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), Granted::everything()));
     let settings = settings_for(crdt::sync::MAX_TRANSFER);
     let mut incoming =
         Incoming::new(WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings)).await);
     let long = frame(BINARY, &vec![0; MAX_MESSAGE + (1 << 20)]);
-    let (sent, came) = tokio::join!(far.write_all(&long), incoming.next());
+    let (sent, came) = tokio::join!(far.write_all(&long), incoming.next_message());
     sent.unwrap();
     assert!(came.unwrap().is_some());
     assert!(incoming.ws.get_ref().long.held() >= 1 << 20);
     far.write_all(&frame(BINARY, &[0])).await.unwrap();
-    assert!(incoming.next().await.unwrap().is_some());
+    assert!(incoming.next_message().await.unwrap().is_some());
     assert_eq!(incoming.ws.get_ref().long.held(), 0);
 }
 
@@ -184,7 +184,7 @@ async fn of_a_long_message_nothing_is_kept() {
     const LONG: usize = frame_tracker::LONG as usize;
     let (near, mut far) = tokio::io::duplex(1 << 20);
     let (read, write) = tokio::io::split(near);
-    let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
+    let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), Granted::everything()));
     let mut incoming =
         Incoming::new(WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await);
     let sizes = [1, 1 << 20, 2, 100_000, 3];
@@ -202,7 +202,7 @@ async fn of_a_long_message_nothing_is_kept() {
     }
     tokio::spawn(async move { far.write_all(&sent).await });
     for size in sizes.into_iter().chain([100_001, 4, LONG + 1, 4, LONG, 4, 200_000, 4]) {
-        let message = incoming.next().await.unwrap().unwrap();
+        let message = incoming.next_message().await.unwrap().unwrap();
         assert!(message.len() == size && message.iter().all(|byte| *byte == 7));
         assert!(size <= LONG || message.is_unique(), "its buffer is still in use");
     }
@@ -213,12 +213,12 @@ async fn of_a_long_message_nothing_is_kept() {
 async fn a_long_message_that_began_with_the_request_ends_the_connection() {
     let (near, mut far) = tokio::io::duplex(1 << 20);
     let (read, write) = tokio::io::split(near);
-    let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
+    let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), Granted::everything()));
     let mut begun = frame(BINARY, &[7; 200_000]);
     let rest = begun.split_off(10);
     let ws = WebSocketStream::from_partially_read(pipe, begun, Role::Server, Some(settings())).await;
     far.write_all(&rest).await.unwrap();
-    assert!(matches!(Incoming::new(ws).next().await, Err(Err(_))));
+    assert!(matches!(Incoming::new(ws).next_message().await, Err(Err(_))));
 }
 
 /// Pongs counted as parts of an unfinished message: after eleven hours, a client with nothing to say was disconnected.
@@ -226,14 +226,14 @@ async fn a_long_message_that_began_with_the_request_ends_the_connection() {
 async fn who_is_there_and_says_nothing_stays() {
     let (near, mut far) = tokio::io::duplex(1 << 20);
     let (read, write) = tokio::io::split(near);
-    let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
+    let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), Granted::everything()));
     let mut incoming =
         Incoming::new(WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await);
     for _ in 0..4 * 60 * 24 {
         far.write_all(&[0x8a, 0x84, 0, 0, 0, 0, 1, 2, 3, 4]).await.unwrap();
         let until = Instant::now() + PING_EVERY;
         while Instant::now() < until {
-            assert_eq!(incoming.next().await, Ok(None));
+            assert_eq!(incoming.next_message().await, Ok(None));
         }
     }
 }
@@ -244,7 +244,7 @@ async fn who_takes_next_to_nothing_is_sent_away() {
     let (near, mut far) = tokio::io::duplex(64);
     let (read, write) = tokio::io::split(near);
     let wire = Wire::accepted(Box::new(write), Granted::everything());
-    let pipe = Pipe::new(read, Arc::clone(&wire));
+    let pipe = Pipe::new(Box::new(read), Arc::clone(&wire));
     let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
     let (commands, mut inputs) = mpsc::channel(8);
     assert!(wire.mark_identified());
@@ -270,7 +270,7 @@ async fn who_takes_next_to_nothing_is_sent_away() {
 async fn a_message_that_is_begun_must_be_finished() {
     let (near, mut far) = tokio::io::duplex(1 << 20);
     let (read, write) = tokio::io::split(near);
-    let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
+    let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), Granted::everything()));
     let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
     let (commands, mut inputs) = mpsc::channel(8);
     tokio::spawn(serve(ws, false, None, Lanes::new(vec![commands])));

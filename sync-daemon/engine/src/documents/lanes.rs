@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crdt::sync::{Config, DocId, Millis};
+use futures_util::future::BoxFuture;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::lanes::lane;
 use tokio::sync::{Mutex, oneshot};
@@ -57,54 +58,68 @@ impl Documents {
     }
 
     /// Runs `work` in the driver of a document, between two of its inputs.
-    pub async fn with<R: Send + 'static>(
+    pub fn with<R: Send + 'static>(
         &self,
         doc: &DocId,
         work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
-    ) -> Result<R, PeerError> {
+    ) -> impl Future<Output = Result<R, PeerError>> {
+        // Boxing the work outside the future leaves one type of future for each `R`, and not for each caller.
         let (work, answer) = answered(work);
-        self.send(doc, Command::Run(work)).await?;
-        answer.await.map_err(|_| self.explain_dropped(doc))
+        self.request(doc, Command::Run(work), answer)
     }
 
     /// Runs `work` once the document is in memory, or at once if this peer does not have it.
-    pub async fn with_doc<R: Send + 'static>(
+    pub fn with_doc<R: Send + 'static>(
         &self,
         doc: &DocId,
         work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
-    ) -> Result<R, PeerError> {
+    ) -> impl Future<Output = Result<R, PeerError>> {
         let (work, answer) = answered(work);
-        self.send(doc, Command::On { doc: doc.clone(), work }).await?;
-        answer.await.map_err(|_| self.explain_dropped(doc))
+        self.request(doc, Command::On { doc: doc.clone(), work }, answer)
     }
 
     /// Like [`with`](Self::with), but the lane does not start to follow the document in a shared store.
-    pub async fn with_lane_of<R: Send + 'static>(
+    pub fn with_lane_of<R: Send + 'static>(
         &self,
         doc: &DocId,
         work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
+    ) -> impl Future<Output = Result<R, PeerError>> {
+        self.0.lanes.run(lane(doc).into(), work)
+    }
+
+    /// Sends a command to the lane of a document, and waits for its answer.
+    async fn request<R>(
+        &self,
+        doc: &DocId,
+        command: Command,
+        answer: oneshot::Receiver<R>,
     ) -> Result<R, PeerError> {
-        self.0.lanes.run(lane(doc).into(), work).await
+        self.send(doc, command).await?;
+        answer.await.map_err(|_| self.explain_dropped(doc))
     }
 
     /// Sends a command to the lane of a document, which runs it once it knows what the store has of that.
-    async fn send(&self, doc: &DocId, mut command: Command) -> Result<(), PeerError> {
-        if self.store().shared().is_some() {
-            self.prepare_quotas(doc).await;
-            command = Command::Follow { doc: doc.clone(), then: Box::new(command) };
-        }
-        self.0.lanes.send(lane(doc).into(), command).await.map_err(|_| self.explain_dropped(doc))
+    fn send<'a>(&'a self, doc: &'a DocId, mut command: Command) -> BoxFuture<'a, Result<(), PeerError>> {
+        Box::pin(async move {
+            if self.store().shared().is_some() {
+                self.prepare_quotas(doc).await;
+                command = Command::Follow { doc: doc.clone(), then: Box::new(command) };
+            }
+            self.0.lanes.send(lane(doc).into(), command).await.map_err(|_| self.explain_dropped(doc))
+        })
     }
 
     /// Brings a document up to date with everything that other daemons had committed when this was called.
-    pub async fn refresh(&self, doc: &DocId) -> Result<(), PeerError> {
-        if self.store().shared().is_none() {
-            return Ok(());
-        }
-        let id = doc.clone();
-        let (reply, done) = oneshot::channel();
-        self.with_lane_of(doc, move |driver, now| driver.refresh(now, &id, reply)).await?;
-        done.await.map_err(|_| self.explain_dropped(doc))
+    pub fn refresh<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), PeerError>> {
+        Box::pin(async move {
+            if self.store().shared().is_none() {
+                return Ok(());
+            }
+            let id = doc.clone();
+            let (reply, done) = oneshot::channel();
+            self.with_lane_of(doc, move |driver, now| driver.refresh(now, &id, reply)).await?;
+            done.await.map_err(|_| self.explain_dropped(doc))
+        })
     }
 
     /// Like [`refresh`](Self::refresh), but gives up soon, and at once during an outage.

@@ -1,10 +1,10 @@
 //! Listing a peer's documents by name, one page at a time, and describing one without loading it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Interest, Kind, Node, Role};
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::error::PeerError;
@@ -184,7 +184,7 @@ impl Documents {
         &self,
         selection: Arc<Selection>,
         count: usize,
-    ) -> Result<(BTreeMap<String, DocInfo>, Option<String>), PeerError> {
+    ) -> Result<(SortedMap<String, DocInfo>, Option<String>), PeerError> {
         if !self.store().exists() {
             return Ok(Default::default());
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crdt::sync::{DocId, Millis, Role, Whom};
 use crdt::{ReplicaId, VersionVector};
+use futures_util::future::BoxFuture;
 use sync_daemon_store::embedded::StoreState;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::version_token::Token;
@@ -215,60 +216,72 @@ impl Documents {
         concern: WriteConcern,
         timeout: Duration,
     ) -> Result<Outcome, PeerError> {
-        let started = Instant::now();
-        let concern = match self.0.cluster_size.map(|daemons| concern.in_cluster(daemons)) {
-            // An app's own disk counts too, and is none of the cluster's.
-            Some(WriteConcern::N(n)) if !matches!(concern, WriteConcern::N(_)) => WriteConcern::N(
-                n + usize::from(self.0.config.role == Role::Client && self.store().embedded().is_some()),
-            ),
-            known => known.unwrap_or(concern),
-        };
-        let durability = |asked| {
+        self.wait_for_concern(doc, version, concern, timeout).await
+    }
+
+    fn wait_for_concern<'a>(
+        &'a self,
+        doc: &'a DocId,
+        version: &'a VersionVector,
+        concern: WriteConcern,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<Outcome, PeerError>> {
+        Box::pin(async move {
+            let started = Instant::now();
+            let concern = match self.0.cluster_size.map(|daemons| concern.in_cluster(daemons)) {
+                // An app's own disk counts too, and is none of the cluster's.
+                Some(WriteConcern::N(n)) if !matches!(concern, WriteConcern::N(_)) => WriteConcern::N(
+                    n + usize::from(self.0.config.role == Role::Client && self.store().embedded().is_some()),
+                ),
+                known => known.unwrap_or(concern),
+            };
+            let durability = |asked| {
+                let (id, wanted) = (doc.clone(), version.clone());
+                move |driver: &Driver| driver.durability(&id, &wanted, asked)
+            };
             let (id, wanted) = (doc.clone(), version.clone());
-            move |driver: &Driver| driver.durability(&id, &wanted, asked)
-        };
-        let (id, wanted) = (doc.clone(), version.clone());
-        let own = self.store().embedded().cloned().filter(|_| concern == WriteConcern::Local);
-        let hopeless = move |driver: &Driver| match &own {
-            // This peer's own disk is all that was asked for, whoever carries the document.
-            Some(store) => failure(store),
-            None if driver.is_decided(&id, &wanted) => {
-                driver.stranded(&id, is_only_here(driver, &id, &wanted))
+            let own = self.store().embedded().cloned().filter(|_| concern == WriteConcern::Local);
+            let hopeless = move |driver: &Driver| match &own {
+                // This peer's own disk is all that was asked for, whoever carries the document.
+                Some(store) => failure(store),
+                None if driver.is_decided(&id, &wanted) => {
+                    driver.stranded(&id, is_only_here(driver, &id, &wanted))
+                }
+                None => None,
+            };
+            let met = |asked, timeout| {
+                let (durability, hopeless) = (durability(asked), hopeless.clone());
+                let over =
+                    move |driver: &Driver| concern.is_met(&durability(driver)) || hopeless(driver).is_some();
+                tokio::time::timeout(timeout, self.when(doc, over))
+            };
+            let mut asked = None;
+            if let WriteConcern::N(disks) = concern {
+                // Usually the linked daemons are enough, and confirm soon.
+                let linked = durability(None);
+                let linked = self.with(doc, move |driver, _| linked(driver).disks).await?;
+                let soon = if disks <= linked { LINKED.min(timeout) } else { Duration::ZERO };
+                if met(None, soon).await.is_err() {
+                    asked = Some(self.ask(doc, version, Whom::Disks(disks), timeout).await?);
+                }
             }
-            None => None,
-        };
-        let met = |asked, timeout| {
-            let (durability, hopeless) = (durability(asked), hopeless.clone());
-            let over =
-                move |driver: &Driver| concern.is_met(&durability(driver)) || hopeless(driver).is_some();
-            tokio::time::timeout(timeout, self.when(doc, over))
-        };
-        let mut asked = None;
-        if let WriteConcern::N(disks) = concern {
-            // Usually the linked daemons are enough, and confirm soon.
-            let linked = durability(None);
-            let linked = self.with(doc, move |driver, _| linked(driver).disks).await?;
-            let soon = if disks <= linked { LINKED.min(timeout) } else { Duration::ZERO };
-            if met(None, soon).await.is_err() {
-                asked = Some(self.ask(doc, version, Whom::Disks(disks), timeout).await?);
+            if let Ok(stopped) = met(asked, timeout.saturating_sub(started.elapsed())).await {
+                stopped?;
             }
-        }
-        if let Ok(stopped) = met(asked, timeout.saturating_sub(started.elapsed())).await {
-            stopped?;
-        }
-        let durability = durability(asked);
-        let end = self.with(doc, move |driver, _| {
-            let durability = durability(driver);
-            if let Some(question) = asked {
-                driver.node.withdraw(question);
-            }
-            let met = concern.is_met(&durability);
-            let error = if met { None } else { hopeless(driver) };
-            error.map_or(Ok((durability, met)), Err)
-        });
-        let (durability, met) = end.await??;
-        let by = durability.all_replicas();
-        Ok(if met { Outcome::Acked { by } } else { Outcome::Pending { by } })
+            let durability = durability(asked);
+            let end = self.with(doc, move |driver, _| {
+                let durability = durability(driver);
+                if let Some(question) = asked {
+                    driver.node.withdraw(question);
+                }
+                let met = concern.is_met(&durability);
+                let error = if met { None } else { hopeless(driver) };
+                error.map_or(Ok((durability, met)), Err)
+            });
+            let (durability, met) = end.await??;
+            let by = durability.all_replicas();
+            Ok(if met { Outcome::Acked { by } } else { Outcome::Pending { by } })
+        })
     }
 
     /// Waits at most `timeout` until a particular peer, anywhere in the network, has received `version` of a

@@ -1,9 +1,9 @@
 //! The task that looks for daemons on [copies](sync_daemon_store::embedded::copies) of this one's data directory.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::sorted::SortedSet;
 use crdt::sync::{DocId, Role};
 use sync_daemon_store::embedded::StoreState;
 use sync_daemon_store::embedded::copies::Copies;
@@ -44,7 +44,7 @@ pub(super) async fn check(documents: Documents, store: Arc<StoreState>) -> Resul
 async fn look_at_links(lanes: &Lanes, store: &Arc<StoreState>) -> Result<Vec<DocId>, PeerError> {
     let store = Arc::clone(store);
     let names = lanes.with_each(move |driver| look(driver, store.copies())).await?;
-    Ok(names.into_iter().flatten().collect::<BTreeSet<_>>().into_iter().take(MAX_PREFIXES).collect())
+    Ok(names.into_iter().flatten().collect::<SortedSet<_>>().into_iter().take(MAX_PREFIXES).collect())
 }
 
 fn look(driver: &Driver, copies: &Copies) -> Vec<DocId> {

@@ -1,8 +1,7 @@
 //! At startup, tells the node of each lane which documents the store has. No content is loaded.
 
-use std::collections::BTreeMap;
-
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::reconcile::{Item, Total, VersionHash};
 use crdt::sync::{Catalogue, Config, Interest, Node, Role};
 use sync_daemon_store::embedded::{Listed, Store};
@@ -88,8 +87,8 @@ fn totals(catalogue: &dyn Catalogue, of: &Interest) -> std::io::Result<Option<Ve
 }
 
 /// The totals of a folder that is too small for the store to keep them.
-fn add_up(catalogue: &dyn Catalogue, prefix: &str) -> std::io::Result<BTreeMap<u64, Total>> {
-    let (mut totals, mut after) = (BTreeMap::<u64, Total>::new(), Some(String::new()));
+fn add_up(catalogue: &dyn Catalogue, prefix: &str) -> std::io::Result<SortedMap<u64, Total>> {
+    let (mut totals, mut after) = (SortedMap::<u64, Total>::new(), Some(String::new()));
     while let Some(start) = after {
         let rows;
         (rows, after) = catalogue.beginning(prefix, &start)?;

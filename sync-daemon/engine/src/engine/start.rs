@@ -8,6 +8,7 @@ use std::time::Duration;
 use crdt::doc::AnyDoc;
 use crdt::sync::{Config, Fleet, Interest, Lane, MAX_INTERESTS, Node, Role};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use sync_daemon_store::embedded::Store;
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::lanes::LANES;
@@ -141,106 +142,111 @@ impl Launch {
     }
 
     /// Opens the data directory, if the settings name one.
-    pub async fn open_data_dir(&self) -> Result<Backend, StartError> {
-        let Settings { data_dir, cache_bytes, retention, .. } = &self.settings;
-        Backend::open(data_dir.as_deref(), *cache_bytes, retention.clone()).await
+    pub fn open_data_dir(&self) -> BoxFuture<'_, Result<Backend, StartError>> {
+        Box::pin(async move {
+            let Settings { data_dir, cache_bytes, retention, .. } = &self.settings;
+            Backend::open(data_dir.as_deref(), *cache_bytes, retention.clone()).await
+        })
     }
 
     /// Starts the engine. It tells its peers that it can be reached at `url`, which may be empty.
-    pub async fn start(self, backend: Backend, url: String) -> Result<Engine, StartError> {
-        let Launch { settings, peers, greeting, requires_tokens } = self;
-        let metrics = settings.metrics.clone();
-        let has_met_daemon = Arc::new(AtomicBool::new(false));
-        let dropped_edits = Arc::default();
-        let node_config = node_config(&settings, url, backend.id());
-        let (store, shared) = (backend.embedded().map(|store| Arc::clone(&store.state)), backend.shared());
-        let site = platform::site(backend.id().unwrap_or_else(platform::new_number));
-        let storage = backend.storage();
-        let uptime = store.as_ref().map(|store| Arc::clone(store.uptime())).unwrap_or_default();
-        if let Some(storage) = &storage {
-            uptime.resume(&**storage).await;
-        }
-        if let Some(store) = &store {
-            let metrics = metrics.clone();
-            store.observe_commits(move |took| metrics.committed(took));
-        }
-        let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
-        let events = broadcast::channel(EVENT_BUFFER).0;
-        let quotas = Quotas::new(&settings.quotas, metrics.clone());
-        if let Some(store) = &store {
-            let quotas = quotas.clone();
-            store.observe_compactions(move |doc| quotas.record_compacted(doc));
-        }
-        let suspects = (settings.role == Role::Client || storage.is_none()).then(Suspects::default);
-        let new_driver = |number, node: Node<AnyDoc>, commands, outbox| {
-            Driver::new(Setup {
-                lane: number,
-                node,
-                outbox,
-                commands,
-                events: events.clone(),
-                storage: storage.clone(),
-                store: backend.embedded().cloned(),
-                shared: shared.clone(),
-                configured_peers: peers.members.len(),
-                fails_over: settings.failover,
-                has_met_daemon: Arc::clone(&has_met_daemon),
-                dropped_edits: Arc::clone(&dropped_edits),
-                is_read_only: settings.read_only,
-                retention: settings.retention.clone(),
-                quotas: quotas.clone(),
-                suspects: suspects.clone(),
-                metrics: metrics.clone(),
-            })
-        };
-        let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
-        let store = StoreHandle::new(&backend, uptime, lanes.clone());
-        let tasks = Tasks::new(supervisor.clone(), backend.close_after(drivers));
+    pub fn start(self, backend: Backend, url: String) -> BoxFuture<'static, Result<Engine, StartError>> {
+        Box::pin(async move {
+            let Launch { settings, peers, greeting, requires_tokens } = self;
+            let metrics = settings.metrics.clone();
+            let has_met_daemon = Arc::new(AtomicBool::new(false));
+            let dropped_edits = Arc::default();
+            let node_config = node_config(&settings, url, backend.id());
+            let (store, shared) =
+                (backend.embedded().map(|store| Arc::clone(&store.state)), backend.shared());
+            let site = platform::site(backend.id().unwrap_or_else(platform::new_number));
+            let storage = backend.storage();
+            let uptime = store.as_ref().map(|store| Arc::clone(store.uptime())).unwrap_or_default();
+            if let Some(storage) = &storage {
+                uptime.resume(&**storage).await;
+            }
+            if let Some(store) = &store {
+                let metrics = metrics.clone();
+                store.observe_commits(move |took| metrics.committed(took));
+            }
+            let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
+            let events = broadcast::channel(EVENT_BUFFER).0;
+            let quotas = Quotas::new(&settings.quotas, metrics.clone());
+            if let Some(store) = &store {
+                let quotas = quotas.clone();
+                store.observe_compactions(move |doc| quotas.record_compacted(doc));
+            }
+            let suspects = (settings.role == Role::Client || storage.is_none()).then(Suspects::default);
+            let new_driver = |number, node: Node<AnyDoc>, commands, outbox| {
+                Driver::new(Setup {
+                    lane: number,
+                    node,
+                    outbox,
+                    commands,
+                    events: events.clone(),
+                    storage: storage.clone(),
+                    store: backend.embedded().cloned(),
+                    shared: shared.clone(),
+                    configured_peers: peers.members.len(),
+                    fails_over: settings.failover,
+                    has_met_daemon: Arc::clone(&has_met_daemon),
+                    dropped_edits: Arc::clone(&dropped_edits),
+                    is_read_only: settings.read_only,
+                    retention: settings.retention.clone(),
+                    quotas: quotas.clone(),
+                    suspects: suspects.clone(),
+                    metrics: metrics.clone(),
+                })
+            };
+            let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
+            let store = StoreHandle::new(&backend, uptime, lanes.clone());
+            let tasks = Tasks::new(supervisor.clone(), backend.close_after(drivers));
 
-        let sockets = Sockets::default();
-        let greeting =
-            if settings.role == Role::Daemon { greeting.of_daemon(node_config.id) } else { greeting };
-        let streams = Streams::new(greeting.clone(), lanes.downgrade(), sockets.clone());
-        let connector = Connector {
-            handshake: Handshake { dialer: peers.dialer.clone(), greeting, requires_tokens },
-            changed: Arc::default(),
-            longest_pause: settings.dial_backoff_max,
-            lanes: lanes.downgrade(),
-            events: events.clone(),
-            sockets: sockets.clone(),
-            standby: shared.as_ref().map(|store| store.standby()),
-            rotation: settings.failover.then(Rotation::default),
-        };
-        let peers = Peers::start(peers, connector, supervisor, lanes.clone(), has_met_daemon);
-        let documents = Documents::new(Parts {
-            config: node_config,
-            site,
-            cluster_size: settings.cluster_size,
-            is_read_only: settings.read_only,
-            lanes,
-            store: store.clone(),
-            quotas,
-            metrics,
-            events,
-            tasks: tasks.clone(),
-            upload_turns: Default::default(),
-        });
-        let engine = Engine { documents, peers, sockets, streams, tasks, dropped_edits };
-        // An app needs only one daemon, and so does a peer that fails over.
-        if settings.role == Role::Daemon && !settings.failover {
-            engine.tasks.spawn(engine.peers.clone().follow_names());
-        }
-        engine.set_author_rules(&settings).await;
-        if let Some(state) = store.embedded().filter(|_| settings.role == Role::Daemon) {
-            engine.tasks.spawn(copies::check(engine.documents.clone(), Arc::clone(state)).map(drop));
-        }
-        if let Some(suspects) = suspects {
-            engine.tasks.spawn(sweep::keep_sweeping(suspects, engine.documents.clone()));
-        }
-        engine.spawn_standby_watch();
-        engine.tasks.spawn(store.keep_uptime_saved());
-        engine.peers.forget_configured().await;
-        Ok(engine)
+            let sockets = Sockets::default();
+            let greeting =
+                if settings.role == Role::Daemon { greeting.of_daemon(node_config.id) } else { greeting };
+            let streams = Streams::new(greeting.clone(), lanes.downgrade(), sockets.clone());
+            let connector = Connector {
+                handshake: Handshake { dialer: peers.dialer.clone(), greeting, requires_tokens },
+                changed: Arc::default(),
+                longest_pause: settings.dial_backoff_max,
+                lanes: lanes.downgrade(),
+                events: events.clone(),
+                sockets: sockets.clone(),
+                standby: shared.as_ref().map(|store| store.standby()),
+                rotation: settings.failover.then(Rotation::default),
+            };
+            let peers = Peers::start(peers, connector, supervisor, lanes.clone(), has_met_daemon);
+            let documents = Documents::new(Parts {
+                config: node_config,
+                site,
+                cluster_size: settings.cluster_size,
+                is_read_only: settings.read_only,
+                lanes,
+                store: store.clone(),
+                quotas,
+                metrics,
+                events,
+                tasks: tasks.clone(),
+                upload_turns: Default::default(),
+            });
+            let engine = Engine { documents, peers, sockets, streams, tasks, dropped_edits };
+            // An app needs only one daemon, and so does a peer that fails over.
+            if settings.role == Role::Daemon && !settings.failover {
+                engine.tasks.spawn(engine.peers.clone().follow_names());
+            }
+            engine.set_author_rules(&settings).await;
+            if let Some(state) = store.embedded().filter(|_| settings.role == Role::Daemon) {
+                engine.tasks.spawn(copies::check(engine.documents.clone(), Arc::clone(state)).map(drop));
+            }
+            if let Some(suspects) = suspects {
+                engine.tasks.spawn(sweep::keep_sweeping(suspects, engine.documents.clone()));
+            }
+            engine.spawn_standby_watch();
+            engine.tasks.spawn(store.keep_uptime_saved());
+            engine.peers.forget_configured().await;
+            Ok(engine)
+        })
     }
 }
 

@@ -20,13 +20,13 @@
 //! | [`shared`] | a store that other daemons write to as well |
 //! | [`replication_status`] | queries about who has what |
 
-use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{Broadcast, DocId, Input, LinkId, Millis, Role};
 use sync_daemon_store::embedded::Store;
 use sync_daemon_store::platform;
@@ -206,7 +206,7 @@ pub struct Driver {
     /// The lane's view of the same store, if it is a shared one.
     follower: Option<Box<Follower>>,
     /// Work on documents that are lent, or being read from the store.
-    waiting_for_load: BTreeMap<DocId, Vec<Work>>,
+    waiting_for_load: SortedMap<DocId, Vec<Work>>,
     waiters: Waiters,
     connections: Connections,
     holds: LinkHolds,
@@ -250,7 +250,7 @@ impl Driver {
         let clock = Clock(Instant::now());
         Driver {
             follower: shared.clone().map(|store| Box::new(Follower::new(lane, store))),
-            waiting_for_load: BTreeMap::new(),
+            waiting_for_load: SortedMap::new(),
             waiters: Waiters::default(),
             connections: Connections::new(lane, quotas.clone()),
             holds: LinkHolds::default(),

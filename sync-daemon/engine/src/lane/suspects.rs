@@ -1,8 +1,8 @@
 //! [`Suspects`]: where the lanes note which documents may have attachments that nobody can read any more.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crdt::sorted::SortedSet;
 use crdt::sync::DocId;
 use sync_daemon_store::reserved;
 use tokio::sync::Notify;
@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 /// The documents whose attachments may need a sweep.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Suspects {
-    docs: Arc<Mutex<BTreeSet<DocId>>>,
+    docs: Arc<Mutex<SortedSet<DocId>>>,
     added: Arc<Notify>,
 }
 
@@ -23,7 +23,7 @@ impl Suspects {
     }
 
     /// Waits until some have been noted.
-    pub(crate) async fn take(&self) -> BTreeSet<DocId> {
+    pub(crate) async fn take(&self) -> SortedSet<DocId> {
         self.added.notified().await;
         std::mem::take(&mut self.docs.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -2,8 +2,7 @@
 //!
 //! The driver marks the documents that it changes, and only the conditions on those are checked again.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 use tokio::sync::oneshot;
 
@@ -30,11 +29,11 @@ impl Waiter {
 /// The waiters of one lane.
 #[derive(Default)]
 pub(super) struct Waiters {
-    by_doc: BTreeMap<DocId, Vec<Waiter>>,
+    by_doc: SortedMap<DocId, Vec<Waiter>>,
     /// How many documents had waiters after the last sweep. The next sweep comes when that has doubled.
     after_sweep: usize,
     /// The documents whose conditions need to be checked again.
-    changed: BTreeSet<DocId>,
+    changed: SortedSet<DocId>,
     all_changed: bool,
 }
 

@@ -1,9 +1,9 @@
 //! [`Withheld`]: the documents in which edits under another subject's id were refused recently.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use tokio::time::Instant;
 
@@ -13,10 +13,10 @@ const LISTED_FOR: Duration = Duration::from_secs(600);
 const MAX_LISTED: usize = 100;
 
 #[derive(Debug, Default)]
-pub(crate) struct Withheld(Mutex<BTreeMap<DocId, Instant>>);
+pub(crate) struct Withheld(Mutex<SortedMap<DocId, Instant>>);
 
 impl Withheld {
-    fn recent(&self) -> MutexGuard<'_, BTreeMap<DocId, Instant>> {
+    fn recent(&self) -> MutexGuard<'_, SortedMap<DocId, Instant>> {
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         recent.retain(|_, at| at.elapsed() < LISTED_FOR);
         recent

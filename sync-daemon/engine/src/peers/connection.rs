@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::handshake::{Failure, Handshake};
 use super::rotation::{Place, Rotation};
-use crate::conn::{self, Pipe, Reader};
+use crate::conn::{self, Pipe};
 use crate::event::Event;
 use crate::lane::{Lanes, WeakLanes};
 use crate::net::address::Target;
@@ -170,7 +170,7 @@ impl Connector {
         pause: Option<Duration>,
         place: Option<&Place>,
         target: &Target,
-    ) -> Option<Result<WebSocketStream<Pipe<Reader>>, Failure>> {
+    ) -> Option<Result<WebSocketStream<Pipe>, Failure>> {
         if !pause?.is_zero() {
             tokio::time::sleep(pause?).await;
         }
@@ -191,7 +191,7 @@ impl Connector {
         Some(result.unwrap_or_else(|_| Err(late())))
     }
 
-    async fn serve(&self, ws: WebSocketStream<Pipe<Reader>>, lanes: Lanes) -> Arc<Wire> {
+    async fn serve(&self, ws: WebSocketStream<Pipe>, lanes: Lanes) -> Arc<Wire> {
         let wire = Arc::clone(ws.get_ref().wire());
         let _open = self.sockets.register(&wire);
         conn::serve(ws, true, None, lanes).await;

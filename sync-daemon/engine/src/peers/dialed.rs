@@ -1,10 +1,10 @@
 //! [`Dialed`]: the tasks that keep a link to each dialed peer.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use crdt::sorted::SortedMap;
 use futures_util::FutureExt;
 use sync_daemon_store::supervisor::Supervisor;
 use tokio::sync::watch;
@@ -26,7 +26,7 @@ pub(super) struct Dialed {
 struct State {
     members: Vec<Member>,
     /// What the names of the members resolve to.
-    addresses: BTreeMap<String, Vec<IpAddr>>,
+    addresses: SortedMap<String, Vec<IpAddr>>,
     /// One for each member or, if its name has several addresses, for each of those.
     entries: Vec<Entry>,
 }

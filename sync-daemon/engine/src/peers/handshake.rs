@@ -8,7 +8,7 @@ use tokio_tungstenite::tungstenite::Error;
 
 use crate::access::AccessToken;
 use crate::access::belonging::{PROBE, PROOFS, Probe};
-use crate::conn::{Pipe, Reader};
+use crate::conn::Pipe;
 use crate::dial::{self, Dialer, Upgraded};
 use crate::net::address::Target;
 use crate::net::greeting::{Conflict, Greeting};
@@ -46,7 +46,7 @@ pub(crate) struct Handshake {
 }
 
 impl Handshake {
-    pub(super) async fn connect(&self, target: &Target) -> Result<WebSocketStream<Pipe<Reader>>, Failure> {
+    pub(super) async fn connect(&self, target: &Target) -> Result<WebSocketStream<Pipe>, Failure> {
         let own = self.greeting.with_limit(target.limit());
         let mut headers = HeaderMap::new();
         own.write(&mut headers);

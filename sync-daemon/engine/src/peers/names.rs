@@ -1,9 +1,9 @@
 //! Follows the addresses of the peers' names, so that a daemon links to each of the daemons behind one name.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use crdt::sorted::SortedSet;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
@@ -19,7 +19,7 @@ pub(super) async fn resolve(dialed: &Dialed) -> bool {
     let targets = dialed.members().into_iter().map(|member| member.target);
     // A proxy resolves names itself.
     let direct = targets.filter(|target| Proxy::of(target.name(), target.port(), target.is_tls()).is_none());
-    let mut names = BTreeSet::from_iter(direct.map(|target| target.name().to_owned()));
+    let mut names = SortedSet::from_iter(direct.map(|target| target.name().to_owned()));
     names.retain(|name| name.parse::<IpAddr>().is_err() && !name.contains(':'));
     let lookups = names.iter().map(|name| async move {
         if let Ok(Ok(found)) = timeout(RESOLVE_EVERY, happy_eyeballs::resolve(name, 0)).await {
@@ -31,6 +31,6 @@ pub(super) async fn resolve(dialed: &Dialed) -> bool {
 
 /// A machine often has an address of each family, so only one family is counted.
 fn of_one_family(addresses: impl Iterator<Item = IpAddr>) -> Vec<IpAddr> {
-    let (ipv4, ipv6): (BTreeSet<_>, BTreeSet<_>) = addresses.partition(IpAddr::is_ipv4);
+    let (ipv4, ipv6): (SortedSet<_>, SortedSet<_>) = addresses.partition(IpAddr::is_ipv4);
     if ipv4.is_empty() { ipv6 } else { ipv4 }.into_iter().take(MAX_PEERS).collect()
 }

@@ -1,8 +1,8 @@
 //! [`Allowance`]: charges one client's connection to the quotas.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crdt::sorted::SortedSet;
 use crdt::sync::{DocId, Gate};
 use sync_daemon_store::reserved::is_reserved;
 use sync_daemon_store::storage::accounts::Account;
@@ -30,11 +30,11 @@ pub struct Allowance {
 #[derive(Debug, Default)]
 struct State {
     /// The accounts in which the connection is counted.
-    accounts: BTreeSet<Account>,
+    accounts: SortedSet<Account>,
     paused_until: Option<Instant>,
     refused: Vec<RefusedWrite>,
     /// The documents to which the last write was refused.
-    refused_docs: BTreeSet<DocId>,
+    refused_docs: SortedSet<DocId>,
 }
 
 #[derive(Debug)]

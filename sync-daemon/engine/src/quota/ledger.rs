@@ -2,10 +2,11 @@
 
 pub(super) mod fleet;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::reserved;
@@ -121,15 +122,15 @@ struct Document {
 #[derive(Default, Debug)]
 pub struct Ledger {
     rules: Rules,
-    documents: BTreeMap<DocId, Document>,
-    usage: BTreeMap<Account, Usage>,
+    documents: SortedMap<DocId, Document>,
+    usage: SortedMap<Account, Usage>,
     /// Documents with reserved room, and when it expires, in that order.
     reservations: VecDeque<(Instant, DocId)>,
     last_batch: Batch,
     /// Owners that have not been saved yet.
     new_owners: Vec<(DocId, Arc<str>)>,
     /// Documents that were compacted, and have not been measured since.
-    compacted: BTreeSet<DocId>,
+    compacted: SortedSet<DocId>,
     fleet: Option<Fleet>,
 }
 

@@ -1,8 +1,8 @@
 //! [`Rules`]: finds the accounts that a document or a subject is charged to, and their limits.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::Interest;
 use sync_daemon_store::reserved;
 use sync_daemon_store::storage::accounts::Account;
@@ -37,11 +37,11 @@ impl Limits {
 /// The configured quotas, indexed by scope.
 #[derive(Default, Debug)]
 pub struct Rules {
-    prefixes: BTreeMap<String, Limits>,
-    each_folder: BTreeMap<String, Limits>,
+    prefixes: SortedMap<String, Limits>,
+    each_folder: SortedMap<String, Limits>,
     /// The lengths of the keys of both maps, so that a lookup does not have to try every rule.
-    lengths: BTreeSet<usize>,
-    subjects: BTreeMap<String, Limits>,
+    lengths: SortedSet<usize>,
+    subjects: SortedMap<String, Limits>,
     each_subject: Option<Limits>,
     /// The outermost prefixes under which documents or bytes are limited.
     counted: Vec<String>,

@@ -3,8 +3,7 @@
 //! The database counts. Until it has counted this member's latest writes, they are added here. Another member's count may
 //! include them already, so they raise an estimate, and are never added to a count that arrives after them.
 
-use std::collections::BTreeMap;
-
+use crdt::sorted::SortedMap;
 use sync_daemon_store::storage::accounts::{Account, Amount};
 
 /// For how many recounts an account stays due after content was erased, so that one of them follows the compaction.
@@ -25,8 +24,8 @@ struct Recent {
 
 #[derive(Default, Debug)]
 pub struct Totals {
-    counted: BTreeMap<Account, Amount>,
-    recent: BTreeMap<Account, Recent>,
+    counted: SortedMap<Account, Amount>,
+    recent: SortedMap<Account, Recent>,
 }
 
 impl Totals {

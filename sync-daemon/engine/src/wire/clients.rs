@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crdt::sorted::SortedMap;
 use crdt::sync::Traffic;
 use serde::Serialize;
 use sync_daemon_store::platform;
@@ -78,7 +79,7 @@ pub struct Clients(Arc<Mutex<Registry>>);
 
 #[derive(Debug, Default)]
 struct Registry {
-    open: BTreeMap<u64, Connection>,
+    open: SortedMap<u64, Connection>,
     last_id: u64,
     /// The traffic of gateway connections that have closed.
     closed: Traffic,

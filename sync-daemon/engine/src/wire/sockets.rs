@@ -1,9 +1,9 @@
 //! [`Sockets`]: the open connections of a peer, so that it can close them when it stops.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -21,7 +21,7 @@ pub struct Sockets {
 #[derive(Debug, Default)]
 struct Open {
     /// By the address of the wire.
-    wires: BTreeMap<usize, Arc<Wire>>,
+    wires: SortedMap<usize, Arc<Wire>>,
     /// Whether the peer is stopping, so that new connections are closed at once.
     is_closed: bool,
     /// Whether the peer will stop soon, and wants no new clients.

@@ -1,7 +1,9 @@
 //! [`Router`]: knows which channels are wanted, and which link carries each of them. It does no I/O.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::{Arc, Weak};
+
+use crdt::sorted::SortedMap;
 
 use super::layout::Layout;
 use super::link::{Confirmation, Link};
@@ -10,7 +12,7 @@ use super::url::Address;
 #[derive(Debug, Default)]
 pub(super) struct Router {
     layout: Layout,
-    links: BTreeMap<Address, Arc<Link>>,
+    links: SortedMap<Address, Arc<Link>>,
     /// What the names of all channels start with on the servers. The keys of `channels` lack it.
     namespace: String,
     channels: HashMap<Arc<str>, Channel>,
@@ -74,7 +76,7 @@ impl Router {
     }
 
     /// Adopts a layout and its links, and subscribes to each channel where it now belongs. Returns whether any has moved.
-    pub(super) fn rearrange(&mut self, layout: Layout, links: BTreeMap<Address, Arc<Link>>) -> bool {
+    pub(super) fn rearrange(&mut self, layout: Layout, links: SortedMap<Address, Arc<Link>>) -> bool {
         let mut has_moved = false;
         for (name, channel) in &mut self.channels {
             let name = format!("{}{name}", self.namespace);
@@ -90,7 +92,7 @@ impl Router {
         self.links.remove(server);
     }
 
-    pub(super) fn links(&self) -> &BTreeMap<Address, Arc<Link>> {
+    pub(super) fn links(&self) -> &SortedMap<Address, Arc<Link>> {
         &self.links
     }
 

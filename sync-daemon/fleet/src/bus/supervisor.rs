@@ -1,9 +1,9 @@
 //! [`Supervisor`]: keeps a link to each server of the bus. The loss of one shard leaves the links to the others alone.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use futures_util::future::{join_all, try_join};
 use sync_daemon_store::backoff::{Backoff, jitter};
 use tokio::task::{AbortHandle, JoinSet};
@@ -28,12 +28,12 @@ pub(super) struct Supervisor {
     listener: Arc<dyn Listener>,
     /// The tasks that run the links.
     tasks: JoinSet<()>,
-    task_of: BTreeMap<Address, AbortHandle>,
+    task_of: SortedMap<Address, AbortHandle>,
 }
 
 impl Supervisor {
     pub(super) fn new(shared: Arc<Shared>, dialer: Dialer, listener: Arc<dyn Listener>) -> Self {
-        Supervisor { shared, dialer, listener, tasks: JoinSet::new(), task_of: BTreeMap::new() }
+        Supervisor { shared, dialer, listener, tasks: JoinSet::new(), task_of: SortedMap::new() }
     }
 
     pub(super) async fn run(mut self) {

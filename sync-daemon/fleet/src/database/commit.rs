@@ -1,9 +1,9 @@
 //! Commits a batch of deltas and side records in one transaction.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdt::VersionVector;
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use serde_json::Value;
 use sync_daemon_store::lanes::lane;
@@ -24,7 +24,7 @@ pub(crate) struct Entry {
     /// [Encoded](super::encode_deltas) deltas.
     pub(crate) deltas: Vec<u8>,
     /// The subjects of their [stamps](sync_daemon_store::feed::Stamp).
-    pub(crate) writers: BTreeSet<Arc<str>>,
+    pub(crate) writers: SortedSet<Arc<str>>,
     pub(crate) guard: Option<Box<Guard>>,
     pub(crate) after: Predecessor,
 }
@@ -38,7 +38,7 @@ pub(crate) struct Batch {
     /// At most one for each document.
     pub(crate) entries: Vec<Entry>,
     /// New values of side records by their stored keys; `None` removes a record.
-    pub(crate) records: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    pub(crate) records: SortedMap<Vec<u8>, Option<Vec<u8>>>,
 }
 
 /// What became of an entry.

@@ -3,10 +3,10 @@
 //! The reports go through the database, because the bus may lose them. Reading back reports nothing, and stores only
 //! what the database lacks, so damage that nobody can repair costs each holder one read for each report.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 use sync_daemon_store::storage::shared::Page;
 use tokio::sync::Notify;
@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The damaged documents that this member has yet to report.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    docs: Mutex<BTreeSet<DocId>>,
+    docs: Mutex<SortedSet<DocId>>,
     added: Notify,
 }
 
@@ -31,7 +31,7 @@ impl Findings {
         self.added.notify_one();
     }
 
-    fn docs(&self) -> MutexGuard<'_, BTreeSet<DocId>> {
+    fn docs(&self) -> MutexGuard<'_, SortedSet<DocId>> {
         self.docs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -43,21 +43,21 @@ impl Database {
 
     /// Reports the findings, and calls `tell` with the generation and the document of each report, also of other members.
     pub(crate) async fn watch_damage(&self, tell: impl Fn(u64, DocId)) {
-        let (mut generation, mut since, mut told) = (0, 0, BTreeMap::new());
+        let (mut generation, mut since, mut told) = (0, 0, SortedMap::new());
         loop {
             let _ = tokio::time::timeout(POLL_INTERVAL, self.findings.added.notified()).await;
             self.report_findings().await;
             let epoch = self.epoch();
             if generation != epoch.generation() {
                 // The positions may have gone back, and the lanes have dropped their queries.
-                (generation, since, told) = (epoch.generation(), 0, BTreeMap::new());
+                (generation, since, told) = (epoch.generation(), 0, SortedMap::new());
             }
             let Ok(Page { docs, horizon }) = self.damage_since(&epoch, since).await else { continue };
             // A report comes up again until the horizon has passed it.
             for (doc, _) in docs.iter().filter(|(doc, position)| told.get(doc) != Some(position)) {
                 tell(generation, doc.clone());
             }
-            (since, told) = (horizon, BTreeMap::from_iter(docs));
+            (since, told) = (horizon, SortedMap::from_iter(docs));
         }
     }
 

@@ -1,9 +1,9 @@
 //! Reads, lists and compacts documents.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use sync_daemon_store::feed::Activity;
@@ -334,7 +334,7 @@ impl Database {
 pub(super) fn activity(row: &Row, first: usize) -> Result<Activity, QueryError> {
     let time_ms = row.try_get::<_, Option<i64>>(first + 1)?.map(i64::cast_unsigned);
     let writers = row.try_get::<_, Option<&str>>(first + 2)?.and_then(|json| serde_json::from_str(json).ok());
-    let Some::<BTreeMap<String, u64>>(writers) = writers else {
+    let Some::<SortedMap<String, u64>>(writers) = writers else {
         return Ok(Activity::unknown(number(row, first)?));
     };
     Ok(Activity::new(

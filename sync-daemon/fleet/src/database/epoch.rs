@@ -3,11 +3,11 @@
 //! Commit numbers and feed positions mean something only within one epoch. So every statement names the epoch that this
 //! daemon knows, and fails if that has ended. The daemon then joins the present one.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use ring::hmac;
 use sync_daemon_store::feed::Cursor;
 use tokio::sync::watch;
@@ -34,7 +34,7 @@ pub(crate) struct Epoch {
     /// What cursors of the change feed call it.
     timeline: u64,
     /// The earlier timelines, with the highest position that a cursor of each may have reached.
-    earlier: BTreeMap<u64, u64>,
+    earlier: SortedMap<u64, u64>,
     /// The end of the feed when this daemon joined it.
     first_end: u64,
     bus_key: hmac::Key,

@@ -3,10 +3,10 @@
 //! Each batch is a transaction of its own, because a long one would hold up the change feeds of all databases on the
 //! server. Until the last one, `sync_store.restoring` keeps daemons out. `restore.sql` has the statements.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::Kind;
 use sync_daemon_store::lanes::lane;
 use sync_daemon_store::platform;
@@ -26,7 +26,7 @@ pub struct Importer {
     attempt: i64,
     /// The batch that has not been written yet.
     entries: Vec<Entry>,
-    records: BTreeMap<Vec<u8>, Vec<u8>>,
+    records: SortedMap<Vec<u8>, Vec<u8>>,
     bytes: usize,
 }
 
@@ -46,7 +46,7 @@ impl Importer {
         let (pool, attempt) = (Pool::new(url, authority)?, platform::new_number().cast_signed());
         schema::migrate(&pool).await?;
         pool.query("SELECT sync_restore_begin($1)", &[(&attempt, Type::INT8)]).await?;
-        Ok(Importer { pool, attempt, entries: Vec::new(), records: BTreeMap::new(), bytes: 0 })
+        Ok(Importer { pool, attempt, entries: Vec::new(), records: SortedMap::new(), bytes: 0 })
     }
 
     /// Adds a document that the database does not have yet.

@@ -1,10 +1,10 @@
 //! Replaces the many rows of a document by one snapshot. Any daemon may do that, and two at once are harmless.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use sync_daemon_store::platform;
 use sync_daemon_store::storage::Pending;
@@ -27,7 +27,7 @@ const MIN_GARBAGE: usize = 256 << 10;
 #[derive(Debug)]
 pub(super) struct Compactor {
     /// The documents, and whether a lane has found much deleted content in each.
-    waiting: Mutex<BTreeMap<DocId, bool>>,
+    waiting: Mutex<SortedMap<DocId, bool>>,
     added: Notify,
     policy: Policy,
     tally: Tally,
@@ -50,7 +50,7 @@ impl Compactor {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, BTreeMap<DocId, bool>> {
+    fn waiting(&self) -> MutexGuard<'_, SortedMap<DocId, bool>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,11 +3,11 @@
 //! A batch is sent again until the database answers. Nothing in it is reported as durable before that. Deltas
 //! from an epoch that has ended are dropped: their lanes compare the documents with the database, and store what it lacks.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind};
 use sync_daemon_store::backoff::Backoff;
 use sync_daemon_store::feed::Stamp;
@@ -51,7 +51,7 @@ pub(super) enum Task {
 struct Collected {
     batch: Batch,
     /// Where each document is among the entries.
-    places: BTreeMap<DocId, usize>,
+    places: SortedMap<DocId, usize>,
     bytes: usize,
     permits: Vec<OwnedSemaphorePermit>,
     replies: Vec<oneshot::Sender<()>>,

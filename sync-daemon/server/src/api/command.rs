@@ -1,10 +1,11 @@
 //! `POST /v1/command/NAME`: runs a [`Command`] under the daemon's own replica id, and waits until its write
 //! is durable.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crdt::VersionVector;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, OpenError};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
@@ -51,7 +52,7 @@ pub(crate) struct RecentCommands(Mutex<Recent>);
 
 #[derive(Debug, Default)]
 struct Recent {
-    by_id: BTreeMap<(DocId, String), Execution>,
+    by_id: SortedMap<(DocId, String), Execution>,
     /// The keys of `by_id`, oldest first.
     order: VecDeque<(DocId, String)>,
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sync_daemon_engine::access::Granted;
-use sync_daemon_engine::conn::{self, Incoming, Pipe, Reader};
+use sync_daemon_engine::conn::{self, Incoming, Pipe};
 use sync_daemon_engine::net::admission::Admission;
 use sync_daemon_engine::wire::{Refusal, Wire};
 use tokio_tungstenite::WebSocketStream;
@@ -111,7 +111,7 @@ async fn explain_room(request: &Request) -> Response {
     if request.documents().is_deleted(&doc).await { docs::gone() } else { response::upgrade_required() }
 }
 
-type Connection = (WebSocketStream<Pipe<Reader>>, Arc<Wire>);
+type Connection = (WebSocketStream<Pipe>, Arc<Wire>);
 
 async fn open(socket: Socket) -> Connection {
     let wire = Arc::clone(socket.wire());

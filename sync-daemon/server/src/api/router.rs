@@ -1,6 +1,5 @@
 //! Routes a request with axum, and checks its origin, token, host name and permissions on the way.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
@@ -9,6 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use axum::Router;
 use axum::body::Body;
 use axum::routing::{MethodFilter, MethodRouter};
+use crdt::sorted::SortedMap;
 use hyper::StatusCode;
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -162,7 +162,7 @@ fn finish(mut response: Response) -> Response {
 }
 
 fn router() -> Router {
-    let mut by_pattern: BTreeMap<String, BTreeMap<Method, &Route>> = BTreeMap::new();
+    let mut by_pattern: SortedMap<String, SortedMap<Method, &Route>> = SortedMap::new();
     for route in routes() {
         for pattern in patterns(route.path) {
             by_pattern.entry(pattern).or_default().entry(route.method).or_insert(route);

@@ -12,7 +12,6 @@ mod notices;
 mod peer_ids;
 mod rooms;
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -23,6 +22,7 @@ use bytes::Bytes;
 use crdt::automerge::AutomergeDoc;
 use crdt::automerge::repo::{self, Behind, Ephemeral, Event, Session};
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind, Lent, MAX_TRANSFER, Millis, OpenError, Role};
 use crdt::{ApplyError, ReplicaId};
 use futures_util::stream::{FuturesOrdered, FuturesUnordered};
@@ -37,7 +37,6 @@ use sync_daemon_engine::quota::{Allowance, Exceeded};
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
 use sync_daemon_store::platform;
 use sync_daemon_store::throttle::warn_throttled;
-use tokio::io::AsyncRead;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, oneshot};
 use tokio::time::Instant;
@@ -127,15 +126,13 @@ struct Open {
 }
 
 /// Serves a connection until either side ends it.
-pub(crate) async fn serve<R>(
-    ws: WebSocketStream<Pipe<R>>,
+pub(crate) async fn serve(
+    ws: WebSocketStream<Pipe>,
     wire: Arc<Wire>,
     documents: Documents,
     rooms: Arc<Rooms>,
     refusal: Option<Refusal>,
-) where
-    R: AsyncRead + Unpin,
-{
+) {
     rooms.listen(&documents).await;
     let has_store = documents.store().exists();
     let mut client = Client {
@@ -147,11 +144,11 @@ pub(crate) async fn serve<R>(
         wakes: Wakes::new(),
         unsent: Waiting::new(),
         unsent_bytes: 0,
-        open: BTreeMap::new(),
+        open: SortedMap::new(),
         notices: Notices::default(),
         joined_as: None,
         waiting: WAITING.permit(),
-        authors: BTreeMap::new(),
+        authors: SortedMap::new(),
     };
     let mut incoming = Incoming::new(ws);
     let mut greeting = Greeting::of(Library::AutomergeRepo);
@@ -180,21 +177,18 @@ struct Client {
     unsent: Waiting,
     unsent_bytes: usize,
     /// The client's open documents.
-    open: BTreeMap<DocId, Open>,
+    open: SortedMap<DocId, Open>,
     notices: Notices,
     /// Its peer id, once it has identified itself.
     joined_as: Option<String>,
     /// The permit for the memory that the client's sync state and pending changes use.
     waiting: Permit,
     /// The authors that spoke recently over this connection, and when.
-    authors: BTreeMap<ReplicaId, Instant>,
+    authors: SortedMap<ReplicaId, Instant>,
 }
 
 impl Client {
-    async fn talk<R>(&mut self, incoming: &mut Incoming<R>, greeting: &mut Greeting) -> End
-    where
-        R: AsyncRead + Unpin,
-    {
+    async fn talk(&mut self, incoming: &mut Incoming, greeting: &mut Greeting) -> End {
         let documents = self.documents.clone();
         self.wire.allowance(documents.quotas()).enter(self.wire.subject(), None)?;
         let mut session = new_session(documents).await?;
@@ -209,7 +203,7 @@ impl Client {
                     self.unsent_bytes -= message.len();
                     self.wire.send_whole(&message).await;
                 }
-                first = incoming.next(), if has_room => {
+                first = incoming.next_message(), if has_room => {
                     first.iter().flatten().try_for_each(|message| greeting.check(message))?;
                     let (due, end) = self.hear_all(&mut session, first, incoming).await;
                     let due = self.permitted(&mut session, due).await?;
@@ -276,16 +270,13 @@ impl Client {
 
     /// Processes a message and those already received after it. Returns the documents they are about, what was heard about each,
     /// and how the connection ended, if it did.
-    async fn hear_all<R>(
+    async fn hear_all(
         &mut self,
         session: &mut Session,
         first: Result<Option<Bytes>, End>,
-        incoming: &mut Incoming<R>,
-    ) -> (BTreeMap<DocId, Heard>, Option<End>)
-    where
-        R: AsyncRead + Unpin,
-    {
-        let (mut due, mut size, mut next) = (BTreeMap::<DocId, Heard>::new(), 0, Some(first));
+        incoming: &mut Incoming,
+    ) -> (SortedMap<DocId, Heard>, Option<End>) {
+        let (mut due, mut size, mut next) = (SortedMap::<DocId, Heard>::new(), 0, Some(first));
         while let Some(message) = next {
             let message = match message {
                 Ok(Some(message)) => message,
@@ -310,7 +301,7 @@ impl Client {
             if let Err(fault) = taken {
                 return (due, Some(Err(fault)));
             }
-            next = if size < AT_ONCE { incoming.next().now_or_never() } else { None };
+            next = if size < AT_ONCE { incoming.next_message().now_or_never() } else { None };
         }
         (due, None)
     }
@@ -319,11 +310,11 @@ impl Client {
     async fn permitted(
         &mut self,
         session: &mut Session,
-        due: BTreeMap<DocId, Heard>,
-    ) -> Result<BTreeMap<DocId, Heard>, Refusal> {
+        due: SortedMap<DocId, Heard>,
+    ) -> Result<SortedMap<DocId, Heard>, Refusal> {
         let wire = Arc::clone(&self.wire);
         wire.granted().decide(due.keys()).await?;
-        let (permitted, refused): (_, BTreeMap<_, _>) =
+        let (permitted, refused): (_, SortedMap<_, _>) =
             due.into_iter().partition(|(doc, _)| wire.granted().reads(doc));
         for (doc, heard) in refused {
             // Without a decision the client is told nothing. It is made to reconnect once there is one.
@@ -502,7 +493,7 @@ impl Client {
     async fn sync(
         &mut self,
         mut session: Session,
-        due: BTreeMap<DocId, Heard>,
+        due: SortedMap<DocId, Heard>,
         mut permit: Option<Permit>,
     ) -> Result<Session, Refusal> {
         let mut told = Ok(());

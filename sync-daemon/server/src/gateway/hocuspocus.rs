@@ -5,12 +5,12 @@
 
 mod admissions;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use crdt::codec::Writer;
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use crdt::yjs::Hocuspocus;
 use sync_daemon_engine::access::Granted;
@@ -19,7 +19,6 @@ use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::net::admission::Admission;
 use sync_daemon_engine::net::budget::Permit;
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
-use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval};
@@ -57,16 +56,14 @@ const MAX_ANSWERED_NAME: usize = 64 << 10;
 const MAX_OPEN: usize = 16_384;
 
 /// Serves a connection until either side ends it.
-pub(crate) async fn serve<R>(
-    ws: WebSocketStream<Pipe<R>>,
+pub(crate) async fn serve(
+    ws: WebSocketStream<Pipe>,
     wire: Arc<Wire>,
     documents: Documents,
     rooms: Arc<Rooms>,
     login: Login,
     admission: Admission,
-) where
-    R: AsyncRead + Send + Unpin,
-{
+) {
     let mut incoming = Incoming::new(ws);
     let way = Way { wire, turn: Arc::default(), name: Vec::new(), granted: None };
     let mut client = Client {
@@ -76,7 +73,7 @@ pub(crate) async fn serve<R>(
         rooms,
         sends_tokens: false,
         admission,
-        open: BTreeMap::new(),
+        open: SortedMap::new(),
         room: Arc::new(Semaphore::new(MAX_WAITING_BYTES)),
         talks: JoinSet::new(),
     };
@@ -97,7 +94,7 @@ struct Client {
     sends_tokens: bool,
     admission: Admission,
     /// The client's open documents, by the names that it uses for them.
-    open: BTreeMap<Vec<u8>, Open>,
+    open: SortedMap<Vec<u8>, Open>,
     /// Room for queued messages.
     room: Arc<Semaphore>,
     /// For each document: its name, how the exchange ended, and whether that ends the connection.
@@ -172,11 +169,7 @@ impl Source for About {
 }
 
 impl Client {
-    async fn talk<R: AsyncRead + Send + Unpin>(
-        &mut self,
-        incoming: &mut Incoming<R>,
-        greeting: &mut Greeting,
-    ) -> End {
+    async fn talk(&mut self, incoming: &mut Incoming, greeting: &mut Greeting) -> End {
         let mut used = Instant::now();
         loop {
             if !self.open.is_empty() {
@@ -185,7 +178,7 @@ impl Client {
                 return Ok("the client has no document open".to_owned());
             }
             tokio::select! {
-                frame = incoming.next(), if self.admissions.has_room() => match frame {
+                frame = incoming.next_message(), if self.admissions.has_room() => match frame {
                     Ok(Some(frame)) if frame == PONG => {}
                     Ok(Some(frame)) => {
                         greeting.check(&frame)?;

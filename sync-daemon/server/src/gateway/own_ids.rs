@@ -1,9 +1,9 @@
 //! [`OwnIds`]: tells a lane under which ids a client writes and is present.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt::ReplicaId;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, IdUser};
 use sync_daemon_engine::authors::uses::IdUse;
 use sync_daemon_engine::documents::Documents;
@@ -11,7 +11,7 @@ use sync_daemon_engine::wire::Wire;
 
 /// The ids that one connection uses in one document.
 #[derive(Debug, Default)]
-pub(super) struct OwnIds(BTreeMap<ReplicaId, Arc<IdUse>>);
+pub(super) struct OwnIds(SortedMap<ReplicaId, Arc<IdUse>>);
 
 impl OwnIds {
     /// Replaces the ids, and tells the document's lane about those that are new or have changed.

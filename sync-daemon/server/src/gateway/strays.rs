@@ -11,7 +11,6 @@ use crdt::codec::{Reader, Writer};
 use crdt::yjs::Hocuspocus;
 use sync_daemon_engine::conn::Incoming;
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
-use tokio::io::AsyncRead;
 
 use super::{REFUSAL_DELAY, hocuspocus};
 
@@ -130,11 +129,11 @@ impl Greeting {
 }
 
 /// Refuses a connection to a path that has no endpoint.
-pub(crate) async fn refuse<R: AsyncRead + Unpin>(mut incoming: Incoming<R>, wire: Arc<Wire>) {
+pub(crate) async fn refuse(mut incoming: Incoming, wire: Arc<Wire>) {
     let mut greeting = Greeting { expected: None, is_checked: false, denials: Vec::new() };
     let check = async {
         loop {
-            if let Some(message) = incoming.next().await.ok()? {
+            if let Some(message) = incoming.next_message().await.ok()? {
                 return greeting.check(&message).err();
             }
         }

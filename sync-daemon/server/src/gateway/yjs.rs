@@ -30,7 +30,6 @@ use sync_daemon_engine::lane::driver::Driver;
 use sync_daemon_engine::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 use sync_daemon_engine::quota::Exceeded;
 use sync_daemon_engine::wire::{Code, Refusal, Wire};
-use tokio::io::AsyncRead;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, Semaphore, broadcast, oneshot, watch};
 use tokio::time::Instant;
@@ -62,15 +61,13 @@ const PERMISSION_DENIED: [u8; 2] = [2, 0];
 const MAY_ONLY_READ: &str = "the edits are not saved: the access token only allows reading";
 
 /// Serves a y-websocket connection until either side ends it.
-pub(crate) async fn serve<R>(
-    ws: WebSocketStream<Pipe<R>>,
+pub(crate) async fn serve(
+    ws: WebSocketStream<Pipe>,
     wire: Arc<Wire>,
     documents: Documents,
     rooms: Arc<Rooms>,
     doc: DocId,
-) where
-    R: AsyncRead + Send + Unpin,
-{
+) {
     let mut socket = Socket { incoming: Incoming::new(ws), greeting: Greeting::of(Library::YWebsocket) };
     let way = Way { wire: Arc::clone(&wire), turn: Arc::default(), name: Vec::new(), granted: None };
     let end = converse(&mut socket, way, &documents, &rooms, &doc).await;
@@ -125,14 +122,14 @@ pub(super) trait Source: Send {
 }
 
 /// The connection of a y-websocket client.
-struct Socket<R> {
-    incoming: Incoming<R>,
+struct Socket {
+    incoming: Incoming,
     greeting: Greeting,
 }
 
-impl<R: AsyncRead + Send + Unpin> Source for Socket<R> {
+impl Source for Socket {
     async fn next(&mut self) -> Result<Option<Bytes>, End> {
-        let message = self.incoming.next().await?;
+        let message = self.incoming.next_message().await?;
         message.iter().try_for_each(|message| self.greeting.check(message)).map_err(Err)?;
         Ok(message)
     }

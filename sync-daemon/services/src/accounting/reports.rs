@@ -3,8 +3,9 @@
 //! In each round, a member that has any writes them to its own side record, and every member reads all records. A record
 //! that stops changing is from a dead member.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use crdt::sorted::SortedMap;
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::quota::Counts;
 use sync_daemon_store::storage::{SideRecord, SideWrite, Space};
@@ -48,13 +49,13 @@ pub(super) struct Reports {
     own: Report,
     /// Whether the store may have a record of this member.
     has_record: bool,
-    seen: BTreeMap<Vec<u8>, Seen>,
+    seen: SortedMap<Vec<u8>, Seen>,
 }
 
 impl Reports {
     pub(super) fn new(member: u64) -> Self {
         let key = [PREFIX, format!("{member:016x}").as_bytes()].concat();
-        Reports { key, own: Report::default(), has_record: false, seen: BTreeMap::new() }
+        Reports { key, own: Report::default(), has_record: false, seen: SortedMap::new() }
     }
 
     /// Begins a round. Returns the write that brings this member's record up to date, if one is needed.

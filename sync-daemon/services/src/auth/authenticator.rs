@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::Role;
+use futures_util::future::BoxFuture;
 use hyper::HeaderMap;
 use jsonwebtoken::Algorithm;
 use sync_daemon_engine::access::{Granted, Withdrawable, belonging};
@@ -126,22 +127,24 @@ impl Authenticator {
 
     /// Returns the permissions of a client that shows this token and these request headers. They cover at least
     /// the question. This may wait for the identity provider or the app's backend.
-    pub async fn check(
-        &self,
-        token: Option<&str>,
-        headers: &HeaderMap,
-        question: &Question,
-    ) -> Result<Granted, Denied> {
-        if !self.is_required() {
-            return Ok(Granted::everything());
-        }
-        let token = token.filter(|token| !token.is_empty());
-        let granted = self.identify(token, headers, question).await?;
-        let holder = self.0.revocations.holder(granted.subject().map(|subject| &**subject), token);
-        if holder.is_withdrawn() {
-            return Err(Denied::Revoked);
-        }
-        Ok(granted.depending_on(holder))
+    pub fn check<'a>(
+        &'a self,
+        token: Option<&'a str>,
+        headers: &'a HeaderMap,
+        question: &'a Question,
+    ) -> BoxFuture<'a, Result<Granted, Denied>> {
+        Box::pin(async move {
+            if !self.is_required() {
+                return Ok(Granted::everything());
+            }
+            let token = token.filter(|token| !token.is_empty());
+            let granted = self.identify(token, headers, question).await?;
+            let holder = self.0.revocations.holder(granted.subject().map(|subject| &**subject), token);
+            if holder.is_withdrawn() {
+                return Err(Denied::Revoked);
+            }
+            Ok(granted.depending_on(holder))
+        })
     }
 
     /// The permissions of a peer that the caller has authenticated itself. Revoking the grant's subject ends them.

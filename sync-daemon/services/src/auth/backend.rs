@@ -1,10 +1,10 @@
 //! [`Backend`]: asks the app's backend what a client with a token or cookies may do.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use crdt::sorted::SortedMap;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
@@ -96,14 +96,14 @@ struct Recent {
     since: Instant,
     /// How many withdrawals there had been by then.
     withdrawals: u64,
-    decisions: BTreeMap<String, Decision>,
+    decisions: SortedMap<String, Decision>,
     /// The latest answers that were for more than one document, by a hash of the credentials and the action.
-    wide: BTreeMap<String, Arc<Granted>>,
+    wide: SortedMap<String, Arc<Granted>>,
 }
 
 impl Recent {
     fn new(withdrawals: u64) -> Self {
-        Recent { since: Instant::now(), withdrawals, decisions: BTreeMap::new(), wide: BTreeMap::new() }
+        Recent { since: Instant::now(), withdrawals, decisions: SortedMap::new(), wide: SortedMap::new() }
     }
 
     fn decision(&mut self, key: String) -> Decision {

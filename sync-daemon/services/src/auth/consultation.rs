@@ -3,10 +3,10 @@
 //! A question that gets no answer does not end a connection, whose other documents go on. It is repeated in the background,
 //! and the client is made to reconnect once there is an answer.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Interest};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -42,7 +42,7 @@ pub(super) struct Consultation {
 #[derive(Debug)]
 struct State {
     /// Every document that the backend was asked about, with the answer; `None` if it has failed to give one.
-    docs: BTreeMap<DocId, Option<Level>>,
+    docs: SortedMap<DocId, Option<Level>>,
     /// The questions to repeat.
     unanswered: Vec<Question>,
     /// When the first of the later answers expires, in milliseconds since 1970.
@@ -127,7 +127,7 @@ impl Consultation {
         state.unanswered.push(question);
     }
 
-    fn is_concerned_by(&self, withdrawal: &Withdrawal, docs: &BTreeMap<DocId, Option<Level>>) -> bool {
+    fn is_concerned_by(&self, withdrawal: &Withdrawal, docs: &SortedMap<DocId, Option<Level>>) -> bool {
         let Some(changed) = withdrawal.docs() else { return true };
         let was_asked = changed.names.iter().any(|doc| docs.contains_key(doc))
             || !changed.prefixes.is_empty() && docs.keys().any(|doc| changed.includes(doc));

@@ -1,7 +1,8 @@
 //! [`Pattern`]: a document name or a prefix with placeholders for claims, such as `teams/{groups}/*`.
 
-use std::collections::BTreeSet;
 use std::str::FromStr;
+
+use crdt::sorted::SortedSet;
 
 use super::claims::Claims;
 use super::grant::interest;
@@ -60,10 +61,10 @@ impl Pattern {
     /// The names and prefixes for a token: one for each combination of values, and none if it lacks a claim. It stops at
     /// a number that is more than can be granted. Values that are `taken` for a claim are left out.
     pub(super) fn expand(&self, claims: &Claims, taken: &[(String, String)]) -> Vec<String> {
-        let names = Vec::from_iter(BTreeSet::from_iter(self.rest.iter().map(|(claim, _)| claim.as_str())));
+        let names = Vec::from_iter(SortedSet::from_iter(self.rest.iter().map(|(claim, _)| claim.as_str())));
         let mut combinations = vec![Vec::new()];
         for name in &names {
-            let mut values = BTreeSet::from_iter(claims.texts(name).iter().map(|text| escape(text)));
+            let mut values = SortedSet::from_iter(claims.texts(name).iter().map(|text| escape(text)));
             values.retain(|value| {
                 !value.is_empty() && !taken.iter().any(|(claim, text)| claim == name && text == value)
             });

@@ -1,9 +1,9 @@
 //! [`Decoder`]: reads the records of a backup, and refuses every file that is damaged or truncated.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 use crdt::codec::Reader;
+use crdt::sorted::SortedMap;
 use crdt::sync::Kind;
 use crdt::{Delta, ReplicaId};
 use ring::digest::{Context, SHA256};
@@ -186,7 +186,7 @@ fn snapshot(payload: &[u8]) -> Result<Snapshot, Invalid> {
 }
 
 fn arrival(r: &mut Reader<'_>) -> Result<Arrival, Invalid> {
-    let mut arrival = Arrival { first_ms: r.u64()?, last_ms: r.u64()?, authors: BTreeMap::new() };
+    let mut arrival = Arrival { first_ms: r.u64()?, last_ms: r.u64()?, authors: SortedMap::new() };
     for _ in 0..r.count(17)? {
         arrival.authors.insert(ReplicaId::from_bytes(r.raw(16)?.try_into()?), r.u64()?);
     }

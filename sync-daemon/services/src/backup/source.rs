@@ -13,10 +13,12 @@
 //!
 //! Nothing runs between two chunks, and no transaction stays open, so a slow client delays only itself.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use crdt::VersionVector;
+use crdt::sorted::SortedSet;
 use crdt::sync::DocId;
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::lane::driver::Driver;
 use sync_daemon_store::embedded::Store;
@@ -78,39 +80,41 @@ pub struct Source {
     /// The versions that remain, once all documents have been read.
     versions: Option<Export>,
     /// The damage that has been reported in the backup.
-    reported: BTreeSet<String>,
+    reported: SortedSet<String>,
     is_finished: bool,
 }
 
 impl Source {
     /// Begins a backup. It will have every edit that the peer has now, or in a fleet, that the database has now.
-    pub async fn begin(
+    pub fn begin(
         documents: &Documents,
         saved_versions: Versions,
         revocations: Revocations,
-    ) -> Result<Source, Failure> {
-        let (recent, stored) = match documents.store().shared() {
-            Some(database) => (Vec::new(), database.estimate_documents().await.map_err(failure)?),
-            None => survey(documents).await?,
-        };
-        let header = Header {
-            format: FORMAT,
-            program: env!("CARGO_PKG_VERSION").to_owned(),
-            daemon: documents.config().name.clone(),
-            started_ms: platform::wall_clock_ms(),
-            estimated_documents: stored.max(recent.len() as u64),
-        };
-        Ok(Source {
-            documents: documents.clone(),
-            saved_versions,
-            revocations,
-            encoder: Encoder::new(&header),
-            recent: recent.into(),
-            after: String::new(),
-            steps: VecDeque::new(),
-            versions: None,
-            reported: BTreeSet::new(),
-            is_finished: false,
+    ) -> BoxFuture<'_, Result<Source, Failure>> {
+        Box::pin(async move {
+            let (recent, stored) = match documents.store().shared() {
+                Some(database) => (Vec::new(), database.estimate_documents().await.map_err(failure)?),
+                None => survey(documents).await?,
+            };
+            let header = Header {
+                format: FORMAT,
+                program: env!("CARGO_PKG_VERSION").to_owned(),
+                daemon: documents.config().name.clone(),
+                started_ms: platform::wall_clock_ms(),
+                estimated_documents: stored.max(recent.len() as u64),
+            };
+            Ok(Source {
+                documents: documents.clone(),
+                saved_versions,
+                revocations,
+                encoder: Encoder::new(&header),
+                recent: recent.into(),
+                after: String::new(),
+                steps: VecDeque::new(),
+                versions: None,
+                reported: SortedSet::new(),
+                is_finished: false,
+            })
         })
     }
 
@@ -125,41 +129,43 @@ impl Source {
     }
 
     /// The next bytes of the backup. After an error, only [`abort`](Self::abort) may follow.
-    pub async fn next_chunk(&mut self) -> Result<Vec<u8>, Failure> {
-        let documents = self.documents.clone();
-        let (mut records, mut bytes) = (Vec::new(), 0);
-        if self.steps.is_empty() && self.versions.is_none() {
-            // Peers may repair a document just after the backup has passed it, so every page looks for damage.
-            records.extend(self.report(documents.store().quarantined()));
-            self.read_page(&documents).await?;
-            self.versions = self.steps.is_empty().then(|| Export::new(&self.saved_versions));
-        }
-        while bytes < CHUNK_BYTES
-            && let Some(step) = self.steps.pop_front()
-        {
-            let snapshot = match step {
-                Step::Read(snapshot) => snapshot,
-                Step::Report(line) => {
-                    records.extend(self.report(vec![line]));
-                    continue;
-                }
-                Step::AskLane { doc, arrivals, fault } => match read_in_lane(&documents, &doc).await? {
-                    Some(snapshot) => arrivals.add_to(snapshot),
-                    None => {
-                        records.extend(self.report_unreadable(&documents, &doc, &fault));
+    pub fn next_chunk(&mut self) -> BoxFuture<'_, Result<Vec<u8>, Failure>> {
+        Box::pin(async move {
+            let documents = self.documents.clone();
+            let (mut records, mut bytes) = (Vec::new(), 0);
+            if self.steps.is_empty() && self.versions.is_none() {
+                // Peers may repair a document just after the backup has passed it, so every page looks for damage.
+                records.extend(self.report(documents.store().quarantined()));
+                self.read_page(&documents).await?;
+                self.versions = self.steps.is_empty().then(|| Export::new(&self.saved_versions));
+            }
+            while bytes < CHUNK_BYTES
+                && let Some(step) = self.steps.pop_front()
+            {
+                let snapshot = match step {
+                    Step::Read(snapshot) => snapshot,
+                    Step::Report(line) => {
+                        records.extend(self.report(vec![line]));
                         continue;
                     }
-                },
-            };
-            bytes += snapshot.size();
-            records.push(Record::Document(snapshot));
-        }
-        records.extend(self.read_versions(&documents).await?);
-        records.extend(self.report(documents.store().quarantined()));
-        if self.is_finished {
-            records.extend(last_records(&documents, &self.revocations).await?);
-        }
-        self.encode(records).await
+                    Step::AskLane { doc, arrivals, fault } => match read_in_lane(&documents, &doc).await? {
+                        Some(snapshot) => arrivals.add_to(snapshot),
+                        None => {
+                            records.extend(self.report_unreadable(&documents, &doc, &fault));
+                            continue;
+                        }
+                    },
+                };
+                bytes += snapshot.size();
+                records.push(Record::Document(snapshot));
+            }
+            records.extend(self.read_versions(&documents).await?);
+            records.extend(self.report(documents.store().quarantined()));
+            if self.is_finished {
+                records.extend(last_records(&documents, &self.revocations).await?);
+            }
+            self.encode(records).await
+        })
     }
 
     /// The last bytes of a backup that has failed.

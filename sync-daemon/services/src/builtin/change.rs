@@ -1,8 +1,8 @@
 //! The changes that the command line can make to a counter or a set.
 
+use crdt::dots::Cx;
 use std::collections::BTreeSet;
 
-use crdt::dots::Cx;
 use crdt::oplog::{Add, AwSetOp, Insert, LwwSetOp, RwSetOp, TwoPhaseOp};
 use crdt::typed::{Ops, TypedDoc};
 

@@ -106,7 +106,7 @@ async fn follow_interfaces(devices: &Devices) {
         sleep(CHECK_INTERFACES_EVERY).await;
         let current = addresses::of_interfaces();
         if current != known {
-            let lost = &known - &current;
+            let lost = known.difference(&current).copied().collect();
             devices.0.registry.all().iter().for_each(|device| device.follow_interfaces(&lost));
             known = current;
         }

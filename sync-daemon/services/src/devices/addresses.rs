@@ -1,8 +1,8 @@
 //! The addresses of devices, which are texts of the form `host:port`.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use crdt::sorted::SortedSet;
 use sync_daemon_engine::net::address::{is_host_name, join_port, split_port};
 
 pub(super) const DEFAULT_PORT: u16 = 7430;
@@ -42,7 +42,7 @@ pub(super) fn canonical(address: SocketAddr) -> SocketAddr {
 }
 
 /// The addresses of this machine's interfaces.
-pub(super) fn of_interfaces() -> BTreeSet<IpAddr> {
+pub(super) fn of_interfaces() -> SortedSet<IpAddr> {
     if_addrs::get_if_addrs().unwrap_or_default().iter().map(if_addrs::Interface::ip).collect()
 }
 
@@ -69,7 +69,7 @@ pub(super) fn own(configured: &[String], listening: SocketAddr) -> Vec<String> {
 
 /// The first few valid addresses, without repetitions.
 pub(super) fn merge(addresses: impl IntoIterator<Item = String>) -> Vec<String> {
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     let valid = addresses.into_iter().filter_map(|address| check(&address).ok());
     valid.filter(|address| seen.insert(address.clone())).take(MAX_ADDRESSES).collect()
 }

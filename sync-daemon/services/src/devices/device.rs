@@ -1,11 +1,12 @@
 //! [`Device`]: one pairing, the hints about where its device is, and which link to it counts.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crdt::sorted::SortedSet;
 use sync_daemon_engine::access::{Granted, Withdrawable};
 use sync_daemon_engine::status::DeviceStatus;
 use sync_daemon_store::platform::wall_clock_ms;
@@ -75,7 +76,7 @@ impl State {
     /// The address that worked last goes first. Announcements cannot push out the remembered addresses.
     fn addresses(&self) -> Vec<String> {
         let (last, older) = self.record.addresses.split_at(self.record.addresses.len().min(1));
-        let mut seen = BTreeSet::new();
+        let mut seen = SortedSet::new();
         let all = [last, &self.announced(), older].concat().into_iter();
         all.filter(|address| seen.insert(address.clone())).collect()
     }
@@ -170,7 +171,7 @@ impl Device {
     }
 
     /// Reacts to new addresses of this machine. A link from an address that it has lost would hang until it timed out.
-    pub(super) fn follow_interfaces(&self, lost: &BTreeSet<IpAddr>) {
+    pub(super) fn follow_interfaces(&self, lost: &SortedSet<IpAddr>) {
         self.state.send_modify(|state| {
             if state.link.is_some_and(|link| lost.contains(&link.local.ip())) {
                 state.unlink("this machine's address has changed".to_owned());

@@ -1,8 +1,8 @@
 //! [`Invitations`]: the tickets that this daemon has made. They are kept only in memory.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use crdt::sorted::SortedMap;
 use ring::digest::{SHA256, digest};
 use sync_daemon_engine::access::Granted;
 use sync_daemon_store::platform::wall_clock_ms;
@@ -17,7 +17,7 @@ const MAX_INVITATIONS: usize = 1_000;
 
 /// By the hash of the secret, so that the time of a lookup does not reveal it.
 #[derive(Default)]
-pub(super) struct Invitations(Mutex<BTreeMap<Vec<u8>, Invitation>>);
+pub(super) struct Invitations(Mutex<SortedMap<Vec<u8>, Invitation>>);
 
 struct Invitation {
     grant: Grant,
@@ -40,7 +40,7 @@ fn key(secret: &Secret) -> Vec<u8> {
 }
 
 impl Invitations {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Invitation>> {
+    fn all(&self) -> MutexGuard<'_, SortedMap<Vec<u8>, Invitation>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -85,7 +85,7 @@ impl Invitations {
     }
 }
 
-fn spend(all: &mut BTreeMap<Vec<u8>, Invitation>, device: DeviceId) {
+fn spend(all: &mut SortedMap<Vec<u8>, Invitation>, device: DeviceId) {
     let used = all.values_mut().filter(|invitation| invitation.state == Use::By(device));
     used.for_each(|invitation| invitation.state = Use::Spent);
 }

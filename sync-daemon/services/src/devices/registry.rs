@@ -1,7 +1,8 @@
 //! [`Registry`]: the set of paired devices. A change takes effect only once it is on disk.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use crdt::sorted::SortedMap;
 
 use super::PairError;
 use super::device::Device;
@@ -12,7 +13,7 @@ const MAX_DEVICES: usize = 1_000;
 /// How much of an id names a device.
 const MIN_PREFIX: usize = 4;
 
-type Paired = BTreeMap<DeviceId, Arc<Device>>;
+type Paired = SortedMap<DeviceId, Arc<Device>>;
 
 pub(super) struct Registry {
     /// Changes take turns with this lock.

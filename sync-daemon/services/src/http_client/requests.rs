@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
@@ -41,9 +42,11 @@ impl Connection {
     ///
     /// # Errors
     /// If the daemon cannot be reached or does not answer in time. It may have received the request nevertheless.
-    pub async fn send(&self, request: Request<Bytes>, within: Duration) -> anyhow::Result<Answer> {
-        let sent = self.client.send(&self.target, request.map(Full::new));
-        Ok(Answer { response: limit(within, async { Ok(sent.await?) }).await?, within })
+    pub fn send(&self, request: Request<Bytes>, within: Duration) -> BoxFuture<'_, anyhow::Result<Answer>> {
+        Box::pin(async move {
+            let sent = self.client.send(&self.target, request.map(Full::new));
+            Ok(Answer { response: limit(within, async { Ok(sent.await?) }).await?, within })
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crdt::sync::Role;
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::peers::Peers;
 use sync_daemon_engine::store_handle::StoreHandle;
 use sync_daemon_engine::wire::sockets::Sockets;
@@ -90,18 +91,23 @@ pub(super) enum LeaseClient {
 }
 
 impl LeaseClient {
-    pub(super) async fn run(&self, name: &str, operation: Operation<'_>) -> Outcome {
-        let leases = match self {
-            LeaseClient::Remote(remote) => return remote.run(name, operation).await,
-            LeaseClient::Peer(leases) => Leases(
-                leases.upgrade().filter(|leases| !leases.store.is_stopped()).ok_or(LeaseError::Stopped)?,
-            ),
-        };
-        match leases.authority() {
-            Authority::Local => leases.decide(name, operation, || false).await,
-            Authority::Remote(remote) => remote.run(name, operation).await,
-            Authority::Nobody(reason) => Err(LeaseError::NoDecider(reason.to_owned())),
-        }
+    pub(super) fn run<'a>(&'a self, name: &'a str, operation: Operation<'a>) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            let leases = match self {
+                LeaseClient::Remote(remote) => return remote.run(name, operation).await,
+                LeaseClient::Peer(leases) => Leases(
+                    leases
+                        .upgrade()
+                        .filter(|leases| !leases.store.is_stopped())
+                        .ok_or(LeaseError::Stopped)?,
+                ),
+            };
+            match leases.authority() {
+                Authority::Local => leases.decide(name, operation, || false).await,
+                Authority::Remote(remote) => remote.run(name, operation).await,
+                Authority::Nobody(reason) => Err(LeaseError::NoDecider(reason.to_owned())),
+            }
+        })
     }
 
     /// Also returns when the successful request was sent.

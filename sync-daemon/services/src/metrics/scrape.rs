@@ -1,8 +1,8 @@
 //! Collects a peer's metrics for one scrape, and encodes them in the Prometheus text format.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::Traffic;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, prometheus_text};
 use prometheus_client::metrics::MetricType;
@@ -234,7 +234,7 @@ impl Scrape {
 
     fn peers(&mut self, status: &Status) {
         let label = |peer: &str| labels([("peer", peer)]);
-        let configured: BTreeMap<&str, _> = status.peers.iter().map(|peer| (&*peer.url, peer)).collect();
+        let configured: SortedMap<&str, _> = status.peers.iter().map(|peer| (&*peer.url, peer)).collect();
         let down = || configured.values().filter(|peer| !peer.connected);
         self.gauge("peers_disconnected", "Configured peers without a connection", down().count() as u64);
         let up = configured.iter().map(|(url, peer)| (label(url), peer.connected.into()));
@@ -277,15 +277,15 @@ impl Scrape {
 
 /// The lag of the configured peers by their URL, and of other linked daemons by their name. Of daemons with the same name,
 /// the one furthest behind counts.
-fn lags(status: &Status) -> BTreeMap<&str, Lag> {
-    let configured: BTreeSet<&str> = status.peers.iter().filter_map(|peer| peer.id.as_deref()).collect();
+fn lags(status: &Status) -> SortedMap<&str, Lag> {
+    let configured: SortedSet<&str> = status.peers.iter().filter_map(|peer| peer.id.as_deref()).collect();
     let others = status.links.iter().filter(|link| link.role == "daemon" && !configured.contains(&*link.id));
     let mut others: Vec<_> = others.collect();
     others.sort_by_key(|link| Reverse(link.lag_ms));
     others.truncate(MAX_OTHER_PEERS);
     let others = others.iter().rev().map(|link| (&*link.name, Lag { events: link.behind, ms: link.lag_ms }));
     let peers = status.peers.iter().map(|peer| (&*peer.url, Lag { events: peer.behind, ms: peer.lag_ms }));
-    let mut lags = BTreeMap::new();
+    let mut lags = SortedMap::new();
     lags.extend(others.chain(peers)); // a later entry replaces an earlier one
     lags
 }

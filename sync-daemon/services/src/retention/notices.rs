@@ -3,10 +3,10 @@
 //! Trimming is no commit, so the lanes do not hear of it. The notices are read from the store, because the bus may
 //! lose any message.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::lane::driver::Driver;
@@ -38,7 +38,7 @@ struct Reader {
     /// Whether the notices from before this daemon's start have been read. They are no news to an app.
     has_caught_up: bool,
     /// The latest notice of each document that has not been trimmed here yet.
-    waiting: BTreeMap<DocId, Notice>,
+    waiting: SortedMap<DocId, Notice>,
 }
 
 impl Reader {

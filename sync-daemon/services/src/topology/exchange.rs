@@ -1,10 +1,10 @@
 //! The task that exchanges reports with each peer that a daemon dials.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use crdt::sorted::SortedMap;
 use crdt::sync::{Config, Role};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Request, header};
@@ -40,7 +40,7 @@ pub fn spawn(topology: &Arc<Topology>, own: &Config, peers: &Peers, tasks: &Task
 }
 
 async fn run(topology: Arc<Topology>, own_id: String, peers: Peers) {
-    let mut running: BTreeMap<String, AbortHandle> = BTreeMap::new();
+    let mut running: SortedMap<String, AbortHandle> = SortedMap::new();
     let mut exchanges = JoinSet::new();
     // The first pauses are short, so that a daemon soon knows the network.
     for round in 1.. {

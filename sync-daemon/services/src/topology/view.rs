@@ -1,8 +1,7 @@
 //! Combines the reports of all daemons, which differ in age and may contradict each other, into one graph.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt::ReplicaId;
+use crdt::sorted::{SortedMap, SortedSet};
 use serde::Serialize;
 use sync_daemon_store::platform;
 
@@ -81,11 +80,11 @@ pub(super) fn network(own: Report, others: Vec<Report>) -> Network {
 }
 
 /// The daemons with a report, in the order of `reports`, and then those that are only mentioned.
-fn daemons(reports: &[Report], reachable: &BTreeSet<String>) -> Vec<Daemon> {
+fn daemons(reports: &[Report], reachable: &SortedSet<String>) -> Vec<Daemon> {
     let reporting = reports.iter().map(|of| (&of.id, &of.name, &of.address, Some(&of.figures)));
     let neighbours = reports.iter().flat_map(|report| &report.neighbours);
     let mentioned = neighbours.map(|of| (&of.id, &of.name, &of.address, None));
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     let distinct = reporting.chain(mentioned).filter(|(id, ..)| seen.insert(*id));
     let daemon = |(id, name, address, figures): (&String, &String, &String, Option<&Figures>)| Daemon {
         id: id.clone(),
@@ -98,12 +97,12 @@ fn daemons(reports: &[Report], reachable: &BTreeSet<String>) -> Vec<Daemon> {
 }
 
 /// A daemon has a new id at each start. Maps the ids of earlier starts to the latest one.
-fn successors(mut daemons: Vec<Daemon>) -> BTreeMap<String, String> {
+fn successors(mut daemons: Vec<Daemon>) -> SortedMap<String, String> {
     daemons.sort_by_key(|daemon| (!daemon.reachable, daemon.store().is_none()));
-    let (mut latest, mut successors) = (BTreeMap::new(), BTreeMap::new());
+    let (mut latest, mut successors) = (SortedMap::new(), SortedMap::new());
     let members =
         daemons.iter().filter(|daemon| daemon.report.as_ref().is_some_and(|report| report.in_fleet));
-    let shared_stores: BTreeSet<u64> = members.filter_map(Daemon::store).collect();
+    let shared_stores: SortedSet<u64> = members.filter_map(Daemon::store).collect();
     for daemon in &daemons {
         let address = daemon.address.trim_end_matches("/sync");
         let (by_name, by_address) = (Trait::Name(&daemon.name, address), Trait::Address(address));
@@ -142,14 +141,14 @@ impl Daemon {
 
 /// One link for each two daemons of which either mentions the other. `reports` has the newest first.
 fn links(reports: &[Report]) -> Vec<Link> {
-    let mut claims: BTreeMap<[&str; 2], Vec<(&str, &Neighbour)>> = BTreeMap::new();
+    let mut claims: SortedMap<[&str; 2], Vec<(&str, &Neighbour)>> = SortedMap::new();
     for report in reports {
         for neighbour in report.neighbours.iter().filter(|neighbour| neighbour.id != report.id) {
             let (a, b) = (report.id.as_str(), neighbour.id.as_str());
             claims.entry([a.min(b), a.max(b)]).or_default().push((a, neighbour));
         }
     }
-    let rank: BTreeMap<&str, usize> = reports.iter().map(|report| report.id.as_str()).zip(0..).collect();
+    let rank: SortedMap<&str, usize> = reports.iter().map(|report| report.id.as_str()).zip(0..).collect();
     let link = |([a, b], claims): ([&str; 2], Vec<(&str, &Neighbour)>)| {
         let said_by = |id| claims.iter().filter(move |(by, _)| *by == id).map(|(_, said)| *said);
         let dials =
@@ -174,18 +173,18 @@ fn links(reports: &[Report]) -> Vec<Link> {
     claims.into_iter().filter_map(link).collect()
 }
 
-fn reachable(start: &str, links: &[Link]) -> BTreeSet<String> {
+fn reachable(start: &str, links: &[Link]) -> SortedSet<String> {
     connected(start, links.iter().filter(|link| link.state == State::Up))
 }
 
 /// The daemons to which these links lead from `start`.
-fn connected<'a>(start: &'a str, links: impl Iterator<Item = &'a Link>) -> BTreeSet<String> {
-    let mut neighbours: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+fn connected<'a>(start: &'a str, links: impl Iterator<Item = &'a Link>) -> SortedSet<String> {
+    let mut neighbours: SortedMap<&str, Vec<&str>> = SortedMap::new();
     for link in links {
         neighbours.entry(&link.from).or_default().push(&link.to);
         neighbours.entry(&link.to).or_default().push(&link.from);
     }
-    let (mut found, mut next) = (BTreeSet::new(), vec![start]);
+    let (mut found, mut next) = (SortedSet::new(), vec![start]);
     while let Some(id) = next.pop() {
         found.insert(id.to_owned());
         next.extend(neighbours.remove(id).unwrap_or_default());

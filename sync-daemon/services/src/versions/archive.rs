@@ -1,8 +1,9 @@
 //! Versions on their way into and out of a backup.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use crdt::Replicated;
+use crdt::sorted::SortedSet;
 use crdt::sync::{DocId, Interest, Kind};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::storage::{Selection, SideWrite};
@@ -25,13 +26,13 @@ pub(crate) struct Archived {
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     doc: Option<DocId>,
-    states: BTreeSet<String>,
+    states: SortedSet<String>,
 }
 
 impl Shared {
-    fn states_of(&mut self, doc: &DocId) -> &mut BTreeSet<String> {
+    fn states_of(&mut self, doc: &DocId) -> &mut SortedSet<String> {
         if self.doc.as_ref() != Some(doc) {
-            *self = Shared { doc: Some(doc.clone()), states: BTreeSet::new() };
+            *self = Shared { doc: Some(doc.clone()), states: SortedSet::new() };
         }
         &mut self.states
     }

@@ -1,8 +1,8 @@
 //! [`History`]: the versions of one document, and the rules for adding and removing them. It does no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::uptime::Uptime;
 
@@ -143,13 +143,13 @@ impl History {
     }
 
     /// The states that need a snapshot.
-    pub(super) fn states(&self) -> BTreeSet<&str> {
+    pub(super) fn states(&self) -> SortedSet<&str> {
         self.0.iter().map(|entry| entry.state.as_str()).collect()
     }
 
     /// The size of the snapshots of the named versions, which counts toward quotas.
     pub(super) fn named_bytes(&self) -> u64 {
-        let sizes: BTreeMap<_, _> =
+        let sizes: SortedMap<_, _> =
             self.saved_for(Reason::Named).map(|entry| (&entry.state, entry.info.bytes)).collect();
         sizes.into_values().fold(0, u64::saturating_add)
     }

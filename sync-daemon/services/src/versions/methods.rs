@@ -5,6 +5,7 @@ use std::time::Duration;
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::lane::driver::Driver;
 use sync_daemon_engine::write_concern::WriteConcern;
 use sync_daemon_store::error::PeerError;
@@ -93,27 +94,29 @@ impl Versions {
 
     /// Returns a JSON patch (RFC 6902) from one version of a document to another, or to its present state if `to`
     /// is `None`. Each version is given by its id or name.
-    pub async fn compare(
-        &self,
-        doc: &DocId,
-        from: &str,
-        to: Option<&str>,
+    pub fn compare<'a>(
+        &'a self,
+        doc: &'a DocId,
+        from: &'a str,
+        to: Option<&'a str>,
         view: View,
-    ) -> Result<Patch, VersionError> {
-        if to.is_none() {
-            self.wait_until_stored(doc, &self.present(doc).await?).await?;
-        }
-        let _slot = self.slot().await?;
-        let (old, _) = self.stored_snapshot(doc, from).await?;
-        let new = match to {
-            Some(to) => {
-                let (bytes, _) = self.stored_snapshot(doc, to).await?;
-                offload(move || snapshot::load(&bytes)).await?
+    ) -> BoxFuture<'a, Result<Patch, VersionError>> {
+        Box::pin(async move {
+            if to.is_none() {
+                self.wait_until_stored(doc, &self.present(doc).await?).await?;
             }
-            None => self.load_stored(doc).await?,
-        };
-        let compare = move || Ok(diff_documents(&snapshot::load(&old)?, &new, view));
-        offload(|| on_large_stack(compare).map_err(|_| PeerError::Panicked)?).await
+            let _slot = self.slot().await?;
+            let (old, _) = self.stored_snapshot(doc, from).await?;
+            let new = match to {
+                Some(to) => {
+                    let (bytes, _) = self.stored_snapshot(doc, to).await?;
+                    offload(move || snapshot::load(&bytes)).await?
+                }
+                None => self.load_stored(doc).await?,
+            };
+            let compare = move || Ok(diff_documents(&snapshot::load(&old)?, &new, view));
+            offload(|| on_large_stack(compare).map_err(|_| PeerError::Panicked)?).await
+        })
     }
 
     /// Deletes the version with this id or name, and returns once that is durable.

@@ -10,8 +10,7 @@
 //! Quotas scan only the first section, retention only the second, and no scan reads a snapshot.
 //! The fleet's `services.sql` reads the state and the size in the first section.
 
-use std::collections::BTreeSet;
-
+use crdt::sorted::SortedSet;
 use crdt::sync::DocId;
 use sync_daemon_engine::store_handle::StoreHandle;
 use sync_daemon_store::error::PeerError;
@@ -64,7 +63,7 @@ pub(super) fn changes(doc: &DocId, before: &History, after: &History) -> Vec<Sid
     let delete = |key| SideWrite::Delete(Space::Versions, key);
     let (old_states, states) = (before.states(), after.states());
     let unused = old_states.difference(&states).map(|state| delete(Section::Snapshots.key(doc, state)));
-    let ids = BTreeSet::from_iter(after.entries().iter().map(|entry| &entry.info.id));
+    let ids = SortedSet::from_iter(after.entries().iter().map(|entry| &entry.info.id));
     let removed = before.entries().iter().filter(|old| !ids.contains(&old.info.id));
     let added = after.entries().iter().filter(|new| !before.contains(new));
     let removed = removed.map(|old| delete(entry_key(doc, old)));

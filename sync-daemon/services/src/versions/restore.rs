@@ -7,6 +7,7 @@
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document};
 use crdt::{Delta, Replicated, VersionVector};
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::documents::Written;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform;
@@ -89,25 +90,28 @@ impl Versions {
     }
 
     /// Loads a version, and saves the present state for a subject that is about to restore it.
-    pub async fn begin_restore(
-        &self,
-        doc: &DocId,
-        id_or_name: &str,
-        subject: Option<&str>,
-    ) -> Result<(PendingRestore, Undo), VersionError> {
-        let (old, bytes) = self.with_version(doc, id_or_name, |old, info| (old, info.bytes)).await?;
-        let snapshot = self.snapshot_present(doc).await?;
-        let (saved, info) = (snapshot.version().clone(), snapshot.describe(Reason::BeforeRestore, subject));
-        let ((ready, is_ready), (restored, outcome)) = (oneshot::channel(), oneshot::channel());
-        let (versions, doc) = (self.clone(), doc.clone());
-        let undo = tokio::spawn(async move {
-            let added = add(&versions, &doc, snapshot, info).await;
-            let info = added.as_ref().ok().cloned();
-            let _ = ready.send(added.map(drop));
-            settle(&versions, &doc, info?, outcome.await.ok()).await
-        });
-        is_ready.await.map_err(|_| PeerError::Stopped)??;
-        Ok((PendingRestore { old, bytes, saved, restored, outcome: None }, Undo(undo)))
+    pub fn begin_restore<'a>(
+        &'a self,
+        doc: &'a DocId,
+        id_or_name: &'a str,
+        subject: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(PendingRestore, Undo), VersionError>> {
+        Box::pin(async move {
+            let (old, bytes) = self.with_version(doc, id_or_name, |old, info| (old, info.bytes)).await?;
+            let snapshot = self.snapshot_present(doc).await?;
+            let (saved, info) =
+                (snapshot.version().clone(), snapshot.describe(Reason::BeforeRestore, subject));
+            let ((ready, is_ready), (restored, outcome)) = (oneshot::channel(), oneshot::channel());
+            let (versions, doc) = (self.clone(), doc.clone());
+            let undo = tokio::spawn(async move {
+                let added = add(&versions, &doc, snapshot, info).await;
+                let info = added.as_ref().ok().cloned();
+                let _ = ready.send(added.map(drop));
+                settle(&versions, &doc, info?, outcome.await.ok()).await
+            });
+            is_ready.await.map_err(|_| PeerError::Stopped)??;
+            Ok((PendingRestore { old, bytes, saved, restored, outcome: None }, Undo(undo)))
+        })
     }
 }
 

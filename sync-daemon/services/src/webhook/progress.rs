@@ -5,8 +5,7 @@
 //! | `webhook/ID/cursor` | the cursor, as text |
 //! | `webhook/ID/failed/NAME` | the [`Failure`] of the document `NAME`, as JSON |
 
-use std::collections::BTreeSet;
-
+use crdt::sorted::SortedSet;
 use crdt::sync::DocId;
 use data_encoding::HEXLOWER;
 use ring::digest;
@@ -31,7 +30,7 @@ pub(super) struct Progress {
 impl Progress {
     /// The id is a hash of the URL and the prefixes, so that the store holds no secret from the URL's query.
     pub(super) fn of(webhook: &Webhook) -> Self {
-        let prefixes = BTreeSet::from_iter(webhook.interest().prefixes);
+        let prefixes = SortedSet::from_iter(webhook.interest().prefixes);
         let identity = serde_json::json!([webhook.url.uri().to_string(), prefixes]).to_string();
         let id = HEXLOWER.encode(&digest::digest(&digest::SHA256, identity.as_bytes()).as_ref()[..16]);
         Progress {

@@ -9,8 +9,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Millis};
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::feed::Cursor;
@@ -126,7 +125,7 @@ impl Document {
 
 #[derive(Debug)]
 struct Queue {
-    due: BTreeSet<(Millis, DocId)>,
+    due: SortedSet<(Millis, DocId)>,
     /// How many more requests may be in flight.
     slots: usize,
     pause: Pause,
@@ -134,7 +133,7 @@ struct Queue {
 
 impl Queue {
     fn new(slots: usize) -> Self {
-        Queue { due: BTreeSet::new(), slots, pause: Pause::up_to(MAX_QUEUE_PAUSE) }
+        Queue { due: SortedSet::new(), slots, pause: Pause::up_to(MAX_QUEUE_PAUSE) }
     }
 
     fn deadline(&self) -> Option<Millis> {
@@ -151,7 +150,7 @@ impl Queue {
 pub(super) struct Schedule {
     debounce: Millis,
     max_delay: Millis,
-    documents: BTreeMap<DocId, Document>,
+    documents: SortedMap<DocId, Document>,
     first_attempts: Queue,
     retries: Queue,
     /// The end of the pause that the endpoint has asked for.
@@ -160,7 +159,7 @@ pub(super) struct Schedule {
     cursor: Cursor,
     deliveries: u64,
     saved_cursor: Cursor,
-    unsaved_failures: BTreeMap<DocId, Option<Failure>>,
+    unsaved_failures: SortedMap<DocId, Option<Failure>>,
     random: fastrand::Rng,
 }
 
@@ -176,14 +175,14 @@ impl Schedule {
         let mut schedule = Schedule {
             debounce,
             max_delay,
-            documents: BTreeMap::new(),
+            documents: SortedMap::new(),
             first_attempts: Queue::new(MAX_FIRST_ATTEMPTS),
             retries: Queue::new(MAX_RETRIES),
             retry_after: 0,
             saved_cursor: cursor.clone(),
             cursor,
             deliveries: 0,
-            unsaved_failures: BTreeMap::new(),
+            unsaved_failures: SortedMap::new(),
             random: fastrand::Rng::with_seed(seed),
         };
         for (doc, Failure { event, since }) in failures {

@@ -1,10 +1,10 @@
 //! The catalogue: looks up the names and versions of evicted documents, in the tables and the memtable.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::reconcile::{Item, Total, VersionHash};
 use crdt::sync::{Catalogue, Config, DocId, Entry, Page};
 
@@ -32,7 +32,7 @@ impl StoreCatalogue {
     /// is then seen twice, rather than missed. Unreadable documents count as absent.
     fn join(
         &self,
-        mut logged: BTreeMap<DocId, Logged>,
+        mut logged: SortedMap<DocId, Logged>,
         rows: impl FnOnce() -> Result<Vec<Found>, Error>,
     ) -> Result<Vec<Entry>, Error> {
         let rows = rows()?;
@@ -92,9 +92,9 @@ impl Catalogue for StoreCatalogue {
     fn totals(&self, prefix: &str, but: &[&DocId]) -> io::Result<Option<Vec<(u64, Total)>>> {
         let inside = |doc: &DocId| lane(doc) == self.lane && doc.as_str().starts_with(prefix);
         let (logged, but) =
-            (self.state.memtable().select(self.lane, inside), BTreeSet::from_iter(but.iter().copied()));
+            (self.state.memtable().select(self.lane, inside), SortedSet::from_iter(but.iter().copied()));
         // These do not count as they are in the tables.
-        let changed: BTreeSet<DocId> = logged.keys().chain(but.iter().copied()).cloned().collect();
+        let changed: SortedSet<DocId> = logged.keys().chain(but.iter().copied()).cloned().collect();
         let mut totals = None;
         let take_out = || {
             let (tx, mut rows) = (self.db.begin_read()?, Vec::new());

@@ -5,9 +5,10 @@
 //! never wait long. A half of the log belongs either to the writer thread or to this one, which hands it back
 //! only when all its records are durable in the tables.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, mpsc as threads};
 
+use crdt::sorted::SortedSet;
 use crdt::sync::{DocId, Kind};
 use redb::Database;
 
@@ -65,9 +66,9 @@ pub(super) struct Checkpointer {
     /// Taken by the compactor.
     pub(super) compacts: Option<threads::Receiver<DocId>>,
     /// Documents that are being compacted.
-    compacting: BTreeSet<DocId>,
+    compacting: SortedSet<DocId>,
     /// Those of them for which a [`Job::Compact`] has come too late.
-    compact_again: BTreeSet<DocId>,
+    compact_again: SortedSet<DocId>,
     /// Snapshots to install. The first one is in progress.
     replacing: VecDeque<Replacement>,
     /// How many bytes of them to write in one transaction.
@@ -123,8 +124,8 @@ impl Checkpointer {
             generations,
             to_compact,
             compacts: Some(compacts),
-            compacting: BTreeSet::new(),
-            compact_again: BTreeSet::new(),
+            compacting: SortedSet::new(),
+            compact_again: SortedSet::new(),
             replacing,
             step_bytes: STEP_BYTES,
             sweeper,

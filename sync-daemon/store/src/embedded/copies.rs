@@ -5,11 +5,11 @@
 //! with this store id might also be a late one from before a restart. So a daemon answers it with the sender's
 //! replica id, which is new at each start: only one that has run at the same time can know that id.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use crdt::ReplicaId;
+use crdt::sorted::SortedMap;
 use crdt::sync::{Broadcast, DocId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -40,7 +40,7 @@ struct Beacon {
 
 #[derive(Debug, Default)]
 pub struct Copies {
-    others: Mutex<BTreeMap<ReplicaId, Other>>,
+    others: Mutex<SortedMap<ReplicaId, Other>>,
     news: Notify,
 }
 

@@ -4,13 +4,13 @@
 //! So an fsync counts only if the store's paths lead to the open files afterwards. A copy that is written over a file
 //! keeps the file's identity, and is recognized by its first bytes: each file has a header that its commits change.
 
-use std::collections::BTreeMap;
 use std::fs::Metadata;
 use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
+use crdt::sorted::SortedMap;
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
@@ -21,7 +21,7 @@ use super::state::lock;
 const HEAD_BYTES: usize = 320;
 
 /// The open files, by name.
-type Files = BTreeMap<String, Weak<OpenFile>>;
+type Files = SortedMap<String, Weak<OpenFile>>;
 
 /// Clones share their state.
 #[derive(Clone, Debug)]

@@ -3,11 +3,10 @@
 //! This is the copy in memory, which the lanes and the status read. The reports in the tables are the subject
 //! of [`quarantine`](super::recovery::quarantine).
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::sync::{Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crdt::VersionVector;
+use crdt::sorted::{Entry, SortedMap};
 use crdt::sync::{DocId, Kind};
 
 use super::Error;
@@ -22,7 +21,7 @@ pub struct Health {
     /// The error of a write that found no room, until all edits since then are on disk.
     full: Mutex<Option<String>>,
     /// Damage that has not been repaired yet, by document name.
-    reports: RwLock<BTreeMap<String, Report>>,
+    reports: RwLock<SortedMap<String, Report>>,
     /// The lanes that have been in sync with a daemon since the start.
     caught_up: Mutex<[bool; LANES]>,
 }
@@ -129,11 +128,11 @@ impl Health {
         !caught_up.contains(&false) && self.reports_mut().remove(UNKNOWN).is_some()
     }
 
-    fn reports(&self) -> RwLockReadGuard<'_, BTreeMap<String, Report>> {
+    fn reports(&self) -> RwLockReadGuard<'_, SortedMap<String, Report>> {
         self.reports.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn reports_mut(&self) -> RwLockWriteGuard<'_, BTreeMap<String, Report>> {
+    fn reports_mut(&self) -> RwLockWriteGuard<'_, SortedMap<String, Report>> {
         self.reports.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,8 +1,8 @@
 //! Lists the store's documents in the order of their names, from the index and the memtable.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 
 use super::feed::rows::{self, Lookup};
@@ -44,7 +44,7 @@ impl Store {
         let with_activity = |(doc, logged)| (self.state.feed().recent_activity(&doc), doc, logged);
         let logged: Vec<(_, DocId, Logged)> = (0..LANES as u8).flat_map(of_lane).map(with_activity).collect();
         let (rows, last) = reading(|| self.select_rows(selection, count))?;
-        let mut docs: BTreeMap<DocId, Stored> =
+        let mut docs: SortedMap<DocId, Stored> =
             rows.into_iter().map(|stored| (stored.doc.clone(), stored)).collect();
         for (recent, doc, logged) in logged {
             let (row, recent) = (docs.remove(&doc), recent.unwrap_or_default());

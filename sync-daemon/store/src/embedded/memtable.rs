@@ -3,9 +3,9 @@
 //! Readers combine these with the tables, so the log files are read only at startup. A reader must look here
 //! first: a delta that is checkpointed in the meantime is then seen twice, which is harmless, and not missed.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use crdt::{Delta, VersionVector};
 
@@ -23,11 +23,11 @@ pub(super) struct Memtable {
 #[derive(Debug, Default)]
 struct Shard {
     /// The deltas in the half of the log that is being checkpointed.
-    frozen: BTreeMap<DocId, Logged>,
+    frozen: SortedMap<DocId, Logged>,
     /// The deltas in the half that is being written, which are newer.
-    active: BTreeMap<DocId, Logged>,
+    active: SortedMap<DocId, Logged>,
     /// Quarantined documents whose [`RESET`] record is not in the log yet.
-    resetting: BTreeSet<DocId>,
+    resetting: SortedSet<DocId>,
 }
 
 impl Memtable {
@@ -59,7 +59,7 @@ impl Memtable {
     }
 
     /// The documents of a lane that `filter` accepts.
-    pub(super) fn select(&self, lane: u8, filter: impl Fn(&DocId) -> bool) -> BTreeMap<DocId, Logged> {
+    pub(super) fn select(&self, lane: u8, filter: impl Fn(&DocId) -> bool) -> SortedMap<DocId, Logged> {
         let shard = lock(&self.shards[usize::from(lane)]);
         let docs = shard.frozen.keys().chain(shard.active.keys()).chain(&shard.resetting);
         docs.filter(|doc| filter(doc)).filter_map(|doc| Some((doc.clone(), shard.get(doc)?))).collect()

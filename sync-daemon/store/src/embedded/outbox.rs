@@ -1,8 +1,7 @@
 //! The tables that keep the [`OutboxState`] of each document across restarts.
 
-use std::collections::BTreeMap;
-
 use crdt::ReplicaId;
+use crdt::sorted::SortedMap;
 pub use crdt::sync::Outbox as OutboxState;
 use redb::{ReadTransaction, WriteTransaction};
 
@@ -52,8 +51,8 @@ impl<'tx> Tables<'tx> {
 }
 
 /// The outbox state of all documents, by name.
-pub(super) fn all(tx: &ReadTransaction) -> Result<BTreeMap<String, OutboxState>, Error> {
-    let mut all: BTreeMap<String, OutboxState> = BTreeMap::new();
+pub(super) fn all(tx: &ReadTransaction) -> Result<SortedMap<String, OutboxState>, Error> {
+    let mut all: SortedMap<String, OutboxState> = SortedMap::new();
     for entry in ELSEWHERE.read(tx)?.iter()? {
         let (name, version) = entry?;
         all.entry(name.value().to_owned())

@@ -3,13 +3,13 @@
 //! It consists of the store's [`Health`], its [`Memtable`], and a mailbox for each lane, in which the threads
 //! report what has become durable. Each lane has its own locks, so lanes do not wait for each other.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crdt::VersionVector;
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 use tokio::sync::{Notify, mpsc, oneshot};
 
@@ -52,7 +52,7 @@ pub struct StoreState {
     mailboxes: [Mailbox; LANES],
     compaction: Mutex<Compaction>,
     /// The documents that the lanes want compacted, until the writer has sent their records to a checkpoint.
-    to_compact: Mutex<BTreeSet<DocId>>,
+    to_compact: Mutex<SortedSet<DocId>>,
     retention: Retention,
     uptime: Arc<Uptime>,
     copies: Copies,
@@ -87,9 +87,9 @@ struct Mailbox {
 
 #[derive(Debug, Default)]
 struct Unread {
-    durable: BTreeMap<DocId, VersionVector>,
+    durable: SortedMap<DocId, VersionVector>,
     /// Documents that are unreadable on disk but may be intact in memory, with the errors.
-    suspects: BTreeMap<DocId, String>,
+    suspects: SortedMap<DocId, String>,
     trimmed: Vec<(DocId, Trim)>,
     has_failed: bool,
 }
@@ -241,7 +241,7 @@ impl StoreState {
         self.ticker.request();
     }
 
-    pub(super) fn take_compaction_requests(&self) -> BTreeSet<DocId> {
+    pub(super) fn take_compaction_requests(&self) -> SortedSet<DocId> {
         std::mem::take(&mut lock(&self.to_compact))
     }
 
@@ -275,7 +275,7 @@ impl StoreState {
     }
 
     /// Reports to the lanes that these versions are on disk.
-    pub(super) fn mark_durable(&self, durable: BTreeMap<DocId, VersionVector>) {
+    pub(super) fn mark_durable(&self, durable: SortedMap<DocId, VersionVector>) {
         let mut has_mail = [false; LANES];
         for (doc, version) in durable {
             let lane = usize::from(lane(&doc));
@@ -322,17 +322,17 @@ impl StoreState {
     }
 
     /// The versions that have become durable in a lane since the last call.
-    pub fn take_durable(&self, lane: usize) -> BTreeMap<DocId, VersionVector> {
+    pub fn take_durable(&self, lane: usize) -> SortedMap<DocId, VersionVector> {
         std::mem::take(&mut lock(&self.mailboxes[lane].unread).durable)
     }
 
     #[cfg(any(test, feature = "simulation"))]
-    pub(crate) fn take_all_durable(&self) -> BTreeMap<DocId, VersionVector> {
+    pub(crate) fn take_all_durable(&self) -> SortedMap<DocId, VersionVector> {
         (0..LANES).flat_map(|lane| self.take_durable(lane)).collect()
     }
 
     /// The documents of a lane that were [found unreadable](Self::mark_suspect) since the last call.
-    pub fn take_suspects(&self, lane: usize) -> BTreeMap<DocId, String> {
+    pub fn take_suspects(&self, lane: usize) -> SortedMap<DocId, String> {
         std::mem::take(&mut lock(&self.mailboxes[lane].unread).suspects)
     }
 

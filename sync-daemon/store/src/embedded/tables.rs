@@ -6,11 +6,10 @@ pub(super) mod panic_guard;
 pub(super) mod redb_file;
 pub(super) mod shared;
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::{Bound, RangeInclusive};
 
 use crdt::doc::AnyDoc;
+use crdt::sorted::{Entry, SortedMap};
 use crdt::sync::reconcile::{Item, VersionHash};
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, Span, VersionVector};
@@ -353,8 +352,8 @@ pub(super) fn checkpoint<'a>(
     let (mut moved, mut next_number) = (Checkpointed::default(), meta(db, NUMBER)?);
     let (mut added, mut side_records) = (0, Vec::new());
     moved.last_change = meta(db, feed::rows::END)?;
-    let mut outbox: BTreeMap<&DocId, OutboxState> = BTreeMap::new();
-    let mut changes: BTreeMap<&DocId, Change> = BTreeMap::new();
+    let mut outbox: SortedMap<&DocId, OutboxState> = SortedMap::new();
+    let mut changes: SortedMap<&DocId, Change> = SortedMap::new();
     let tx = begin(db)?;
     {
         let (mut index, mut deltas) = (INDEX.write(&tx)?, DELTAS.write(&tx)?);
@@ -669,7 +668,7 @@ pub(super) fn read_all(db: &Database) -> Result<(Vec<(DocId, AnyDoc)>, Vec<(Stri
 pub(super) fn strays(db: &Database) -> Result<usize, Error> {
     let tx = db.begin_read()?;
     let whole = WHOLE.read(&tx)?;
-    let mut documents = std::collections::BTreeSet::new();
+    let mut documents = crdt::sorted::SortedSet::new();
     for entry in INDEX.read(&tx)?.iter()? {
         documents.insert(entry?.1.value().0);
     }

@@ -2,13 +2,13 @@
 //!
 //! The files are opened for reading only. What redb would write stays in memory.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::ops::Bound::Unbounded;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
 
+use crdt::sorted::SortedSet;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Replicated, VersionVector};
 use redb::backends::FileBackend;
@@ -343,14 +343,14 @@ impl Check<'_> {
         let (records, reports) =
             replay::applicable(db, replay::scan(logs, headers, tables::generations(db)?))?;
         let lines = reports.into_iter().map(|(name, report)| format!("{}: {}", subject(&name), report.why));
-        for line in BTreeSet::from_iter(lines) {
+        for line in SortedSet::from_iter(lines) {
             self.report(Remedy::Resync, line);
         }
         Ok(records)
     }
 
     /// Loads the documents that are only in the tables.
-    fn stored_documents(&mut self, tx: &ReadTransaction, logged: &BTreeSet<DocId>) -> Result<bool, Error> {
+    fn stored_documents(&mut self, tx: &ReadTransaction, logged: &SortedSet<DocId>) -> Result<bool, Error> {
         INDEX.salvage(tx, |name, value| {
             let load = || {
                 let (_, row) = tables::found(name, value)?;

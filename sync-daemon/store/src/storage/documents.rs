@@ -1,9 +1,9 @@
 //! The forms in which documents go into a store and come out of it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Interest, Kind};
 use crdt::{Delta, VersionVector};
 
@@ -61,7 +61,7 @@ impl Selection {
     }
 
     /// The parts of the scope, in order and without overlaps: where each starts, and whether it is a prefix.
-    pub fn ranges(&self) -> BTreeMap<&str, bool> {
+    pub fn ranges(&self) -> SortedMap<&str, bool> {
         let prefixes = self.scope.outermost();
         let names = self.scope.names.iter().map(DocId::as_str);
         let names = names.filter(|name| !prefixes.iter().any(|prefix| name.starts_with(prefix)));

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crdt::Replicated;
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Document, Kind};
 
 use crate::reserved;
@@ -21,7 +22,7 @@ const RETRY_AFTER: (u64, u64) = (1_000, 600_000);
 #[derive(Clone, Debug)]
 pub struct Policy {
     /// Milliseconds, by prefix.
-    periods: BTreeMap<String, u64>,
+    periods: SortedMap<String, u64>,
     /// The prefixes of the Yjs documents that keep deleted content without a period.
     keep_deleted: Vec<String>,
 }

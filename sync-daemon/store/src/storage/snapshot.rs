@@ -1,8 +1,7 @@
 //! [`Snapshot`]: a whole document on its way out of a store or into one, as in a backup.
 
-use std::collections::BTreeMap;
-
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 
@@ -23,7 +22,7 @@ pub struct Arrival {
     pub first_ms: u64,
     pub last_ms: u64,
     /// For each author of these events, the last event that the document had before them.
-    pub authors: BTreeMap<ReplicaId, u64>,
+    pub authors: SortedMap<ReplicaId, u64>,
 }
 
 impl Snapshot {

@@ -1,8 +1,8 @@
 //! [`Problems`]: what is wrong with each carrier, and since when.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use tokio::time::Instant;
 
@@ -14,9 +14,9 @@ const MAX_NOTICES: usize = 1_000;
 #[derive(Default)]
 pub(super) struct Problems {
     /// What the latest look at each carrier has found.
-    found: BTreeMap<DocId, Vec<Found>>,
+    found: SortedMap<DocId, Vec<Found>>,
     /// What daemons have refused on their present connections.
-    refusals: BTreeMap<DocId, Problem>,
+    refusals: SortedMap<DocId, Problem>,
     /// What has happened once, and stays listed after it has been repaired.
     notices: Vec<Problem>,
     news: Vec<Problem>,

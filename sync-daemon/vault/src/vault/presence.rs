@@ -1,8 +1,7 @@
 //! The methods of [`Vault`] for presence. That of a carrier is a JSON object whose texts are sealed values in Base64.
 
-use std::collections::BTreeMap;
-
 use crdt::ReplicaId;
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use crdt_vault::Presences;
 use data_encoding::BASE64;
@@ -43,7 +42,7 @@ impl Vault {
         let ((id, carrier), keyring) = (self.carrier_of(doc)?, self.keyring());
         let values = self.0.carriers.client().presence(&carrier).await?;
         let mut due = Vec::from_iter(values.iter().filter_map(|(_, json)| serde_json::from_slice(json).ok()));
-        let (mut all, mut found) = (self.0.presences.lock().await, BTreeMap::new());
+        let (mut all, mut found) = (self.0.presences.lock().await, SortedMap::new());
         let presences = all.entry(id).or_insert_with(|| Presences::new(id));
         // A browser nests the values of its tabs.
         while let Some(value) = due.pop() {

@@ -1,6 +1,5 @@
 //! The canonical encoding of operations, and the snapshot format of a [`PoLog`].
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::{
@@ -15,6 +14,7 @@ use crate::codec::{
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::CausalBuffer;
+use crate::util::sorted::SortedMap;
 
 /// For operations of one kind: what is written.
 macro_rules! of_one_kind {
@@ -156,7 +156,7 @@ impl<O: PureOp> PoLog<O> {
         while bool::decode(r)? {
             stable.push(O::decode(r)?);
         }
-        let mut ops: BTreeMap<Dot, (Hlc, O)> = BTreeMap::new();
+        let mut ops: SortedMap<Dot, (Hlc, O)> = SortedMap::new();
         let mut unread = VersionVector::new();
         for _ in 0..r.count(2)? {
             let (dot, stamp) = <(Dot, Hlc)>::decode(r)?;

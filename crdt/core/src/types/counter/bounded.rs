@@ -1,11 +1,10 @@
 //! The bounded counter, which stays above a lower bound by giving each replica rights to decrement.
 
-use alloc::collections::BTreeMap;
-
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore};
 use crate::id::{Dot, ReplicaId};
+use crate::util::sorted::SortedMap;
 
 use super::{Total, Totals};
 
@@ -58,7 +57,7 @@ struct Account {
     added: u64,
     taken: u64,
     /// To whom it handed how many rights.
-    sent: BTreeMap<ReplicaId, u64>,
+    sent: SortedMap<ReplicaId, u64>,
 }
 
 impl Account {
@@ -72,9 +71,9 @@ impl Account {
 #[derive(Clone, Default, Debug)]
 struct Balances {
     /// The rights that were sent to each replica.
-    received: BTreeMap<ReplicaId, i128>,
+    received: SortedMap<ReplicaId, i128>,
     /// The rights of each site, by its least id. A debt is negative.
-    sites: BTreeMap<ReplicaId, i128>,
+    sites: SortedMap<ReplicaId, i128>,
 }
 
 impl Total for Account {
@@ -309,7 +308,7 @@ impl Encode for Account {
 impl Decode for Account {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (added, taken) = (r.u64()?, r.u64()?);
-        let mut sent: BTreeMap<ReplicaId, u64> = BTreeMap::new();
+        let mut sent: SortedMap<ReplicaId, u64> = SortedMap::new();
         for _ in 0..r.count(2)? {
             let (to, n) = (r.replica()?, r.u64()?);
             if n == 0 || sent.last_key_value().is_some_and(|(last, _)| *last >= to) {

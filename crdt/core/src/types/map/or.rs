@@ -8,6 +8,7 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 use crate::id::Dot;
+use crate::util::sorted::SortedSet;
 
 /// An observed-remove map from keys to nested CRDTs. A key is present as long as its value holds any live
 /// entry.
@@ -108,8 +109,8 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
 
     /// The keys under which something written by one of these events is visible.
     #[doc(hidden)]
-    pub fn keys_within(&self, events: &DotRanges) -> alloc::collections::BTreeSet<K> {
-        self.0.keys_within(events.iter_ranges())
+    pub fn keys_within(&self, events: &DotRanges) -> SortedSet<K> {
+        self.0.sorted_keys_within(events.iter_ranges())
     }
 }
 

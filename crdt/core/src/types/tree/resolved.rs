@@ -1,7 +1,6 @@
 //! Resolves each node's replicated position into the visible tree. The resulting [`ResolvedTree`] is a pure
 //! function of those positions, and is updated incrementally.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use smallvec::SmallVec;
@@ -15,6 +14,7 @@ use crate::id::{Dot, ReplicaId};
 use crate::types::register::LwwRegister;
 use crate::util::ranked_set::RankedSet;
 use crate::util::sort::LeanSort;
+use crate::util::sorted::SortedMap;
 
 use super::fractional_index::OrderKey;
 use super::tour::{Bracket, Tour, TourPosition};
@@ -132,10 +132,10 @@ pub(super) struct ResolvedTree {
     tour: Tour,
     trash: Siblings,
     /// The children of nodes that are missing. No entry is empty.
-    orphans: BTreeMap<NodeId, Siblings>,
+    orphans: SortedMap<NodeId, Siblings>,
     /// How often a node's move was reverted to break a cycle: once means its previous position, twice the
     /// root.
-    reverted: BTreeMap<NodeId, u8>,
+    reverted: SortedMap<NodeId, u8>,
 }
 
 /// Nodes that were detached from the tree, with their slots.
@@ -425,7 +425,7 @@ impl ResolvedTree {
     pub(super) fn gave_way_above<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Vec<NodeId> {
         let above =
             self.reverted.keys().filter(|above| **above != node && self.is_below(nodes, node, **above));
-        let mut by_position = BTreeMap::new();
+        let mut by_position = SortedMap::new();
         by_position.extend(above.map(|above| (self.extent(nodes, *above), *above)));
         by_position.into_values().collect()
     }

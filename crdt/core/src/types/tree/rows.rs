@@ -1,9 +1,9 @@
 //! Finds the rows, depths and ancestors of the nodes of a [`Tree`], each in `O(log n)` time.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::dots::DotStore;
+use crate::util::sorted::SortedMap;
 
 use super::tour::TourPosition;
 use super::{NodeId, Tree};
@@ -41,7 +41,7 @@ impl<V: DotStore> Tree<V> {
         &self,
         nodes: I,
     ) -> impl Fn(NodeId) -> Option<NodeId> + use<'_, V, I> {
-        let mut ends = BTreeMap::new();
+        let mut ends = SortedMap::new();
         for node in nodes {
             if let Some([open, close]) = self.shape.extent(&self.nodes, node) {
                 ends.extend([(open, Some(node)), (close, None)]);

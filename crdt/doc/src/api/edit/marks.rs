@@ -1,11 +1,10 @@
 //! Formats a text in a transaction: [`TextMut::mark`], and Quill deltas.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use crdt_core::dots::DotStore;
-use crdt_core::util::sorted_map::collect_small;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, Hlc, messages};
 use smol_str::SmolStr;
 
@@ -265,12 +264,12 @@ impl TextMut<'_> {
     fn set_attributes(
         &mut self,
         range: Range<usize>,
-        attributes: BTreeMap<String, Scalar>,
+        attributes: SortedMap<String, Scalar>,
         expand: impl Fn(&str) -> Expand,
     ) {
         let has = self.attributes(range.start);
-        let mut changes: BTreeMap<String, Scalar> =
-            collect_small(has.iter().map(|(key, _)| (key.to_owned(), Scalar::Null)));
+        let mut changes: SortedMap<String, Scalar> =
+            has.iter().map(|(key, _)| (key.to_owned(), Scalar::Null)).collect();
         changes.extend(attributes);
         changes.retain(|key, value| has.get(key).unwrap_or(&Scalar::Null) != value);
         for (key, value) in changes {
@@ -372,11 +371,11 @@ impl TextMut<'_> {
             self.delete(range.clone());
             return self.insert_with(range.start, s, attributes, expand);
         }
-        let attributes = collect_small(attributes.into_iter().map(|(key, value)| (key.to_owned(), value)));
+        let attributes = attributes.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         let inserted = self.replace_characters(range.clone(), s);
         // The first range holds the replaced character if that has stayed.
         for part in [range.start..inserted.start, inserted].into_iter().filter(|part| !part.is_empty()) {
-            self.set_attributes(part, BTreeMap::clone(&attributes), &expand);
+            self.set_attributes(part, SortedMap::clone(&attributes), &expand);
         }
     }
 }

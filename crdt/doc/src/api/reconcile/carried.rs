@@ -3,8 +3,9 @@
 //! A moved record is written as plain data like any new one. Each field that was more than that is then restored
 //! from a copy of the old record, and gets the user's changes again.
 
-use std::collections::BTreeMap;
 use std::ptr;
+
+use crdt_core::util::sorted::SortedMap;
 
 use super::excerpt::{Excerpt, Part};
 use super::{Shape, write};
@@ -16,7 +17,7 @@ use crate::value::Value;
 
 /// The fields that are more than plain data, for each record in a stored value that has any, or has a list.
 #[derive(Debug, Default)]
-pub(super) struct Containers(BTreeMap<*const Value, Vec<(String, Part)>>);
+pub(super) struct Containers(SortedMap<*const Value, Vec<(String, Part)>>);
 
 impl Containers {
     /// `part` is what `stored` was read from.

@@ -1,9 +1,8 @@
 //! [`Excerpt`]: a copy of a part of a document, with everything that plain data leaves out.
 
-use std::collections::BTreeMap;
-
 use crdt_core::Dot;
 use crdt_core::tree::NodeId;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::pointer::keys_of;
 use crate::read::tree::TreeView;
@@ -58,7 +57,7 @@ pub(super) enum Part {
     Tree(Vec<Row>),
 }
 
-pub(super) type Entries = BTreeMap<String, Part>;
+pub(super) type Entries = SortedMap<String, Part>;
 
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Row {
@@ -74,7 +73,7 @@ pub(super) struct RichText {
 }
 
 /// For each attribute, the positions at which its value changes, with the value from there on.
-pub(super) type Formats = BTreeMap<String, BTreeMap<usize, Option<(Scalar, Expand)>>>;
+pub(super) type Formats = SortedMap<String, SortedMap<usize, Option<(Scalar, Expand)>>>;
 
 impl Part {
     /// What a map or list shows under a name.
@@ -127,7 +126,7 @@ impl Part {
             Part::Tree(rows) => {
                 let row =
                     |row: &Row| [("data".into(), value_of(&row.data)), ("depth".into(), row.depth.into())];
-                Value::List(rows.iter().map(|each| Value::Map(row(each).into())).collect())
+                Value::List(rows.iter().map(|each| Value::map_of(row(each))).collect())
             }
         }
     }
@@ -158,7 +157,7 @@ fn height_of(value: &Value) -> usize {
 }
 
 pub(super) fn value_of(entries: &Entries) -> Value {
-    Value::Map(entries.iter().map(|(key, part)| (key.clone(), part.value())).collect())
+    Value::map_of(entries.iter().map(|(key, part)| (key.clone(), part.value())))
 }
 
 pub(super) fn entries(state: &State, map: &Path) -> Entries {
@@ -180,7 +179,7 @@ pub(super) fn node_data(state: &State, tree: &Path, node: NodeId) -> Entries {
 pub(super) fn formats(text: &Text, index: Option<&Index>) -> Formats {
     let mut formats = Formats::new();
     let Some(index) = index else { return formats };
-    let mut edges: BTreeMap<usize, Vec<&str>> = BTreeMap::new();
+    let mut edges: SortedMap<usize, Vec<&str>> = SortedMap::new();
     for placed in index.between(Rank::before(0), Rank::behind(text.len()), text) {
         for pos in [placed.start.pos, placed.end.pos].into_iter().filter(|pos| *pos < text.len()) {
             edges.entry(pos).or_default().push(&placed.mark.key);

@@ -1,9 +1,9 @@
 //! [`Identity`]: the id of a list element, and a hash of its content.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::convert::node::Node;
 use crate::value::{ID_FIELDS, Scalar, Value};
@@ -11,7 +11,7 @@ use crate::value::{ID_FIELDS, Scalar, Value};
 /// Hashes the elements of an old and a new list, so that those which stand for the same value are equal.
 pub(super) struct Identity<'a> {
     /// The keys that occur in the new elements. Fields that a struct does not know make no difference.
-    known_keys: BTreeSet<&'a str>,
+    known_keys: SortedSet<&'a str>,
     /// The field that holds the content, if the elements are enums with `#[serde(tag = "..", content = "..")]`.
     content_field: Option<&'a str>,
 }
@@ -21,7 +21,7 @@ pub(super) type Ids = Vec<Option<u64>>;
 
 impl<'a> Identity<'a> {
     pub(super) fn new(new: &'a [Node]) -> Self {
-        let (mut known_keys, mut pending) = (BTreeSet::new(), Vec::from_iter(new));
+        let (mut known_keys, mut pending) = (SortedSet::new(), Vec::from_iter(new));
         while let Some(node) = pending.pop() {
             match node {
                 Node::Scalar(..) => {}
@@ -40,8 +40,7 @@ impl<'a> Identity<'a> {
         let ids =
             |field: &str| lists.map(|list| list.iter().map(|item| self.id(item, field)).collect::<Ids>());
         let is_unique = |ids: &Ids| {
-            ids.iter().flatten().copied().lean_collect::<BTreeSet<u64>>().len()
-                == ids.iter().flatten().count()
+            ids.iter().flatten().copied().collect::<SortedSet<u64>>().len() == ids.iter().flatten().count()
         };
         let usual = |field: &str| {
             let found = ids(field);

@@ -1,8 +1,6 @@
 //! [`Profile`]: the plain values in a list element, which tell whether another element is a changed form of it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::identity::{Identity, hash, hash_scalar};
 use crate::value::{Scalar, Value};
@@ -95,10 +93,10 @@ impl<'a> Profile<'a> {
     }
 
     pub(super) fn compare(&self, new: &Profile<'_>) -> Likeness {
-        let hashes = |parts: &[Part<'_>]| parts.iter().map(|part| part.hash).lean_collect::<BTreeSet<u64>>();
+        let hashes = |parts: &[Part<'_>]| parts.iter().map(|part| part.hash).collect::<SortedSet<u64>>();
         let (in_old, in_new) = (hashes(&self.parts), hashes(&new.parts));
         let mut likeness = Likeness::default();
-        let mut lost_strings = BTreeMap::new();
+        let mut lost_strings = SortedMap::new();
         for part in &self.parts {
             if in_new.contains(&part.hash) {
                 likeness.shared += 1;
@@ -183,7 +181,7 @@ fn is_similar(a: &str, b: &str) -> bool {
     2 * a.intersection(&b).count() > a.len().min(b.len())
 }
 
-fn words(string: &str) -> BTreeSet<u64> {
+fn words(string: &str) -> SortedSet<u64> {
     let runs = string.split(|c: char| !c.is_alphanumeric());
-    runs.flat_map(|run| run.split_inclusive(|c| c >= FIRST_UNSPACED)).map(hash).lean_collect()
+    runs.flat_map(|run| run.split_inclusive(|c| c >= FIRST_UNSPACED)).map(hash).collect()
 }

@@ -1,9 +1,7 @@
 //! Writes and reconciles the elements of a list.
 
-use std::collections::BTreeSet;
-
 use crdt_core::Dot;
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::SortedSet;
 
 use super::identity::Identity;
 use super::{map, matching};
@@ -169,10 +167,10 @@ impl<'a> Plan<'a> {
 /// as that member is unchanged.
 fn dropped_members(old: &[Value], new: &[Node], sources: &[Option<usize>]) -> Vec<usize> {
     let identity = Identity::new(new);
-    let members: BTreeSet<u64> = new.iter().map(|member| identity.hash(&member.to_value())).lean_collect();
-    let kept: BTreeSet<usize> = sources.iter().flatten().copied().lean_collect();
+    let members: SortedSet<u64> = new.iter().map(|member| identity.hash(&member.to_value())).collect();
+    let kept: SortedSet<usize> = sources.iter().flatten().copied().collect();
     let unchanged = kept.iter().map(|from| identity.hash(&old[*from])).filter(|hash| members.contains(hash));
-    let unchanged: BTreeSet<u64> = unchanged.lean_collect();
+    let unchanged: SortedSet<u64> = unchanged.collect();
     let is_dropped =
         |index: &usize| !kept.contains(index) && !unchanged.contains(&identity.hash(&old[*index]));
     (0..old.len()).filter(is_dropped).collect()

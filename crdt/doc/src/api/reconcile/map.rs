@@ -10,9 +10,9 @@
 //! alone. Other values under a new key merge with those that are created there concurrently. A field's default is
 //! written with the zero timestamp, so that it loses against whatever another replica writes there.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
-use crdt_core::util::sort::LeanCollect;
+use std::collections::BTreeMap;
 
 use super::{defaults, empty, initial_type, list, tree};
 use crate::api::edit::{MapMut, SetMut};
@@ -22,7 +22,7 @@ use crate::text::Text;
 use crate::undo::inverse::Existence;
 use crate::value::{ID_FIELDS, Scalar, Value};
 
-pub(super) type Entries = BTreeMap<String, Node>;
+pub(super) type Entries = SortedMap<String, Node>;
 
 /// The type of the container that is shown under a key.
 pub(super) fn shown_type(map: &MapMut<'_>, key: &str) -> Option<ContainerType> {
@@ -329,8 +329,8 @@ fn show_as_list_when_empty(map: &mut MapMut<'_>, key: &str) {
 
 /// Returns whether a member was removed.
 fn update_set(set: &mut SetMut<'_>, old: &[Value], new: Vec<&Scalar>) -> bool {
-    let old: BTreeSet<&Scalar> = old.iter().filter_map(Value::as_scalar).lean_collect();
-    let new: BTreeSet<_> = new.lean_collect();
+    let old: SortedSet<&Scalar> = old.iter().filter_map(Value::as_scalar).collect();
+    let new: SortedSet<_> = new.into_iter().collect();
     for member in old.difference(&new) {
         set.remove((*member).clone());
     }

@@ -12,10 +12,11 @@
 //! No step compares all pairs of elements, so lists of every size take the same steps.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem::discriminant;
 
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedMap;
 
 use super::diff::{hunks, longest_ascending};
 use super::identity::{Identity, Ids};
@@ -139,8 +140,8 @@ impl<'a> Matcher<'a> {
     }
 
     /// The unmatched elements by their ids.
-    fn groups(&self) -> BTreeMap<Option<u64>, Unmatched> {
-        let mut groups: BTreeMap<_, Unmatched> = BTreeMap::new();
+    fn groups(&self) -> SortedMap<Option<u64>, Unmatched> {
+        let mut groups: SortedMap<_, Unmatched> = SortedMap::new();
         for (side, indices) in self.unmatched().into_iter().enumerate() {
             for index in indices {
                 groups.entry(self.ids[side][index]).or_default()[side].push(index);
@@ -192,7 +193,7 @@ impl<'a> Matcher<'a> {
             }
         }
         let [unmatched_old, unmatched_new] = self.unmatched();
-        let mut equal: BTreeMap<u64, VecDeque<usize>> = BTreeMap::new();
+        let mut equal: SortedMap<u64, VecDeque<usize>> = SortedMap::new();
         for from in unmatched_old {
             equal.entry(old[from]).or_default().push_back(from);
         }
@@ -234,8 +235,8 @@ impl<'a> Matcher<'a> {
     }
 
     /// How often the old and the new list have each value of the unmatched old elements.
-    fn counts(&self) -> BTreeMap<u64, [usize; 2]> {
-        let mut counts = BTreeMap::new();
+    fn counts(&self) -> SortedMap<u64, [usize; 2]> {
+        let mut counts = SortedMap::new();
         for from in &self.unmatched()[OLD] {
             counts.extend(self.profile(OLD, *from).parts.iter().map(|part| (part.hash, [0, 0])));
         }
@@ -326,7 +327,7 @@ fn candidates(elements: &Unmatched, clues: &dyn Fn(usize, usize) -> Vec<Clue>) -
     }
     all.lean_sort_unstable();
     all.dedup();
-    let mut votes: BTreeMap<(usize, usize), Votes> = BTreeMap::new();
+    let mut votes: SortedMap<(usize, usize), Votes> = SortedMap::new();
     for owners in all.chunk_by(|a, b| a.0 == b.0) {
         if let [(_, OLD, old, old_rank), (_, NEW, new, new_rank)] = *owners {
             votes.entry((old, new)).or_default()[old_rank.min(new_rank)] += 1;

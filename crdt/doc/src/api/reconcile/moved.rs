@@ -2,7 +2,9 @@
 //! user's type does not know: other keys, the types of its containers, and formatting.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+
+use crdt_core::util::sorted::SortedMap;
 
 use super::changes::is_read_from;
 use super::identity::{hash, hash_scalar};
@@ -27,7 +29,7 @@ pub(super) struct Removed<'a> {
     /// A record is `None` once a new one has continued it.
     records: Vec<Option<Taken<'a>>>,
     /// The indices of the records, by the hash of each of their plain fields.
-    by_field: BTreeMap<u64, VecDeque<usize>>,
+    by_field: SortedMap<u64, VecDeque<usize>>,
 }
 
 impl<'a> Removed<'a> {
@@ -81,7 +83,7 @@ impl<'a> Removed<'a> {
         let fits = |old: &Taken<'_>| {
             id_of(new).is_some() || old.key.zip(key).is_none_or(|(old, new)| old == new) || is_renamed(old)
         };
-        let mut shared = BTreeMap::<usize, usize>::new();
+        let mut shared = SortedMap::<usize, usize>::new();
         for (field, value) in &fields {
             let Some(indices) = self.by_field.get_mut(field) else { continue };
             while indices.front().is_some_and(|index| self.records[*index].is_none()) {

@@ -2,10 +2,10 @@
 //!
 //! In this file, `now` is what the document shows and `then` is the excerpt.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use crdt_core::Dot;
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::excerpt::{self, Entries, Excerpt, Part, RichText, Row};
 use super::pointer::{Parent, Slot, with_slot};
@@ -194,10 +194,10 @@ fn create_leaf(map: &mut MapMut<'_>, key: &str, ty: ContainerType, then: &Value)
 fn restore_text(text: &mut TextMut<'_>, then: &RichText) {
     text.set(&then.string);
     let (now, len) = (excerpt::formats(text, text.marks()), text.len());
-    for key in now.keys().chain(then.formats.keys()).lean_collect::<BTreeSet<_>>() {
+    for key in now.keys().chain(then.formats.keys()).collect::<SortedSet<_>>() {
         let sides = [now.get(key), then.formats.get(key)];
-        let edges: BTreeSet<usize> =
-            sides.iter().flatten().flat_map(|changes| changes.keys().copied()).chain([len]).lean_collect();
+        let edges: SortedSet<usize> =
+            sides.iter().flatten().flat_map(|changes| changes.keys().copied()).chain([len]).collect();
         for (&start, &end) in edges.iter().zip(edges.iter().skip(1)) {
             match sides.map(|changes| changes?.range(..=start).next_back()?.1.as_ref()) {
                 [Some((now, _)), Some((then, _))] if now == then => {}
@@ -218,9 +218,9 @@ fn continues(now: &Part, then: &Part) -> bool {
 /// Matches list elements by their ids. An element that was deleted and restored has a new id, so the others are
 /// matched if they are equal.
 fn element_sources(now: &[(Dot, Part)], then: &[(Dot, Part)]) -> matching::Sources {
-    let mut unmatched: BTreeMap<Dot, usize> = now.iter().map(|(id, _)| *id).zip(0..).lean_collect();
+    let mut unmatched: SortedMap<Dot, usize> = now.iter().map(|(id, _)| *id).zip(0..).collect();
     let mut sources: matching::Sources = then.iter().map(|(id, _)| unmatched.remove(id)).collect();
-    let rest: BTreeSet<_> = unmatched.into_values().lean_collect();
+    let rest: SortedSet<_> = unmatched.into_values().collect();
     let mut equal = ByValue::new(rest.into_iter().map(|index| (now[index].1.value(), index)));
     for (source, (_, then)) in sources.iter_mut().zip(then) {
         *source = source.or_else(|| equal.take(&then.value())).filter(|from| continues(&now[*from].1, then));
@@ -273,7 +273,7 @@ fn restore_tree(tree: &mut TreeMut<'_>, then: &[Row]) {
     let nodes = tree.0.container().and_then(Container::tree);
     let exists = |node: &Dot| nodes.is_some_and(|nodes| nodes.parent_of(*node).is_some());
     // A node that was purged and restored has a new id.
-    let listed: BTreeSet<Dot> = then.iter().map(|row| row.node).lean_collect();
+    let listed: SortedSet<Dot> = then.iter().map(|row| row.node).collect();
     let others = tree::shown_nodes(tree).into_iter().filter(|node| !listed.contains(node));
     let mut equal =
         ByValue::new(others.map(|node| (excerpt::value_of(&excerpt::node_data(state, path, node)), node)));
@@ -291,11 +291,11 @@ fn restore_tree(tree: &mut TreeMut<'_>, then: &[Row]) {
 }
 
 /// Finds list elements or tree nodes by their content. Equal ones are handed out in order.
-struct ByValue<T>(BTreeMap<String, VecDeque<T>>);
+struct ByValue<T>(SortedMap<String, VecDeque<T>>);
 
 impl<T> ByValue<T> {
     fn new(items: impl Iterator<Item = (Value, T)>) -> Self {
-        let mut by_json: BTreeMap<String, VecDeque<T>> = BTreeMap::new();
+        let mut by_json: SortedMap<String, VecDeque<T>> = SortedMap::new();
         for (value, item) in items {
             by_json.entry(value.to_string()).or_default().push_back(item);
         }

@@ -3,8 +3,9 @@
 //! The diff compares words first. A diff of characters alone would keep stray letters of a rewritten sentence,
 //! and concurrent edits would then land in the middle of the new words.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
+
+use crdt_core::util::sorted::SortedMap;
 
 use super::diff::{Hunk, hunks};
 use super::long_diff::long_hunks;
@@ -64,7 +65,7 @@ fn changed_words(old: &[char], new: &[char]) -> Vec<Hunk> {
     if middle.old.is_empty() || middle.new.is_empty() {
         return vec![middle];
     }
-    let mut numbers = BTreeMap::new();
+    let mut numbers = SortedMap::new();
     let (old_words, old_starts) = words(old, middle.old, &mut numbers);
     let (new_words, new_starts) = words(new, middle.new, &mut numbers);
     let in_chars = |hunk: Hunk| Hunk {
@@ -79,7 +80,7 @@ fn changed_words(old: &[char], new: &[char]) -> Vec<Hunk> {
 fn words<'a>(
     text: &'a [char],
     range: Range<usize>,
-    numbers: &mut BTreeMap<&'a [char], u64>,
+    numbers: &mut SortedMap<&'a [char], u64>,
 ) -> (Vec<u64>, Vec<usize>) {
     let (mut words, mut starts) = (Vec::new(), vec![range.start]);
     let mut end = range.start;

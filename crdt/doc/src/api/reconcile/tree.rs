@@ -1,9 +1,7 @@
 //! Reconciles a tree with rows in the form in which it is read: `{"id": .., "depth": .., "data": {..}}`.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::tree::{NodeId, Position};
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::{map, matching};
 use crate::api::edit::{MapMut, TreeMut};
@@ -43,8 +41,8 @@ fn rows(items: &[Node]) -> Option<Vec<Row<'_>>> {
 /// not rows, in which case nothing has changed.
 pub(super) fn reconcile(tree: &mut TreeMut<'_>, items: &[Node]) -> Option<bool> {
     let rows = rows(items)?;
-    let mut unmatched: BTreeMap<String, NodeId> =
-        shown_nodes(tree).into_iter().map(|node| (id_of(node), node)).lean_collect();
+    let mut unmatched: SortedMap<String, NodeId> =
+        shown_nodes(tree).into_iter().map(|node| (id_of(node), node)).collect();
     let slot = |row: &Row<'_>| Slot { node: row.id.and_then(|id| unmatched.remove(id)), parent: row.parent };
     let slots: Vec<Slot> = rows.iter().map(slot).collect();
     Some(arrange(tree, &slots, &mut |data, index| {
@@ -77,7 +75,7 @@ pub(super) fn arrange(
 
     // Parents are placed before their children, so no move can form a cycle.
     let mut nodes: Vec<NodeId> = Vec::new();
-    let mut last_child = BTreeMap::new();
+    let mut last_child = SortedMap::new();
     for (index, slot) in slots.iter().enumerate() {
         let parent = slot.parent.map(|parent| nodes[parent]);
         let position = last_child.get(&parent).map_or(Position::First, |sibling| Position::After(*sibling));
@@ -93,9 +91,9 @@ pub(super) fn arrange(
     }
 
     // Removing a node also removes the nodes below it.
-    let kept: BTreeSet<_> = nodes.lean_collect();
-    let removed: BTreeSet<NodeId> =
-        shown_nodes(tree).into_iter().filter(|node| !kept.contains(node)).lean_collect();
+    let kept: SortedSet<_> = nodes.into_iter().collect();
+    let removed: SortedSet<NodeId> =
+        shown_nodes(tree).into_iter().filter(|node| !kept.contains(node)).collect();
     for node in &removed {
         if tree.parent(*node).is_none_or(|parent| !removed.contains(&parent)) {
             tree.remove(*node);
@@ -105,9 +103,9 @@ pub(super) fn arrange(
 }
 
 /// The slots whose nodes keep their parent and need no move among their siblings.
-fn staying(tree: &TreeMut<'_>, slots: &[Slot]) -> BTreeSet<usize> {
-    let rows: BTreeMap<NodeId, usize> = shown_nodes(tree).into_iter().zip(0..).lean_collect();
-    let mut siblings: BTreeMap<Option<usize>, (Vec<usize>, matching::Sources)> = BTreeMap::new();
+fn staying(tree: &TreeMut<'_>, slots: &[Slot]) -> SortedSet<usize> {
+    let rows: SortedMap<NodeId, usize> = shown_nodes(tree).into_iter().zip(0..).collect();
+    let mut siblings: SortedMap<Option<usize>, (Vec<usize>, matching::Sources)> = SortedMap::new();
     for (index, slot) in slots.iter().enumerate() {
         let Some((node, row)) = slot.node.and_then(|node| rows.get_key_value(&node)) else { continue };
         let keeps_parent = match (slot.parent, tree.parent(*node)) {
@@ -120,7 +118,7 @@ fn staying(tree: &TreeMut<'_>, slots: &[Slot]) -> BTreeSet<usize> {
             order.push(Some(*row));
         }
     }
-    let mut stays = BTreeSet::new();
+    let mut stays = SortedSet::new();
     for (indices, order) in siblings.values() {
         let staying = indices.iter().zip(matching::staying(order)).filter(|(_, stays)| *stays);
         stays.extend(staying.map(|(index, _)| index));

@@ -1,11 +1,10 @@
 //! Undoes formatting: [`reformat`] reverts a mark, and [`restored_styles`] formats restored text. Both leave alone
 //! the marks that others have made since.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crdt_core::Dot;
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::api::edit::{Priority, TextMut};
 use crate::state::marks::{Edge, Piece, Placed, Rank, Style, pieces};
@@ -110,7 +109,7 @@ pub(super) fn restored_styles(
         (offset < len).then(|| offset + usize::from(anchor.side() == Side::After))
     };
     let anchors = theirs.iter().flat_map(|placed| [placed.mark.start, placed.mark.end]);
-    let cuts: BTreeSet<usize> = anchors.filter_map(offset).chain([0, len]).lean_collect();
+    let cuts: SortedSet<usize> = anchors.filter_map(offset).chain([0, len]).collect();
     let run = |(&from, &to): (&usize, &usize)| {
         let mut style = had.clone();
         if let Some((start, end)) = rank(from, Side::Before).zip(rank(from, Side::After)) {

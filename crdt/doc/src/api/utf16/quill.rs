@@ -1,8 +1,8 @@
 //! Quill deltas with lengths in UTF-16 code units: applies them to a text, and builds them from patches.
 
-use std::collections::BTreeMap;
+use crdt_core::util::sorted::SortedMap;
 
-use crdt_core::util::sorted_map::collect_small;
+use std::collections::BTreeMap;
 
 use super::char_within;
 use crate::api::edit::{RichTextError, TextMut};
@@ -141,7 +141,7 @@ fn compose_all<'a>(deltas: &mut [Ops<'a>]) -> Ops<'a> {
 }
 
 /// Attributes by key. `None` removes an attribute.
-type Format<'a> = BTreeMap<&'a str, Option<&'a Scalar>>;
+type Format<'a> = SortedMap<&'a str, Option<&'a Scalar>>;
 
 /// One operation of a delta.
 #[derive(Clone, Debug)]
@@ -238,10 +238,7 @@ impl<'a> Ops<'a> {
                 let attribute = |(key, value): (&str, Option<&Scalar>)| {
                     (key.to_owned(), value.cloned().unwrap_or_default().into())
                 };
-                op.insert(
-                    "attributes".to_owned(),
-                    Value::Map(collect_small(format.into_iter().map(attribute))),
-                );
+                op.insert("attributes".to_owned(), Value::map_of(format.into_iter().map(attribute)));
             }
             Value::Map(op)
         };

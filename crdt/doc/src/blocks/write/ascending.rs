@@ -1,7 +1,8 @@
 //! The heaviest ascending subsequence.
 
-use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
+
+use crdt_core::util::sorted::SortedMap;
 
 /// For each item, whether it belongs to the strictly ascending subsequence with the greatest weight. One without a key
 /// does not. `O(n log n)`.
@@ -10,7 +11,7 @@ pub(super) fn heaviest<Key: Ord>(items: &[(Option<Key>, u64)]) -> Vec<bool> {
         return items.iter().map(|(key, _)| key.is_some()).collect();
     }
     // The best weight of a subsequence that ends with each key, and its last item. The weights ascend with the keys.
-    let mut best: BTreeMap<&Key, (u64, usize)> = BTreeMap::new();
+    let mut best: SortedMap<&Key, (u64, usize)> = SortedMap::new();
     let mut previous = vec![None; items.len()];
     for (index, (key, weight)) in items.iter().enumerate() {
         let Some(key) = key else { continue };

@@ -3,9 +3,9 @@
 //! An editor knows most of them from its steps. But a step may replace much more than it changes, as when a block is
 //! dropped or an app sets the whole content, so the rest is matched by content. Only equal text is matched across cells.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use serde_json::Value as Json;
 
 use super::wanted::{Kept, Plan, Wanted};
@@ -186,7 +186,7 @@ impl<'a> Matcher<'a> {
 
     /// Pairs equal blocks wherever they are, in order.
     fn match_equal(&mut self, wanted: &mut Wanted, only_unique: bool) {
-        let mut equal: BTreeMap<String, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
+        let mut equal: SortedMap<String, (Vec<usize>, Vec<usize>)> = SortedMap::new();
         for row in wanted.window.clone().filter(|row| self.is_unmatched(*row)) {
             equal.entry(self.stored_key(row)).or_default().0.push(row);
         }
@@ -210,7 +210,7 @@ impl<'a> Matcher<'a> {
     /// Finds the rows that were joined to another by deleting them and inserting their text.
     fn match_joined(&mut self, wanted: &mut Wanted) {
         let unmatched = wanted.window.clone().filter(|row| self.is_unmatched(*row));
-        let mut rows: BTreeMap<String, usize> = unmatched.map(|row| (self.stored_key(row), row)).collect();
+        let mut rows: SortedMap<String, usize> = unmatched.map(|row| (self.stored_key(row), row)).collect();
         for leaf in &wanted.given {
             let plan = &mut wanted.tree[*leaf].data;
             if rows.is_empty() || plan.source().is_none() {
@@ -266,7 +266,7 @@ impl<'a> Matcher<'a> {
 
     /// The rows and the leaves of each cell, and those outside cells.
     fn flows(&self, wanted: &Wanted) -> Vec<(Vec<usize>, Vec<usize>)> {
-        let mut flows: BTreeMap<usize, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
+        let mut flows: SortedMap<usize, (Vec<usize>, Vec<usize>)> = SortedMap::new();
         for row in wanted.window.clone() {
             flows.entry(cell_of(self.outline.tree(), self.outline.rows()[row])).or_default().0.push(row);
         }
@@ -349,7 +349,7 @@ impl<'a> Matcher<'a> {
 
     /// The first of these rows that shares half of its words with a leaf.
     fn find_similar(&self, plan: &Plan, rows: &[usize]) -> Option<usize> {
-        fn words(chars: &[char]) -> BTreeSet<&[char]> {
+        fn words(chars: &[char]) -> SortedSet<&[char]> {
             chars.split(|c| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect()
         }
         let own = rows.first().map(|_| words(chars_of(plan))).filter(|own| !own.is_empty())?;

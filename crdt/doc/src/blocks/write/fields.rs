@@ -3,10 +3,10 @@
 //! A description is a copy that suffices to show its block. Changed fields override it, so it is rewritten only for
 //! readers that do not know those, and with the lowest priority.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use serde_json::Value as Json;
 
 use super::anchors::{add_late_end, exactly, put};
@@ -114,7 +114,7 @@ struct Change {
 /// whether it has such a field.
 pub(super) fn write(text: &mut TextMut<'_>, outline: &Outline, wanted: &mut Wanted) -> Vec<bool> {
     let tree = &mut wanted.tree;
-    let mut holders: BTreeMap<(&str, &str), Vec<usize>> = BTreeMap::new();
+    let mut holders: SortedMap<(&str, &str), Vec<usize>> = SortedMap::new();
     for (index, piece) in outline.pieces().iter().enumerate() {
         piece
             .head
@@ -201,7 +201,7 @@ pub(super) fn write(text: &mut TextMut<'_>, outline: &Outline, wanted: &mut Want
 }
 
 /// Changed fields, each as the id of its container, its name and the value of its mark.
-pub(super) type Fields<'a> = BTreeSet<(&'a str, &'a str, &'a str)>;
+pub(super) type Fields<'a> = SortedSet<(&'a str, &'a str, &'a str)>;
 
 /// The changed fields that the outline has read, of the containers that the edit leaves as they were.
 pub(super) fn lasting_fields<'a>(
@@ -211,7 +211,7 @@ pub(super) fn lasting_fields<'a>(
 ) -> Fields<'a> {
     let containers = tree.numbers().filter(|node| !has_changed[*node] && !tree[*node].children.is_empty());
     let stored = containers.filter_map(|node| outline.tree()[tree[node].data.origin?].data.stored.as_ref());
-    let ids: BTreeSet<&str> = stored.map(|node| node.id()).collect();
+    let ids: SortedSet<&str> = stored.map(|node| node.id()).collect();
     outline
         .pieces()
         .iter()
@@ -272,7 +272,7 @@ fn changes(tree: &Tree<Plan>, node: usize, outline: &Outline) -> Vec<Change> {
     let Some(stored) = &shown.data.stored else { return changes };
     if (branch.data.is_given || !branch.data.fields.is_empty()) && *stored != branch.node {
         let json = |value: Option<&Json>| value.map(Json::to_string).unwrap_or_default();
-        for field in stored.fields().chain(branch.node.fields()).collect::<BTreeSet<_>>() {
+        for field in stored.fields().chain(branch.node.fields()).collect::<SortedSet<_>>() {
             let (old, new) = (stored.get(&field), branch.node.get(&field));
             if old != new {
                 changes.push(Change {

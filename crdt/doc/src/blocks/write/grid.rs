@@ -1,8 +1,7 @@
 //! Finds the stored rows, columns and cells that those of a wanted table continue, and gives them their fields.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::ascending::heaviest;
 use super::characters::Matcher;
@@ -15,7 +14,7 @@ use crate::blocks::table::{
 use crate::blocks::tree::{Tree, is_cell};
 
 /// How much speaks for each pair of a wanted and a stored row, or column.
-type Votes = BTreeMap<(usize, usize), u64>;
+type Votes = SortedMap<(usize, usize), u64>;
 
 /// The cells of a table, each with its row and its first column.
 struct Cells {
@@ -47,20 +46,20 @@ impl Cells {
 }
 
 pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, matcher: &Matcher<'_>, ids: &mut Ids) {
-    let touched: BTreeSet<usize> =
+    let touched: SortedSet<usize> =
         wanted.given.iter().flat_map(|leaf| wanted.tree.ancestors(*leaf)).collect();
     let tables: Vec<usize> = touched.into_iter().filter(|node| wanted.tree.is_table(*node)).collect();
     if tables.is_empty() {
         return;
     }
-    let row_of: BTreeMap<usize, usize> = outline.rows().iter().copied().zip(0..).collect();
-    let mut claimed: BTreeSet<usize> =
+    let row_of: SortedMap<usize, usize> = outline.rows().iter().copied().zip(0..).collect();
+    let mut claimed: SortedSet<usize> =
         wanted.tree.numbers().filter_map(|node| wanted.tree[node].data.origin).collect();
     for table in tables {
         let cells = Cells::of(&wanted.tree, table);
         let sources = sources(wanted, outline, &cells);
         let origin = wanted.tree[table].data.origin.or_else(|| {
-            let mut votes: BTreeMap<usize, u64> = BTreeMap::new();
+            let mut votes: SortedMap<usize, u64> = SortedMap::new();
             for (_, cell, weight) in &sources {
                 outline
                     .tree()
@@ -90,7 +89,7 @@ pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, matcher: &Matcher
         let stored = origin.map_or(Cells { all: Vec::new(), height: 0, width: 0 }, |origin| {
             Cells::of(outline.tree(), origin)
         });
-        let places: BTreeMap<usize, (usize, usize)> =
+        let places: SortedMap<usize, (usize, usize)> =
             stored.all.iter().map(|(cell, y, x)| (*cell, (*y, *x))).collect();
         let [mut row_votes, mut column_votes] = [Votes::new(), Votes::new()];
         for (index, cell, weight) in sources {
@@ -113,7 +112,7 @@ pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, matcher: &Matcher
         let rows = align(row_votes, &keys[0], &old_keys[0]);
         let columns = align(column_votes, &keys[1], &old_keys[1]);
 
-        let stored_cells: BTreeMap<(usize, usize), usize> =
+        let stored_cells: SortedMap<(usize, usize), usize> =
             places.into_iter().map(|(cell, place)| (place, cell)).collect();
         for (cell, y, x) in &cells.all {
             wanted.tree[*cell].data.origin =
@@ -154,7 +153,7 @@ fn align(votes: Votes, keys: &[String], old_keys: &[String]) -> Vec<Option<usize
             origins[new] = Some(old);
         }
     }
-    let mut equal: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    let mut equal: SortedMap<&str, Vec<usize>> = SortedMap::new();
     (0..old_keys.len())
         .rev()
         .filter(|old| !is_taken[*old])

@@ -1,7 +1,8 @@
 //! Gives the characters of a row the marks and inline nodes of its content, and leaves what the schema does not know.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
+
+use crdt_core::util::sorted::SortedMap;
 
 use super::anchors::block_end;
 use crate::api::edit::{Priority, TextMut};
@@ -30,7 +31,7 @@ pub(super) struct Row<'a> {
 
 pub(super) fn write(text: &mut TextMut<'_>, schema: &Schema, rows: &[Row<'_>]) {
     // By row and key.
-    let mut writes: BTreeMap<(usize, String), Vec<Write>> = BTreeMap::new();
+    let mut writes: SortedMap<(usize, String), Vec<Write>> = SortedMap::new();
     let ranges = rows
         .iter()
         .enumerate()

@@ -1,9 +1,9 @@
 //! Says on the text of each block that loses its marker what it was, so that what others type there keeps its place.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedMap;
 
 use super::anchors::{blocks, coalesce, put};
 use super::fields::stored_parents;
@@ -23,7 +23,7 @@ pub(super) fn mark(
     leaves: &[Leaf],
 ) -> Vec<Range<usize>> {
     // The parts of each piece that stay, with the blocks that they will be in.
-    let mut kept: BTreeMap<usize, Vec<(&Part, &Node)>> = BTreeMap::new();
+    let mut kept: SortedMap<usize, Vec<(&Part, &Node)>> = SortedMap::new();
     for leaf in leaves.iter().filter(|leaf| wanted.tree[leaf.node].data.is_given) {
         leaf.parts
             .iter()

@@ -2,7 +2,7 @@
 
 use crdt_core::dots::DotStore;
 use crdt_core::util::sort::LeanSort;
-use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, Span};
 
 use crate::state::container::Container;

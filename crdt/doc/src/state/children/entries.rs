@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use crdt_core::Dot;
 use crdt_core::dots::DotStore;
-use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::util::sorted::SortedMap;
 
 use super::packed::{NewElement, Packed, Packer};
 use crate::state::container::Container;

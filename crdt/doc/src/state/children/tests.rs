@@ -89,7 +89,7 @@ impl Replica {
         for (key, container) in entries.iter().copied() {
             assert_eq!(children.get(key), Some(container));
             let types = entries.iter().filter(|(other, _)| other.name == key.name).map(|(other, _)| other.ty);
-            assert_eq!(children.types_of(&key.name).collect::<BTreeSet<_>>(), types.collect());
+            assert_eq!(children.types_of(&key.name).collect::<SortedSet<_>>(), types.collect());
         }
     }
 }

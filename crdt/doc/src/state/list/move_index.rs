@@ -6,10 +6,9 @@
 
 mod ghosts;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId, Span};
 
 use crate::text::Text;
@@ -19,13 +18,13 @@ use ghosts::Ghosts;
 #[derive(Debug, Default)]
 pub(crate) struct MoveIndex {
     /// By placeholder and element: whether the element is there.
-    all: BTreeMap<(Dot, Dot), bool>,
+    all: SortedMap<(Dot, Dot), bool>,
     /// The ghosts that are visible in the order, sorted by it; updated when needed.
     ghosts: OnceLock<Ghosts>,
     /// The value of `ghosts` before the latest changes, which the update takes over.
     outdated: Mutex<Ghosts>,
     /// The placeholders that may have become ghosts since, or may no longer be any.
-    changed: BTreeSet<Dot>,
+    changed: SortedSet<Dot>,
 }
 
 impl Clone for MoveIndex {
@@ -34,8 +33,8 @@ impl Clone for MoveIndex {
         let ghosts = self.ghosts.clone();
         let placeholders = self.all.keys().map(|(placeholder, _)| *placeholder);
         let changed = match ghosts.get() {
-            Some(_) => BTreeSet::new(),
-            None => placeholders.filter(|placeholder| self.at(*placeholder).is_none()).lean_collect(),
+            Some(_) => SortedSet::new(),
+            None => placeholders.filter(|placeholder| self.at(*placeholder).is_none()).collect(),
         };
         MoveIndex { all: self.all.clone(), ghosts, outdated: Mutex::default(), changed }
     }

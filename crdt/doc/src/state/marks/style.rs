@@ -5,11 +5,11 @@
 //! with different attributes. An insertion chooses the place that has the attributes that the user expects.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use crdt_core::Dot;
+use crdt_core::util::sorted::SortedMap;
 
 use super::{Index, Mark, MarkEntry, Placed, Rank};
 use crate::text::{Cursor, Side, Text};
@@ -20,8 +20,8 @@ use crate::value::Scalar;
 pub(crate) struct Style(Vec<MarkEntry>);
 
 /// The mark with the highest priority for each key.
-pub(crate) fn winners<'a>(marks: impl Iterator<Item = Placed<'a>>) -> BTreeMap<&'a str, Placed<'a>> {
-    let mut winners = BTreeMap::new();
+pub(crate) fn winners<'a>(marks: impl Iterator<Item = Placed<'a>>) -> SortedMap<&'a str, Placed<'a>> {
+    let mut winners = SortedMap::new();
     for placed in marks {
         let winner = winners.entry(placed.mark.key.as_str()).or_insert(placed);
         if winner.priority() < placed.priority() {

@@ -1,9 +1,9 @@
 //! [`Sweep`]: walks along a text from one mark boundary to the next, and tracks the winning mark of each key.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Hlc};
 
 use super::index::Placed;
@@ -21,8 +21,8 @@ pub(crate) struct Sweep<'a> {
     at: usize,
     end: usize,
     /// For each key the marks here, the winner last.
-    here: BTreeMap<&'a str, BTreeSet<(Hlc, Dot, usize)>>,
-    shown: BTreeMap<&'a str, &'a Scalar>,
+    here: SortedMap<&'a str, SortedSet<(Hlc, Dot, usize)>>,
+    shown: SortedMap<&'a str, &'a Scalar>,
 }
 
 impl<'a> Sweep<'a> {
@@ -38,8 +38,8 @@ impl<'a> Sweep<'a> {
             crossed: 0,
             at: range.start,
             end: range.end,
-            here: BTreeMap::new(),
-            shown: BTreeMap::new(),
+            here: SortedMap::new(),
+            shown: SortedMap::new(),
         };
         sweep.cross();
         sweep
@@ -55,7 +55,7 @@ impl<'a> Sweep<'a> {
     }
 
     /// The attributes of the next characters.
-    pub(crate) fn shown(&self) -> &BTreeMap<&'a str, &'a Scalar> {
+    pub(crate) fn shown(&self) -> &SortedMap<&'a str, &'a Scalar> {
         &self.shown
     }
 
@@ -74,7 +74,7 @@ impl<'a> Sweep<'a> {
 
     /// Applies what starts and ends here; returns whether the attributes change.
     fn cross(&mut self) -> bool {
-        let mut keys: BTreeSet<&'a str> = BTreeSet::new();
+        let mut keys: SortedSet<&'a str> = SortedSet::new();
         while let Some((pos, i)) = self.edges.get(self.crossed).copied().filter(|(pos, _)| *pos <= self.at) {
             self.crossed += 1;
             let Placed { dot, mark, start, .. } = self.marks[i];

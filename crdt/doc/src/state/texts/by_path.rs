@@ -1,10 +1,10 @@
 //! [`ByPath`]: all texts of a document in the order of their paths, in [blocks](Blocks).
 
-use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use crdt_core::Span;
 use crdt_core::codec::DecodeError;
+use crdt_core::util::sorted::SortedSet;
 
 use super::slots::{Loaded, Slot, Slots, SlotsWriter};
 use crate::block::{Block, BlockReader, BlockWriter};
@@ -181,7 +181,7 @@ impl ByPath {
             Some(saved) => saved.iter().for_each(|saved| saved.block.for_each_span(false, damage, f)),
             None => self.slots(block).iter().for_each(|slot| self.for_each_span(slot, f)),
         };
-        let mut blocks = BTreeSet::new();
+        let mut blocks = SortedSet::new();
         for span in spans {
             self.blocks.touched_by(*span, &spans_of, &mut |block| _ = blocks.insert(block));
         }

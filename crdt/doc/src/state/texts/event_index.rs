@@ -1,7 +1,7 @@
 //! [`EventIndex`]: finds the texts that some events have edited.
 
 use crdt_core::util::sort::LeanSort;
-use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
 
 /// Records each event at which a replica turned to another text. Until its next entry, the replica's events edit

@@ -7,7 +7,7 @@
 
 use std::sync::OnceLock;
 
-use crdt_core::util::sorted_map::SortedMap;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
 use smallvec::SmallVec;
 

@@ -9,12 +9,12 @@
 //! A *turn* is a span of one author's events, and the operations are in the order of the turns. `gap` counts from the
 //! author's previous turn, or from the garbage collection horizon. In a shallow file, each author has one turn.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::context::DotRanges;
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::lazy::{LazyText, TextSource};
@@ -103,7 +103,7 @@ impl Standalone {
         // One replica of the horizon tells the text that the history of its document is incomplete.
         let authors = pieces.iter().map(|piece| core.dot(piece.first).replica);
         let authors = authors.chain(horizon.iter().take(1).map(|(replica, _)| replica));
-        let mut ends = BTreeMap::new();
+        let mut ends = SortedMap::new();
         ends.extend(authors.map(|author| (author, horizon.get(author))));
         ends.extend(core.events().map(|span| (span.replica, span.to)));
         let turn =
@@ -137,7 +137,7 @@ impl Standalone {
             }
             Kind::Turns { turns, is_shallow } => {
                 w.u64(turns.len() as u64 * 2 + 1);
-                let mut ends = BTreeMap::new();
+                let mut ends = SortedMap::new();
                 for turn in turns {
                     let previous = ends.insert(turn.replica, turn.to).unwrap_or(0);
                     w.replica(turn.replica);
@@ -210,7 +210,7 @@ fn appended_text(visible: &str, ids: Ids) -> Option<Text> {
 }
 
 fn decode_appended(runs: u64, r: &mut Reader<'_>, version: &VersionVector) -> Result<Ids, DecodeError> {
-    let (mut ids, mut ends) = (Ids::default(), BTreeMap::new());
+    let (mut ids, mut ends) = (Ids::default(), SortedMap::new());
     for _ in 0..runs {
         let (first, step, len) = (r.dot()?, r.u64()?, r.u64()?);
         let last = len.checked_sub(1).and_then(|more| more.checked_mul(step)?.checked_add(first.seq));
@@ -229,7 +229,7 @@ fn decode_turns(
     version: &VersionVector,
     horizon: &VersionVector,
 ) -> Result<Vec<Span>, DecodeError> {
-    let (mut turns, mut ends, mut events) = (Vec::<Span>::new(), BTreeMap::new(), 0_u64);
+    let (mut turns, mut ends, mut events) = (Vec::<Span>::new(), SortedMap::new(), 0_u64);
     for _ in 0..count {
         let (replica, gap, len) = (r.replica()?, r.u64()?, r.u64()?);
         let end = ends.entry(replica).or_insert_with(|| horizon.get(replica));

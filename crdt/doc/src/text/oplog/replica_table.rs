@@ -1,7 +1,6 @@
 //! [`ReplicaTable`]: maps 16-byte replica ids to small indexes, which keeps the character ids of a text compact.
 
-use std::collections::BTreeMap;
-
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId};
 
 use crate::text::sequence::chunk::Id;
@@ -11,7 +10,7 @@ use crate::text::sequence::chunk::Id;
 pub(in crate::text) struct ReplicaTable {
     replicas: Vec<ReplicaId>,
     /// The numbers of all but the first four, which are found by a scan.
-    numbers: BTreeMap<ReplicaId, u32>,
+    numbers: SortedMap<ReplicaId, u32>,
 }
 
 impl ReplicaTable {

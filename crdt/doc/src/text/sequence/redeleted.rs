@@ -4,7 +4,7 @@
 //! visit each run. Without this index, every concurrent deletion of the same range would visit them all
 //! again.
 
-use std::collections::BTreeMap;
+use crdt_core::util::sorted::SortedMap;
 
 use super::chunk::Id;
 
@@ -13,7 +13,7 @@ use super::chunk::Id;
 #[derive(Clone, Debug, Default)]
 pub(in crate::text) struct Redeleted {
     /// By replica and last character: the first one. They neither touch nor overlap.
-    runs: BTreeMap<(u32, u64), u64>,
+    runs: SortedMap<(u32, u64), u64>,
 }
 
 impl Redeleted {

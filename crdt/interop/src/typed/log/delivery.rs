@@ -1,8 +1,9 @@
 //! Validates a delta, and finds a causal order for its entries. Nothing here changes the log.
 
-use std::collections::BTreeMap;
-
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, VersionVector};
+
+use std::collections::BTreeMap;
 
 use super::{Entry, Form, OpaqueLog, wire};
 use crate::typed::name;
@@ -94,7 +95,7 @@ impl Plan {
         // them does not check them all each time it is woken.
         let with_past = |(dot, edit): (Dot, Entry)| (dot, edit.past(dot).collect(), edit);
         let mut ready: Vec<(Dot, Vec<Dot>, Entry)> = edits.into_iter().rev().map(with_past).collect();
-        let mut blocked: BTreeMap<Dot, Vec<_>> = BTreeMap::new();
+        let mut blocked: SortedMap<Dot, Vec<_>> = SortedMap::new();
         while let Some((dot, mut unmet, edit)) = ready.pop() {
             while unmet.pop_if(|earlier| self.reached.contains(*earlier)).is_some() {}
             if let Some(&missing) = unmet.last() {

@@ -1,8 +1,7 @@
 //! Compares the content of two documents byte by byte, and measures their structure. Nothing here recurses.
 
-use std::collections::BTreeSet;
-
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Dot, Span, VersionVector};
 
 use super::super::block::{Content, Kind, Parent};
@@ -54,7 +53,7 @@ impl Piece<'_> {
 
 impl<'a> View<'a> {
     pub(in super::super) fn has_content_of(&self, other: &View<'_>) -> bool {
-        let roots: BTreeSet<&Parent> = self.roots().chain(other.roots()).collect();
+        let roots: SortedSet<&Parent> = self.roots().chain(other.roots()).collect();
         let mut pairs: Vec<_> = roots.into_iter().map(|root| (root.clone(), root.clone())).collect();
         while let Some((ours, theirs)) = pairs.pop() {
             let (ours, theirs) = (self.contents(&ours), other.contents(&theirs));

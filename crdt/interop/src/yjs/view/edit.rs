@@ -21,9 +21,10 @@ mod planner;
 mod stage;
 mod text;
 
+use crdt_core::ReplicaId;
+use crdt_core::util::sorted::SortedMap;
 use std::collections::BTreeMap;
 
-use crdt_core::ReplicaId;
 use crdt_doc::Value;
 
 use super::super::{YjsDoc, block};
@@ -36,9 +37,9 @@ pub use stage::{Op, Script, Step};
 #[derive(Debug, Default)]
 pub struct Sources {
     /// For an array, the old index of each element that stays in its place.
-    pub lists: BTreeMap<String, Vec<Option<usize>>>,
+    pub lists: SortedMap<String, Vec<Option<usize>>>,
     /// For a moved or copied value, the keys that lead to its original.
-    pub copies: BTreeMap<String, Vec<String>>,
+    pub copies: SortedMap<String, Vec<String>>,
 }
 
 /// An edit was refused, and the document is unchanged.

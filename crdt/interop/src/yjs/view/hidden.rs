@@ -1,8 +1,7 @@
 //! Finds the deletions that Yjs makes by itself: of a map entry that has lost to a concurrent one, and of what was inserted
 //! into a deleted type. No update has them at first, but every client reports them when it reconnects.
 
-use std::collections::BTreeMap;
-
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{ApplyError, Dot};
 
 use super::super::YjsDoc;
@@ -39,7 +38,7 @@ impl View<'_> {
             Parent::Item(item) => Some((*item, *within)),
             Parent::Root(_) => None,
         });
-        let mut types = BTreeMap::from_iter(types);
+        let mut types = SortedMap::from_iter(types);
         let mut open = Vec::from_iter(self.root_names().map(|(_, root)| root));
         let mut visible = vec![false; self.pieces.len()];
         while let Some(within) = open.pop() {

@@ -2,9 +2,9 @@
 //!
 //! The functions take their nodes by value and recurse in plain loops, to keep the stack small.
 
-use std::collections::BTreeMap;
-
 use crdt_doc::{Scalar, Value};
+
+use std::collections::BTreeMap;
 
 use super::super::YjsDoc;
 use super::View;
@@ -101,7 +101,7 @@ fn delta(children: Vec<(Part<'_>, Marks<'_>)>) -> Value {
     let (mut ops, mut runs) = (Vec::new(), Runs::default());
     for (child, marks) in children {
         let attributes = marks.iter().map(|(name, json)| ((*name).to_owned(), parse(json)));
-        let attributes = (!marks.is_empty()).then(|| Value::Map(attributes.collect()));
+        let attributes = (!marks.is_empty()).then(|| Value::map_of(attributes));
         if matches!(child, Part::Text(_)) {
             runs.push(child, attributes);
         } else {
@@ -162,5 +162,5 @@ pub(super) fn mark_type(key: &str) -> &str {
 }
 
 fn object<const N: usize>(fields: [(&str, Option<Value>); N]) -> Value {
-    Value::Map(fields.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect())
+    Value::map_of(fields.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))))
 }

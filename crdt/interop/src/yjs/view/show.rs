@@ -75,7 +75,7 @@ fn formatted(child: Value, marks: &Marks<'_>) -> Value {
         return child;
     }
     let attributes = marks.iter().map(|(name, json)| ((*name).to_owned(), parse(json))).collect();
-    Value::Map([("insert".to_owned(), child), ("attributes".to_owned(), Value::Map(attributes))].into())
+    Value::map_of([("insert".to_owned(), child), ("attributes".to_owned(), Value::Map(attributes))])
 }
 
 fn characters(node: &Node<'_>) -> String {
@@ -145,6 +145,6 @@ fn from_json(json: serde_json::Value) -> Value {
         Json::Number(n) => n.as_i64().map_or_else(|| number(n.as_f64().unwrap_or(f64::NAN)), Value::from),
         Json::String(text) => text.into(),
         Json::Array(elements) => Value::List(elements.into_iter().map(from_json).collect()),
-        Json::Object(map) => Value::Map(map.into_iter().map(|(key, json)| (key, from_json(json))).collect()),
+        Json::Object(map) => Value::map_of(map.into_iter().map(|(key, json)| (key, from_json(json)))),
     }
 }

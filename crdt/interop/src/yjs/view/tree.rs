@@ -1,9 +1,8 @@
 //! Builds the tree of shared types that a document's live items form.
 
-use std::collections::BTreeMap;
-
 use crdt_core::Dot;
 use crdt_core::codec::Reader;
+use crdt_core::util::sorted::SortedMap;
 use crdt_doc::{Scalar, Value};
 
 use super::super::block::{Content, Kind, Parent, any};
@@ -45,7 +44,7 @@ impl<'a> Class<'a> {
 }
 
 /// Formatting attributes: the name of each, and its value as JSON.
-pub(super) type Marks<'a> = BTreeMap<&'a str, &'a str>;
+pub(super) type Marks<'a> = SortedMap<&'a str, &'a str>;
 
 /// A shared type. Whatever its class, it can have both keyed entries and a sequence of children.
 #[derive(Clone)]
@@ -129,7 +128,7 @@ pub(super) struct Builder<'v, 'a> {
     has_all_marks: bool,
     /// The plain values of each live piece, by its last event. They are decoded before the walk, because decoding a deep value
     /// from within deep types would need the stack for both.
-    values: BTreeMap<Dot, Vec<Value>>,
+    values: SortedMap<Dot, Vec<Value>>,
 }
 
 impl<'v, 'a> Builder<'v, 'a> {

@@ -3,7 +3,7 @@
 //! There may be millions. Have frames go before deltas, so announcing all at once would leave no time to send
 //! any. They are therefore announced a few hundred at a time, as fast as the earlier ones are exchanged.
 
-use std::collections::BTreeSet;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::Millis;
 use crate::index::{Item, NAMED_AT_ONCE, Prefix};
@@ -18,9 +18,9 @@ const MAX_QUEUED: usize = 65_536;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Differences {
     /// Ranges in which the peer has no documents, so that all of ours differ.
-    missing_ranges: BTreeSet<Prefix>,
+    missing_ranges: SortedSet<Prefix>,
     /// Single documents.
-    to_announce: BTreeSet<Item>,
+    to_announce: SortedSet<Item>,
     /// The number of announced documents for which the peer has not reported its version.
     unanswered: usize,
     /// When to stop waiting for answers. The peer may not support some documents, and never answer.

@@ -1,8 +1,6 @@
 //! Runs [range-based reconciliation](crate::reconcile) over a link, in Reconcile frames.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crdt_core::util::sort::LeanCollect;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use crate::index::{Index, Item, Message, Prefix};
 use crate::link::anti_entropy::differences::Differences;
@@ -14,9 +12,9 @@ pub(super) const MAX_RANGES: usize = 65_536;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RangeExchange {
     /// Ranges that differ, and that we must describe in more detail.
-    to_describe: BTreeSet<Prefix>,
+    to_describe: SortedSet<Prefix>,
     /// The hashes of the peer's documents that we lack, by range. The peer must announce them.
-    lacking: BTreeMap<Prefix, Vec<u64>>,
+    lacking: SortedMap<Prefix, Vec<u64>>,
 }
 
 impl RangeExchange {
@@ -66,7 +64,7 @@ impl RangeExchange {
             // Only small ranges are listed by hashes. If this one has grown since, the next round handles it.
             Message::Lacks { prefix, hashes } if hashes.is_empty() || index.is_large(*prefix) => {}
             Message::Lacks { prefix, hashes } => {
-                let asked: BTreeSet<u64> = hashes.iter().copied().lean_collect();
+                let asked: SortedSet<u64> = hashes.iter().copied().collect();
                 let mut items = index.items(*prefix);
                 items.retain(|item| asked.contains(&item.hash()));
                 return items;

@@ -3,9 +3,8 @@
 //! Equal digests show that, but they never become equal while a document is refused, or is of a kind that the client does
 //! not support. The client knows the daemon's version of each such document, so it can still work out the daemon's digest.
 
-use std::collections::BTreeMap;
-
 use crdt_core::VersionVector;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::docs::Docs;
 use crate::index::{Item, VersionHash};
@@ -15,7 +14,7 @@ use crate::{Config, DocId, Document, Interest, Kind};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Survey {
     /// What the peer has announced of the documents that this node does not receive.
-    declined: BTreeMap<DocId, (Kind, VersionVector)>,
+    declined: SortedMap<DocId, (Kind, VersionVector)>,
     has_compared: bool,
     is_complete: bool,
 }
@@ -52,7 +51,7 @@ impl Link {
             announced.filter_map(|(doc, state)| Some((doc, (self.kind_of(doc, docs)?, state.reported()))));
         let declined = self.survey.declined.iter().map(|(doc, (kind, version))| (doc, (*kind, version)));
         // A document that was declined at first may have been deleted since, so the announced ones come last.
-        let mut known = BTreeMap::new();
+        let mut known = SortedMap::new();
         declined.chain(announced).for_each(|(doc, peer)| _ = known.insert(doc, peer));
 
         let (mut removed, mut added) = (Vec::new(), Vec::new());

@@ -1,6 +1,6 @@
 //! Have frames, by which peers announce their versions of a document.
 
-use std::collections::BTreeSet;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::{DocId, Millis};
 
@@ -8,12 +8,12 @@ use crate::{DocId, Millis};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Announcements {
     /// Documents to announce now.
-    due: BTreeSet<DocId>,
+    due: SortedSet<DocId>,
     /// Documents to announce at `flush_at`, so that one Have covers many changes.
-    delayed: BTreeSet<DocId>,
+    delayed: SortedSet<DocId>,
     flush_at: Option<Millis>,
     /// Documents with events that were not pushed because the peer pruned their authors.
-    withheld: BTreeSet<DocId>,
+    withheld: SortedSet<DocId>,
 }
 
 impl Announcements {

@@ -3,8 +3,7 @@
 //! Each link has a timer for every document of which the peer has events that we lack. A first sync starts
 //! very many, and the next deadline is needed after every input, so they are also indexed by time.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{ReplicaId, Span, VersionVector};
 
 use crate::{DocId, Millis};
@@ -56,10 +55,10 @@ impl Timer {
 /// The documents awaited from the peer on one link.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
-    timers: BTreeMap<DocId, Timer>,
-    by_time: BTreeSet<(Millis, DocId)>,
+    timers: SortedMap<DocId, Timer>,
+    by_time: SortedSet<(Millis, DocId)>,
     /// The Want frames to send: documents, with the authors whose events are missing.
-    send: BTreeMap<DocId, Vec<ReplicaId>>,
+    send: SortedMap<DocId, Vec<ReplicaId>>,
 }
 
 impl Requests {

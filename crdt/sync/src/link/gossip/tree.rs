@@ -3,9 +3,8 @@
 //! A link starts out *eager* for every author: deltas are pushed over it. A Prune frame makes it *lazy* for
 //! one author and one direction, so that it carries only announcements. A Graft frame makes it eager again.
 
-use std::collections::{BTreeMap, BTreeSet, btree_map};
-
 use crdt_core::ReplicaId;
+use crdt_core::util::sorted::{self, SortedMap, SortedSet};
 
 use crate::frame::Frame;
 use crate::link::{Fault, Wire};
@@ -30,13 +29,13 @@ struct LazyPeer {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkTree {
     /// The authors whose events the peer should not push to us.
-    pruned_by_us: BTreeMap<ReplicaId, LazyPeer>,
+    pruned_by_us: SortedMap<ReplicaId, LazyPeer>,
     /// The authors whose events we should not push to the peer.
-    pruned_by_peer: BTreeSet<ReplicaId>,
+    pruned_by_peer: SortedSet<ReplicaId>,
     /// The authors that the peer has grafted in the message being handled.
-    just_grafted: BTreeSet<ReplicaId>,
-    send_prune: BTreeSet<ReplicaId>,
-    send_graft: BTreeSet<ReplicaId>,
+    just_grafted: SortedSet<ReplicaId>,
+    send_prune: SortedSet<ReplicaId>,
+    send_graft: SortedSet<ReplicaId>,
 }
 
 impl LinkTree {
@@ -59,7 +58,7 @@ impl LinkTree {
 
     /// Tells the peer to stop pushing an author's events, unless it has been told already.
     pub(crate) fn prune(&mut self, author: ReplicaId, next_rank: impl FnOnce() -> u64) {
-        if let btree_map::Entry::Vacant(entry) = self.pruned_by_us.entry(author) {
+        if let sorted::Entry::Vacant(entry) = self.pruned_by_us.entry(author) {
             entry.insert(LazyPeer { rank: next_rank(), wins: 0 });
             self.send_graft.remove(&author);
             self.send_prune.insert(author);
@@ -119,7 +118,7 @@ impl LinkTree {
         self.pruned_by_peer.remove(&author)
     }
 
-    pub(super) fn take_just_grafted(&mut self) -> BTreeSet<ReplicaId> {
+    pub(super) fn take_just_grafted(&mut self) -> SortedSet<ReplicaId> {
         std::mem::take(&mut self.just_grafted)
     }
 
@@ -155,7 +154,7 @@ impl LinkTree {
 
     /// Replaces each rank by its position among `all`.
     #[cfg(feature = "testkit")]
-    pub(crate) fn renumber(&mut self, all: &BTreeSet<u64>) {
+    pub(crate) fn renumber(&mut self, all: &SortedSet<u64>) {
         for lazy in self.pruned_by_us.values_mut() {
             if let Some(position) = all.iter().position(|rank| *rank == lazy.rank) {
                 lazy.rank = position as u64;

@@ -1,8 +1,8 @@
 //! [`Connections`]: the sockets that a lane can use, and which of them have something to send.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{Access, DocId, Input, LinkId, Millis, PeerInfo, Role};
 
 use super::Node;
@@ -27,11 +27,11 @@ struct Connection {
 pub(super) struct Connections {
     lane: usize,
     quotas: Quotas,
-    all: BTreeMap<LinkId, Connection>,
+    all: SortedMap<LinkId, Connection>,
     /// Connections that this lane has not started to use.
-    unopened: BTreeSet<LinkId>,
+    unopened: SortedSet<LinkId>,
     /// Links that have something to send.
-    ready: BTreeSet<LinkId>,
+    ready: SortedSet<LinkId>,
     /// A buffer for messages to a socket, reused.
     scratch: Vec<u8>,
 }
@@ -41,9 +41,9 @@ impl Connections {
         Connections {
             lane,
             quotas,
-            all: BTreeMap::new(),
-            unopened: BTreeSet::new(),
-            ready: BTreeSet::new(),
+            all: SortedMap::new(),
+            unopened: SortedSet::new(),
+            ready: SortedSet::new(),
             scratch: Vec::new(),
         }
     }

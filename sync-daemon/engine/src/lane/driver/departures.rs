@@ -3,8 +3,7 @@
 //! A message may wait for its document to be read from the store, or for the users of its ids to be found. The
 //! node needs the link to check it afterwards.
 
-use std::collections::BTreeMap;
-
+use crdt::sorted::SortedMap;
 use crdt::sync::{LinkId, Millis};
 
 use super::Node;
@@ -16,7 +15,7 @@ const MAX_LINGER: Millis = 60_000;
 
 /// The links whose connections have ended, and until when they are kept at most.
 #[derive(Default)]
-pub(super) struct Departures(BTreeMap<LinkId, Millis>);
+pub(super) struct Departures(SortedMap<LinkId, Millis>);
 
 impl Departures {
     pub(super) fn deadline(&self) -> Option<Millis> {

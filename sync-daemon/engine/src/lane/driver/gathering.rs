@@ -3,10 +3,11 @@
 //!
 //! They are applied at once. The store gets them later, and so reports them as durable later.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crdt::Delta;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind, Millis};
 
 /// How long a document gathers. A timer fires up to a millisecond late, which makes it 10 ms at most.
@@ -18,7 +19,7 @@ pub(super) type Gathered = Vec<(Kind, Arc<Delta>)>;
 /// The documents of a lane that are gathering edits.
 #[derive(Default)]
 pub(super) struct Gathering {
-    docs: BTreeMap<DocId, Gathered>,
+    docs: SortedMap<DocId, Gathered>,
     /// When each has to stop, the earliest first. It may have stopped already.
     ends: VecDeque<(Millis, DocId)>,
 }

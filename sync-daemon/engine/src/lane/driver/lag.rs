@@ -1,8 +1,8 @@
 //! [`Lag`]: measures how far other daemons are behind in a lane: it keeps a [`Backlog`] for each, and sends their probes.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Interest, Kind, LinkId, Millis, Output, PeerInfo, Role};
 use crdt::{ReplicaId, Span};
 use sync_daemon_store::platform;
@@ -20,7 +20,7 @@ pub(super) struct Lag {
     clock: Clock,
     metrics: Metrics,
     /// By the number of their store and their name, which outlast a restart. One that is down stays only if it was dialed.
-    daemons: BTreeMap<(u64, String), Follower>,
+    daemons: SortedMap<(u64, String), Follower>,
     /// All edits since the start, none of which a peer that was never reached has confirmed.
     all_edits: Batch,
     /// The events that gateways have written, which the node takes for local edits.
@@ -31,10 +31,10 @@ pub(super) struct Lag {
 struct Follower {
     id: ReplicaId,
     /// The configured peers that led to it.
-    urls: BTreeSet<String>,
+    urls: SortedSet<String>,
     interest: Interest,
     /// There are two if both sides have dialed.
-    links: BTreeMap<LinkId, Arc<Wire>>,
+    links: SortedMap<LinkId, Arc<Wire>>,
     backlog: Backlog,
     /// The edit that the next probe times.
     sample: Option<(DocId, Span, Instant)>,
@@ -46,9 +46,9 @@ impl Follower {
     fn new(peer: &PeerInfo, missed: Batch) -> Self {
         Follower {
             id: peer.id,
-            urls: BTreeSet::new(),
+            urls: SortedSet::new(),
             interest: Interest::everything(),
-            links: BTreeMap::new(),
+            links: SortedMap::new(),
             backlog: Backlog::new(missed),
             sample: None,
             probes: Vec::new(),
@@ -108,7 +108,7 @@ impl Lag {
         Lag {
             clock,
             metrics,
-            daemons: BTreeMap::new(),
+            daemons: SortedMap::new(),
             all_edits: Batch::default(),
             gateway_events: 0,
             deadline: None,

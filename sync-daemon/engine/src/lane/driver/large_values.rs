@@ -4,11 +4,11 @@
 //! A document's *bulk* is what it is known to have taken. After a change, a cheap estimate of its size is compared with
 //! that, and only if it has shrunk is the document encoded.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedSet;
 use crdt::sync::{DocId, Kind, LARGE_VALUE, Lent, Millis};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_store::reserved::is_reserved;
@@ -30,7 +30,7 @@ const MAX_VALUES: usize = 100_000;
 #[derive(Default)]
 pub(super) struct LargeValues {
     /// The large documents that have changed since they were checked.
-    changed: BTreeSet<DocId>,
+    changed: SortedSet<DocId>,
     next_round: Millis,
     findings: Arc<Mutex<Findings>>,
 }

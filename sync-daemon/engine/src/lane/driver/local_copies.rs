@@ -1,8 +1,7 @@
 //! The driver's steps for what an app has only for a while: its subscriptions to the parts of attachments, and the
 //! documents that it forgets.
 
-use std::collections::BTreeMap;
-
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, ForgetError, Interest, Kind, Role};
 use sync_daemon_store::{platform, reserved};
 use tokio::sync::oneshot;
@@ -12,7 +11,7 @@ use super::Driver;
 #[derive(Default)]
 pub(super) struct LocalCopies {
     /// How many calls need each reserved prefix.
-    held: BTreeMap<String, usize>,
+    held: SortedMap<String, usize>,
     /// The forgotten documents that the store has not been told about, and who waits for that.
     forgotten: Vec<DocId>,
     waiting: Vec<oneshot::Sender<()>>,

@@ -1,10 +1,10 @@
 //! [`Membership`]: the daemons that a peer is linked to or configured to dial, and what follows from them: how many
 //! disks can have a document, and whether any daemon takes it.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crdt::sorted::SortedSet;
 use crdt::sync::{DocId, Interest, LinkId, Role};
 use crdt::{ReplicaId, VersionVector};
 use sync_daemon_store::error::PeerError;
@@ -71,23 +71,23 @@ impl Membership {
         let dialed = |link: &LinkId| url(link).is_some();
         let stores = |dialed_here| {
             let these = daemons.iter().filter(move |(link, _)| dialed(link) == dialed_here);
-            these.map(|(_, id)| platform::store_of(*id)).collect::<BTreeSet<_>>()
+            these.map(|(_, id)| platform::store_of(*id)).collect::<SortedSet<_>>()
         };
         // Both sides may have dialed.
         let came = stores(false).difference(&stores(true)).count();
         // Several configured peers may be members of one fleet, or addresses of one daemon.
-        let reached = BTreeSet::from_iter(daemons.iter().filter_map(|(link, _)| url(link)));
+        let reached = SortedSet::from_iter(daemons.iter().filter_map(|(link, _)| url(link)));
         let configured =
             self.configured_peers.saturating_sub(reached.len().saturating_sub(stores(true).len()));
         let carries = |link| node.peer_interest(link).is_none_or(|interest| interest.includes(doc));
         let strangers =
             daemons.iter().filter(|(link, _)| !carries(*link)).map(|(_, id)| platform::store_of(*id));
-        let strangers = strangers.collect::<BTreeSet<_>>().len();
+        let strangers = strangers.collect::<SortedSet<_>>().len();
         let own_safe = (own && covers(node.durable(doc))).then_some(node.config().id);
         let own = own.then_some(own_safe.is_some());
         let theirs = daemons.iter().filter(|(link, _)| covers(node.peer_durable(*link, doc)));
         // Two links may lead to the same daemon, and a daemon that restarted may have answered twice.
-        let mut counted = BTreeSet::new();
+        let mut counted = SortedSet::new();
         let mut is_new = |id: &ReplicaId| counted.insert(platform::store_of(*id));
         let by = own_safe.into_iter().chain(theirs.map(|(_, id)| *id)).filter(&mut is_new).collect();
         let here = covers(node.version(doc));

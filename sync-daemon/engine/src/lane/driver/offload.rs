@@ -3,11 +3,11 @@
 //! The node lends the document out for the duration. Other work on that document waits until it is back.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use crdt::doc::{AnyDoc, Rollback};
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Document, Kind, Lent, OpenError};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_store::error::PeerError;
@@ -70,13 +70,13 @@ impl Finished {
 /// Decides where a lane's jobs run. The offloaded ones come back as [`Command::Offloaded`].
 pub(super) struct Offloader {
     /// The documents whose next job is offloaded, usually because the last one was slow.
-    slow: BTreeMap<DocId, Queue>,
+    slow: SortedMap<DocId, Queue>,
     commands: mpsc::WeakSender<Command>,
 }
 
 impl Offloader {
     pub(super) fn new(commands: mpsc::WeakSender<Command>) -> Self {
-        Offloader { slow: BTreeMap::new(), commands }
+        Offloader { slow: SortedMap::new(), commands }
     }
 
     /// Makes the next job on a document run outside the lane.

@@ -1,7 +1,6 @@
 //! [`Outbox`]: tracks which of an app's edits have not reached other peers yet.
 
-use std::collections::BTreeMap;
-
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, LinkId, Millis, Role};
 use crdt::{Dot, ReplicaId, Span, VersionVector};
 use sync_daemon_store::embedded::{OutboxState, Store};
@@ -17,9 +16,9 @@ const FLUSH_DELAY: Millis = 1_000;
 /// and after a restart. A daemon's outbox stays empty.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
-    state: BTreeMap<DocId, OutboxState>,
+    state: SortedMap<DocId, OutboxState>,
     /// The changes that have not been sent to the store yet, and when to send them.
-    unsaved: BTreeMap<DocId, OutboxState>,
+    unsaved: SortedMap<DocId, OutboxState>,
     flush_at: Option<Millis>,
     store: Option<Store>,
 }

@@ -1,8 +1,8 @@
 //! [`Repair`]: a lane's part in repairing a damaged store.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_store::embedded::Store;
@@ -20,9 +20,9 @@ pub(super) struct Repair {
     store: Option<Store>,
     /// Documents that could not be loaded, with the number of this peer's own events in each. Local edits are
     /// refused until those events are back, because a new event would otherwise reuse one of their ids.
-    own_events: BTreeMap<DocId, u64>,
+    own_events: SortedMap<DocId, u64>,
     /// Documents that compaction could not read, with the reasons, until they are in memory or in quarantine.
-    suspects: BTreeMap<DocId, String>,
+    suspects: SortedMap<DocId, String>,
     /// Whether a link has come into step since the last check.
     is_in_step: bool,
 }
@@ -30,7 +30,7 @@ pub(super) struct Repair {
 impl Repair {
     pub(super) fn new(lane: usize, store: Option<Store>) -> Self {
         // A lane that wants no documents has caught up without any link.
-        Repair { lane, store, own_events: BTreeMap::new(), suspects: BTreeMap::new(), is_in_step: true }
+        Repair { lane, store, own_events: SortedMap::new(), suspects: SortedMap::new(), is_in_step: true }
     }
 
     pub(super) fn mark_in_sync(&mut self) {

@@ -6,9 +6,8 @@
 //!
 //! Silence would also stop the other documents of the lane, so a client that wants any of them is not covered.
 
-use std::collections::BTreeMap;
-
 use crdt::VersionVector;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, LinkId, Role};
 use sync_daemon_store::lanes::lane;
 
@@ -32,12 +31,12 @@ pub(super) enum Verdict {
 /// The links that have something to send, but must not.
 pub(super) struct Silences {
     lane: usize,
-    silent: BTreeMap<LinkId, Silence>,
+    silent: SortedMap<LinkId, Silence>,
 }
 
 impl Silences {
     pub(super) fn new(lane: usize) -> Self {
-        Silences { lane, silent: BTreeMap::new() }
+        Silences { lane, silent: SortedMap::new() }
     }
 
     pub(super) fn links(&self) -> impl Iterator<Item = LinkId> {

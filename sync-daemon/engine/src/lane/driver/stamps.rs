@@ -1,9 +1,9 @@
 //! [`Stamper`]: notes on each record for the store when it was made, and by whom.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt::Delta;
+use crdt::sorted::SortedMap;
 use crdt::sync::{Authors, Basis, DocId, Kind};
 use sync_daemon_store::feed::Stamp;
 use sync_daemon_store::platform;
@@ -12,7 +12,7 @@ use sync_daemon_store::storage::Record;
 /// A delta names its own writers. A tombstone does not, so this remembers them until it goes to the store.
 #[derive(Default)]
 pub(super) struct Stamper {
-    deleters: BTreeMap<DocId, Arc<str>>,
+    deleters: SortedMap<DocId, Arc<str>>,
 }
 
 impl Stamper {

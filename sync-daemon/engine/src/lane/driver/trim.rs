@@ -4,10 +4,10 @@
 //! It also finds the Yjs documents that consist mostly of deleted content which nothing keeps. Only a lane can tell that,
 //! because a small delta may delete a large value. The lane erases its copy, and has the store compact the document.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_store::embedded::Store;
@@ -27,9 +27,9 @@ pub(super) struct Trimmer {
     quotas: Quotas,
     events: broadcast::Sender<Event>,
     /// The documents that have changed, and have not been looked at since.
-    changed: BTreeSet<DocId>,
+    changed: SortedSet<DocId>,
     /// The documents that are to be compacted once these versions are durable.
-    erased: BTreeMap<DocId, VersionVector>,
+    erased: SortedMap<DocId, VersionVector>,
 }
 
 impl Trimmer {
@@ -40,7 +40,7 @@ impl Trimmer {
         quotas: Quotas,
         events: broadcast::Sender<Event>,
     ) -> Self {
-        Trimmer { policy, store, shared, quotas, events, changed: BTreeSet::new(), erased: BTreeMap::new() }
+        Trimmer { policy, store, shared, quotas, events, changed: SortedSet::new(), erased: SortedMap::new() }
     }
 
     /// Notes a change, which may have left deleted content behind.
@@ -50,7 +50,7 @@ impl Trimmer {
         }
     }
 
-    pub(super) fn take_changed(&mut self) -> BTreeSet<DocId> {
+    pub(super) fn take_changed(&mut self) -> SortedSet<DocId> {
         std::mem::take(&mut self.changed)
     }
 

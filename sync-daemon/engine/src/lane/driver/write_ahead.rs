@@ -7,10 +7,10 @@
 //!
 //! An edit with a [`Guard`] waits in the same way, and is rolled back if the store refuses it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt::doc::{AnyDoc, Rollback, TentativeEdit};
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind, Lent, Millis};
 use crdt::{Delta, Replicated, Span, VersionVector};
 use sync_daemon_store::error::PeerError;
@@ -128,7 +128,7 @@ impl Waiting {
 /// The lent documents whose changes wait for the store.
 #[derive(Default)]
 pub(super) struct WriteAhead {
-    waiting: BTreeMap<DocId, Waiting>,
+    waiting: SortedMap<DocId, Waiting>,
     /// Those with guards that the store does not have yet. They go there after all other deltas of the burst.
     unsent: Vec<DocId>,
 }

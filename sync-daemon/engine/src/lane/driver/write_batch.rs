@@ -1,8 +1,8 @@
 //! [`WriteBatch`]: the deltas of the current burst of commands, which go to the store when it ends.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind};
 use crdt::{Delta, Replicated};
 use sync_daemon_store::storage::Record;
@@ -13,7 +13,7 @@ use crate::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 
 #[derive(Default)]
 pub(super) struct WriteBatch {
-    docs: BTreeMap<DocId, (Kind, Vec<Arc<Delta>>)>,
+    docs: SortedMap<DocId, (Kind, Vec<Arc<Delta>>)>,
     /// The in-flight permits of messages whose content has not been passed to the store yet.
     permits: Option<OwnedSemaphorePermit>,
 }

@@ -3,9 +3,9 @@
 //! A member knows only the documents in use. Its own usage covers just the room that is reserved, and everything that is
 //! stored is in the [`Totals`].
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 use sync_daemon_store::storage::accounts::{Account, Amount};
 use sync_daemon_store::storage::services::Owned;
@@ -24,13 +24,13 @@ const MAX_OWNER: usize = 255;
 pub(super) struct Fleet {
     pub(super) totals: Totals,
     /// The documents in use that the database has been asked about.
-    pub(super) looked_up: BTreeSet<DocId>,
+    pub(super) looked_up: SortedSet<DocId>,
     /// The documents to ask about, each with the subject that should get it if it has no owner.
-    unresolved: BTreeMap<DocId, Option<Arc<str>>>,
+    unresolved: SortedMap<DocId, Option<Arc<str>>>,
     /// The connections at other members.
-    pub(super) connections: BTreeMap<Account, u64>,
+    pub(super) connections: SortedMap<Account, u64>,
     /// The edits that this member has not reported yet.
-    pub(super) edits: BTreeMap<Account, u64>,
+    pub(super) edits: SortedMap<Account, u64>,
 }
 
 /// The name under which a subject owns documents. An unwieldy one is replaced by its hash.

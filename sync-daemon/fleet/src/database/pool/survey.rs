@@ -1,9 +1,9 @@
 //! [`Survey`]: connects to the hosts that are not in use, to learn whether one of them has been promoted.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::SortedSet;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -19,7 +19,7 @@ pub(super) struct Survey(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    servers: BTreeSet<ServerId>,
+    servers: SortedSet<ServerId>,
     last_round: Option<Instant>,
     /// The round that statements wait for: its deadline, and a channel that closes when it ends.
     awaited: Option<(Instant, watch::Receiver<()>)>,

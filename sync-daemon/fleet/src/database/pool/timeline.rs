@@ -2,9 +2,9 @@
 //!
 //! PostgreSQL starts a new timeline, with a higher number, whenever it promotes a standby.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
+use crdt::sorted::SortedMap;
 use sync_daemon_store::throttle::warn_throttled;
 use tokio_postgres::{Client, Error};
 
@@ -38,7 +38,7 @@ impl Timeline {
 
 /// For each cluster, the latest timeline on which a server has accepted writes.
 #[derive(Debug, Default)]
-pub(super) struct Timelines(Mutex<BTreeMap<i64, i64>>);
+pub(super) struct Timelines(Mutex<SortedMap<i64, i64>>);
 
 impl Timelines {
     /// Notes the timeline of a host that accepts writes. Fails if a later one is known.

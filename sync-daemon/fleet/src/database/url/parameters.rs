@@ -1,7 +1,8 @@
 //! [`Parameters`]: the parameters of a database URL, and the environment variables that stand in for missing ones.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
+
+use crdt::sorted::SortedMap;
 
 use crate::url::Url;
 
@@ -58,9 +59,9 @@ const IGNORED: [&str; 13] = [
 
 /// The parameters that have not been used yet. An empty one counts as missing.
 pub(super) struct Parameters {
-    values: BTreeMap<String, String>,
+    values: SortedMap<String, String>,
     /// The variables that have supplied parameters, by the names of these.
-    variables: BTreeMap<&'static str, &'static str>,
+    variables: SortedMap<&'static str, &'static str>,
     /// The folder in which libpq looks for its files.
     home: Option<PathBuf>,
 }
@@ -71,10 +72,10 @@ impl Parameters {
         let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
         let pairs =
             [("dbname".to_owned(), url.path.clone())].into_iter().chain(url.parameters.iter().cloned());
-        let mut values = BTreeMap::from_iter(
+        let mut values = SortedMap::from_iter(
             pairs.filter(|(name, value)| !value.is_empty() && !IGNORED.contains(&name.as_str())),
         );
-        let mut variables = BTreeMap::new();
+        let mut variables = SortedMap::new();
         for (source, name) in VARIABLES {
             if let Some(value) = variable(source).filter(|_| !values.contains_key(name)) {
                 values.insert(name.to_owned(), value);

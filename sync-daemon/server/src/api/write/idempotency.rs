@@ -4,11 +4,11 @@
 //! since it was read. A daemon that cannot store records keeps the latest ones in memory.
 //! A refused request has written nothing, and is not recorded.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::{Entry, SortedMap};
 use crdt::sync::DocId;
 use hyper::StatusCode;
 use hyper::header::{IF_MATCH, IF_NONE_MATCH};
@@ -88,8 +88,8 @@ pub(crate) struct IdempotencyKeys(Mutex<Keys>);
 #[derive(Debug, Default)]
 struct Keys {
     /// Each channel closes when its request ends.
-    running: BTreeMap<Digest, watch::Sender<()>>,
-    unstored: BTreeMap<Digest, Vec<u8>>,
+    running: SortedMap<Digest, watch::Sender<()>>,
+    unstored: SortedMap<Digest, Vec<u8>>,
     /// The keys of `unstored`, oldest first.
     order: VecDeque<Digest>,
     unstored_bytes: usize,

@@ -5,12 +5,12 @@
 //! client's only with a change that it has evidently just made. Even that is a guess, because the change may have
 //! reached it a moment ago from another repo.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use crdt::automerge::AutomergeDoc;
 use crdt::automerge::repo::Session;
+use crdt::sorted::SortedSet;
 use crdt::sync::{Basis, DocId, IdUser, Millis, Role, Sender};
 use crdt::{ApplyError, Delta, ReplicaId, Replicated, Span};
 use sync_daemon_engine::authors::uses::ALL_EVENTS;
@@ -31,7 +31,7 @@ pub(super) struct Guard {
     /// The client's actor, and whether that is a guess. It is certain only for the creator of the document.
     actor: Option<(ReplicaId, bool)>,
     /// The actors whose changes wait in the session, and since when.
-    doubts: BTreeSet<ReplicaId>,
+    doubts: SortedSet<ReplicaId>,
     patience: Option<Patience>,
     /// The actor because of which the changes are refused, once that is settled.
     refused_for: Option<ReplicaId>,
@@ -80,7 +80,7 @@ impl Guard {
 
     /// Forgets the waiting changes, because the session has dropped them.
     pub(super) fn give_up(&mut self) {
-        (self.doubts, self.patience, self.refused_for) = (BTreeSet::new(), None, None);
+        (self.doubts, self.patience, self.refused_for) = (SortedSet::new(), None, None);
     }
 
     /// Whether changes wait, so that they should be checked again after a moment.
@@ -108,7 +108,7 @@ impl Guard {
         doc: &AutomergeDoc,
     ) -> Result<Option<Delta>, ApplyError> {
         let Some(sender) = &self.sender else { return session.news(id, doc) };
-        let (mut doubts, mut denied) = (BTreeSet::new(), None);
+        let (mut doubts, mut denied) = (SortedSet::new(), None);
         let news = session.news_if(id, doc, |authors, actor| {
             let all = Span { replica: actor, after: 0, to: ALL_EVENTS };
             let is_allowed = sender.may_deliver(authors, all);

@@ -3,11 +3,11 @@
 //! A peer id belongs to the oldest connection here that has joined with it. Other daemons learn of that through
 //! a presence, which lasts while the client keeps sending messages.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdt::ReplicaId;
 use crdt::automerge::repo::Ephemeral;
+use crdt::sorted::SortedMap;
 use crdt::sync::Millis;
 use sync_daemon_engine::authors::{Identity, report_refusal};
 use sync_daemon_engine::lane::driver::Driver;
@@ -18,10 +18,10 @@ const RENEW_EVERY: Millis = 5_000;
 
 /// The subjects of the connections that have joined with each peer id, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct PeerIds(Mutex<BTreeMap<String, Vec<Arc<str>>>>);
+pub(super) struct PeerIds(Mutex<SortedMap<String, Vec<Arc<str>>>>);
 
 impl PeerIds {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Arc<str>>>> {
+    fn all(&self) -> MutexGuard<'_, SortedMap<String, Vec<Arc<str>>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -3,12 +3,13 @@
 //! Other daemons get each message as a [`Broadcast`]. Daemons of older versions know only presence, so the author's presence also
 //! holds as many of its recent messages as fit. Whichever copy arrives first is delivered.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::automerge::repo::{Ephemeral, News};
 use crdt::doc::AnyDoc;
+use crdt::sorted::SortedMap;
 use crdt::sync::{Broadcast, DocId, Millis, SMALL_PRESENCE_BYTES};
 use crdt::{ReplicaId, VersionVector};
 use futures_util::FutureExt;
@@ -73,9 +74,9 @@ pub(crate) struct Rooms {
 
 #[derive(Debug, Default)]
 struct Inner {
-    rooms: BTreeMap<DocId, Room>,
+    rooms: SortedMap<DocId, Room>,
     /// The authors of messages about each document.
-    authors: BTreeMap<(DocId, ReplicaId), Author>,
+    authors: SortedMap<(DocId, ReplicaId), Author>,
 }
 
 #[derive(Debug, Default)]

@@ -2,11 +2,11 @@
 //!
 //! The app's backend may take long over one document. So several are checked at a time, and only the messages about those wait.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use hyper::{HeaderMap, header};
 use sync_daemon_engine::access::Granted;
@@ -90,12 +90,12 @@ pub(super) struct Admissions {
     documents: Documents,
     checks: JoinSet<(Vec<u8>, Verdict)>,
     /// The messages that wait, for each name that is being checked.
-    held: BTreeMap<Vec<u8>, Vec<Frame>>,
+    held: SortedMap<Vec<u8>, Vec<Frame>>,
     held_bytes: usize,
     /// Whether a document has been admitted. Until then, the connection may not send long messages.
     has_admitted: bool,
     /// The answers by which the backend has refused documents.
-    refused: BTreeMap<Vec<u8>, Granted>,
+    refused: SortedMap<Vec<u8>, Granted>,
     /// The first check that has had no result, and when it ended.
     failed: Option<(Instant, Refusal)>,
 }
@@ -106,10 +106,10 @@ impl Admissions {
             login: Arc::new(login),
             documents,
             checks: JoinSet::new(),
-            held: BTreeMap::new(),
+            held: SortedMap::new(),
             held_bytes: 0,
             has_admitted: false,
-            refused: BTreeMap::new(),
+            refused: SortedMap::new(),
             failed: None,
         }
     }

@@ -4,10 +4,10 @@
 //! daemons, and ends when the client does not renew it. The state of all clients is read as often as presence is sent to peers,
 //! and changes are encoded once for all clients that are up to date. A client that falls behind later gets everything it missed.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{Authors, DocId, Document, MAX_PRESENCE_BYTES, Millis, PRESENCE_INTERVAL};
 use crdt::yjs::{Awareness, Message};
 use crdt::{ReplicaId, Span};
@@ -42,9 +42,9 @@ pub(super) struct Board {
 
 #[derive(Debug, Default)]
 struct Said {
-    clients: BTreeMap<u64, Word>,
+    clients: SortedMap<u64, Word>,
     /// The changes since each earlier turn, as requested during this one.
-    made: BTreeMap<u64, News>,
+    made: SortedMap<u64, News>,
 }
 
 /// A client's last state.
@@ -69,7 +69,7 @@ impl Board {
 
     /// Reads the states of everyone in the document, each with the replica whose presence has it.
     fn read(&self, all: &[(ReplicaId, Awareness)]) {
-        let mut here = BTreeMap::new();
+        let mut here = SortedMap::new();
         for (_, said) in all {
             let known = here.entry(said.client).or_insert(said);
             if known.clock < said.clock {
@@ -122,7 +122,7 @@ impl Board {
     }
 
     /// Removes the states that all others already know or that are out of date: apps send back what they hear from others.
-    fn retain_new(&self, all: &mut BTreeMap<u64, Awareness>) {
+    fn retain_new(&self, all: &mut SortedMap<u64, Awareness>) {
         let clients = &self.said().clients;
         all.retain(|client, said| {
             clients.get(client).is_none_or(|word| match (&word.said.state, &said.state) {
@@ -136,7 +136,7 @@ impl Board {
 
 /// Reads the states as long as anyone listens.
 pub(super) async fn follow(board: Arc<Board>, documents: Documents, doc: DocId) {
-    let mut reported = BTreeSet::new();
+    let mut reported = SortedSet::new();
     loop {
         let Ok(all) = documents.presence(&doc).await else { return };
         let mut all: Vec<_> =
@@ -144,7 +144,7 @@ pub(super) async fn follow(board: Arc<Board>, documents: Documents, doc: DocId) 
         // The presence of a native app may have the state of any client id.
         let borrowed =
             all.iter().map(|(from, said)| (*from, said.replica())).filter(|(from, shown)| from != shown);
-        let mut forged: BTreeSet<_> = borrowed.collect();
+        let mut forged: SortedSet<_> = borrowed.collect();
         if !forged.is_empty() {
             let id = doc.clone();
             let check = move |driver: &mut Driver, _| {
@@ -179,9 +179,9 @@ pub(super) struct Seat {
     /// The turn up to which it has received everything.
     told: u64,
     /// What it has sent since others were last told: the latest state of each client.
-    heard: BTreeMap<u64, Awareness>,
+    heard: SortedMap<u64, Awareness>,
     /// The clients it speaks for, with the final state of each.
-    ends: BTreeMap<u64, Awareness>,
+    ends: SortedMap<u64, Awareness>,
     /// The first of them, which is the app itself. It may only be passing on the others.
     own: Option<u64>,
     /// The id in the first message with a single state, even if that state was not passed on.
@@ -197,8 +197,8 @@ impl Seat {
             board: Arc::clone(board),
             turn,
             told: 0,
-            heard: BTreeMap::new(),
-            ends: BTreeMap::new(),
+            heard: SortedMap::new(),
+            ends: SortedMap::new(),
             own: None,
             introduced: None,
             postponed: None,
@@ -307,7 +307,7 @@ impl Seat {
         &self,
         documents: &Documents,
         doc: &DocId,
-        all: &BTreeMap<u64, Awareness>,
+        all: &SortedMap<u64, Awareness>,
         own: Option<u64>,
         identity: Identity,
     ) -> Vec<Showing> {

@@ -1,9 +1,9 @@
 //! Which clients have which document open.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::event::Event;
@@ -24,7 +24,7 @@ use crate::services::KeepDeleted;
 pub(crate) struct Rooms {
     tasks: Tasks,
     keep_deleted: KeepDeleted,
-    rooms: Mutex<BTreeMap<DocId, Room>>,
+    rooms: Mutex<SortedMap<DocId, Room>>,
     carried: AtomicBool,
 }
 
@@ -66,7 +66,7 @@ impl Rooms {
         if self.keep_deleted.applies_to(doc) { Deleted::Included } else { Deleted::Omitted }
     }
 
-    fn rooms(&self) -> MutexGuard<'_, BTreeMap<DocId, Room>> {
+    fn rooms(&self) -> MutexGuard<'_, SortedMap<DocId, Room>> {
         self.rooms.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -4,9 +4,9 @@
 //! differs from what the dialing daemon last saw. So changes travel both ways at once, and lists that stay different, as they do
 //! when a daemon of an earlier release drops an expired token, cause no traffic.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use http_body_util::{BodyExt, Limited};
 use hyper::{Request, StatusCode, header};
 use serde::{Deserialize, Serialize};
@@ -79,7 +79,7 @@ pub async fn answer(
 
 /// Polls every linked peer and saves what arrives, until the peer stops.
 pub(in crate::auth) async fn run(revocations: Revocations, peers: Peers, requires_tokens: bool) {
-    let (mut tasks, mut polled) = (JoinSet::new(), BTreeMap::<Target, AbortHandle>::new());
+    let (mut tasks, mut polled) = (JoinSet::new(), SortedMap::<Target, AbortHandle>::new());
     let mut changes = revocations.0.list.subscribe();
     loop {
         let mut unlinked = std::mem::take(&mut polled);

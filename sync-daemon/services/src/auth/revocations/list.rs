@@ -5,8 +5,8 @@
 //! a clock that is ahead makes every token look expired.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
+use crdt::sorted::SortedMap;
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::access::fingerprint;
 use thiserror::Error;
@@ -91,7 +91,7 @@ pub(super) struct Merged {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct List {
-    entries: BTreeMap<Target, Entry>,
+    entries: SortedMap<Target, Entry>,
     digest: String,
 }
 

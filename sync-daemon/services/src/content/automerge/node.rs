@@ -1,10 +1,11 @@
 //! [`Node`]: a copy of a value in an automerge document, with everything that JSON leaves out.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use automerge::marks::Mark;
 use automerge::{AutoCommit, ObjId, ObjType, ROOT, ReadDoc, ScalarValue, TextEncoding, hydrate};
 use crdt::doc::{Scalar, Value};
+use crdt::sorted::SortedMap;
 
 use super::{Error, Slot};
 
@@ -23,7 +24,7 @@ pub(in crate::content) struct Node {
 pub(in crate::content) enum Content {
     Scalar(ScalarValue),
     Text(RichText),
-    Map(BTreeMap<String, Node>),
+    Map(SortedMap<String, Node>),
     List(Vec<Node>),
 }
 
@@ -31,7 +32,7 @@ pub(in crate::content) struct RichText {
     pub(in crate::content) string: String,
     pub(super) marks: Vec<Mark>,
     /// The block markers and other objects in the text, by position.
-    pub(super) blocks: BTreeMap<usize, Node>,
+    pub(super) blocks: SortedMap<usize, Node>,
 }
 
 impl Node {
@@ -53,7 +54,7 @@ impl Node {
         let content = match value {
             automerge::Value::Scalar(scalar) => Content::Scalar(scalar.into_owned()),
             automerge::Value::Object(ObjType::Map | ObjType::Table) => {
-                let mut entries = BTreeMap::new();
+                let mut entries = SortedMap::new();
                 for entry in doc.map_range(&id, ..) {
                     let child = entry.id();
                     entries.insert(
@@ -78,7 +79,7 @@ impl Node {
             Content::Scalar(scalar) => Scalar::from(scalar).into(),
             Content::Text(text) => text.string.as_str().into(),
             Content::Map(entries) => {
-                Value::Map(entries.iter().map(|(key, node)| (key.clone(), node.value())).collect())
+                Value::map_of(entries.iter().map(|(key, node)| (key.clone(), node.value())))
             }
             Content::List(elements) => Value::List(elements.iter().map(Node::value).collect()),
         }
@@ -111,7 +112,7 @@ impl Node {
 
 impl RichText {
     pub(super) fn read(doc: &AutoCommit, text: &ObjId, levels: usize) -> Result<Self, Error> {
-        let (string, mut blocks) = (doc.text(text)?, BTreeMap::new());
+        let (string, mut blocks) = (doc.text(text)?, SortedMap::new());
         for (pos, _) in string.chars().enumerate().filter(|(_, char)| *char == BLOCK) {
             if let Some(block) = doc.get(text, pos)?.filter(|(value, _)| value.is_object()) {
                 blocks.insert(pos, Node::read(doc, block, levels)?);

@@ -2,13 +2,13 @@
 //!
 //! In this file, `now` is what the document shows and `then` is the node.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use automerge::marks::{ExpandMark, Mark};
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ObjId, ReadDoc, ScalarValue};
 use crdt::doc::{ElementMatch, Value, match_elements};
+use crdt::sorted::{SortedMap, SortedSet};
 
 use super::node::{BLOCK, Content, MAX_DEPTH, Node, RichText};
 use super::{Error, Slot, retain, set_text};
@@ -66,8 +66,8 @@ fn is_same(a: &ScalarValue, b: &ScalarValue) -> bool {
 fn map(
     doc: &mut AutoCommit,
     id: &ObjId,
-    now: &BTreeMap<String, Node>,
-    then: &BTreeMap<String, Node>,
+    now: &SortedMap<String, Node>,
+    then: &SortedMap<String, Node>,
 ) -> Result<(), Error> {
     for key in now.keys().filter(|key| !then.contains_key(*key)) {
         doc.delete(id, key)?;
@@ -89,7 +89,7 @@ fn list(doc: &mut AutoCommit, id: &ObjId, now: &[Node], then: &[Node]) -> Result
 /// Elements with the same id match. An element that was overwritten, or deleted and restored, has a new id, so
 /// those between two such matches are compared by their content.
 fn sources(now: &[Node], then: &[Node]) -> Vec<Option<usize>> {
-    let indices: BTreeMap<&ObjId, usize> = now.iter().map(|node| &node.id).zip(0..).collect();
+    let indices: SortedMap<&ObjId, usize> = now.iter().map(|node| &node.id).zip(0..).collect();
     let same_ids = then.iter().enumerate().filter_map(|(to, node)| Some((*indices.get(&node.id)?, to)));
     let (mut sources, mut next) = (Vec::with_capacity(then.len() + 1), 0);
     for (from, to) in same_ids.chain([(now.len(), then.len())]) {
@@ -147,15 +147,15 @@ fn text(doc: &mut AutoCommit, id: &ObjId, now: &RichText, then: &RichText) -> Re
 fn marks(doc: &mut AutoCommit, text: &ObjId, then: &[Mark]) -> Result<(), Error> {
     let now = doc.marks(text)?;
     // For each attribute, its marks on both sides by their starts. Those of one side do not overlap.
-    let mut attributes: BTreeMap<&str, [BTreeMap<usize, &Mark>; 2]> = BTreeMap::new();
+    let mut attributes: SortedMap<&str, [SortedMap<usize, &Mark>; 2]> = SortedMap::new();
     for (side, marks) in [&now[..], then].into_iter().enumerate() {
         for mark in marks.iter().filter(|mark| mark.start < mark.end) {
             attributes.entry(mark.name()).or_default()[side].insert(mark.start, mark);
         }
     }
     for (name, sides) in &attributes {
-        let edges: BTreeSet<usize> =
-            sides.iter().flat_map(BTreeMap::values).flat_map(|mark| [mark.start, mark.end]).collect();
+        let edges: SortedSet<usize> =
+            sides.iter().flat_map(SortedMap::values).flat_map(|mark| [mark.start, mark.end]).collect();
         for (&start, &end) in edges.iter().zip(edges.iter().skip(1)) {
             let values = sides.each_ref().map(|marks| {
                 marks

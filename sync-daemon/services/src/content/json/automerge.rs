@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, TextEncoding, hydrate};
 use crdt::doc::{ElementMatch, Scalar, Value, match_elements, match_elements_by};
+use crdt::sorted::SortedMap;
 use json_patch::jsonptr::{Pointer, PointerBuf};
 
 use super::options::Rule;
@@ -22,12 +23,12 @@ const CHANGE_OPERATIONS: usize = crdt::automerge::AutomergeDoc::FULL_CHANGE;
 pub(super) struct AutomergeTarget<'a> {
     doc: &'a mut AutoCommit,
     now: u64,
-    copies: BTreeMap<PointerBuf, Node>,
+    copies: SortedMap<PointerBuf, Node>,
 }
 
 impl<'a> AutomergeTarget<'a> {
     pub(super) fn new(doc: &'a mut AutoCommit, now: u64) -> Self {
-        AutomergeTarget { doc, now, copies: BTreeMap::new() }
+        AutomergeTarget { doc, now, copies: SortedMap::new() }
     }
 
     fn commit_if_full(&mut self) {
@@ -262,7 +263,7 @@ fn with_type_of(old: &ScalarValue, new: &Scalar, options: &JsonOptions) -> Optio
 fn update_map(
     doc: &mut AutoCommit,
     id: &ObjId,
-    old: &BTreeMap<String, Node>,
+    old: &SortedMap<String, Node>,
     new: &BTreeMap<String, Value>,
     options: &JsonOptions,
 ) -> Result<(), Error> {

@@ -1,8 +1,7 @@
 //! Writes a [`Draft`] to its document.
 
-use std::collections::BTreeMap;
-
 use crdt::doc::{Scalar, Value};
+use crdt::sorted::SortedMap;
 use json_patch::jsonptr::{Pointer, PointerBuf};
 use serde_json::Value as Json;
 
@@ -11,7 +10,7 @@ use super::target::{Outline, Target, not_found};
 use super::{JsonError, JsonOptions, convert};
 
 pub(super) fn commit(root: &Draft, target: &mut dyn Target, options: &JsonOptions) -> Result<(), JsonError> {
-    let mut writer = Writer { target, options, new_values: BTreeMap::new() };
+    let mut writer = Writer { target, options, new_values: SortedMap::new() };
     writer.prepare(root, Pointer::root(), None)?;
     writer.write(root, Pointer::root())
 }
@@ -34,7 +33,7 @@ struct Writer<'a> {
     target: &'a mut dyn Target,
     options: &'a JsonOptions,
     /// The values of the outermost drafts without an origin, by their paths.
-    new_values: BTreeMap<PointerBuf, Value>,
+    new_values: SortedMap<PointerBuf, Value>,
 }
 
 impl Writer<'_> {

@@ -36,7 +36,7 @@ pub(super) fn to_value(json: Json) -> Value {
 
 /// Converts an object that is a map even if it looks like bytes, such as the root.
 pub(super) fn to_map(entries: Map<String, Json>) -> Value {
-    Value::Map(entries.into_iter().map(|(key, entry)| (key, to_value(entry))).collect())
+    Value::map_of(entries.into_iter().map(|(key, entry)| (key, to_value(entry))))
 }
 
 pub(super) fn as_bytes(entries: &Map<String, Json>) -> Option<Vec<u8>> {
@@ -102,7 +102,7 @@ fn canonical(value: &Value) -> Value {
         Value::Scalar(_) => value.clone(),
         Value::List(items) => Value::List(items.iter().map(canonical).collect()),
         Value::Map(entries) => {
-            Value::Map(entries.iter().map(|(key, entry)| (key.clone(), canonical(entry))).collect())
+            Value::map_of(entries.iter().map(|(key, entry)| (key.clone(), canonical(entry))))
         }
     })
 }

@@ -1,8 +1,6 @@
 //! [`Draft`]: a document as an edit leaves it, with references to the stored parts that the edit has not opened.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-
+use crdt::sorted::{Entry, SortedMap};
 use json_patch::jsonptr::index::Index;
 use json_patch::jsonptr::{Pointer, PointerBuf, Token};
 use serde_json::Value as Json;
@@ -39,7 +37,7 @@ pub(super) struct MapDraft {
     /// The stored map that has the other entries, if there is one.
     pub(super) origin: Option<Origin>,
     /// `None` is a removed key.
-    pub(super) entries: BTreeMap<String, Option<Draft>>,
+    pub(super) entries: SortedMap<String, Option<Draft>>,
 }
 
 #[derive(Clone)]
@@ -89,7 +87,7 @@ impl Draft {
         if let Draft::Stored(origin) = self {
             let (outline, origin) = (doc.outline(&origin.path), Some(origin.clone()));
             *self = match outline {
-                Outline::Map => Draft::Map(MapDraft { origin, entries: BTreeMap::new() }),
+                Outline::Map => Draft::Map(MapDraft { origin, entries: SortedMap::new() }),
                 Outline::List(stored_len) => {
                     let element = |index| Element { source: Some(index), is_moved: false, draft: None };
                     Draft::List(ListDraft {

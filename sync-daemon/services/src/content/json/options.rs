@@ -1,8 +1,7 @@
 //! [`JsonOptions`]: which new values become texts, counters and sets, and how list elements are matched.
 
-use std::collections::BTreeSet;
-
 use crdt::doc::Shape;
+use crdt::sorted::SortedSet;
 use crdt::sync::DocId;
 use json_patch::jsonptr::{Pointer, Token};
 
@@ -18,7 +17,7 @@ const MAX_PATTERNS: usize = 64;
 /// An edit is refused if a pattern without `**` selects a value of another type, unless that is null.
 #[derive(Clone, Debug, Default)]
 pub struct JsonOptions {
-    rules: BTreeSet<(Rule, String)>,
+    rules: SortedSet<(Rule, String)>,
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     has_plain_strings: bool,
     is_rich: bool,
@@ -134,7 +133,7 @@ impl JsonOptions {
 
     /// The rules for the value under one key or index.
     pub(super) fn below<'a>(&self, key: impl Into<Token<'a>>) -> Self {
-        let (key, mut rules) = (key.into(), BTreeSet::new());
+        let (key, mut rules) = (key.into(), SortedSet::new());
         for (rule, pattern) in &self.rules {
             let mut next = split_first(pattern);
             if let Some(("**", rest)) = next {
@@ -184,7 +183,7 @@ impl JsonOptions {
     /// The rules that `keep` accepts together with their patterns. `None` if there are none.
     #[cfg(feature = "gateways")]
     pub(super) fn only(&self, keep: fn(&Rule, &str) -> bool) -> Option<Self> {
-        let rules: BTreeSet<_> =
+        let rules: SortedSet<_> =
             self.rules.iter().filter(|(rule, pattern)| keep(rule, pattern)).cloned().collect();
         (!rules.is_empty()).then_some(JsonOptions { rules, document: None, ..*self })
     }

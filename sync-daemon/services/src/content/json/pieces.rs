@@ -5,10 +5,10 @@
 //! that the document has already stays whole, because its elements have to be matched.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crdt::doc::Value;
+use crdt::sorted::SortedSet;
 use json_patch::jsonptr::{Pointer, PointerBuf};
 use serde::de::IgnoredAny;
 use serde_json::Value as Json;
@@ -212,6 +212,6 @@ fn take_value<'a>(text: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// Whether no entry of an object overwrites another, and no part of it can look like bytes.
 fn has_independent_keys(object: &[u8]) -> bool {
-    let mut keys = BTreeSet::from([convert::BYTES.to_owned()]);
+    let mut keys = SortedSet::from([convert::BYTES.to_owned()]);
     members(object).all(|member| member.key().is_some_and(|key| keys.insert(key)))
 }

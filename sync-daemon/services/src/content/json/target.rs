@@ -1,9 +1,8 @@
 //! [`Target`]: what a JSON edit needs from a document, and how a `Doc` provides it.
 
-use std::collections::BTreeMap;
-
 use crdt::Replicated;
 use crdt::doc::{Excerpt, Scalar, Shape, Tx, Value, ValueError};
+use crdt::sorted::SortedMap;
 use json_patch::jsonptr::{Pointer, PointerBuf};
 
 use super::{JsonError, JsonErrorKind, JsonOptions};
@@ -72,12 +71,12 @@ pub(super) fn not_found(path: &Pointer) -> JsonError {
 
 pub(super) struct DocTarget<'a, 'b> {
     tx: &'a mut Tx<'b>,
-    copies: BTreeMap<PointerBuf, Excerpt>,
+    copies: SortedMap<PointerBuf, Excerpt>,
 }
 
 impl<'a, 'b> DocTarget<'a, 'b> {
     pub(super) fn new(tx: &'a mut Tx<'b>) -> Self {
-        DocTarget { tx, copies: BTreeMap::new() }
+        DocTarget { tx, copies: SortedMap::new() }
     }
 }
 

@@ -66,8 +66,7 @@ impl Wanted {
         }
         check_size(edit)?;
         let is_put = matches!(edit, JsonEdit::Put(_));
-        let mut old =
-            Shown(if is_put && options.is_empty() { Value::Map([].into()) } else { doc.rich_value() });
+        let mut old = Shown(if is_put && options.is_empty() { Value::map_of([]) } else { doc.rich_value() });
         if let JsonEdit::JsonPatch(operations) = edit {
             // Other operations may shift the elements, after which a path would name another node than here.
             let only_adds =

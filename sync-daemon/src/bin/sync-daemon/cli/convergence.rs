@@ -1,7 +1,6 @@
 //! `status --cluster`: discovers the daemons of a cluster and checks that they have converged.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crdt::sorted::{SortedMap, SortedSet};
 use futures_util::future::join_all;
 use sync_daemon::{DeviceStatus, LinkStatus, Status};
 
@@ -23,7 +22,7 @@ struct Survey {
     /// The daemons that have answered, sorted by name.
     members: Vec<Member>,
     /// The addresses of linked daemons that have not.
-    unreachable: BTreeSet<String>,
+    unreachable: SortedSet<String>,
     /// The reasons why the cluster does not count as converged.
     problems: Vec<String>,
 }
@@ -61,8 +60,8 @@ pub(super) async fn check(client: &Client, share_token: bool, json: bool) -> any
 impl Survey {
     /// Asks the neighbours of `first`, their neighbours, and so on.
     async fn discover(first: Member, others: &Client) -> Survey {
-        let mut seen = BTreeSet::from([first.status.id.clone()]);
-        let mut survey = Survey { members: Vec::new(), unreachable: BTreeSet::new(), problems: Vec::new() };
+        let mut seen = SortedSet::from([first.status.id.clone()]);
+        let mut survey = Survey { members: Vec::new(), unreachable: SortedSet::new(), problems: Vec::new() };
         let mut found = vec![first];
         while !found.is_empty() {
             let links = found.iter().flat_map(|Member { status, .. }| {
@@ -109,11 +108,11 @@ impl Survey {
     /// lists itself.
     async fn check_configured_peers(&mut self, others: &Client) {
         let down = self.statuses().flat_map(|status| &status.peers).filter(|peer| !peer.connected);
-        let urls: BTreeSet<&str> = down.map(|peer| peer.url.as_str()).collect();
+        let urls: SortedSet<&str> = down.map(|peer| peer.url.as_str()).collect();
         let ids =
             join_all(urls.iter().map(async |url| Some(others.with_address(url).status().await.ok()?.id)))
                 .await;
-        let ids: BTreeMap<&str, Option<String>> = urls.into_iter().zip(ids).collect();
+        let ids: SortedMap<&str, Option<String>> = urls.into_iter().zip(ids).collect();
         let is_member = |url: &str| {
             ids.get(url).is_some_and(|id| self.statuses().any(|status| Some(&status.id) == id.as_ref()))
         };
@@ -188,9 +187,9 @@ impl Survey {
     /// Whether daemons that carry the same documents have the same versions of them. Fingerprints cover all
     /// documents, even if there are too many to list.
     async fn documents_agree(&self) -> anyhow::Result<bool> {
-        let prefixes: BTreeSet<&String> = self.statuses().flat_map(|status| &status.prefixes).collect();
+        let prefixes: SortedSet<&String> = self.statuses().flat_map(|status| &status.prefixes).collect();
         for prefix in prefixes {
-            let mut fingerprints = BTreeSet::new();
+            let mut fingerprints = SortedSet::new();
             for Member { client, status } in self.members.iter().filter(|m| carries_all_of(&m.status, prefix))
             {
                 let is_all =
@@ -211,8 +210,8 @@ impl Survey {
     /// Compares the documents that an embedded daemon carries by name, which no fingerprint of a prefix
     /// covers.
     async fn named_documents_agree(&self) -> anyhow::Result<bool> {
-        for doc in self.statuses().flat_map(|status| &status.names).collect::<BTreeSet<_>>() {
-            let mut digests = BTreeSet::new();
+        for doc in self.statuses().flat_map(|status| &status.names).collect::<SortedSet<_>>() {
+            let mut digests = SortedSet::new();
             for member in self.members.iter().filter(|member| carries(&member.status, doc)) {
                 let part = member.client.status_of_prefix(doc, usize::MAX).await?;
                 let digest = digest(&part, doc);
@@ -227,7 +226,7 @@ impl Survey {
     }
 
     /// The names of all documents, unless a daemon has too many to list.
-    fn listed_documents(&self) -> Option<BTreeSet<&str>> {
+    fn listed_documents(&self) -> Option<SortedSet<&str>> {
         let names = self.statuses().flat_map(|status| &status.docs).map(|doc| doc.name.as_str());
         let compared = names.filter(|doc| self.statuses().any(|status| carries(status, doc)));
         self.statuses().all(lists_all).then(|| compared.collect())
@@ -235,7 +234,7 @@ impl Survey {
 
     fn agree_on(&self, doc: &str) -> bool {
         let carriers = self.statuses().filter(|status| carries(status, doc));
-        carriers.map(|status| digest(status, doc)).collect::<BTreeSet<_>>().len() < 2
+        carriers.map(|status| digest(status, doc)).collect::<SortedSet<_>>().len() < 2
     }
 
     fn print(&self) -> Result<(), WriteError> {
@@ -355,7 +354,8 @@ mod tests {
         let problems = |damage: fn(&mut Status)| {
             let mut member = Member { client: Flags::parse_from(["status"]).client, status: healthy.clone() };
             damage(&mut member.status);
-            let mut survey = Survey { members: vec![member], unreachable: BTreeSet::new(), problems: vec![] };
+            let mut survey =
+                Survey { members: vec![member], unreachable: SortedSet::new(), problems: vec![] };
             survey.check_health();
             survey.problems.join("\n")
         };

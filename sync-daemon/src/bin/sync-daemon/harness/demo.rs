@@ -10,7 +10,6 @@ mod trace;
 mod tui;
 mod write;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,6 +17,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::Args;
 use crdt::VersionVector;
+use crdt::sorted::SortedMap;
 use crdt::sync::DocId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -638,7 +638,7 @@ fn first_difference(a: &str, b: &str) -> Option<usize> {
 async fn until_known(
     record: &SharedRecord,
     nodes: Vec<usize>,
-    target: &BTreeMap<DocId, VersionVector>,
+    target: &SortedMap<DocId, VersionVector>,
     within: Duration,
 ) -> Option<Duration> {
     let started = Instant::now();

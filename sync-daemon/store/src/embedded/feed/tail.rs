@@ -1,10 +1,10 @@
 //! [`Tail`]: the end of the change feed, whose records are durable in the log but not yet in the tables.
 
-use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use crdt::VersionVector;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind};
 
 use super::timelines::Timelines;
@@ -18,9 +18,9 @@ use crate::storage::Record;
 pub(super) struct Tail {
     timelines: Timelines,
     /// By the number of their latest change.
-    entries: BTreeMap<u64, Arc<Recent>>,
+    entries: SortedMap<u64, Arc<Recent>>,
     /// The keys of `entries`.
-    latest: BTreeMap<DocId, u64>,
+    latest: SortedMap<DocId, u64>,
     /// The number up to which entries are only in the tables.
     checkpointed: u64,
     /// The number of the last durable change.

@@ -1,8 +1,7 @@
 //! Upgrades stores of earlier formats. One of format 9 or 10 gets the new number, and the tables that it lacks. One of
 //! format 1 to 8, whose rows had no checksums, is copied into a new database.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use crdt::{Delta, VersionVector};
 use redb::{
@@ -59,7 +58,7 @@ pub(in crate::embedded) fn copy(
     copy_table(&old, new, &ELSEWHERE)?;
     copy_table(&old, new, &EDITS)?;
     let (rows, mut reports) = listed(&old)?;
-    let mut suspects = BTreeSet::new();
+    let mut suspects = SortedSet::new();
     each_row(&old, QUARANTINE_8, |name, _| {
         suspects.insert(name.to_owned());
         Ok(())
@@ -146,8 +145,8 @@ fn copy_table<K: Key + 'static, V: Value + 'static>(
 }
 
 /// The index rows of all documents, and reports about those that are invalid.
-fn listed(old: &ReadTransaction) -> Result<(BTreeMap<DocId, Row>, Reports), Error> {
-    let (mut rows, mut reports) = (BTreeMap::new(), Reports::new());
+fn listed(old: &ReadTransaction) -> Result<(SortedMap<DocId, Row>, Reports), Error> {
+    let (mut rows, mut reports) = (SortedMap::new(), Reports::new());
     let mut add = |name: &str, found: Result<(DocId, Row), Error>| {
         match found {
             Ok((doc, row)) => drop(rows.insert(doc, row)),

@@ -2,10 +2,10 @@
 //!
 //! A B-tree with a damaged page cannot be mended in place: it may hide intact rows, and writing to it can spread the damage.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
 
 use crdt::VersionVector;
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use redb::{Database, Key, ReadTransaction, ReadableDatabase, Value};
 
@@ -147,10 +147,10 @@ impl Target<'_> {
     /// are read first, and set aside if that fails.
     pub(in crate::embedded) fn index(
         &self,
-        rows: &BTreeMap<DocId, Row>,
+        rows: &SortedMap<DocId, Row>,
         suspect: impl Fn(&DocId) -> bool,
     ) -> Result<(), Error> {
-        let (tx, mut unreadable) = (self.db.begin_read()?, BTreeMap::new());
+        let (tx, mut unreadable) = (self.db.begin_read()?, SortedMap::new());
         // The row of a deleted document is all there is to it.
         for (doc, row) in rows.iter().filter(|(doc, row)| row.kind != Kind::DELETED && suspect(doc)) {
             if let Err(error) = reading(|| tables::load_in(&tx, row)) {
@@ -180,9 +180,9 @@ impl Target<'_> {
 /// The documents that a damaged database lists.
 #[derive(Default)]
 struct Listing {
-    rows: BTreeMap<DocId, Row>,
+    rows: SortedMap<DocId, Row>,
     /// Documents of which only the name is left.
-    lost: BTreeSet<DocId>,
+    lost: SortedSet<DocId>,
     /// Whether one of the two tables with all names was intact.
     is_complete: bool,
 }
@@ -211,11 +211,11 @@ impl Listing {
 
     /// Whether the intact sums agree with the rows, apart from the documents that are known to be lost.
     fn matches_sums(&self, old: &ReadTransaction) -> Result<bool, Error> {
-        let mut totals: BTreeMap<u8, fingerprints::Totals> = BTreeMap::new();
+        let mut totals: SortedMap<u8, fingerprints::Totals> = SortedMap::new();
         for (doc, item) in self.rows.iter().filter_map(|(doc, row)| Some((doc, row.item(doc)?))) {
             totals.entry(lane(doc)).or_default().entry(doc.part()).or_default().add(&item);
         }
-        let explained: BTreeSet<(u8, u64)> = self.lost.iter().map(|doc| (lane(doc), doc.part())).collect();
+        let explained: SortedSet<(u8, u64)> = self.lost.iter().map(|doc| (lane(doc), doc.part())).collect();
         let mut matches = true;
         SUMS.salvage(old, |(folder, lane, part), stored| {
             let counted = totals.get(&lane).and_then(|totals| totals.get(&part)).copied().unwrap_or_default();
@@ -241,7 +241,7 @@ pub(in crate::embedded) fn salvage(
     if !listing.is_complete && listing.rows.is_empty() && listing.lost.is_empty() {
         return Err("its list of documents cannot be read".into());
     }
-    let mut numbers: BTreeSet<u64> = listing.rows.values().map(|row| row.number).collect();
+    let mut numbers: SortedSet<u64> = listing.rows.values().map(|row| row.number).collect();
     new.fill(&SET_ASIDE, |aside| {
         SET_ASIDE.salvage(&old, |name, row| {
             numbers.insert(row.0);
@@ -277,7 +277,7 @@ pub(in crate::embedded) fn salvage(
 }
 
 /// Copies the content of the documents with these numbers.
-fn copy_content(old: &ReadTransaction, new: &Target<'_>, numbers: &BTreeSet<u64>) -> Result<(), Error> {
+fn copy_content(old: &ReadTransaction, new: &Target<'_>, numbers: &SortedSet<u64>) -> Result<(), Error> {
     let each = || numbers.iter().copied();
     if !new.copy(old, &DELTAS, |(number, _)| numbers.contains(number))? {
         new.copy_ranges(old, &DELTAS, each().map(|number| (number, 0)..=(number, u64::MAX)))?;
@@ -297,7 +297,7 @@ fn copy_meta(
     log_owner: Option<u64>,
     next_number: u64,
 ) -> Result<(), Error> {
-    let mut meta = BTreeMap::new();
+    let mut meta = SortedMap::new();
     META.salvage(old, |key, value| {
         meta.insert(key.to_owned(), value);
         Ok(())

@@ -3,9 +3,8 @@
 //! A mark lists only the authors that wrote during its interval, so its size does not depend on past writers.
 //! The oldest mark lists none: it stands for everything that the later ones leave over.
 
-use std::collections::BTreeMap;
-
 use crdt::codec::{Reader, Writer};
+use crdt::sorted::SortedMap;
 use crdt::sync::Kind;
 use crdt::{ReplicaId, VersionVector};
 use redb::{ReadTransaction, WriteTransaction};
@@ -21,7 +20,7 @@ pub(in crate::embedded) const MARKS: Definition<&str, &[u8]> = Definition::new("
 pub(in crate::embedded) const DUE: Definition<(u64, &str), ()> = Definition::new("due.checked");
 
 /// For each author of some new events, the last event that the document had before them.
-pub(crate) type Authors = BTreeMap<ReplicaId, u64>;
+pub(crate) type Authors = SortedMap<ReplicaId, u64>;
 
 /// The events that arrived between two times.
 #[derive(Debug, PartialEq, Eq)]

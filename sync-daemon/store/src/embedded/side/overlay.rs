@@ -1,18 +1,18 @@
 //! [`Overlay`]: the side records that are not in the tables yet.
 
-use std::collections::BTreeMap;
 use std::ops::Bound::{Included, Unbounded};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use crdt::Delta;
+use crdt::sorted::SortedMap;
 
 use super::batch;
 use crate::embedded::state::lock;
 use crate::storage::Record;
 
 /// Stored keys, and their values unless they were deleted.
-pub(super) type Newer = BTreeMap<Vec<u8>, Option<Bytes>>;
+pub(super) type Newer = SortedMap<Vec<u8>, Option<Bytes>>;
 
 #[derive(Debug, Default)]
 pub(in crate::embedded) struct Overlay(Mutex<Batches>);
@@ -23,7 +23,7 @@ struct Batches {
     /// The batches that the writer has not taken yet.
     queued: Vec<Record>,
     /// The latest write to each key, and the number of its batch.
-    latest: BTreeMap<Vec<u8>, (Option<Bytes>, u64)>,
+    latest: SortedMap<Vec<u8>, (Option<Bytes>, u64)>,
     pushed: u64,
     checkpointed: u64,
 }

@@ -4,9 +4,7 @@
 //! link has to look at every document. Fingerprints are kept for each large *folder*, which is a prefix of a
 //! name that ends in `/` or `:`. The empty folder contains all documents.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
-
+use crdt::sorted::{Entry, SortedMap, SortedSet};
 use crdt::sync::reconcile::{Item, Total};
 use crdt::sync::sketch::Sketch;
 use crdt::sync::{DocId, Fleet};
@@ -35,7 +33,7 @@ const COUNT_EVERY: u64 = if IS_TEST { 1 } else { 256 };
 const DEEPEST: usize = 4;
 
 /// The totals of the documents of a lane, by part.
-pub(in crate::embedded) type Totals = BTreeMap<u64, Total>;
+pub(in crate::embedded) type Totals = SortedMap<u64, Total>;
 
 /// The folders of a document that may have totals, the outermost first.
 fn folders(doc: &DocId) -> impl Iterator<Item = &str> {
@@ -50,11 +48,11 @@ pub(in crate::embedded) struct Sums<'tx> {
     sums: Writable<'tx, Key, (u64, u128)>,
     sketches: Writable<'tx, u8, &'static [u8]>,
     /// What was read of these tables, and changed since.
-    numbers: BTreeMap<String, Option<u64>>,
-    totals: BTreeMap<Key, Total>,
-    sketched: BTreeMap<u8, Option<Sketch>>,
+    numbers: SortedMap<String, Option<u64>>,
+    totals: SortedMap<Key, Total>,
+    sketched: SortedMap<u8, Option<Sketch>>,
     /// Folders that may have become large.
-    grown: BTreeSet<String>,
+    grown: SortedSet<String>,
 }
 
 impl<'tx> Sums<'tx> {

@@ -1,11 +1,10 @@
 //! Replays the write-ahead log at startup: reports the records that are lost, and moves the rest into the
 //! tables.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
+use crdt::sorted::{Entry, SortedMap, SortedSet};
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{ReplicaId, Replicated, VersionVector};
 use redb::{Database, ReadTransaction, ReadableDatabase};
@@ -136,8 +135,8 @@ pub(in crate::embedded) fn applicable(db: &Database, scan: Scan) -> Result<(Vec<
         reports.push((UNKNOWN.to_owned(), Report::new(why, VersionVector::new())));
     }
     let earlier = quarantine::all(db)?;
-    let suspects: BTreeSet<String> = earlier.iter().chain(&reports).map(|(name, _)| name.clone()).collect();
-    let (tx, mut states) = (db.begin_read()?, BTreeMap::new());
+    let suspects: SortedSet<String> = earlier.iter().chain(&reports).map(|(name, _)| name.clone()).collect();
+    let (tx, mut states) = (db.begin_read()?, SortedMap::new());
     records.retain(|record| {
         if !suspects.contains(UNKNOWN) && !suspects.contains(record.doc.as_str()) {
             return true;

@@ -2,11 +2,11 @@
 //!
 //! While the disk is full, it keeps the records in a [`Backlog`], and tries the disk again at each tick.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc as threads};
 use std::time::Duration;
 
 use crdt::VersionVector;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind};
 use redb::Database;
 use tokio::sync::mpsc;
@@ -37,7 +37,7 @@ pub(in crate::embedded) struct Writer {
     emptied: threads::Receiver<WalFile>,
     jobs: threads::Sender<Job>,
     /// The versions in the log that are not known to be durable, because the disk is behind.
-    unreported: BTreeMap<DocId, VersionVector>,
+    unreported: SortedMap<DocId, VersionVector>,
     /// How many deltas those are.
     unreported_deltas: u64,
     /// The records among them that the change feed gets.

@@ -1,11 +1,10 @@
 //! [`ByReplica`]: the runs of each replica in a set of dots.
 
-use alloc::collections::BTreeMap;
-
 use smallvec::SmallVec;
 
 use super::Runs;
 use crate::id::ReplicaId;
+use crate::util::sorted::SortedMap;
 
 /// An insertion that would shift more entries than this turns the vector into a tree.
 const MAX_SHIFT: usize = if cfg!(test) { 2 } else { 256 };
@@ -15,7 +14,7 @@ const MAX_SHIFT: usize = if cfg!(test) { 2 } else { 256 };
 pub(super) enum ByReplica {
     Sorted(SmallVec<[(ReplicaId, Runs); 1]>),
     /// For sets that keep gaining writers, such as all that a document has ever removed.
-    Tree(BTreeMap<ReplicaId, Runs>),
+    Tree(SortedMap<ReplicaId, Runs>),
 }
 
 #[inline]

@@ -6,10 +6,9 @@
 mod order;
 mod text;
 
-use std::collections::BTreeMap;
-
 use crdt_core::Dot;
 use crdt_core::tree::NodeId;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::change::{Patch, TreePatch};
 use crate::pointer::point;
@@ -172,7 +171,7 @@ impl Comparison {
     fn tree(&mut self, old: &Place<'_>, new: &Place<'_>) {
         let (Some(old_tree), Some(new_tree)) = (old.tree(), new.tree()) else { return };
         let (before, after) = (old.rows(&old_tree), new.rows(&new_tree));
-        let before: BTreeMap<NodeId, Place<'_>> = before.into_iter().collect();
+        let before: SortedMap<NodeId, Place<'_>> = before.into_iter().collect();
         let in_tree = |patch: TreePatch| Patch::Tree { path: self.pointer.clone(), patch };
         self.patches.extend(order::reshape(&old_tree, &new_tree).into_iter().map(in_tree));
         for (row, (node, data)) in after.iter().enumerate() {

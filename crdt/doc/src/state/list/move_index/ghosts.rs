@@ -1,9 +1,9 @@
 //! [`Ghosts`]: the placeholders of a list that have no element, in the order of the list.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 
 use crdt_core::Dot;
+use crdt_core::util::sorted::SortedSet;
 
 use crate::text::Text;
 
@@ -68,7 +68,7 @@ impl Ghosts {
     }
 
     /// Removes those of the placeholders that are here.
-    pub(super) fn remove_all(&mut self, placeholders: &BTreeSet<Dot>, order: &Text) {
+    pub(super) fn remove_all(&mut self, placeholders: &SortedSet<Dot>, order: &Text) {
         // Garbage collection may have dropped some from the order, and a search cannot pass those.
         if placeholders.len() > self.len() || placeholders.iter().any(|dot| order.place_of(*dot).is_none()) {
             self.0.iter_mut().for_each(|block| block.ghosts.retain(|ghost| !placeholders.contains(ghost)));

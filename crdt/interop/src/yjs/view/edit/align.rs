@@ -3,8 +3,9 @@
 //! Equal children are matched first, and then those that resemble each other. Texts and XML elements that are left
 //! over continue the old ones of their kind between the same neighbours, so that a caret stays in a rewritten paragraph.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_doc::{ElementMatch, Value, match_elements};
 
 use super::super::tree::Class;
@@ -35,7 +36,7 @@ impl Child {
     }
 
     /// The words of a text or a node.
-    fn words(&self) -> BTreeSet<String> {
+    fn words(&self) -> SortedSet<String> {
         let text =
             self.gist.as_ref().filter(|_| self.kind.is_some()).and_then(Value::as_str).unwrap_or_default();
         text.split(|c: char| !c.is_alphanumeric())
@@ -65,7 +66,7 @@ pub(super) fn by_content(old: &[Child], new: &[Child]) -> Vec<ElementMatch> {
         return vec![ElementMatch::New; new.len()];
     }
     let token = |side: u8, index: usize| Value::from([&[0xff, side][..], &index.to_le_bytes()].concat());
-    let mut numbers = BTreeMap::new();
+    let mut numbers = SortedMap::new();
     let mut old_keys = Vec::new();
     for (index, child) in old.iter().enumerate() {
         let number = *numbers.entry(&child.json).or_insert(index);
@@ -142,7 +143,7 @@ fn gaps(old_len: usize, matches: &[ElementMatch]) -> Vec<[Vec<usize>; 2]> {
 /// Pairs, in order, the children in each gap that have the same key.
 fn fill_gaps(old: &[Child], new: &[Child], matches: &mut [ElementMatch], key: fn(&Child) -> Option<&str>) {
     for [before, after] in gaps(old.len(), matches) {
-        let mut free: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
+        let mut free: SortedMap<&str, VecDeque<usize>> = SortedMap::new();
         for from in before {
             key(&old[from]).into_iter().for_each(|key| free.entry(key).or_default().push_back(from));
         }
@@ -162,13 +163,13 @@ fn pair_by_words(old: &[Child], new: &[Child], matches: &mut [ElementMatch]) {
     for [before, after] in gaps(old.len(), matches) {
         let old_words: Vec<_> = before.iter().map(|from| old[*from].words()).collect();
         let new_words: Vec<_> = after.iter().map(|to| new[*to].words()).collect();
-        let mut owners: BTreeMap<&str, [Vec<usize>; 2]> = BTreeMap::new();
+        let mut owners: SortedMap<&str, [Vec<usize>; 2]> = SortedMap::new();
         for (side, all) in [&old_words, &new_words].into_iter().enumerate() {
             for (nth, words) in all.iter().enumerate() {
                 words.iter().for_each(|word| owners.entry(word).or_default()[side].push(nth));
             }
         }
-        let mut votes: BTreeMap<(usize, usize), usize> = BTreeMap::new();
+        let mut votes: SortedMap<(usize, usize), usize> = SortedMap::new();
         for [olds, news] in owners.values() {
             if let ([from], [to]) = (&olds[..], &news[..]) {
                 *votes.entry((*from, *to)).or_default() += 1;
@@ -206,9 +207,7 @@ fn unformatted(value: &Value) -> Value {
             characters.into()
         }
         Value::List(items) => Value::List(items.iter().map(unformatted).collect()),
-        Value::Map(entries) => {
-            Value::Map(entries.iter().map(|(key, it)| (key.clone(), unformatted(it))).collect())
-        }
+        Value::Map(entries) => Value::map_of(entries.iter().map(|(key, it)| (key.clone(), unformatted(it)))),
         scalar => scalar.clone(),
     }
 }
@@ -241,7 +240,7 @@ fn without_defaults(node: &Value) -> Value {
         Value::List(items) => Value::List(items.iter().map(without_defaults).collect()),
         Value::Map(fields) => {
             let fields = fields.iter().map(|(key, field)| (key.clone(), without_defaults(field)));
-            Value::Map(fields.filter(|(_, field)| !is_empty(field)).collect())
+            Value::map_of(fields.filter(|(_, field)| !is_empty(field)))
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Edits the elements of arrays, and the content of XML elements. Yjs has no move, so a moved child is copied.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
+use crdt_core::util::sorted::SortedSet;
 use crdt_doc::{ElementMatch, Value};
 
 use super::super::tree::{Class, Marks, Part};
@@ -211,7 +211,7 @@ fn join_into_earlier_text(
     let Some(to) = matches.iter().position(|matched| *matched == ElementMatch::Kept(before.len())) else {
         return;
     };
-    let taken = BTreeSet::from_iter(matches.iter().filter_map(|matched| align::source(*matched)));
+    let taken = SortedSet::from_iter(matches.iter().filter_map(|matched| align::source(*matched)));
     let mut free = (0..before.len()).rev().take_while(|from| !taken.contains(from));
     let Some(from) = free.find(|from| before[*from].is_text) else { return };
     let characters =

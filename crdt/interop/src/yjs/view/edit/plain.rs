@@ -1,9 +1,9 @@
 //! Compares plain values as JSON does, and encodes them as Yjs does.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use crdt_core::codec::{Reader, Writer};
+use crdt_core::util::sorted::SortedMap;
 use crdt_doc::{Scalar, Value};
 
 use super::super::super::block::{Content, Kind, Values, any, integer};
@@ -77,7 +77,7 @@ fn encode(w: &mut Writer, value: &Value, old: &[u8]) {
         Value::Scalar(scalar) => encode_scalar(w, scalar, old.first() == Some(&BIG_INT)),
         Value::List(items) => {
             let old = members(old, ARRAY).unwrap_or_default();
-            let equal: BTreeMap<_, _> =
+            let equal: SortedMap<_, _> =
                 old.iter().filter_map(|(_, bytes)| Some((canonical(&decode(bytes)?), *bytes))).collect();
             w.u8(ARRAY);
             w.u64(items.len() as u64);
@@ -91,7 +91,7 @@ fn encode(w: &mut Writer, value: &Value, old: &[u8]) {
         Value::Map(entries) => {
             // JavaScript keeps the order of keys, so the old ones come first.
             let old = members(old, OBJECT).unwrap_or_default();
-            let mut rest: BTreeMap<&str, &Value> =
+            let mut rest: SortedMap<&str, &Value> =
                 entries.iter().map(|(key, entry)| (&**key, entry)).collect();
             let kept: Vec<_> =
                 old.iter().filter_map(|(key, old)| Some((*key, rest.remove(key)?, *old))).collect();

@@ -1,9 +1,9 @@
 //! [`Planner`]: walks the shared types and the new value together, and decides what is edited and what is replaced.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
 
 use crdt_core::codec::Writer;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_doc::{Scalar, Value};
 
 use super::super::super::block::{Content, Kind, Parent};
@@ -112,20 +112,20 @@ impl<'v, 'a> Siblings<'v, 'a> {
 
 pub(super) struct Planner<'v, 'a> {
     pub(super) stage: Stage<'v, 'a>,
-    roots: &'v BTreeMap<&'a str, Node<'a>>,
+    roots: &'v SortedMap<&'a str, Node<'a>>,
     sources: &'v Sources,
     /// The JSON pointer of the value that is being written.
     path: String,
     /// The objects, arrays and texts in maps and arrays, by their canonical JSON.
-    originals: OnceCell<BTreeMap<String, &'v Part<'a>>>,
+    originals: OnceCell<SortedMap<String, &'v Part<'a>>>,
     /// The types of marks that editors have stored as overlapping.
-    overlapping: BTreeSet<&'a str>,
+    overlapping: SortedSet<&'a str>,
 }
 
 impl<'v, 'a> Planner<'v, 'a> {
     pub(super) fn new(
         view: &'v View<'a>,
-        roots: &'v BTreeMap<&'a str, Node<'a>>,
+        roots: &'v SortedMap<&'a str, Node<'a>>,
         sources: &'v Sources,
     ) -> Self {
         let keys = view.pieces.iter().filter_map(|piece| match &piece.block.content {
@@ -267,7 +267,7 @@ impl<'v, 'a> Planner<'v, 'a> {
     /// Writes the entries of a map, or attributes. As in y-prosemirror, these are plain values, and null is not stored.
     fn entries(&mut self, site: &Site<'v, 'a>, wanted: &Entries, are_attrs: bool) -> Result<(), Refusal> {
         let attrs = site.attrs().iter();
-        let mut old: BTreeMap<&str, &'v Part<'a>> = attrs.map(|(key, part)| (*key, part)).collect();
+        let mut old: SortedMap<&str, &'v Part<'a>> = attrs.map(|(key, part)| (*key, part)).collect();
         let siblings = Siblings { text: None, ..Siblings::of(old.values().copied()) };
         for (key, value) in wanted {
             let part = old.get(key.as_str()).copied();
@@ -423,8 +423,8 @@ impl<'v, 'a> Planner<'v, 'a> {
     }
 }
 
-fn index<'v, 'a>(roots: impl Iterator<Item = &'v Node<'a>>) -> BTreeMap<String, &'v Part<'a>> {
-    let (mut found, mut open) = (BTreeMap::new(), Vec::from_iter(roots.map(|root| (root, 0))));
+fn index<'v, 'a>(roots: impl Iterator<Item = &'v Node<'a>>) -> SortedMap<String, &'v Part<'a>> {
+    let (mut found, mut open) = (SortedMap::new(), Vec::from_iter(roots.map(|root| (root, 0))));
     while let Some((node, depth)) = open.pop() {
         if depth == MAX_ORIGINAL_DEPTH || !matches!(node.form, Form::Map | Form::List) {
             continue;

@@ -1,10 +1,10 @@
 //! [`Stage`]: turns edits of shared types into a [`Script`] on stand-ins, and its result into a real update.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use crdt_core::codec::{Reader, Writer};
 use crdt_core::context::DotRanges;
+use crdt_core::util::sorted::SortedMap;
 use crdt_core::{ApplyError, Dot, ReplicaId, Span};
 
 use super::super::super::block::{self, Block, Content, Kind, Parent, Place, any};
@@ -81,7 +81,7 @@ pub(super) struct Stage<'v, 'a> {
     contents: Vec<Content>,
     /// The JSON of each value of a mark, and the numbers by their canonical JSON.
     marks: Vec<String>,
-    mark_numbers: BTreeMap<String, u32>,
+    mark_numbers: SortedMap<String, u32>,
     /// The items that make empty roots exist. They are deleted at once.
     traces: Vec<(Place, Content)>,
 }
@@ -95,7 +95,7 @@ impl<'v, 'a> Stage<'v, 'a> {
             steps: Vec::new(),
             contents: Vec::new(),
             marks: Vec::new(),
-            mark_numbers: BTreeMap::new(),
+            mark_numbers: SortedMap::new(),
             traces: Vec::new(),
         }
     }
@@ -226,7 +226,7 @@ impl<'v, 'a> Stage<'v, 'a> {
         base: u64,
     ) -> Result<Vec<u8>, ApplyError> {
         let Update { written, deleted } = Update::read(made)?;
-        let mut real = Translation { stage: self, client, base, types: BTreeMap::new() };
+        let mut real = Translation { stage: self, client, base, types: SortedMap::new() };
         let (mut blocks, mut end) = (Vec::new(), base);
         for block in written.into_iter().filter(|(by, _)| is_scripted(*by)).flat_map(|(_, all)| all) {
             let block = real.block(block).ok_or(UNEXPECTED)?;
@@ -276,7 +276,7 @@ struct Translation<'s> {
     client: ReplicaId,
     base: u64,
     /// The item of each new type, by its number.
-    types: BTreeMap<u32, Dot>,
+    types: SortedMap<u32, Dot>,
 }
 
 impl Translation<'_> {

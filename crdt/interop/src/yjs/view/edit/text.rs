@@ -1,8 +1,8 @@
 //! Edits a text: its characters by a diff, and then the marks of those that stay.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
+use crdt_core::util::sorted::SortedMap;
 use crdt_doc::{Value, diff_text};
 
 use super::super::super::block::Kind;
@@ -21,7 +21,7 @@ const MAX_MARKS: usize = 256;
 const EMBEDS: std::ops::Range<u32> = 0xf_0000..0x10_fffe;
 
 /// The number of each mark's value, by the mark's key.
-type Keyed<'k> = BTreeMap<Cow<'k, str>, u32>;
+type Keyed<'k> = SortedMap<Cow<'k, str>, u32>;
 
 /// Whose conventions a text follows.
 #[derive(Clone, Copy, PartialEq, Eq)]

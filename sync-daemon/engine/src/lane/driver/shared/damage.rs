@@ -1,7 +1,6 @@
 //! [`Damage`]: the documents whose rows in a shared store are damaged, or are said to be. It does no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 
 use super::working_set::WorkingSet;
@@ -10,9 +9,9 @@ use crate::lane::driver::Node;
 #[derive(Default)]
 pub(super) struct Damage {
     /// What is wrong with damaged documents, and the commit at which each was last read.
-    known: BTreeMap<DocId, (String, u64)>,
+    known: SortedMap<DocId, (String, u64)>,
     /// The documents that were reported as damaged, until they are read back.
-    suspects: BTreeSet<DocId>,
+    suspects: SortedSet<DocId>,
 }
 
 impl Damage {

@@ -1,8 +1,8 @@
 //! [`Follower`]: decides which queries a lane's [`WorkingSet`] needs, and takes their answers.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{Broadcast, DocId, Document, Interest, Kind, Millis};
 use crdt::{Delta, Replicated, VersionVector};
 use futures_util::future::BoxFuture;
@@ -97,19 +97,19 @@ pub(in crate::lane::driver) struct Follower {
     mailbox: Arc<Mailbox>,
     set: WorkingSet,
     /// Commands that wait until their documents are followed, and since when.
-    commands: BTreeMap<DocId, Vec<(Millis, Command)>>,
+    commands: SortedMap<DocId, Vec<(Millis, Command)>>,
     /// The documents for the next fetch, and the subscriptions that must begin before it.
-    wanted: BTreeMap<DocId, Purpose>,
+    wanted: SortedMap<DocId, Purpose>,
     subscribing: Vec<BoxFuture<'static, ()>>,
     /// The documents in the fetch that is running, apart from those that are only checked.
-    fetching: Option<BTreeMap<DocId, Purpose>>,
+    fetching: Option<SortedMap<DocId, Purpose>>,
     /// The documents that the present check has not reached yet.
     unchecked: Vec<DocId>,
     is_checking_prefixes: bool,
     /// The prefixes that are listed again in a new generation. Until then, their horizons mean nothing.
-    relisting: BTreeSet<String>,
+    relisting: SortedSet<String>,
     /// The documents with updates that wait for an earlier one, and when they are fetched.
-    gaps: BTreeSet<DocId>,
+    gaps: SortedSet<DocId>,
     gaps_at: Option<Millis>,
     tick_at: Millis,
     /// `None` if a check is due at once.
@@ -117,7 +117,7 @@ pub(in crate::lane::driver) struct Follower {
     swept_at: Millis,
     signals: Vec<Signal>,
     /// The documents that the node waits for.
-    loading: BTreeSet<DocId>,
+    loading: SortedSet<DocId>,
     failed_fetches: Retries<Purpose>,
     failed_loads: Retries<()>,
     damage: Damage,
@@ -134,20 +134,20 @@ impl Follower {
             queries: Queries::new(lane, Arc::clone(&store)),
             store,
             set: WorkingSet::default(),
-            commands: BTreeMap::new(),
-            wanted: BTreeMap::new(),
+            commands: SortedMap::new(),
+            wanted: SortedMap::new(),
             subscribing: Vec::new(),
             fetching: None,
             unchecked: Vec::new(),
             is_checking_prefixes: false,
-            relisting: BTreeSet::new(),
-            gaps: BTreeSet::new(),
+            relisting: SortedSet::new(),
+            gaps: SortedSet::new(),
             gaps_at: None,
             tick_at: 0,
             checked_at: None,
             swept_at: 0,
             signals: Vec::new(),
-            loading: BTreeSet::new(),
+            loading: SortedSet::new(),
             failed_fetches: Retries::default(),
             failed_loads: Retries::default(),
             damage: Damage::default(),
@@ -410,7 +410,7 @@ impl Follower {
     }
 
     /// Stops counting a link that has held these documents and prefixes.
-    pub(super) fn release(&mut self, now: Millis, names: &BTreeSet<DocId>, prefixes: &BTreeSet<String>) {
+    pub(super) fn release(&mut self, now: Millis, names: &SortedSet<DocId>, prefixes: &SortedSet<String>) {
         names.iter().for_each(|doc| self.set.release(now, doc));
         prefixes.iter().for_each(|prefix| self.set.release_prefix(now, prefix));
     }
@@ -566,7 +566,7 @@ impl Follower {
         if self.fetching.is_some() || self.wanted.is_empty() && self.unchecked.is_empty() {
             return;
         }
-        let mut purposes = BTreeMap::new();
+        let mut purposes = SortedMap::new();
         while purposes.len() < MAX_WANTS
             && let Some((doc, purpose)) = self.wanted.pop_first()
         {
@@ -601,7 +601,7 @@ impl Follower {
         found: Vec<(DocId, Update)>,
     ) -> Vec<Command> {
         let (mut purposes, mut found) =
-            (self.fetching.take().unwrap_or_default(), BTreeMap::from_iter(found));
+            (self.fetching.take().unwrap_or_default(), SortedMap::from_iter(found));
         let (mut has_gone_back, mut commands) = (false, Vec::new());
         for Want { doc, known, .. } in wants {
             let (purpose, update) = (purposes.remove(doc).unwrap_or_default(), found.remove(doc));
@@ -757,7 +757,8 @@ impl Follower {
             commands.retain(|(since, _)| now < since + REQUEST_PATIENCE);
             !commands.is_empty()
         });
-        for purpose in self.wanted.values_mut().chain(self.fetching.iter_mut().flat_map(BTreeMap::values_mut))
+        for purpose in
+            self.wanted.values_mut().chain(self.fetching.iter_mut().flat_map(SortedMap::values_mut))
         {
             purpose.refreshes.retain(|(since, _)| now < since + REQUEST_PATIENCE);
         }

@@ -1,8 +1,9 @@
 //! [`LinkHolds`]: follows the documents that links use, and holds back their messages until the node knows these documents.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::{Access, Config, DocId, Input, Interest, LinkId, Millis};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -23,16 +24,16 @@ pub(in crate::lane::driver) enum Admission {
 /// What the links of a lane use of a shared store. With any other store it stays empty.
 #[derive(Default)]
 pub(in crate::lane::driver) struct LinkHolds {
-    held: BTreeMap<LinkId, Held>,
+    held: SortedMap<LinkId, Held>,
     /// The messages that wait, with what each needs. Their permits stop the connections from reading more.
-    waiting: BTreeMap<LinkId, VecDeque<(Interest, Bytes, OwnedSemaphorePermit)>>,
+    waiting: SortedMap<LinkId, VecDeque<(Interest, Bytes, OwnedSemaphorePermit)>>,
 }
 
 /// What a link has used.
 #[derive(Default)]
 struct Held {
-    names: BTreeSet<DocId>,
-    prefixes: BTreeSet<String>,
+    names: SortedSet<DocId>,
+    prefixes: SortedSet<String>,
 }
 
 impl Held {

@@ -1,7 +1,6 @@
 //! [`Retries`]: the documents whose reads have failed, and when each is tried again. It does no I/O.
 
-use std::collections::BTreeMap;
-
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Millis};
 use sync_daemon_store::backoff::Backoff;
 
@@ -16,11 +15,11 @@ struct Retry<T> {
     next: Option<(Millis, T)>,
 }
 
-pub(super) struct Retries<T>(BTreeMap<DocId, Retry<T>>);
+pub(super) struct Retries<T>(SortedMap<DocId, Retry<T>>);
 
 impl<T> Default for Retries<T> {
     fn default() -> Self {
-        Retries(BTreeMap::new())
+        Retries(SortedMap::new())
     }
 }
 

@@ -1,8 +1,7 @@
 //! [`WorkingSet`]: the documents and prefixes that a lane follows, and how far it has come in each. It does no I/O.
 
-use std::collections::BTreeMap;
-
 use crdt::VersionVector;
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Kind, Millis};
 use sync_daemon_store::storage::shared::{Subscription, Update};
 use tokio::sync::oneshot;
@@ -93,8 +92,8 @@ pub(super) struct Sweep {
 
 #[derive(Debug, Default)]
 pub(super) struct WorkingSet {
-    docs: BTreeMap<DocId, Tracked>,
-    prefixes: BTreeMap<String, Prefix>,
+    docs: SortedMap<DocId, Tracked>,
+    prefixes: SortedMap<String, Prefix>,
 }
 
 impl WorkingSet {

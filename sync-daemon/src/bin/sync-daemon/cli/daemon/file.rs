@@ -1,10 +1,10 @@
 //! Reads the configuration file. Errors name the line, but never quote it, because it may contain a secret.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail};
+use crdt::sorted::SortedMap;
 use toml::de::{DeTable, DeValue};
 
 use super::schema::Setting;
@@ -21,7 +21,7 @@ pub(super) struct Entry {
 }
 
 /// Returns the entries of the file by the [key](Setting::key) of their setting.
-pub(super) fn read(path: &Path, settings: &[Setting]) -> anyhow::Result<BTreeMap<String, Entry>> {
+pub(super) fn read(path: &Path, settings: &[Setting]) -> anyhow::Result<SortedMap<String, Entry>> {
     let text = read_text(path);
     let text = text.with_context(|| format!("cannot read the configuration file {}", path.display()))?;
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
@@ -37,7 +37,7 @@ pub(super) fn read(path: &Path, settings: &[Setting]) -> anyhow::Result<BTreeMap
 
     let mut in_order = Vec::from_iter(table.get_ref());
     in_order.sort_by_key(|(key, _)| key.span().start);
-    let mut entries: BTreeMap<String, Entry> = BTreeMap::new();
+    let mut entries: SortedMap<String, Entry> = SortedMap::new();
     for (key, value) in in_order {
         let line = line_at(key.span().start);
         if value.get_ref().is_table() {

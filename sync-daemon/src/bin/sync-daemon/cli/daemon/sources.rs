@@ -1,6 +1,5 @@
 //! Merges the sources of settings. A flag overrides the environment, which overrides the configuration file.
 
-use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -8,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use crdt::sorted::SortedSet;
 
 use super::args::Settings;
 use super::file;
@@ -121,7 +121,7 @@ impl Value {
         let given = Vec::from_iter(given.iter().map(|item| if is_verbatim { item } else { trim(item) }));
         // A list of nothing but empty entries is checked too: `--only ""` must not stand for all documents.
         let skips_empty = setting.is_list() && given.iter().any(|item| !item.is_empty());
-        let mut seen = BTreeSet::new();
+        let mut seen = SortedSet::new();
         for item in given.into_iter().filter(|item| !(skips_empty && item.is_empty())) {
             let item = setting.check(item).map_err(|cause| {
                 let message = value.describe_error(Some(item), cause);

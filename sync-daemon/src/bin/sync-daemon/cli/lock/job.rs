@@ -3,7 +3,6 @@
 //! The command gets a process group of its own, which a signal reaches as a whole. But such a group could not read from
 //! the terminal. So if there is a terminal, the command stays in the group of `lock`, and its descendants are looked up.
 
-use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -12,6 +11,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use crdt::sorted::SortedSet;
 use rustix::process::{self, Pid, Signal};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{self, SignalKind};
@@ -48,7 +48,7 @@ impl Job {
         signals.push(listen(Signal::HUP)?);
         let root = child.id().and_then(|id| id.try_into().ok());
         let root = root.ok_or_else(|| io::Error::other("it has no process id"))?;
-        let processes = Processes { is_group, root, members: BTreeSet::from([root]) };
+        let processes = Processes { is_group, root, members: SortedSet::from([root]) };
         let watchdog = processes.spawn_watchdog().inspect_err(|error| {
             errln!("warning: the command would outlive a killed `lock`, because its watchdog cannot start: {error}");
         });
@@ -115,7 +115,7 @@ pub(in crate::cli) struct Processes {
     root: i32,
     /// Without a group, the processes found so far. They are remembered because orphans get another parent.
     #[arg(skip)]
-    members: BTreeSet<i32>,
+    members: SortedSet<i32>,
 }
 
 impl Processes {

@@ -1,7 +1,6 @@
 //! [`Report`]: tells the user what has become of each document as it happens, and counts the outcomes.
 
-use std::collections::BTreeMap;
-
+use crdt::sorted::SortedMap;
 use serde::Serialize;
 use serde_json::json;
 
@@ -58,12 +57,12 @@ pub(super) struct Report {
     is_json: bool,
     progress: Progress,
     expected: u64,
-    counts: BTreeMap<Outcome, u64>,
+    counts: SortedMap<Outcome, u64>,
 }
 
 impl Report {
     pub(super) fn new(activity: &'static str, expected: u64, is_json: bool) -> Self {
-        Report { is_json, progress: Progress::new(activity), expected, counts: BTreeMap::new() }
+        Report { is_json, progress: Progress::new(activity), expected, counts: SortedMap::new() }
     }
 
     pub(super) fn add(&mut self, row: &Row) -> anyhow::Result<()> {

@@ -1,9 +1,10 @@
 //! The `sigkill`, `eio` and `enospc` attacks, which use `strace` to inject a fault at each disk operation in
 //! turn.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
+
+use crdt::sorted::SortedMap;
 
 use super::target::{RunOutcome, Target, Wrapper};
 use super::{ChaosArgs, Tally, is_installed, progress, temp_dir};
@@ -100,10 +101,10 @@ impl std::fmt::Display for FaultSite<'_> {
 }
 
 /// `strace` counts per thread, so return the count of the busiest one.
-type Counts = BTreeMap<String, usize>;
+type Counts = SortedMap<String, usize>;
 
 fn busiest(log: &Path) -> std::io::Result<Counts> {
-    let mut counts: BTreeMap<(String, String), usize> = BTreeMap::new();
+    let mut counts: SortedMap<(String, String), usize> = SortedMap::new();
     for line in std::fs::read_to_string(log)?.lines() {
         // A line looks like `1234  fdatasync(9) = 0`.
         let Some((thread, rest)) = line.split_once(char::is_whitespace) else { continue };
@@ -112,7 +113,7 @@ fn busiest(log: &Path) -> std::io::Result<Counts> {
             *counts.entry((call.to_owned(), thread.to_owned())).or_default() += 1;
         }
     }
-    let mut busiest = BTreeMap::new();
+    let mut busiest = SortedMap::new();
     for ((call, _), n) in counts {
         let most = busiest.entry(call).or_insert(0);
         *most = n.max(*most);

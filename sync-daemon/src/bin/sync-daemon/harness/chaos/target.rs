@@ -1,7 +1,6 @@
 //! The target of the single-daemon attacks. It runs a daemon under a fault while a client writes to it, then
 //! restarts the daemon and verifies its data.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -9,6 +8,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
+use crdt::sorted::SortedSet;
 use crdt::sync::{DocId, Interest};
 use serde_json::Value;
 use sync_daemon::{Outcome, Peer, PeerConfig, WriteConcern, http};
@@ -66,13 +66,13 @@ pub(super) struct Target {
     /// The payload of an edit, in bytes.
     padding: usize,
     written: u64,
-    durable: BTreeSet<u64>,
+    durable: SortedSet<u64>,
 }
 
 impl Target {
     pub(super) fn new(dir: &Path) -> anyhow::Result<Self> {
         let address = sync_daemon::free_address()?;
-        Ok(Target { dir: dir.to_owned(), address, padding: 0, written: 0, durable: BTreeSet::new() })
+        Ok(Target { dir: dir.to_owned(), address, padding: 0, written: 0, durable: SortedSet::new() })
     }
 
     /// Sets the payload of each edit, in bytes.
@@ -291,7 +291,7 @@ impl Target {
 }
 
 /// The numbers of the edits in one of the document's maps.
-fn keys(doc: &Value, side: &str) -> BTreeSet<u64> {
+fn keys(doc: &Value, side: &str) -> SortedSet<u64> {
     let entries = doc[side].as_object().into_iter().flatten();
     entries.filter_map(|(key, _)| key.parse().ok()).collect()
 }

@@ -1,10 +1,11 @@
 //! Measures replication in the demo. A read-only client on each daemon records when each write arrives there,
 //! which gives the progress of every daemon and the latency of every write.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use crdt::sorted::SortedMap;
 use crdt::sync::{DocId, Interest};
 use crdt::{ReplicaId, VersionVector};
 use sync_daemon::{Event, Peer, PeerConfig};
@@ -14,11 +15,11 @@ use tokio::sync::broadcast::error::RecvError;
 #[derive(Debug, Default)]
 pub(crate) struct Record {
     /// What the observer of each node has, by node and document.
-    pub(crate) known: Vec<BTreeMap<DocId, VersionVector>>,
+    pub(crate) known: Vec<SortedMap<DocId, VersionVector>>,
     /// Everything that writers have written.
-    pub(crate) written: BTreeMap<DocId, VersionVector>,
+    pub(crate) written: SortedMap<DocId, VersionVector>,
     /// For each document and author, the writes that some node has not received yet.
-    in_flight: BTreeMap<(DocId, ReplicaId), InFlight>,
+    in_flight: SortedMap<(DocId, ReplicaId), InFlight>,
     /// How long writes took to reach nodes other than the writer's, in microseconds.
     pub(crate) latencies: Vec<u64>,
     pub(crate) edits: u64,
@@ -44,7 +45,7 @@ pub(crate) fn lock(record: &SharedRecord) -> std::sync::MutexGuard<'_, Record> {
 
 impl Record {
     pub(crate) fn new(nodes: usize) -> SharedRecord {
-        Arc::new(Mutex::new(Record { known: vec![BTreeMap::new(); nodes], ..Record::default() }))
+        Arc::new(Mutex::new(Record { known: vec![SortedMap::new(); nodes], ..Record::default() }))
     }
 
     /// Records edits that end with event `to`, about to be sent from `node`.
@@ -89,7 +90,7 @@ impl Record {
     }
 
     /// Whether a node has everything of `target`.
-    pub(crate) fn covers(&self, node: usize, target: &BTreeMap<DocId, VersionVector>) -> bool {
+    pub(crate) fn covers(&self, node: usize, target: &SortedMap<DocId, VersionVector>) -> bool {
         let known = self.known.get(node);
         target.iter().all(|(doc, version)| {
             known.and_then(|docs| docs.get(doc)).is_some_and(|known| known.covers(version))

@@ -1,7 +1,8 @@
 //! The soak test's random fault schedule: kills, pauses, and link failures.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
+
+use crdt::sorted::SortedMap;
 
 use crate::harness::cluster::{Cluster, LinkCondition};
 
@@ -19,7 +20,7 @@ pub(super) struct Faults {
     rng: fastrand::Rng,
     per_minute: f64,
     active: Vec<(Duration, Fault)>,
-    pub(super) counts: BTreeMap<&'static str, u64>,
+    pub(super) counts: SortedMap<&'static str, u64>,
     /// When nodes were killed, for the diagram.
     pub(super) kills: Vec<Duration>,
 }
@@ -27,7 +28,7 @@ pub(super) struct Faults {
 impl Faults {
     pub(super) fn new(per_minute: f64, seed: u64) -> Self {
         let rng = fastrand::Rng::with_seed(seed);
-        Faults { rng, per_minute, active: Vec::new(), counts: BTreeMap::new(), kills: Vec::new() }
+        Faults { rng, per_minute, active: Vec::new(), counts: SortedMap::new(), kills: Vec::new() }
     }
 
     /// Ends the faults that are over, and begins new ones now and then.

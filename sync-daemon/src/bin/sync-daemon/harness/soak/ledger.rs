@@ -1,9 +1,9 @@
 //! Records which edits were written and which were acknowledged as durable, and checks the daemons against
 //! that.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crdt::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 use crdt::{ReplicaId, VersionVector};
 use serde_json::Value;
@@ -21,16 +21,16 @@ struct Account {
 
 /// Edits since the writer's last restart that are not durable yet: the last event of each, its slot, its
 /// vote.
-type Unacked = BTreeMap<(DocId, ReplicaId), Vec<(u64, i64, i64)>>;
+type Unacked = SortedMap<(DocId, ReplicaId), Vec<(u64, i64, i64)>>;
 
 #[derive(Debug, Default)]
 struct Ledger {
-    accounts: BTreeMap<(DocId, usize), Account>,
+    accounts: SortedMap<(DocId, usize), Account>,
     unacked: Unacked,
     /// The events that were reported durable.
-    durable: BTreeMap<DocId, VersionVector>,
+    durable: SortedMap<DocId, VersionVector>,
     /// Deletions: the author, the event, and whether it was reported durable.
-    deletions: BTreeMap<DocId, (ReplicaId, u64, bool)>,
+    deletions: SortedMap<DocId, (ReplicaId, u64, bool)>,
     edits: u64,
     durable_edits: u64,
     writers_started: u64,
@@ -100,7 +100,7 @@ impl SharedLedger {
     /// What any daemon lacks, or has although nobody wrote it.
     pub(super) async fn check(&self, cluster: &Cluster) -> anyhow::Result<Vec<String>> {
         let accounts = self.lock().accounts.clone();
-        let docs: std::collections::BTreeSet<DocId> = accounts.keys().map(|(doc, _)| doc.clone()).collect();
+        let docs: SortedSet<DocId> = accounts.keys().map(|(doc, _)| doc.clone()).collect();
         let has_durable_edits =
             |doc: &DocId| accounts.iter().any(|((id, _), account)| id == doc && account.slot.1 > 0);
         let mut problems = Vec::new();

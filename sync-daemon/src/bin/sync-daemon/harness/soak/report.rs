@@ -1,9 +1,9 @@
 //! Samples the daemons' memory use during the soak test, and prints the results.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use serde::Serialize;
 
 use super::SoakArgs;
@@ -110,7 +110,7 @@ fn resident_kib(pid: u32) -> Option<u64> {
     line.trim().trim_end_matches("kB").trim().parse().ok()
 }
 
-fn listed(counts: &BTreeMap<&'static str, u64>) -> String {
+fn listed(counts: &SortedMap<&'static str, u64>) -> String {
     let all: Vec<String> = counts.iter().map(|(name, n)| format!("{n} {name}")).collect();
     if all.is_empty() { "none".into() } else { all.join(", ") }
 }
@@ -140,7 +140,7 @@ pub(super) struct Report {
     durable: u64,
     lives: u64,
     deletions: usize,
-    faults: BTreeMap<&'static str, u64>,
+    faults: SortedMap<&'static str, u64>,
     settled_after_seconds: Option<f64>,
     missing: Vec<String>,
     memory_kib_first_third: u64,

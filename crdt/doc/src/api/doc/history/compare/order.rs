@@ -1,9 +1,8 @@
 //! Finds the list elements and tree nodes that have to move between two states.
 
-use std::collections::BTreeMap;
-
 use crdt_core::Dot;
 use crdt_core::tree::NodeId;
+use crdt_core::util::sorted::SortedMap;
 
 use crate::api::reconcile::longest_ascending;
 use crate::change::TreePatch;
@@ -11,7 +10,7 @@ use crate::read::tree::TreeView;
 
 /// The most items that can stay where they are, each with its index in `old` and in `new`, in order.
 pub(super) fn kept(old: &[Dot], new: &[Dot]) -> Vec<(usize, usize)> {
-    let old_index: BTreeMap<Dot, usize> = old.iter().copied().zip(0..).collect();
+    let old_index: SortedMap<Dot, usize> = old.iter().copied().zip(0..).collect();
     let common: Vec<(usize, usize)> =
         new.iter().zip(0..).filter_map(|(id, at_new)| Some((*old_index.get(id)?, at_new))).collect();
     let in_old: Vec<usize> = common.iter().map(|(at_old, _)| *at_old).collect();
@@ -24,7 +23,7 @@ pub(super) fn kept(old: &[Dot], new: &[Dot]) -> Vec<(usize, usize)> {
 /// have left the removed ones.
 pub(super) fn reshape(old: &TreeView<'_>, new: &TreeView<'_>) -> Vec<TreePatch> {
     // The children of each parent, as the patches so far have left them.
-    let mut children: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
+    let mut children: SortedMap<_, Vec<NodeId>> = SortedMap::new();
     old.walk().for_each(|(_, node)| children.entry(old.parent(node)).or_default().push(node));
     let mut patches = Vec::new();
     for parent in std::iter::once(None).chain(new.walk().map(|(_, node)| Some(node))) {

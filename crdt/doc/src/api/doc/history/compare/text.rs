@@ -1,8 +1,9 @@
 //! The patches between two states of a text: first those of its characters, then those of their attributes.
 
-use std::collections::BTreeMap;
 use std::iter::repeat_n;
 use std::ops::Range;
+
+use crdt_core::util::sorted::SortedMap;
 
 use super::Place;
 use crate::api::reconcile::diff_text;
@@ -83,7 +84,7 @@ fn changed_attributes<'a>(
     origins: &[Option<usize>],
     new: &[TextSpan<'a>],
 ) -> Vec<Changed<'a>> {
-    let (mut changed, mut last_of_key) = (Vec::<Changed<'a>>::new(), BTreeMap::new());
+    let (mut changed, mut last_of_key) = (Vec::<Changed<'a>>::new(), SortedMap::new());
     let (plain, origin) = (Attributes::default(), |pos: usize| origins.get(pos).copied().flatten());
     for span in new {
         let Range { mut start, end } = span.range();
