@@ -2,6 +2,8 @@
 //! it can, merges identical functions.
 //!
 //! Settings in the workspace's profile would not do, because Cargo leaves that profile out of the package.
+//!
+//! It also passes the level of optimization to the program, whose demo says when its times mean little.
 
 use std::env::var;
 use std::process::Command;
@@ -10,6 +12,7 @@ const FOLD_IDENTICAL_CODE: &str = "-Wl,--icf=all";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    println!("cargo::rustc-env=OPT_LEVEL={}", var("OPT_LEVEL").unwrap_or_default());
     let is = |name: &str, value: &str| var(name).is_ok_and(|actual| actual == value);
     // On macOS and Windows the linker has no such options, or keeps the symbols in another file.
     if is("PROFILE", "release") && is("DEBUG", "false") && is("CARGO_CFG_TARGET_OS", "linux") {

@@ -29,7 +29,8 @@ function runOnce(command, cwd, result) {
 function startDaemon() {
   const args = ['run', '--listen', '127.0.0.1:0', '--data-dir', join(dataDir, 'daemon'), '--keys', keyFile, '--log-level', 'warn']
   const { SYNC_DAEMON: built, ...env } = process.env
-  const cargoArgs = ['run', '--manifest-path', join(root, '../../Cargo.toml'), '--package', 'sync-daemon', '--bin', 'sync-daemon', '--']
+  // The README's first command uses the same profile, so its build is reused.
+  const cargoArgs = ['run', '--profile', 'quick', '--manifest-path', join(root, '../../Cargo.toml'), '--package', 'sync-daemon', '--bin', 'sync-daemon', '--']
   const daemon = spawn(built ?? 'cargo', built ? args : [...cargoArgs, ...args], { env, stdio: ['ignore', 'pipe', 'inherit'] })
 
   daemon.on('error', (error) => {

@@ -45,13 +45,18 @@ fn it_converges_through_faults() {
     for part in ["<!doctype html>", "<svg", "polyline", "CONVERGED 3/3", "kill n3"] {
         assert!(html.contains(part), "{part}");
     }
+    let is_optimized = env!("OPT_LEVEL") != "0";
+    assert_eq!(summary["optimized"], is_optimized);
+    assert_eq!(html.contains("unoptimized build"), !is_optimized);
     assert!(!html.contains("http://") && !html.contains("<script"), "one file, nothing from elsewhere");
 }
 
 #[test]
 fn it_says_when_it_does_not_converge() {
-    demo(&["--topology", "pair", "--script", "cut n1 n2; write n1 5; expect converged 300ms", "--plain"])
-        .says(3, "FAILED: not converged within 300ms");
+    let finished =
+        demo(&["--topology", "pair", "--script", "cut n1 n2; write n1 5; expect converged 300ms", "--plain"]);
+    finished.says(3, "FAILED: not converged within 300ms");
+    assert_eq!(finished.out.contains("unoptimized build"), env!("OPT_LEVEL") == "0");
 }
 
 /// The demo waited for ever for what an author had seen, when the script had cut that author off.

@@ -556,6 +556,7 @@ impl Demo {
             nodes: self.cluster.members.len(),
             topology,
             fleet: self.cluster.servers.is_some(),
+            optimized: report::IS_OPTIMIZED,
             trace,
             seconds: self.started.elapsed().as_secs_f64(),
             edits,

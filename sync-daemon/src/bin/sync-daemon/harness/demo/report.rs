@@ -10,6 +10,12 @@ use serde::Serialize;
 use super::observe::Sample;
 use crate::output::{self, WriteError};
 
+/// Whether this program, and so each daemon of the demo, was compiled with optimization.
+pub(crate) const IS_OPTIMIZED: bool = !matches!(env!("OPT_LEVEL").as_bytes(), b"0");
+
+const UNOPTIMIZED: &str =
+    "These times come from an unoptimized build. A release build is several times as fast.";
+
 /// All measurements.
 #[derive(Debug, Serialize)]
 pub(crate) struct Summary {
@@ -19,6 +25,8 @@ pub(crate) struct Summary {
     /// The members of a fleet have no links to each other, so their counts of frames and bytes are 0.
     pub(crate) fleet: bool,
     pub(crate) trace: String,
+    /// The times of an unoptimized build say little about the daemon.
+    pub(crate) optimized: bool,
     pub(crate) seconds: f64,
     /// Transactions written.
     pub(crate) edits: u64,
@@ -114,6 +122,9 @@ impl Summary {
             table.add_row([name, value].map(|cell| output::escape(&cell)));
         }
         table.lines().try_for_each(|line| output::line(&line))?;
+        if !self.optimized {
+            output::line(UNOPTIMIZED)?;
+        }
         output::line(&self.verdict())
     }
 
@@ -130,13 +141,14 @@ impl Summary {
             let _ = write!(rows, "<tr><th>{}</th><td>{}</td></tr>", escape(&name), escape(&value));
         }
         let state = if self.converged { "good" } else { "bad" };
+        let note = if self.optimized { String::new() } else { format!("<p class=note>{UNOPTIMIZED}</p>") };
         format!(
             "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content=\"width=device-width\">\
              <title>sync-daemon demo</title><style>{STYLE}</style><main>\
              <h1>{} daemons, {}</h1><p>{}</p><p class={state}><strong>{}</strong></p>\
              <h2>Topology</h2>{}<h2>Replication progress</h2>{}\
              <p class=note>Each line shows how many events one daemon had received. The grey area shows the events \
-             written by then. Vertical lines mark the faults.</p><h2>Results</h2><table>{rows}</table></main></html>",
+             written by then. Vertical lines mark the faults.</p><h2>Results</h2><table>{rows}</table>{note}</main></html>",
             self.nodes,
             escape(&self.topology),
             escape(&self.trace),
