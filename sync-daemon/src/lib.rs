@@ -67,7 +67,7 @@ mod config;
 pub mod feed;
 #[cfg(feature = "fleet")]
 pub mod fleet;
-#[cfg(feature = "cli")]
+#[cfg(feature = "small-cli")]
 #[doc(hidden)] // for the program, tests and benchmarks
 pub mod http;
 pub mod lease;

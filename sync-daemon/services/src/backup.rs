@@ -19,8 +19,10 @@ pub mod source;
 #[cfg(feature = "tools")]
 pub use decode::ReadError;
 pub use record::MAGIC;
+#[cfg(all(feature = "tools", feature = "fleet"))]
+pub use restore::database::restore_to_database;
 #[cfg(feature = "tools")]
-pub use restore::{Incomplete, RestoreError, Summary, check, restore, restore_to_database, verify_store};
+pub use restore::{Incomplete, RestoreError, Summary, check, restore, verify_store};
 #[cfg(feature = "tools")]
 pub use sync_daemon_store::embedded::verify::{Findings, Problem, Remedy, VerifyError};
 

@@ -5,7 +5,7 @@
 #![allow(missing_docs, missing_debug_implementations)] // most items are public only for the crates above
 #![allow(rustdoc::private_intra_doc_links)] // these pages are for contributors
 // Some helpers have callers only behind a feature.
-#![cfg_attr(not(all(feature = "gateways", feature = "tools")), allow(dead_code))]
+#![cfg_attr(not(all(feature = "fleet", feature = "gateways", feature = "tools")), allow(dead_code))]
 
 pub mod accounting;
 pub mod attachments;

@@ -20,6 +20,7 @@ mod peers;
 mod remote;
 mod revoke;
 mod session;
+#[cfg_attr(not(feature = "transfer"), path = "cli/without_transfer.rs")]
 mod transfer;
 mod typed;
 mod values;

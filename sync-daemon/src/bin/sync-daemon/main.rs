@@ -7,6 +7,7 @@
 
 mod cli;
 mod exit_code;
+mod features;
 mod harness;
 mod input;
 mod output;

@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use sync_daemon::backup::{self, Incomplete, RestoreError, Summary};
-use sync_daemon::fleet::StoreUrl;
 
 use super::SUCCESS;
 use super::client::Client;
 use super::maintenance::refuse_url;
+use crate::features::{StoreUrl, restore_to_database};
 use crate::output::{errln, outln};
 use progress::{Progress, count, date, size};
 
@@ -117,9 +117,7 @@ async fn restore(
         let show = |summary: &Summary| progress.show_backup(summary);
         match target {
             Target::Directory(dir) => backup::restore(input, &dir, incomplete, show),
-            Target::Database(url) => {
-                backup::restore_to_database(input, &url, ca.as_deref(), incomplete, show)
-            }
+            Target::Database(url) => restore_to_database(input, &url, ca.as_deref(), incomplete, show),
         }
     });
     let summary = match restored.await? {

@@ -17,7 +17,7 @@ mod version_args;
 mod webhook_args;
 
 use anyhow::Context;
-use sync_daemon::{Peer, PeerConfig, PeerOptions, http};
+use sync_daemon::{Peer, http};
 use tokio::sync::mpsc;
 
 use super::log::{Log, LogLevel};
@@ -47,15 +47,15 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         Peer::check_settings(&config.peer, &config.options)?;
         http::check_certificates(&config.peer)?;
         config.check_data_dir()?;
-        if let Some(store) = &config.options.store {
+        if let Some(store) = &config.settings.store {
             store.check(config.peer.credentials.authority.as_deref())?;
         }
-        if let Some(bus) = &config.options.bus {
+        if let Some(bus) = &config.settings.bus {
             bus.check(config.peer.credentials.authority.as_deref())?;
         }
     }
     if args.prints_config() {
-        show::print(&config.values, &config.options)?;
+        show::print(&config.values, &config.settings)?;
         return Ok(SUCCESS);
     } else if args.checks_config() {
         output::line("the configuration is valid")?;
@@ -83,7 +83,7 @@ async fn serve(args: RunArgs, mut config: Config, level: LogLevel, hangup: Hangu
         // Recovering a store can take long, and may be interrupted at any point.
         () = shutdown.recv() => return Ok(()),
     };
-    let banner = banner(&config.peer, &config.options, &peer.status().await?.address);
+    let banner = banner(&config, &peer.status().await?.address);
     // Standard output is often the same pipe or file as the log, and must not stop the daemon either.
     tokio::task::spawn_blocking(move || {
         if let Err(error) = banner.iter().try_for_each(|line| output::line(line)) {
@@ -124,16 +124,17 @@ async fn stop(peer: &Peer, settings: &args::Settings) {
 }
 
 /// The startup banner. Scripts parse its first line, so that line must not change.
-fn banner(config: &PeerConfig, options: &PeerOptions, url: &str) -> Vec<String> {
+fn banner(config: &Config, url: &str) -> Vec<String> {
+    let Config { peer: config, options, settings, .. } = config;
     let version = env!("CARGO_PKG_VERSION");
     let mut lines = vec![format!("sync-daemon {version} is {:?}, ready at {url}", config.name)];
-    lines.push(match (&options.store, &config.data_dir) {
+    lines.push(match (&settings.store, &config.data_dir) {
         (Some(store), _) => format!("  storage     {store}"),
         (None, Some(dir)) => format!("  storage     {}", dir.display()),
         (None, None) => "  storage     in memory only; documents are lost on exit".to_owned(),
     });
-    lines.extend(options.store.as_ref().map(|_| {
-        match &options.bus {
+    lines.extend(settings.store.as_ref().map(|_| {
+        match &settings.bus {
             Some(bus) => format!("  bus         {bus}"),
             None => "  bus         none; one daemon of this database is active, and the others are standbys"
                 .to_owned(),

@@ -2,6 +2,7 @@
 //! each link goes through a proxy that can inject network faults.
 
 mod proxy;
+#[cfg_attr(not(feature = "fleet"), path = "cluster/without_servers.rs")]
 mod servers;
 pub(crate) mod topology;
 
@@ -19,7 +20,7 @@ use tokio::process::{Child, Command};
 
 pub(crate) use proxy::LinkCondition;
 use proxy::Proxy;
-pub(crate) use servers::{Server, Servers};
+pub(crate) use servers::Servers;
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long dropping a cluster waits for its killed daemons to exit.
@@ -28,6 +29,22 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 const LOG: &str = "log";
 /// The file extension of the directory that has a backup of a daemon's store.
 const BACKUP: &str = "backup";
+
+/// One of the [`Servers`] of a fleet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Server {
+    Database,
+    Bus,
+}
+
+impl Server {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Server::Database => "database",
+            Server::Bus => "bus",
+        }
+    }
+}
 
 /// A daemon in a process of its own.
 #[derive(Debug)]

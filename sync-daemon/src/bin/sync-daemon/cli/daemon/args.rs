@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use clap::Args;
 use crdt::sync::DocId;
-use sync_daemon::fleet::{BusUrl, StoreUrl};
 
 use super::auth_args::AuthArgs;
 use super::quota_args::QuotaArgs;
@@ -17,6 +16,7 @@ use super::version_args::VersionArgs;
 use super::webhook_args::WebhookArgs;
 use crate::cli::client::CredentialArgs;
 use crate::cli::log::{self, LogFormat};
+use crate::features::{BusUrl, StoreUrl};
 
 const MAX_CLUSTER_SIZE: u16 = 1000;
 

@@ -170,7 +170,11 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     let stems = |list: &[String]| list.iter().map(|it| it.trim_end_matches('*').to_owned()).collect();
     options.allow_relay = stems(&settings.allow_relay);
     options.strict_authors = stems(&settings.strict_authors);
-    (options.store, options.bus) = (settings.store.clone(), settings.bus.clone());
+    #[cfg(feature = "fleet")]
+    {
+        options.store.clone_from(&settings.store);
+        options.bus.clone_from(&settings.bus);
+    }
     let decider = settings.decider.as_deref().filter(|decider| !decider.trim().is_empty());
     options.decider =
         decider.map(str::parse).transpose().map_err(|error| values.invalid("decider", error))?;

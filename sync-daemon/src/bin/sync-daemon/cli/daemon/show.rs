@@ -2,8 +2,7 @@
 
 use std::ffi::OsString;
 
-use sync_daemon::PeerOptions;
-
+use super::args::Settings;
 use super::sources::{Value, Values};
 use crate::output::{WriteError, outln};
 
@@ -14,7 +13,7 @@ const USUALLY_SINGLE: [&str; 2] = ["audience", "issuer"];
 const REDACTED: &str = "REDACTED";
 
 /// Prints the settings as a configuration file.
-pub(super) fn print(values: &Values, options: &PeerOptions) -> Result<(), WriteError> {
+pub(super) fn print(values: &Values, settings: &Settings) -> Result<(), WriteError> {
     let mut secrets = Vec::new();
     for value in values.iter().filter(|value| value.setting.is_in_file()) {
         match as_toml(value) {
@@ -25,8 +24,8 @@ pub(super) fn print(values: &Values, options: &PeerOptions) -> Result<(), WriteE
     }
     secrets.into_iter().try_for_each(|key| {
         let url = match key {
-            "store" => options.store.as_ref().map(|url| format!(" to {url}")),
-            "bus" => options.bus.as_ref().map(|url| format!(" to {url}")),
+            "store" => settings.store.as_ref().map(|url| format!(" to {url}")),
+            "bus" => settings.bus.as_ref().map(|url| format!(" to {url}")),
             _ => None,
         };
         outln!("# {key} is set{}; secrets are not printed.", url.unwrap_or_default())

@@ -3,20 +3,7 @@
 use anyhow::bail;
 use sync_daemon::fleet::local::{self, Postgres, Redis};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Server {
-    Database,
-    Bus,
-}
-
-impl Server {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Server::Database => "database",
-            Server::Bus => "bus",
-        }
-    }
-}
+use super::Server;
 
 /// Dropping it stops both servers and removes their files.
 ///
