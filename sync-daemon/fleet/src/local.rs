@@ -46,18 +46,18 @@ fn output(command: &mut Command) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// Starts a server that writes to `log`, and waits until it is ready.
-fn spawn(command: &mut Command, log: &Path, is_ready: &dyn Fn() -> bool) -> anyhow::Result<Child> {
+/// Starts a server that writes to `log`, and waits until `is_ready` accepts its process id.
+fn spawn(command: &mut Command, log: &Path, is_ready: &dyn Fn(u32) -> bool) -> anyhow::Result<Child> {
     let file = std::fs::File::options().create(true).append(true).open(log)?;
     let mut child = command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).spawn()?;
     let started = Instant::now();
-    while !is_ready() {
+    while !is_ready(child.id()) {
         if child.try_wait()?.is_some() || started.elapsed() > START_WITHIN {
             let _ = child.kill().and_then(|()| child.wait());
             let program = Path::new(command.get_program()).display();
             bail!("{program} did not start:\n{}", std::fs::read_to_string(log).unwrap_or_default());
         }
-        std::thread::sleep(Duration::from_millis(20));
+        std::thread::sleep(Duration::from_millis(10));
     }
     Ok(child)
 }

@@ -12,6 +12,9 @@ use tempfile::TempDir;
 #[cfg(unix)]
 const UNPRIVILEGED: u32 = 65_534;
 
+/// The index of the line in `postmaster.pid` that says whether the server accepts connections.
+const STATUS_LINE: usize = 7;
+
 /// The folder with `initdb` and the other programs. Debian keeps them off PATH.
 pub(super) fn programs() -> Option<PathBuf> {
     let on_path = on_path("initdb").and_then(|initdb| Some(initdb.canonicalize().ok()?.parent()?.to_owned()));
@@ -33,13 +36,13 @@ pub struct Postgres {
 impl Postgres {
     /// Creates and starts a server that lets the user `sync` in without a password.
     pub fn new() -> anyhow::Result<Self> {
-        let mut postgres = Postgres::initialized()?;
+        let mut postgres = Postgres::initialized(&[])?;
         postgres.start()?;
         Ok(postgres)
     }
 
     /// Like [`Self::new`], but copies the files that the first call has left in `cache`, which is quicker than
-    /// `initdb`. Such servers have the same system identifier, as if they had been restored from one backup.
+    /// `initdb`. Such servers have small buffers, and the same system identifier, as if they had been restored from one backup.
     pub fn from_template(cache: &Path) -> anyhow::Result<Self> {
         if cfg!(not(unix)) {
             return Postgres::new();
@@ -50,7 +53,10 @@ impl Postgres {
             cache.join(output(postgres.command("initdb")?.arg("--version"))?.replace(['/', ' '], "-"));
         if !template.exists() {
             let unfinished = tempfile::tempdir_in(cache)?;
-            copy(&Postgres::initialized()?.data_dir(), &unfinished.path().join("data"))?;
+            // A short test writes little, and would spend its time copying and clearing the default sizes.
+            let small = Postgres::initialized(&["--wal-segsize=1"])?;
+            small.configure("shared_buffers = 16MB")?;
+            copy(&small.data_dir(), &unfinished.path().join("data"))?;
             // This fails if another caller was quicker.
             let _ = std::fs::rename(unfinished.path().join("data"), &template);
         }
@@ -59,10 +65,10 @@ impl Postgres {
         Ok(postgres)
     }
 
-    fn initialized() -> anyhow::Result<Self> {
+    fn initialized(more_options: &[&str]) -> anyhow::Result<Self> {
         let postgres = Postgres::empty()?;
         let options = ["--username=sync", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync"];
-        output(postgres.command("initdb")?.args(options))?;
+        output(postgres.command("initdb")?.args(options).args(more_options))?;
         postgres.configure("listen_addresses = '127.0.0.1'\nunix_socket_directories = ''")?;
         Ok(postgres)
     }
@@ -128,10 +134,7 @@ impl Postgres {
     /// Starts the server unless it runs.
     pub fn start(&mut self) -> anyhow::Result<()> {
         if self.server.is_none() {
-            let is_ready = || {
-                self.command("pg_isready")
-                    .is_ok_and(|mut check| output(check.args(["-d", &self.url()])).is_ok())
-            };
+            let is_ready = |pid| self.is_ready(pid);
             let mut command = self.command("postgres")?;
             self.server = Some(spawn(
                 command.args(["-p", &self.port.to_string()]),
@@ -140,6 +143,16 @@ impl Postgres {
             )?);
         }
         Ok(())
+    }
+
+    /// Whether the server with this process id accepts connections. `pg_ctl` reads the same file, and running
+    /// `pg_isready` again and again would take more time than the start itself.
+    fn is_ready(&self, pid: u32) -> bool {
+        let file = std::fs::read_to_string(self.data_dir().join("postmaster.pid")).unwrap_or_default();
+        // A server that was killed leaves its file behind.
+        let is_ours = file.lines().next() == Some(&pid.to_string());
+        let status = file.lines().nth(STATUS_LINE).map(str::trim);
+        is_ours && status == Some("ready")
     }
 
     /// Ends the server as a crash would.

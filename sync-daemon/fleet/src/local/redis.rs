@@ -110,7 +110,7 @@ impl Redis {
             ]);
             command.arg(self.port.to_string()).args(&self.options);
             self.server =
-                Some(spawn(&mut command, &self.dir.path().join("log"), &|| self.command("PING").is_ok())?);
+                Some(spawn(&mut command, &self.dir.path().join("log"), &|_| self.command("PING").is_ok())?);
         }
         Ok(())
     }

@@ -64,25 +64,25 @@ fn every_flag_works_in_the_file_and_the_environment() {
     let flags = flags_in_help(&dir);
     assert!(flags.len() >= 28, "{flags:?}");
     let manual = include_str!("../../../../docs/reference/flags.md");
-    // Each flag gets the first of these values that it accepts, with the first of these companions that works.
+    // Each flag gets the first value for its placeholder that it accepts, with the first of these companions that works.
     let signing_secret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
     std::fs::write(dir.path().join("signing"), signing_secret).unwrap();
-    let values = [
-        "7",
-        "7s",
-        "7kB",
-        "secret",
-        "127.0.0.1:7",
-        "https://127.0.0.1:7",
-        "json",
-        "debug",
-        "yjs/=7d",
-        "a bytes=7",
-        "signing",
-        signing_secret,
-        "postgres://127.0.0.1:7",
-        "redis://127.0.0.1:7",
-    ];
+    let values_for = |placeholder: Option<&str>| match placeholder {
+        None => vec!["true"],
+        Some("ADDRESS" | "HOST:PORT") => vec!["127.0.0.1:7"],
+        Some("DURATION") => vec!["7s"],
+        Some("FILE") => vec!["secret", "signing"],
+        Some("FORMAT") => vec!["json"],
+        Some("LEVEL") => vec!["debug"],
+        Some("PREFIX=PERIOD" | "PREFIX=INTERVAL" | "CLAIM=VALUE") => vec!["yjs/=7d"],
+        Some("PREFIX LIMITS" | "SUBJECT LIMITS") => vec!["a bytes=7"],
+        Some("RATE") => vec!["7kB"],
+        Some("SECRET") => vec![signing_secret],
+        Some("URL" | "ORIGIN" | "FILE|URL") => {
+            vec!["https://127.0.0.1:7", "postgres://127.0.0.1:7", "redis://127.0.0.1:7"]
+        }
+        Some(_) => vec!["7", "yjs/"],
+    };
     let companions: [&[&str]; 7] = [
         &[],
         &["--keys=secret"],
@@ -96,7 +96,7 @@ fn every_flag_works_in_the_file_and_the_environment() {
     for (flag, placeholder, variable) in flags {
         assert!(manual.contains(&format!("`--{flag}")), "the manual lacks --{flag}");
         assert!(manual.contains(&format!("`{variable}`")), "the manual lacks {variable}");
-        let values = if placeholder.is_some() { &values[..] } else { &["true"] };
+        let values = values_for(placeholder.as_deref());
         let attempt = |(others, value): (&[&'static str], &'static str)| {
             let others = Vec::from_iter(
                 others.iter().copied().filter(|other| !other.starts_with(&format!("--{flag}="))),
