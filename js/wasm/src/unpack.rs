@@ -1,7 +1,7 @@
 //! [`Unpacker`]: reads a whole value that JavaScript has passed in one call. `js/src/packed.ts` describes the format.
 
+use std::collections::BTreeMap;
 
-use crdt::sorted::SortedMap;
 use crdt::doc::{Scalar, Value};
 use crdt::{Doc, VersionVector};
 use wasm_bindgen::JsValue;
@@ -84,7 +84,7 @@ impl<'a> Unpacker<'a> {
         Ok(match self.byte()? {
             tag::ARRAY => Value::List(self.items(Self::value)?),
             tag::OBJECT => {
-                let mut map = SortedMap::new();
+                let mut map = BTreeMap::new();
                 map.extend(self.items(|entry| Ok((entry.string()?.to_owned(), entry.value()?)))?);
                 Value::Map(map)
             }

@@ -26,7 +26,8 @@ fn flags_in_help(dir: &TempDir) -> Vec<(String, Option<String>, String)> {
     let entries = help.split("\nExamples:").next().unwrap().split("\n      --").skip(1);
     let parse = |entry: &str| {
         let words = Vec::from_iter(entry.split_whitespace());
-        let placeholder = words[1].strip_prefix('<').map(|name| name.trim_end_matches('>').to_owned());
+        let after_flag = entry[words[0].len()..].strip_prefix(" <");
+        let placeholder = after_flag.map(|rest| rest.split_once('>').unwrap().0.to_owned());
         let variable = words.iter().skip_while(|word| **word != "[env:").nth(1);
         let variable = variable.unwrap_or_else(|| panic!("--{} has no variable", words[0]));
         (words[0].to_owned(), placeholder, variable.trim_end_matches(']').to_owned())

@@ -255,10 +255,6 @@ impl<K, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        // Many maps are always empty, such as the moves of a list, and are searched for each element.
-        if self.is_empty() {
-            return Range(self.entries.iter());
-        }
         let from = match keys.start_bound() {
             Bound::Included(key) => self.gap_before(key),
             Bound::Excluded(key) => self.gap_after(key),

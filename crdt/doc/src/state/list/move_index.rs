@@ -43,6 +43,10 @@ impl Clone for MoveIndex {
 impl MoveIndex {
     /// The element at a placeholder, if there is one: its own, if nothing was moved.
     pub(crate) fn at(&self, placeholder: Dot) -> Option<Dot> {
+        // Reading a list asks this for each element, and most lists have no moves.
+        if self.all.is_empty() {
+            return Some(placeholder);
+        }
         let from = (placeholder, Dot::new(ReplicaId::MIN, 0));
         let mut here = self.all.range(from..).take_while(|((slot, _), _)| *slot == placeholder).peekable();
         if here.peek().is_none() {
