@@ -368,13 +368,10 @@ impl Value {
     /// Makes a map of these entries.
     #[doc(hidden)]
     pub fn map_of(entries: impl IntoIterator<Item = (String, Value)>) -> Value {
-        // Collecting straight into a `BTreeMap` would compile a sort for each caller's type of iterator.
-        Value::map_of_vec(entries.into_iter().collect())
-    }
-
-    #[inline(never)]
-    fn map_of_vec(entries: Vec<(String, Value)>) -> Value {
-        Value::Map(BTreeMap::from_iter(entries))
+        // `collect` would compile a sort for each caller's type of iterator.
+        let mut map = BTreeMap::new();
+        map.extend(entries);
+        Value::Map(map)
     }
 
     pub(crate) fn as_scalar(&self) -> Option<&Scalar> {

@@ -27,11 +27,13 @@ fn attrs_of(key: &str, value: &Scalar) -> Map<String, Json> {
     match (json.and_then(|json| serde_json::from_str(json).ok()), value) {
         (Some(Json::Object(attrs)), _) => attrs,
         (_, Scalar::Bool(true)) => Map::new(),
-        _ => crate::Value::from(value.clone())
-            .to_json()
-            .into_iter()
-            .map(|json| ("value".to_owned(), json))
-            .collect(),
+        _ => {
+            let mut attrs = Map::new();
+            if let Ok(json) = crate::Value::from(value.clone()).to_json() {
+                attrs.insert("value".to_owned(), json);
+            }
+            attrs
+        }
     }
 }
 
@@ -71,10 +73,11 @@ impl Content {
             } else {
                 content.chars.push(if schema.is_line_break(kind) { MARKER } else { OBJECT });
                 let fields = json.as_object().into_iter().flatten().filter(|(key, _)| *key != MARKS);
-                Some(
-                    Json::Object(fields.map(|(key, value)| (key.clone(), value.clone())).collect())
-                        .to_string(),
-                )
+                let mut object = Map::new();
+                for (key, value) in fields {
+                    object.insert(key.clone(), value.clone());
+                }
+                Some(Json::Object(object).to_string())
             };
             if content.chars.len() > start {
                 content.runs.push(Run {

@@ -84,7 +84,9 @@ fn tagged(key: &str, content: &str) -> Option<Scalar> {
 }
 
 fn object(key: &str, content: &str) -> Json {
-    Json::from_iter([(key, content)])
+    let mut object = serde_json::Map::new();
+    object.insert(key.to_owned(), content.into());
+    Json::Object(object)
 }
 
 fn to_json(value: &Value, depth: usize) -> Result<Json, ValueError> {

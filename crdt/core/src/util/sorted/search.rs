@@ -32,29 +32,43 @@ pub(super) fn search_chunks<K: Borrow<Q>, V, Q: Ord + ?Sized>(
     chunks: &[Vec<(K, V)>],
     key: &Q,
 ) -> Result<Position, Position> {
-    // A large map mostly grows at its end.
-    let last = chunks.len() - 1;
-    let last_len = chunks[last].len();
-    match chunks[last][last_len - 1].0.borrow().cmp(key) {
-        Ordering::Less => return Err(Position { chunk: last, index: last_len }),
-        Ordering::Equal => return Ok(Position { chunk: last, index: last_len - 1 }),
-        Ordering::Greater => {}
-    }
-
-    // Find the last chunk that starts at or before the key. The newest keys are used most, so try the last one first.
-    let mut chunk = 0;
-    let mut too_high = chunks.len();
-    let mut tried = last;
-    while chunk + 1 < too_high {
-        if chunks[tried][0].0.borrow().cmp(key).is_le() {
-            chunk = tried;
-        } else {
-            too_high = tried;
-        }
-        tried = (chunk + too_high) / 2;
-    }
-    match search(&chunks[chunk], key) {
+    let compare_last = |chunk: usize| {
+        let entries = &chunks[chunk];
+        entries[entries.len() - 1].0.borrow().cmp(key)
+    };
+    let (chunk, last_entry) = find_chunk(chunks.len(), &compare_last);
+    let entries = &chunks[chunk];
+    let found = match last_entry {
+        Ordering::Less => Err(entries.len()),
+        Ordering::Equal => Ok(entries.len() - 1),
+        Ordering::Greater => search(entries, key),
+    };
+    match found {
         Ok(index) => Ok(Position { chunk, index }),
         Err(index) => Err(Position { chunk, index }),
     }
+}
+
+/// Returns the first chunk whose last entry is not less than a key, or else the last chunk, and how that entry compares
+/// with the key. This is compiled once for all types of map.
+fn find_chunk(count: usize, compare_last: &dyn Fn(usize) -> Ordering) -> (usize, Ordering) {
+    // A large map mostly grows at its end.
+    let mut high = count - 1;
+    let order = compare_last(high);
+    if order.is_le() {
+        return (high, order);
+    }
+
+    // The newest keys are used most, so the first probe tells whether the key is in the last chunk.
+    let mut low = 0;
+    let mut probe = high.saturating_sub(1);
+    while low < high {
+        match compare_last(probe) {
+            Ordering::Less => low = probe + 1,
+            Ordering::Equal => return (probe, Ordering::Equal),
+            Ordering::Greater => high = probe,
+        }
+        probe = (low + high) / 2;
+    }
+    (high, Ordering::Greater)
 }
