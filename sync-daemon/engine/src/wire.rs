@@ -470,7 +470,7 @@ impl Wire {
         let start = frame.len();
         parts.iter().for_each(|part| frame.extend_from_slice(part));
         if let (Some(mask), Some(content)) = (mask, frame.get_mut(start..)) {
-            content.iter_mut().zip(mask.iter().cycle()).for_each(|(byte, mask)| *byte ^= mask);
+            apply_mask(content, mask);
         }
     }
 
@@ -536,5 +536,17 @@ impl Wire {
     /// Whether the peer has neither identified itself nor been granted any access.
     pub fn is_unauthenticated(&self) -> bool {
         !self.is_identified() && *self.granted.access() == Access::default() && !self.granted.has_arbiter()
+    }
+}
+
+/// Masks the content of a WebSocket frame, sixteen bytes at a time.
+fn apply_mask(content: &mut [u8], mask: [u8; 4]) {
+    let wide_mask = u128::from(u32::from_ne_bytes(mask)) * 0x1_0000_0001_0000_0001_0000_0001;
+    let (blocks, rest) = content.as_chunks_mut::<16>();
+    for block in blocks {
+        *block = (u128::from_ne_bytes(*block) ^ wide_mask).to_ne_bytes();
+    }
+    for (byte, mask) in rest.iter_mut().zip(wide_mask.to_ne_bytes()) {
+        *byte ^= mask;
     }
 }
