@@ -43,3 +43,7 @@ mod update;
 mod utf16;
 mod values;
 mod wrong_clocks;
+
+/// The daemon's allocator, which is faster than the system's and reuses large blocks.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

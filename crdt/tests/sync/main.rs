@@ -18,3 +18,7 @@ mod transactions;
 mod typed;
 mod yjs;
 mod yjs_view;
+
+/// The daemon's allocator, which is faster than the system's and reuses large blocks.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -63,3 +63,7 @@ mod yjs;
 
 /// The maximum time for any step of a test.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+
+/// The daemon's allocator, which is faster than the system's and reuses large blocks.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -21,3 +21,7 @@ mod support;
 
 /// The maximum time for any step of a test, which may include a failover.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
+
+/// The daemon's allocator, which is faster than the system's and reuses large blocks.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

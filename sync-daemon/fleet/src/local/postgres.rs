@@ -174,7 +174,8 @@ impl Postgres {
 
     /// Runs SQL with `psql`, and returns the rows as lines.
     pub fn sql(&self, statements: &str) -> anyhow::Result<String> {
-        output(self.command("psql")?.args(["-XAtq", "-d", &self.url(), "-c", statements]))
+        // A client can run as any user, which spares the caller a slow fork.
+        output(Command::new(self.programs.join("psql")).args(["-XAtq", "-d", &self.url(), "-c", statements]))
     }
 
     /// A command for one of PostgreSQL's programs, run by the owner of the files.
