@@ -3,6 +3,8 @@
 //! The module is embedded in a JavaScript file, because that is the only kind of file that every bundler carries along
 //! without a plugin. It is compressed first, so that Base64 adds almost nothing to a compressed download.
 
+mod fold;
+mod renumber;
 mod reorder;
 mod similarity;
 
@@ -43,7 +45,9 @@ fn embed(module: &Path, out: &Path, prefix: &str) -> Result<()> {
     let mut bytes = fs::read(file("bindings_bg.wasm"))?;
     // A profiler needs the names of the functions.
     if !env::args().any(|argument| argument == "--names") {
+        bytes = fold::fold_functions(bytes)?;
         bytes = reorder::sort_functions(&bytes)?;
+        wasmparser::validate(&bytes)?;
     }
     let compressed = gzip(&bytes)?;
     let base64 = data_encoding::BASE64.encode(&compressed);

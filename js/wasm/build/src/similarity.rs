@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// How many of the preceding bytes count. gzip looks back 32 KB, and the next string must fit in as well.
 const WINDOW: usize = 24_000;
 /// A piece that more strings than this have is near in any order.
-const MAX_OWNERS: usize = 60;
+const MAX_OWNERS: usize = 200;
+/// The length of a piece. Of the lengths that were tried, this one gives the smallest module.
+const PIECE_BYTES: usize = 6;
 
-/// A sample of the runs of eight bytes in a string. It depends only on their content, so all strings choose alike.
+/// Half of the runs of bytes in a string. The choice depends only on their content, so all strings choose alike.
 fn pieces_of(bytes: &[u8]) -> BTreeSet<u64> {
-    let runs = bytes.windows(8).filter_map(|run| run.try_into().ok()).map(u64::from_le_bytes);
-    runs.filter(|run| run.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 62 == 0).collect()
+    let as_number = |run: &[u8]| run.iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
+    let runs = bytes.windows(PIECE_BYTES).map(as_number);
+    runs.filter(|run| run.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 63 == 0).collect()
 }
 
 /// The pieces of the latest strings, and how much of each string they cover.
