@@ -13,7 +13,7 @@ use crate::{DocId, Interest, Kind, MAX_VERSION_ENTRIES};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocs {
-    /// Boxed because a `BTreeMap` allocates eleven entries at once, and most links carry one document.
+    /// Boxed, because an insertion moves the entries after it.
     states: SortedMap<DocId, Box<PeerDocState>>,
     /// The keys of idle documents that have the same version on both sides, and whether that version is
     /// durable at the peer.
