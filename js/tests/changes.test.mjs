@@ -282,12 +282,12 @@ test('the memory of a document is reclaimed without a call of free', async () =>
     doc.put('photo', megabyte)
     registry.register(doc)
   }
-  for (let round = 1; round <= 8; round++) {
-    for (let count = 0; count < 10; count++) useDocument()
+  for (let round = 1; round <= 16; round++) {
+    for (let count = 0; count < 5; count++) useDocument()
     await until('the documents are collected', async () => {
       collectGarbage()
       await setImmediate()
-      return collected >= round * 10 - 1
+      return collected >= round * 5 - 1
     })
   }
   const grown = (memory.buffer.byteLength - before) / 2 ** 20
