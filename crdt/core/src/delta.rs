@@ -363,9 +363,10 @@ pub trait Replicated {
     /// since the Unix epoch.
     ///
     /// This guards against clock skew: a write from the future would win over every write until that time.
-    /// For deltas from other replicas, pass the wall-clock time plus a minute, as a `sync::Node` with a clock
-    /// does. An event that overwrites an existing one must have a later timestamp, so it may be as late as
-    /// the events that are already here.
+    /// For deltas from other replicas, pass the wall-clock time plus a minute. An event that has to sort after an
+    /// existing one needs a later timestamp, so it may be as late as the events that are already here. If such an
+    /// event cannot be told from one by a clock that is even further ahead, it is refused. That is rare unless the
+    /// delta has thousands of events. A `sync::Node` with a clock accepts both.
     ///
     /// By default, this is [`apply`](Self::apply), for types without timestamps.
     ///

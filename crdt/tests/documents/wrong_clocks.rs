@@ -205,6 +205,19 @@ fn a_timestamp_beyond_the_limit_does_not_admit_a_clock_that_is_further_ahead() {
     }
 }
 
+/// Some of these entries have counters that a clock could have given, which must not hold back the whole delta.
+#[test]
+fn a_long_series_of_successors_is_taken_in_one_delta() {
+    let mut doc = Doc::new(id(1));
+    doc.transact(NOW + YEAR, |tx| tx.log("log").append(0));
+    let mut writer = copy(&doc, 2);
+    for second in 1..=1_000 {
+        writer.transact(NOW + second * 1_000, |tx| tx.log("log").append(1));
+    }
+    doc.apply_until(&writer.delta_since(doc.version()), NOW + 20 * MINUTE).unwrap();
+    assert_eq!(doc.value(), writer.value());
+}
+
 #[test]
 fn a_peer_takes_a_successor_that_looks_like_the_reading_of_a_clock() {
     // The successor carries this time in its low bits, so its counter is 0.

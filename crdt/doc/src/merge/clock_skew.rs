@@ -4,6 +4,7 @@
 use crdt_core::context::DotRanges;
 use std::collections::BTreeMap;
 
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, Span};
 
 use super::diff::Diff;
@@ -59,7 +60,7 @@ impl<'a> ClockLimit<'a> {
         if !future.is_empty()
             && let Some(here) = self.future_stamp_here()
         {
-            future.retain(|(_, stamp)| !may_follow(here, *stamp, events));
+            remove_successors(&mut future, here, events);
         }
         future
     }
@@ -67,7 +68,7 @@ impl<'a> ClockLimit<'a> {
     /// The limit under which a peer takes every edit of `delta` that may follow a timestamp from the future.
     ///
     /// It also lets through a clock that is slightly further ahead than that timestamp. The alternative is worse:
-    /// [`may_follow`] mistakes a few successors for such a clock, and they would wait until their time has come.
+    /// [`remove_successors`] can mistake a successor for such a clock, and it would wait until its time has come.
     pub(crate) fn for_peers(&self, delta: &Delta) -> u64 {
         match self.future_stamp_here() {
             Some(here) => last_successor(here, delta.events()).millis(),
@@ -116,18 +117,28 @@ impl<'a> ClockLimit<'a> {
     }
 }
 
-/// Whether a timestamp in a delta of `events` events is explained by having to sort after `here`, and not by a clock
-/// that is even further ahead.
-fn may_follow(here: Hlc, stamp: Hlc, events: u64) -> bool {
+/// Removes the events of a delta of `events` events whose timestamps are explained by having to sort after `here`, and
+/// not by a clock that is even further ahead.
+fn remove_successors(future: &mut Vec<(Dot, Hlc)>, here: Hlc, events: u64) {
     let ticks = events.min(MAX_TICKS);
-    if stamp.to_bits() <= here.to_bits().saturating_add(ticks) {
-        return true;
+    let last_tick = Hlc::from_bits(here.to_bits().saturating_add(ticks));
+    let last_successor = last_successor(here, events);
+
+    // A writer whose clock is far behind `here` takes longer steps, and puts its own time into the low bits. A clock
+    // gives the counter 0, which the events of this delta cannot have raised beyond their number. So one higher
+    // counter shows that its writer takes such steps, although its other counters may happen to be low.
+    let mut stepping_writers = SortedSet::new();
+    for (dot, stamp) in future.iter() {
+        let clock_reading = Hlc::new(stamp.millis(), 0);
+        let counter = stamp.to_bits() - clock_reading.to_bits();
+        if counter >= ticks {
+            stepping_writers.insert(dot.replica);
+        }
     }
-    // A writer whose clock is far behind `here` takes a longer step, and puts its own time into the low bits. A
-    // clock gives the counter 0, which the events of this delta cannot have raised beyond their number.
-    let clock_reading = Hlc::new(stamp.millis(), 0);
-    let counter = stamp.to_bits() - clock_reading.to_bits();
-    counter >= ticks && stamp <= last_successor(here, events)
+    future.retain(|(dot, stamp)| {
+        let last = if stepping_writers.contains(&dot.replica) { last_successor } else { last_tick };
+        *stamp > last
+    });
 }
 
 /// The latest timestamp that `events` edits can get by sorting after `here` and each other.
