@@ -3,7 +3,7 @@
 //! ```sh
 //! cargo run -p sync-daemon --example chat -- ada
 //! cargo run -p sync-daemon --example chat -- bob      # in another terminal
-//! cargo run -p sync-daemon -- run --data-dir server   # in a third; stop it with Ctrl-C, keep chatting, start it again
+//! cargo daemon run --data-dir server                  # in a third; stop it with Ctrl-C, keep chatting, start it again
 //! ```
 //!
 //! Each line that you type is a message. Without the daemon, messages are stored in `./ada`, even across a

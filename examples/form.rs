@@ -2,7 +2,7 @@
 //! clients:
 //!
 //! ```sh
-//! cargo run -p sync-daemon -- run --data-dir server &
+//! cargo daemon run --data-dir server &
 //! cargo run -p sync-daemon --example form -- ada
 //! cargo run -p sync-daemon --example form -- bob      # in another terminal
 //! ```

@@ -2,7 +2,7 @@
 //!
 //! ```sh
 //! cargo run -p sync-daemon --example todo -- mine add "buy milk"      # offline: saved in ./mine
-//! cargo run -p sync-daemon -- run --data-dir server &                 # later, start a daemon
+//! cargo daemon run --data-dir server &                                # later, start a daemon
 //! cargo run -p sync-daemon --example todo -- mine list                # sends what was saved
 //! cargo run -p sync-daemon --example todo -- yours done 1             # another device
 //! cargo run -p sync-daemon --example todo -- yours move 1 3

@@ -36,6 +36,11 @@ pub enum ReadError {
     /// The backup has a format, a record or a document that this program does not know.
     #[error("it has {0}, which needs a newer version of sync-daemon")]
     Newer(String),
+    /// The backup has a Yjs or automerge document, and this program has no code for those.
+    #[error(
+        "it has a Yjs or automerge document, and this sync-daemon was built without the feature `gateways`"
+    )]
+    NeedsGateways,
     /// The input ends before the last record.
     #[error("it is truncated: it ends after {0} bytes, without its last record")]
     Truncated(u64),

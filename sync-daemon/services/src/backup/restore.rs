@@ -183,7 +183,10 @@ fn read<E: From<ReadError>>(
 
 /// Loads a snapshot as a store would. Returns what is wrong with it, if anything is.
 fn fault_in(Snapshot { kind, delta, .. }: &Snapshot) -> Result<Option<String>, ReadError> {
-    let unknown = || ReadError::Newer(format!("a document of kind {}", kind.0));
+    let unknown = || match *kind {
+        Kind::AUTOMERGE | Kind::YJS => ReadError::NeedsGateways,
+        _ => ReadError::Newer(format!("a document of kind {}", kind.0)),
+    };
     let mut doc = AnyDoc::create(*kind, ReplicaId::MIN).ok_or_else(unknown)?;
     let version: VersionVector = delta.spans.iter().map(|span| (span.replica, span.to)).collect();
     Ok(match doc.apply_stored(delta) {
