@@ -3,7 +3,6 @@
 //!
 //! Each `now` is a monotonic time in milliseconds, and each version is in the bytes of `spans.rs`.
 
-
 use crdt::sorted::SortedSet;
 use crdt::sync::{
     Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role,

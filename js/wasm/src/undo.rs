@@ -1,9 +1,8 @@
 //! [`UndoManagers`]: lets each editor on a document have its own undo steps.
 
-
-use crdt::sorted::SortedMap;
 use crdt::Doc;
 use crdt::doc::{UndoManager, UndoOptions};
+use crdt::sorted::SortedMap;
 use wasm_bindgen::prelude::*;
 
 use crate::doc::{RawDoc, now};
