@@ -100,7 +100,7 @@ fn take(step: Step, value: u16, map: &mut Map, model: &mut Model) {
             for key in keys {
                 map.change(&key, |count| *count += 1, |count| count % 3 > 0);
                 *model.entry(key).or_default() += 1;
-                if model[&key] % 3 == 0 {
+                if model[&key].is_multiple_of(3) {
                     model.remove(&key);
                 }
             }
