@@ -21,6 +21,7 @@ use thiserror::Error;
 use super::feed::rows::{CHANGED, CHANGES};
 use super::feed::timelines::TIMELINES;
 use super::files::{self, ACCEPT, LOG_FILES, READY, REBUILD, TABLES};
+use super::kinds::Kinds;
 use super::outbox::{EDITS, ELSEWHERE};
 use super::reader::Reader;
 use super::recovery::migrate;
@@ -121,6 +122,9 @@ pub enum VerifyError {
     /// The store has a format that this program does not know.
     #[error("its format {0} needs a newer version of sync-daemon")]
     Newer(u64),
+    /// The store has a document of a kind that this build has no code for. The text names it.
+    #[error("{0}")]
+    MissingKind(String),
     /// A rebuild was interrupted just before its end.
     #[error("a rebuild was interrupted; start the daemon once to finish it")]
     Interrupted,
@@ -144,9 +148,18 @@ pub enum VerifyError {
 pub fn verify_store(
     dir: &Path,
     verify_revocations: impl FnOnce(&Path) -> io::Result<()>,
+    progress: impl FnMut(&Findings),
+) -> Result<Findings, VerifyError> {
+    verify_with(Kinds::of_this_build(), dir, verify_revocations, progress)
+}
+
+pub(super) fn verify_with(
+    kinds: Kinds,
+    dir: &Path,
+    verify_revocations: impl FnOnce(&Path) -> io::Result<()>,
     mut progress: impl FnMut(&Findings),
 ) -> Result<Findings, VerifyError> {
-    let mut check = Check { findings: Findings::default(), progress: &mut progress };
+    let mut check = Check { kinds, findings: Findings::default(), progress: &mut progress };
     let path = dir.join(TABLES);
     if dir.join(READY).exists() {
         return Err(VerifyError::Interrupted);
@@ -189,6 +202,7 @@ fn read_log(dir: &Path, file: &'static str) -> Result<Vec<u8>, VerifyError> {
 
 /// A check in progress.
 struct Check<'a> {
+    kinds: Kinds,
     findings: Findings,
     progress: &'a mut dyn FnMut(&Findings),
 }
@@ -225,6 +239,10 @@ impl Check<'_> {
                 _ => format!("{TABLES}: {error}"),
             }),
         };
+        if let Some(reason) = self.missing_kind(&db, logs) {
+            abandon(db);
+            return Err(VerifyError::MissingKind(reason));
+        }
         let db = Arc::new(db);
         let checked = match (reading(|| tables::format(&db)), fault) {
             (Ok(format), _) if format > tables::FORMAT => Err(VerifyError::Newer(format)),
@@ -242,6 +260,17 @@ impl Check<'_> {
         };
         abandon(db);
         checked
+    }
+
+    /// Says which document this build cannot read, if there is one. The check would take it for damage.
+    fn missing_kind(&self, db: &Database, logs: &[Vec<u8>; 2]) -> Option<String> {
+        if self.kinds.has_all() {
+            return None;
+        }
+        // Any other error is damage, which the check reports.
+        let error = reading(|| self.kinds.check(db, logs)).err()?;
+        let error = error.downcast_ref::<io::Error>()?;
+        (error.kind() == io::ErrorKind::Unsupported).then(|| error.to_string())
     }
 
     /// Checks what the daemon would make of a store of an earlier format.

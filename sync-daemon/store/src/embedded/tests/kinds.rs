@@ -22,6 +22,8 @@ fn assert_refused_unchanged(dir: &Path, document: &str) {
     let error = open_without_gateways(dir).unwrap_err().to_string();
     assert!(error.contains(document) && error.contains("`gateways`"), "{error}");
     assert!(!error.contains("damaged"), "{error}");
+    let verified = verify::verify_with(Kinds::WITHOUT_GATEWAYS, dir, |_| Ok(()), |_| {});
+    assert!(verified.unwrap_err().to_string().contains(document));
     assert!(contents(dir) == before, "the files were changed");
 }
 
