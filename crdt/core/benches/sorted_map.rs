@@ -1,6 +1,7 @@
 //! Compares `SortedMap` with `BTreeMap`, from a few entries to a million.
 //!
 //! Each figure is the best of several rounds, in which the two maps take turns.
+#![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
