@@ -3,6 +3,7 @@
 
 use alloc::vec;
 use alloc::vec::Vec;
+use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
@@ -75,6 +76,10 @@ pub struct CausalBuffer<O> {
     blocked: SortedMap<Dot, Vec<Dot>>,
     limit: usize,
 }
+
+// These bounds are part of the released API, and the fields alone would give stricter ones.
+impl<O> Unpin for CausalBuffer<O> {}
+impl<O> UnwindSafe for CausalBuffer<O> where O: RefUnwindSafe {}
 
 impl<O> CausalBuffer<O> {
     /// Creates a buffer that holds at most `limit` waiting operations.

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 use core::fmt::Debug;
+use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
@@ -42,6 +43,10 @@ pub struct Log<T> {
     order: RankedSet<(Hlc, Dot)>,
     unread: Unread,
 }
+
+// These bounds are part of the released API, and the fields alone would give stricter ones.
+impl<T> Unpin for Log<T> {}
+impl<T> UnwindSafe for Log<T> where T: RefUnwindSafe {}
 
 impl<T> Default for Log<T> {
     fn default() -> Self {
