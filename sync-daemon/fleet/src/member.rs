@@ -118,24 +118,38 @@ impl Member {
     }
 
     fn start(parts: Parts) -> Arc<Self> {
-        let (parts, (queue, tasks), is_closing) =
-            (Arc::new(parts), mpsc::unbounded_channel(), watch::Sender::new(false));
+        let parts = Arc::new(parts);
+        let (queue, queued) = mpsc::unbounded_channel();
+        let is_closing = watch::Sender::new(false);
         let room = std::array::from_fn(|_| Arc::new(Semaphore::new(QUEUE_BYTES)));
-        let writer =
-            tokio::spawn(write_until_closed(Arc::clone(&parts), tasks, room.clone(), is_closing.subscribe()));
-        let epochs = parts.database.epochs();
-        Arc::new_cyclic(|member| {
-            let mut others = JoinSet::new();
-            others.spawn(feed::poll(Arc::clone(&parts)));
-            others.spawn(feed::keep_awaiting_standbys(Arc::clone(&parts)));
-            others.spawn(follow_epochs(Arc::clone(&parts), epochs));
-            others.spawn(watch_damage(Arc::clone(&parts)));
-            others.spawn(compactor::run(Arc::clone(&parts)));
-            others.spawn(standby::keep_contending(member.clone()));
-            others.spawn(standby::keep_announcing_bus(member.clone()));
-            let (reconnect, tasks) = (watch::Sender::new(()), Mutex::new(Some((writer, others))));
-            Member { parts, queue, room, is_closing, reconnect, read_failures: Mutex::default(), tasks }
-        })
+        let writer = tokio::spawn(write_until_closed(
+            Arc::clone(&parts),
+            queued,
+            room.clone(),
+            is_closing.subscribe(),
+        ));
+        let member = Arc::new(Member {
+            parts: Arc::clone(&parts),
+            queue,
+            room,
+            is_closing,
+            reconnect: watch::Sender::new(()),
+            read_failures: Mutex::default(),
+            tasks: Mutex::default(),
+        });
+
+        // The member must be complete before these start: a task that cannot upgrade its reference takes the member
+        // for dropped, and ends.
+        let mut others = JoinSet::new();
+        others.spawn(feed::poll(Arc::clone(&parts)));
+        others.spawn(feed::keep_awaiting_standbys(Arc::clone(&parts)));
+        others.spawn(follow_epochs(Arc::clone(&parts), parts.database.epochs()));
+        others.spawn(watch_damage(Arc::clone(&parts)));
+        others.spawn(compactor::run(parts));
+        others.spawn(standby::keep_contending(Arc::downgrade(&member)));
+        others.spawn(standby::keep_announcing_bus(Arc::downgrade(&member)));
+        *member.tasks.lock().unwrap_or_else(PoisonError::into_inner) = Some((writer, others));
+        member
     }
 
     pub fn store_id(&self) -> u64 {
