@@ -157,7 +157,9 @@ impl Devices {
             if devices.0.options.discover || !paired.is_empty() {
                 devices.port().await.map_err(|error| StartError::Links { reason: error.to_string() })?;
             }
-            paired.into_iter().for_each(|device| devices.keep_linked(device));
+            for device in paired {
+                devices.keep_linked(device);
+            }
             Ok(devices)
         })
     }
