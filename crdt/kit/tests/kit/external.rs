@@ -3,6 +3,7 @@
 
 use std::io::Write;
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -12,9 +13,22 @@ pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_crdt-fuzz");
 pub(crate) const ADAPTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/adapters/python/crdt_fuzz.py");
 const TYPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/counters.py");
 
+/// The path of the interpreter. `python3` may be the script of a version manager, which would double the cost of the
+/// hundreds of starts in these tests.
+static INTERPRETER: LazyLock<Option<String>> = LazyLock::new(|| {
+    let output = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().ok()?;
+    let path = String::from_utf8(output.stdout).ok()?;
+    output.status.success().then(|| path.trim().to_owned())
+});
+
+/// The command that runs the adapter for a class of a file. The adapter needs no installed packages, hence `-S`.
+pub(crate) fn adapter_for<'a>(file: &'a str, class: &'a str) -> [&'a str; 5] {
+    [INTERPRETER.as_deref().unwrap(), "-S", ADAPTER, file, class]
+}
+
 /// Whether Python is installed. If not, this says that the test is left out. `.ci/run` installs it.
 pub(crate) fn has_python() -> bool {
-    let is_installed = Command::new("python3").arg("--version").output().is_ok();
+    let is_installed = INTERPRETER.is_some();
     if !is_installed {
         // The test harness would hide the output of `eprintln!`.
         let test = std::thread::current().name().unwrap_or_default().to_owned();
@@ -44,7 +58,7 @@ impl User {
     }
 
     fn python(&self, options: &str, class: &str) -> (i32, String, String) {
-        run(&mut self.external(options, &["python3", ADAPTER, TYPES, class]))
+        run(&mut self.external(options, &adapter_for(TYPES, class)))
     }
 
     pub(crate) fn pids(&self) -> Vec<String> {
@@ -205,7 +219,7 @@ fn a_signal_ends_the_processes_too() {
     }
     for signal in ["-INT", "-TERM"] {
         let user = User::new();
-        let mut fuzz = user.external("--timeout 600", &["python3", ADAPTER, TYPES, "Hangs"]).spawn().unwrap();
+        let mut fuzz = user.external("--timeout 600", &adapter_for(TYPES, "Hangs")).spawn().unwrap();
         assert!(eventually(|| !user.pids().is_empty()));
         run(Command::new("sh").args(["-c", &format!("kill {signal} {}", fuzz.id())]));
         assert_eq!(fuzz.wait().unwrap().code(), Some(130));

@@ -3,12 +3,12 @@
 
 use serde_json::Value;
 
-use crate::external::{ADAPTER, User, eventually, has_python, run};
+use crate::external::{ADAPTER, User, adapter_for, eventually, has_python, run};
 
 const SYSTEMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/systems.py");
 
 fn command(user: &User, options: &str, class: &str) -> std::process::Command {
-    user.external(&format!("live {options}"), &["python3", ADAPTER, SYSTEMS, class])
+    user.external(&format!("live {options}"), &adapter_for(SYSTEMS, class))
 }
 
 #[test]
