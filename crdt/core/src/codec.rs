@@ -15,9 +15,10 @@ mod primitives;
 mod reader;
 mod type_name;
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
+
 use core::ops::RangeInclusive;
+use smallvec::SmallVec;
 
 use crate::id::{Dot, ReplicaId};
 use crate::util::sort::LeanSort;
@@ -158,12 +159,12 @@ pub trait Decode: Sized {
 #[derive(Debug, Default)]
 pub struct Writer {
     body: Vec<u8>,
-    table: Vec<ReplicaId>,
+    table: SmallVec<[ReplicaId; 2]>,
     /// Where in the table those are that come after its sorted beginning.
     index: SortedMap<ReplicaId, usize>,
     /// Where in the table the id is that was named last.
     last: usize,
-    compact: Option<Box<Previous>>,
+    compact: Option<Previous>,
     /// In the framed form, the positions in the body of the dots that a removal ends.
     removable: Option<Vec<usize>>,
 }
@@ -175,19 +176,29 @@ impl Writer {
     }
 
     /// An empty body with room for some bytes, and an empty table.
+    #[inline]
     pub fn with_capacity(bytes: usize) -> Self {
-        Writer { body: Vec::with_capacity(bytes), ..Self::default() }
+        Self::appending_to(Vec::with_capacity(bytes))
     }
 
     /// A writer that appends to these bytes.
     #[doc(hidden)]
+    #[inline]
     pub fn appending_to(body: Vec<u8>) -> Self {
-        Writer { body, ..Self::default() }
+        Writer {
+            body,
+            table: SmallVec::new(),
+            index: SortedMap::new(),
+            last: 0,
+            compact: None,
+            removable: None,
+        }
     }
 
     /// An empty body whose table already holds `table`, in that order.
+    #[inline]
     pub fn with_table(table: impl IntoIterator<Item = ReplicaId>) -> Self {
-        let mut w = Self::with_capacity(48);
+        let mut w = Self::with_capacity(112);
         for id in table {
             w.intern(id);
         }
@@ -298,13 +309,40 @@ impl Writer {
     }
 
     /// The body alone, for values that name no replica.
+    #[inline]
     pub fn into_body(self) -> Vec<u8> {
         self.body
     }
 
     /// The body and the table it refers to.
     pub fn into_parts(self) -> (Vec<u8>, Vec<ReplicaId>) {
-        (self.body, self.table)
+        (self.body, self.table.into_vec())
+    }
+
+    /// The replicas that have been named so far, in that order.
+    #[inline]
+    pub(crate) fn table(&self) -> &[ReplicaId] {
+        &self.table
+    }
+
+    /// Writes a number of items in front of them. `items` writes them, and returns that number.
+    #[doc(hidden)]
+    #[inline]
+    pub fn counted(&mut self, items: impl FnOnce(&mut Writer) -> u64) {
+        let start = self.body.len();
+        self.body.push(0);
+        match items(self) {
+            count @ ..0x80 => self.body[start] = count as u8,
+            count => self.replace_byte(start, count),
+        }
+    }
+
+    /// Puts a number of several bytes in the place of one byte.
+    fn replace_byte(&mut self, at: usize, n: u64) {
+        let later = self.body.split_off(at + 1);
+        self.body.pop();
+        self.u64(n);
+        self.raw(&later);
     }
 }
 

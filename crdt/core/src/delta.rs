@@ -88,15 +88,16 @@ impl Delta {
     /// let delta = Delta::from_writer(spans, w);
     /// assert_eq!((delta.events(), delta.body.len()), (1, 19));
     /// ```
+    #[inline]
     pub fn writer(spans: &[Span]) -> Writer {
         Writer::with_table(spans.iter().map(|s| s.replica))
     }
 
     /// Combines the spans and the writer that [`Delta::writer`] made for them into a delta.
+    #[inline]
     pub fn from_writer(spans: Vec<Span>, w: Writer) -> Self {
-        let (body, mut table) = w.into_parts();
-        let others = table.split_off(spans.len());
-        Delta { spans, others, body }
+        let others = w.table()[spans.len()..].to_vec();
+        Delta { spans, others, body: w.into_body() }
     }
 
     /// Encodes the delta in its stand-alone form, with full replica ids. The sync protocol has a shorter one.
@@ -144,7 +145,7 @@ impl Delta {
         let mut r = Reader::new(bytes, &[]);
         let spans = read_spans(&mut r)?;
         let n = r.count(16)?;
-        let mut others = Vec::with_capacity(n);
+        let mut others = Vec::new();
         for _ in 0..n {
             others.push(read_id(&mut r)?);
         }
@@ -157,6 +158,7 @@ impl Delta {
 
     /// Checks that no replica is named twice.
     #[doc(hidden)]
+    #[inline]
     pub fn check_table(&self, r: &Reader<'_>) -> Result<(), DecodeError> {
         if self.others.is_empty() {
             return Ok(()); // spans are sorted by replica

@@ -215,6 +215,7 @@ pub struct Cx {
 
 impl Cx {
     /// For edits by `author`, whose last event so far is `last`, at time `stamp`.
+    #[inline]
     pub fn new(author: ReplicaId, last: u64, stamp: Hlc) -> Self {
         let changes = Changes::default();
         Cx {
@@ -354,6 +355,7 @@ impl Cx {
     }
 
     /// The dots that have been ended.
+    #[inline]
     pub fn removed(&self) -> DotRanges {
         match self.changes.removed.as_slice() {
             [] => DotRanges::new(),
@@ -521,6 +523,9 @@ impl<V: Decode> Decode for DotFun<V> {
         let (n, only) = r.values()?;
         if only.is_none() && n == 1 {
             return Err(r.invalid("a single value is encoded as a list"));
+        }
+        if let Some(dot) = only.filter(|_| !r.has_frames()) {
+            return Ok(DotFun { values: Values::One((dot, V::decode(r)?)) });
         }
         let (mut values, mut unread) = (List::with_capacity(n.min(16)), Unread::NONE);
         for _ in 0..n {

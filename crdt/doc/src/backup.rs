@@ -5,8 +5,8 @@
 //! edits only append to the event graph and to the operations of a text. Edits do overwrite the values in
 //! containers and the entries of the removal log, so the backup collects those before each transaction.
 
-use crdt_core::context::{CausalContext, DotRanges};
-use crdt_core::dots::{Changes, DotStore};
+use crdt_core::context::DotRanges;
+use crdt_core::dots::RemovalLog;
 use crdt_core::{ReplicaId, Span, VersionVector};
 
 use crate::encoding::delta::{StateDelta, encode};
@@ -14,6 +14,7 @@ use crate::merge::apply_stored;
 use crate::merge::validate::validate_authors;
 use crate::observers::Observers;
 use crate::state::State;
+use crate::state::nodes::{Join, Nodes, WrittenNodes};
 
 /// The backup of a document, if it has one. A clone of the document starts without.
 #[derive(Debug, Default)]
@@ -45,8 +46,9 @@ impl Clone for BackupSlot {
 pub(crate) struct Backup {
     /// A copy of the document at `version` or earlier.
     base: State,
-    /// The effects on the containers of the events between `base` and `version`.
-    changes: StateDelta,
+    /// The values that the events between `base` and `version` have written, and what they have removed.
+    values: Nodes,
+    removals: RemovalLog,
     version: VersionVector,
 }
 
@@ -61,7 +63,12 @@ impl Backup {
         }
         // A document does not accept events of its own author, so the copy gets an id that never writes.
         let base = state.fork(ReplicaId::MIN);
-        Box::new(Backup { base, changes: StateDelta::default(), version: state.version().clone() })
+        Box::new(Backup {
+            base,
+            values: Nodes::default(),
+            removals: RemovalLog::default(),
+            version: state.version().clone(),
+        })
     }
 
     /// Collects the effects on the containers of the events that `state` has after `version`. Returns `false` if
@@ -77,13 +84,17 @@ impl Backup {
             return false;
         }
         let events: DotRanges = spans.iter().copied().collect();
-        let (fragment, removals) = (state.root().part(&events), state.lazy_removals().part(&events));
-        let new = StateDelta { fragment, removals, ..StateDelta::default() };
-        if !new.is_empty() {
-            let seen = spans.iter().copied().chain(new.removals.removed().iter_ranges()).collect();
-            let StateDelta { fragment, removals, .. } = &mut self.changes;
-            fragment.join(&CausalContext::default(), &new.fragment, &seen, &mut Changes::default());
-            removals.merge_after(&new.removals, state.forgotten());
+        let fragment = state.nodes().fragment(&events);
+        let removals = state.lazy_removals().part(&events);
+        if fragment.has_dots() || !removals.is_empty() {
+            let mut written = WrittenNodes::default();
+            let mut join = Join::new(&spans, removals.removed(), &fragment);
+            join.find_targets(&mut self.values, &self.version);
+            join.apply(&mut self.values, &self.version, &mut written);
+            self.values.note_written(&mut written);
+            self.values.sweep();
+            self.values.trim_index();
+            self.removals.merge_after(&removals, state.forgotten());
         }
         for span in spans {
             self.version.advance(span.replica, span.to);
@@ -102,7 +113,11 @@ impl Backup {
         if !spans.is_empty() {
             let texts = state.texts().touched_by(&spans);
             let parents = state.graph().parents_in(&spans);
-            let delta = encode(spans, &parents, &std::mem::take(&mut self.changes), &texts);
+            let values = std::mem::take(&mut self.values);
+            let fragment = values.part(&spans.iter().copied().collect());
+            let changes =
+                StateDelta { needed: Vec::new(), removals: std::mem::take(&mut self.removals), fragment };
+            let delta = encode(spans, &parents, &changes, &texts);
             let applied = apply_stored(&mut self.base, &mut Observers::default(), &delta);
             assert!(applied.is_ok(), "the backup refused events of its own document: {applied:?}");
         }

@@ -40,6 +40,7 @@ use crate::state::State;
 use crate::state::container::Container;
 use crate::state::list::List;
 use crate::state::marks::{MarkChanges, Placed};
+use crate::state::nodes::{NodeIdx, NodeRef};
 use crate::state::path::{ContainerType, Path};
 use crate::state::tree::TreeState;
 use crate::text::Text;
@@ -58,8 +59,12 @@ impl ConflictFinder<'_> {
     /// All conflicts that no later edit has resolved, sorted by path.
     pub(crate) fn all(&self) -> Vec<Conflict> {
         let mut found = Vec::new();
-        self.state.root().walk(&Path::default(), &mut |parent, _, key, container| {
-            let path = parent.child(key.clone());
+        self.state.root().walk(&Path::default(), &mut |parent, _, child| {
+            let Some(container) = child.peek().filter(|container| container.only_event().is_none()) else {
+                return true;
+            };
+            let container = &*container;
+            let path = parent.child(child.key().into_owned());
             found.extend(self.move_conflicts(&path, container, None));
             found.extend(self.removed_node_conflicts(&path, container));
             found.extend(self.leaf_conflicts(&path, container, None));
@@ -78,31 +83,39 @@ impl ConflictFinder<'_> {
         found
     }
 
-    /// The conflicts that a recorded transaction or merge created, sorted by path, and those of the `contested`
-    /// dots that may lead to more reports later.
-    fn new_conflicts(&self, recorder: &Recorder, contested: &DotRanges) -> (Vec<Conflict>, DotRanges) {
-        let mut conflicts = Vec::new();
-        for path in recorder.touched() {
-            if let Some(container) = self.state.container(path.keys()) {
-                conflicts.extend(self.leaf_conflicts(path, container, Some(recorder.new_events())));
+    /// Adds the conflicts that a recorded change created between writes, between moves and between marks.
+    #[inline]
+    fn add_new_rivals(&self, recorder: &Recorder, found: &mut Vec<Conflict>) {
+        let nodes = self.state.nodes();
+        let mut rivals = Vec::new();
+        for node in recorder.touched() {
+            if may_have_rivals(nodes.get(node)) {
+                rivals.push(node);
             }
         }
-        for (path, moved) in recorder.moved() {
-            if let Some(container) = self.state.container(path.keys()) {
-                conflicts.extend(self.move_conflicts(path, container, Some(moved)));
+        nodes.sort_by_path(&mut rivals);
+        for &node in &rivals {
+            if let Some(container) = nodes.get(node).container() {
+                found.extend(self.leaf_conflicts(&nodes.path(node), container, Some(recorder.new_events())));
             }
         }
-        for (path, changes) in recorder.new_marks() {
-            conflicts.extend(self.new_mark_conflicts(path, changes));
+        if !recorder.moved().is_empty() {
+            self.add_new_move_conflicts(recorder.moved(), found);
         }
-        let (of_removals, unsettled) = self.removal_conflicts(contested);
-        conflicts.extend(of_removals);
-        conflicts.extend(self.new_removed_parent_conflicts(recorder));
-        conflicts.extend(self.new_deleted_key_conflicts(recorder));
-        conflicts.extend(self.new_type_conflicts(recorder));
-        conflicts.extend(self.new_initial_conflicts(recorder));
-        sort_by_path(&mut conflicts);
-        (conflicts, unsettled)
+        for (text, changes) in recorder.new_marks() {
+            found.extend(self.new_mark_conflicts(&nodes.path(text), changes));
+        }
+    }
+
+    fn add_new_move_conflicts(&self, moved: &SortedMap<NodeIdx, Moved>, found: &mut Vec<Conflict>) {
+        let nodes = self.state.nodes();
+        let mut with_moves: Vec<NodeIdx> = moved.keys().copied().collect();
+        nodes.sort_by_path(&mut with_moves);
+        for node in with_moves {
+            if let Some(container) = nodes.get(node).container() {
+                found.extend(self.move_conflicts(&nodes.path(node), container, moved.get(&node)));
+            }
+        }
     }
 
     /// The conflicts of marks in a range of the text at a path, each with the events that made the marks.
@@ -351,16 +364,16 @@ impl ConflictFinder<'_> {
     /// The innermost container that holds the value written by an event.
     fn leaf_of(&self, event: Dot) -> Option<(Path, &Container)> {
         let events: DotRanges = core::iter::once(Span::from(event)).collect();
-        let (mut path, mut children) = (Path::default(), self.state.root());
-        loop {
-            let key = children.keys_within(&events).into_iter().next()?;
-            let container = children.get(&key)?;
-            path.push(key);
-            match container.children() {
-                Some(below) => children = below,
-                None => return Some((path, container)),
-            }
+        let written = self.state.nodes().fragment(&events);
+        let mut path = Path::default();
+        let mut node = written.root();
+        // A move is in a list or tree itself, which then has no child here.
+        while node.ty().nests() {
+            node = node.children().next()?;
+            path.push(node.key().into_owned());
         }
+        let container = self.state.container(path.keys())?;
+        Some((path, container))
     }
 
     /// What an event wrote, as conflicts report it.
@@ -385,6 +398,14 @@ impl ConflictFinder<'_> {
             }
         };
         Some((path, value))
+    }
+}
+
+/// Whether a container may hold concurrent writes of which one has lost.
+fn may_have_rivals(node: NodeRef<'_>) -> bool {
+    match node.ty() {
+        ContainerType::Register => node.container().is_some_and(|register| register.only_event().is_none()),
+        ty => matches!(ty, ContainerType::Counter | ContainerType::DwFlag | ContainerType::RwSet),
     }
 }
 

@@ -459,16 +459,24 @@ impl EventGraph {
         } else {
             self.replace_many_heads(ordered, parents);
         }
-        let new = parents.0.iter().filter(|(event, _)| !self.version.contains(**event));
-        let mut new = new.map(|(event, named)| (*event, named.clone())).peekable();
-        if new.peek().is_some() {
-            let new: SmallVec<[(Dot, ParentList); 1]> = new.collect();
-            self.parents_to_extend().extend_sorted(new);
+        if !parents.0.is_empty() {
+            self.add_parents(parents);
         }
         if let [span] = ordered {
             self.version.advance(span.replica, span.to);
         } else {
             self.version.merge(&ordered.iter().map(|span| (span.replica, span.to)).collect());
+        }
+    }
+
+    /// Adds the parents of those events that are new.
+    fn add_parents(&mut self, parents: &Parents) {
+        let mut new = SmallVec::<[(Dot, ParentList); 1]>::new();
+        for (event, named) in parents.0.iter().filter(|(event, _)| !self.version.contains(**event)) {
+            new.push((*event, named.clone()));
+        }
+        if !new.is_empty() {
+            self.parents_to_extend().extend_sorted(new);
         }
     }
 
@@ -508,15 +516,23 @@ impl EventGraph {
     }
 
     /// What the events of `spans` build on.
+    #[inline]
     pub(crate) fn parents_in(&self, spans: &[Span]) -> Parents {
-        let some = spans.iter().filter(|span| span.after < span.to);
-        let in_span = |span: &Span| {
-            let first = Dot::new(span.replica, span.after.saturating_add(1));
+        let mut found = Parents::default();
+        for span in spans {
             let is_stored = self.stored.as_ref().is_some_and(|stored| stored.has_some_of(span));
-            let parents = if is_stored { self.all_parents() } else { &self.parents };
-            parents.0.range(first..=Dot::new(span.replica, span.to)).map(|(dot, p)| (*dot, p.clone()))
-        };
-        Parents(some.flat_map(in_span).collect())
+            let parents = if is_stored && span.after < span.to { self.all_parents() } else { &self.parents };
+            let last = Dot::new(span.replica, span.to);
+            for (event, its_parents) in
+                parents.0.range(Dot::new(span.replica, span.after.saturating_add(1))..)
+            {
+                if *event > last {
+                    break;
+                }
+                found.0.insert(*event, its_parents.clone());
+            }
+        }
+        found
     }
 }
 
@@ -663,6 +679,7 @@ impl Parents {
     }
 
     /// Reads what [`encode`](Self::encode) wrote for the same spans.
+    #[inline]
     pub(crate) fn decode(spans: &[Span], r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut all = Vec::new();
         for span in spans {

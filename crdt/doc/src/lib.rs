@@ -5,7 +5,7 @@
 // The modules, from the bottom up. Each imports only those before it.
 //
 // hex, pointer, value, convert             plain values, and their serde and JSON forms
-// compress, block                          compression, and the blocks of indexed files
+// compress, file_block                     compression, and the blocks of indexed files
 // derived, graph, text                     derived ids, the event graph and the sequence CRDT
 // change, patch                            patches and conflicts, and applying patches to plain values
 // state                                    the replicated state: containers, lists, trees, marks and texts
@@ -26,7 +26,6 @@ mod arbitrary;
 mod automerge;
 mod backlog;
 mod backup;
-mod block;
 #[cfg(feature = "json")]
 pub mod blocks;
 mod buffer;
@@ -37,6 +36,7 @@ mod convert;
 mod damage;
 mod derived;
 mod encoding;
+mod file_block;
 pub mod graph;
 #[cfg(feature = "serde")]
 mod hex;

@@ -22,20 +22,21 @@ pub(crate) mod screen;
 pub(crate) mod validate;
 
 use crdt_core::context::{CausalContext, DotRanges};
-use crdt_core::util::sorted::SortedMap;
-use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Span};
+use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Span};
 use smallvec::SmallVec;
 
 use crate::damage::Damaged;
-use crate::encoding::delta::{SHALLOW, Source, StateDelta, decode, deletes, in_order};
+use crate::encoding::delta::{Body, SHALLOW, Source, StateDelta, decode_into, deletes, in_order, is_one_run};
 use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
 use crate::graph::{Ancestry, GraphError};
 use crate::observers::Observers;
+use crate::recorder::Subject;
 use crate::state::State;
-use crate::state::container::{Container, for_each_touched};
+use crate::state::container::Container;
 use crate::state::marks::{MarkChanges, Marks};
+use crate::state::nodes::{Join, NodeIdx, WrittenNodes};
 use crate::state::path::{ContainerType, Path};
-use crate::text::Ops;
+use crate::text::{Op, Ops};
 use clock_skew::ClockLimit;
 use diff::Diff;
 use run_index::RunIndex;
@@ -62,7 +63,6 @@ pub(crate) fn apply_stored(
 }
 
 /// Applies derived events as a part of the open transaction.
-#[cfg(feature = "serde")]
 pub(crate) fn apply_in_transaction(
     state: &mut State,
     observers: &mut Observers,
@@ -90,6 +90,21 @@ impl<'a> Merge<'a> {
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
+        let result = self.validate_and_join(delta, latest_ms, source);
+        // A rejected delta may have named nodes, too. An open transaction frees them when it ends.
+        if self.is_reported {
+            self.state.nodes_mut().sweep();
+        }
+        result
+    }
+
+    #[inline]
+    fn validate_and_join(
+        &mut self,
+        delta: &Delta,
+        latest_ms: u64,
+        source: Source,
+    ) -> Result<Applied, ApplyError> {
         if is_snapshot(delta) {
             validate_spans(self.state, &delta.spans)?;
             return self.apply_snapshot(delta, latest_ms, source);
@@ -100,48 +115,51 @@ impl<'a> Merge<'a> {
 
         // Decode and validate. The content of the document does not change here.
         validate_spans(self.state, &delta.spans)?;
-        let mut table = SmallVec::<[ReplicaId; 4]>::new();
-        delta.replicas().for_each(|replica| table.push(replica));
-        let body = decode(delta, &table)?;
+        let several: SmallVec<[ReplicaId; 4]>;
+        let table = match (delta.spans.as_slice(), delta.others.as_slice()) {
+            ([span], []) => std::slice::from_ref(&span.replica),
+            _ => {
+                several = delta.replicas().collect();
+                &several
+            }
+        };
+        let mut body = Body::default();
+        decode_into(&mut body, delta, table)?;
         let ordered = self.state.graph().order(&delta.spans, &body.parents).map_err(|error| match error {
             GraphError::Missing => ApplyError::Missing,
             GraphError::Cycle => ApplyError::Refused("the dependencies of the events form a cycle"),
             GraphError::Late => ApplyError::Late,
         })?;
         let seen = self.state.check_horizon(&ordered, &body.parents).map_err(|_| ApplyError::Late)?;
-        let marks = if body.is_text_only() { Vec::new() } else { body.state.marks() };
-        Validator::new(self.state, delta, &ordered, &body).check(&marks)?;
-        if !body.is_text_only() {
-            ClockLimit::new(self.state, latest_ms).check(delta, &body.state.fragment)?;
+        let marks = body.state.fragment.marks();
+        let mut texts = SmallVec::<[NodeIdx; 2]>::new();
+        for (path, _) in &body.texts {
+            texts.push(self.state.nodes_mut().node_at(path));
         }
-        if source == Source::Peer {
+        let validator = Validator::new(self.state, delta, &ordered, &body, &texts);
+        validator.check(&marks)?;
+        if latest_ms < u64::MAX && !body.is_text_only() {
+            let limit = ClockLimit::new(self.state, latest_ms);
+            limit.check(delta, body.state.fragment.root()).map_err(|early| validator.cause_of(early))?;
+        }
+        if source == Source::Peer
+            && let Err(refused) =
+                causality::check(self.state.graph(), self.ancestry, &ordered, &body.parents, &body.texts)
+        {
             // The ancestry cache must not keep answers about events that are then rejected.
-            causality::check(self.state.graph(), self.ancestry, &ordered, &body.parents, &body.texts)
-                .inspect_err(|_| *self.ancestry = Ancestry::default())?;
+            *self.ancestry = Ancestry::default();
+            return Err(validator.cause_of(refused));
         }
 
-        // Join. A list has its elements in the containers and its order in a text, so record it before either
-        // changes.
         if self.is_reported {
             self.observers.begin_merge();
         }
-        if self.observers.recorder().is_some() {
-            self.record_lists(&ordered, &body.texts);
-        }
-        let mark_changes = if body.is_text_only() {
-            SortedMap::new()
-        } else {
-            self.join_state(&delta.spans, &body.state, !marks.is_empty())
-        };
-        if let Err(refused) = self.join_texts(&ordered, &body.texts) {
+        if let Err(refused) = self.join(&delta.spans, &ordered, &body, &texts, !marks.is_empty()) {
             if self.is_reported {
                 self.observers.abort_merge();
             }
             *self.ancestry = Ancestry::default();
             return Err(refused);
-        }
-        if !mark_changes.is_empty() {
-            self.index_marks(mark_changes);
         }
 
         // Add the new events to the graph, and report the change.
@@ -164,101 +182,151 @@ impl<'a> Merge<'a> {
         Ok(Applied { novel: new_events.unwrap_or(ordered) })
     }
 
-    /// Records the list elements at the placeholders that a delta is about to insert or delete.
-    fn record_lists(&mut self, ordered: &[Span], texts: &[(Path, Ops<'_>)]) {
-        let Some(recorder) = self.observers.recorder_mut() else { return };
-        let runs = RunIndex::new(ordered, texts.len());
-        for (path, ops) in texts.iter().filter(|(path, _)| path.is_list()) {
-            let runs = runs.of(ops);
-            let inserted = in_order(&runs, ops).filter_map(|(at, op)| op.inserted(at)).flat_map(Span::dots);
-            let targets = deletes(ops, self.state.version());
-            let order = self.state.texts().get(path).into_iter();
-            let deleted = order
-                .flat_map(|order| targets.iter_ranges().flat_map(move |span| order.visible_within(span)));
-            recorder.list(path, self.state, inserted.chain(deleted));
-        }
-    }
-
-    /// Joins a delta's containers and removals. Returns the marks that this added and removed, by text.
-    fn join_state(
+    /// Writes a valid delta to the containers and to the `texts`, and records what that changes.
+    #[inline]
+    fn join(
         &mut self,
         spans: &[Span],
-        delta: &StateDelta,
+        ordered: &[Span],
+        body: &Body<'_>,
+        texts: &[NodeIdx],
         has_marks: bool,
-    ) -> SortedMap<Path, MarkChanges> {
-        let mut theirs: CausalContext = spans.iter().copied().collect();
-        for span in delta.removals.removed().iter_ranges() {
-            theirs.insert_span(span);
+    ) -> Result<(), ApplyError> {
+        let StateDelta { removals, fragment, .. } = &body.state;
+        let mut join = None;
+        let mut mark_changes = Vec::new();
+        // A list has its elements in the containers and its order in a text, so all is recorded before either changes.
+        if self.observers.recorder().is_some() {
+            self.record_lists(ordered, texts, &body.texts);
         }
-        let ended: DotRanges = theirs.iter_ranges().collect();
-        let ours = CausalContext::from(self.state.version().clone());
-        let mut mark_changes = SortedMap::new();
-        let mut recorder = self.observers.recorder_mut();
-        if recorder.is_some() || self.state.marked_texts().next().is_some() || has_marks {
-            for_each_touched(self.state.root(), &delta.fragment, &ended, |path, key, here, there| {
-                if key.ty == ContainerType::Marks {
-                    let [here, there] = [here, there].map(|container| container.and_then(Container::marks));
-                    let changes = Marks::changes(here, &ours, there, &ended);
-                    mark_changes.insert(path.beside(ContainerType::Text), changes);
-                }
-                if let Some(recorder) = &mut recorder {
-                    recorder.before_join(path, key, [here, there], &ended, self.state);
-                    if key.ty.nests() {
-                        recorder.moves(path, here, there);
-                    }
-                }
-            });
-        }
-        if self.is_reported {
-            self.observers.track_removals(self.state, &delta.removals);
-        }
-        self.state.join_containers(&ours, &delta.fragment, &theirs, &delta.removals);
-        mark_changes
-    }
-
-    /// Applies text operations in causal order. This can fail only for a delta of a single operation, which
-    /// validation skips, and then nothing has changed.
-    fn join_texts(&mut self, ordered: &[Span], texts: &[(Path, Ops<'_>)]) -> Result<(), ApplyError> {
-        let runs = RunIndex::new(ordered, texts.len());
-        for (path, ops) in texts {
-            let mut recorder = self.observers.recorder_mut().filter(|_| !path.is_list());
-            let mut patches = Vec::new();
-            let mut inserted = Vec::new();
-            let is_marked = recorder.is_some() && self.state.has_marks(path);
-            let text = self.state.text_to_join(path);
-            in_order(&runs.of(ops), ops).try_for_each(|(at, part)| {
-                let wanted = recorder.is_some().then_some(&mut patches);
-                if is_marked {
-                    inserted.extend(part.inserted(at));
-                }
-                text.apply(at, part, wanted).ok_or(UNKNOWN_ANCHOR)
-            })?;
-            if let Some(recorder) = &mut recorder {
-                for patch in patches {
-                    recorder.text(path, patch);
-                }
-                recorder.inserted(path, inserted);
+        if !body.is_text_only() {
+            let join = join.insert(Join::new(spans, removals.removed(), fragment));
+            self.state.prepare_join(join);
+            if has_marks || self.state.has_any_marks() {
+                mark_changes = self.mark_changes(join);
             }
-            if path.is_list()
-                && let Some(list) = self.state.list_mut(path)
+            if let Some(recorder) = self.observers.recorder_mut().filter(|recorder| recorder.wants_patches())
             {
-                let deleted: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
-                for span in deleted.iter_ranges() {
-                    list.deleted(span);
-                }
+                recorder.before_join(self.state, join);
             }
         }
-        self.state.note_joined_texts(texts);
+
+        // The texts come first, because a single operation can still fail.
+        let mut written = WrittenNodes::default();
+        let runs = RunIndex::new(ordered, texts.len());
+        for (text, (_, ops)) in texts.iter().zip(&body.texts) {
+            self.join_text(*text, &runs.of(ops), ops, &mut written)?;
+        }
+        if let Some(join) = &join {
+            if self.is_reported {
+                self.observers.track_removals(self.state, removals);
+            }
+            self.state.join_containers(join, removals, &mut written);
+        }
+
+        self.state.nodes_mut().note_written(&mut written);
+        for (text, (_, ops)) in texts.iter().zip(&body.texts) {
+            if self.state.nodes().get(*text).moves().is_some() {
+                self.note_deleted_placeholders(*text, ops);
+            }
+        }
+        for (text, changes) in mark_changes {
+            self.index_marks(text, changes);
+        }
         Ok(())
     }
 
-    /// Updates the mark indexes, and records the marks that were added and removed.
-    fn index_marks(&mut self, changes: SortedMap<Path, MarkChanges>) {
-        for (path, changes) in changes.into_iter().filter(|(_, changes)| !changes.is_empty()) {
-            self.state.index_marks(&path, &changes);
-            if let Some(recorder) = self.observers.recorder_mut() {
-                recorder.marks(&path, changes);
+    /// Records the list elements at the placeholders that a delta is about to insert or delete.
+    fn record_lists(&mut self, ordered: &[Span], nodes: &[NodeIdx], texts: &[(Path, Ops<'_>)]) {
+        let Some(recorder) = self.observers.recorder_mut() else { return };
+        let runs = RunIndex::new(ordered, texts.len());
+        for (node, (_, ops)) in nodes.iter().zip(texts).filter(|(_, (path, _))| path.is_list()) {
+            let list = Subject::of(self.state, *node);
+            for (at, op) in in_order(&runs.of(ops), ops) {
+                if let Some(inserted) = op.inserted(at) {
+                    recorder.new_placeholders(list, inserted);
+                }
             }
+            let order = self.state.nodes().text(*node);
+            for targets in deletes(ops, self.state.version()).iter_ranges() {
+                recorder.list(list, order.visible_within(targets).into_iter());
+            }
+        }
+    }
+
+    /// The marks that a join will add and remove, by text.
+    fn mark_changes(&mut self, join: &Join<'_>) -> Vec<(NodeIdx, MarkChanges)> {
+        let mut all = Vec::new();
+        for target in join.targets() {
+            let here = self.state.nodes().get(target.node);
+            if here.ty() != ContainerType::Marks {
+                continue;
+            }
+            let ours = CausalContext::from(self.state.version().clone());
+            let incoming = join.incoming(target).and_then(Container::marks);
+            let changes =
+                Marks::changes(here.container().and_then(Container::marks), &ours, incoming, &join.ended());
+            if !changes.is_empty() {
+                all.push((self.state.nodes_mut().beside(target.node, ContainerType::Text), changes));
+            }
+        }
+        all
+    }
+
+    /// Applies the operations of a text in the causal order of some runs. This can fail only for the single operation
+    /// of a delta, which validation skips, and then nothing has changed.
+    #[inline]
+    fn join_text(
+        &mut self,
+        node: NodeIdx,
+        ordered: &[Span],
+        ops: &[(Dot, Op<'_>)],
+        written: &mut WrittenNodes,
+    ) -> Result<(), ApplyError> {
+        let recorder = self.observers.recorder_mut().filter(|_| !self.state.nodes().is_list(node));
+        let is_marked = recorder.is_some() && self.state.has_marks_at(node);
+        let mut patches = Vec::new();
+        let mut inserted = Vec::new();
+        let text = self.state.nodes_mut().text_mut(node);
+        let mut apply = |(at, op): (Dot, Op<'_>)| {
+            if is_marked {
+                inserted.extend(op.inserted(at));
+            }
+            written.push(at, node);
+            text.apply(at, op, recorder.is_some().then_some(&mut patches))
+        };
+        let applied = if is_one_run(ordered, ops) {
+            ops.iter().copied().try_for_each(&mut apply)
+        } else {
+            in_order(ordered, ops).try_for_each(&mut apply)
+        };
+        if applied.is_none() {
+            return Err(UNKNOWN_ANCHOR);
+        }
+        if let Some(recorder) = recorder {
+            for patch in patches {
+                recorder.text(node, patch);
+            }
+            if is_marked {
+                recorder.inserted(node, inserted);
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the moves of a list which of its placeholders some operations have deleted.
+    fn note_deleted_placeholders(&mut self, list: NodeIdx, ops: &[(Dot, Op<'_>)]) {
+        let deleted: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
+        for span in deleted.iter_ranges() {
+            self.state.nodes_mut().note_deleted_placeholders(list, span);
+        }
+    }
+
+    /// Updates the mark index of a text, and records the marks that were added and removed.
+    fn index_marks(&mut self, text: NodeIdx, changes: MarkChanges) {
+        self.state.index_marks(&self.state.nodes().path(text), &changes);
+        if let Some(recorder) = self.observers.recorder_mut() {
+            recorder.marks(text, changes);
         }
     }
 
@@ -302,11 +370,12 @@ impl<'a> Merge<'a> {
     }
 
     /// Takes the content of a snapshot that includes all local events.
-    pub(crate) fn replace(&mut self, snapshot: State) -> Applied {
+    pub(crate) fn replace(&mut self, mut snapshot: State) -> Applied {
         let novel = snapshot.version().since(self.state.version()).collect();
-        self.observers.begin_replacement(self.state, &snapshot);
+        self.observers.begin_replacement(self.state, &mut snapshot);
         self.state.replace_with(snapshot);
         self.observers.end_merge(self.state);
+        self.state.nodes_mut().sweep();
         Applied { novel }
     }
 

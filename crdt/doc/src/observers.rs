@@ -12,12 +12,15 @@ use crate::backlog::Backlog;
 use crate::change::{Change, Origin, Patch};
 use crate::conflicts::ConflictFinder;
 use crate::conflicts::contested::Contested;
-use crate::recorder::Recorder;
 use crate::recorder::set_values::SetValues;
+use crate::recorder::{Recorder, Visibility};
 use crate::state::State;
 use crate::undo::UndoLog;
 use crate::undo::inverse::{Inverses, InversesEnd};
 use subscribers::{Listener, Subscribers, Subscription};
+
+/// The room for this many patches is kept from one change to the next.
+const SPARE_PATCHES: usize = 8;
 
 /// Everything that follows the changes of one document. None of it is replicated or saved.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +36,8 @@ pub(crate) struct Observers {
     recorder: Option<Box<Recorder>>,
     /// An empty recorder for the next transaction, so that a keystroke does not allocate one.
     scratch: Option<Box<Recorder>>,
+    /// The change that was reported last, emptied, so that the next one can use its room.
+    spare: Option<Box<Change>>,
     /// `None` until a change has been reported, or the app has asked for splices.
     sets: Option<Box<SetValues>>,
 }
@@ -92,10 +97,14 @@ impl Observers {
         let inverses = self.undo_log.as_mut().and_then(|log| log.open(origin, now_ms));
         self.recorder = None;
         if wants_patches || inverses.is_some() {
-            let mut recorder = self.scratch.take().unwrap_or_default();
-            *recorder = Recorder::new(wants_patches, inverses);
-            self.recorder = Some(recorder);
+            self.start_recorder(wants_patches, inverses);
         }
+    }
+
+    fn start_recorder(&mut self, wants_patches: bool, inverses: Option<Inverses>) {
+        let mut recorder = self.scratch.take().unwrap_or_default();
+        recorder.start(wants_patches, inverses);
+        self.recorder = Some(recorder);
     }
 
     /// Stops recording a local transaction, and moves its inverses to the undo log.
@@ -108,13 +117,17 @@ impl Observers {
         Some(recorder)
     }
 
-    /// Passes a finished transaction to the undo log and the subscribers.
+    /// Passes a finished transaction to the undo log and the subscribers. Its vacant nodes are freed only then,
+    /// because the recorder refers to them.
     #[inline]
-    pub(crate) fn commit_transaction(&mut self, state: &State, origin: &str, now_ms: u64) {
+    pub(crate) fn commit_transaction(&mut self, state: &mut State, origin: &str, now_ms: u64) {
         if let Some(recorder) = self.end_transaction(now_ms) {
-            self.notify(state, Origin::Local(origin.into()), &recorder);
+            // Most transactions have no label.
+            let label = if origin.is_empty() { Default::default() } else { origin.into() };
+            self.notify(state, Origin::Local(label), &recorder);
             self.recycle(recorder);
         }
+        state.nodes_mut().sweep();
     }
 
     /// Where the inverses of the open undo step end, if the running transaction adds to them.
@@ -135,21 +148,21 @@ impl Observers {
 
     /// Keeps a used recorder's allocation for the next transaction.
     fn recycle(&mut self, mut recorder: Box<Recorder>) {
-        *recorder = Recorder::default();
+        recorder.clear();
         self.scratch = Some(recorder);
     }
 
     /// Starts recording a transaction whose inverses go to the caller instead of the undo log.
     pub(crate) fn begin_undo(&mut self) {
         self.begin_change();
-        self.recorder =
-            Some(Box::new(Recorder::new(!self.subscribers.is_empty(), Some(Inverses::default()))));
+        self.start_recorder(!self.subscribers.is_empty(), Some(Inverses::default()));
     }
 
     /// Reports such a transaction, and returns its inverses.
-    pub(crate) fn end_undo(&mut self, state: &State, origin: Origin) -> Inverses {
+    pub(crate) fn end_undo(&mut self, state: &mut State, origin: Origin) -> Inverses {
         let mut recorder = self.recorder.take().unwrap_or_default();
         self.notify(state, origin, &recorder);
+        state.nodes_mut().sweep();
         recorder.take_inverses().unwrap_or_default()
     }
 
@@ -157,11 +170,14 @@ impl Observers {
     #[inline]
     pub(crate) fn begin_merge(&mut self) {
         self.begin_change();
-        self.recorder = self.wants_merges().then(|| Box::new(Recorder::new(true, None)));
+        self.recorder = None;
+        if self.wants_merges() {
+            self.start_recorder(true, None);
+        }
     }
 
     /// Starts a merge in which `snapshot` is about to replace `state`, and records all of it.
-    pub(crate) fn begin_replacement(&mut self, state: &State, snapshot: &State) {
+    pub(crate) fn begin_replacement(&mut self, state: &State, snapshot: &mut State) {
         self.begin_change();
         self.recorder = self.wants_merges().then(|| Box::new(Recorder::of_replacement(state, snapshot)));
     }
@@ -179,6 +195,7 @@ impl Observers {
     pub(crate) fn end_merge(&mut self, state: &State) {
         if let Some(recorder) = self.recorder.take() {
             self.notify(state, Origin::Remote, &recorder);
+            self.recycle(recorder);
         }
     }
 
@@ -214,23 +231,43 @@ impl Observers {
         if !is_buffered && self.subscribers.is_empty() {
             return;
         }
-        let mut sets = self.sets.take().unwrap_or_default();
-        let patches = recorder.patches(state, &mut sets);
-        let conflicts = self.contested.new_conflicts(state, recorder);
-        let mut authors = if is_merge {
-            recorder.new_events().iter_ranges().map(|span| span.replica).collect()
+        let mut change = self.spare.take().unwrap_or_else(|| {
+            Box::new(Change {
+                origin: Origin::Remote,
+                authors: Vec::new(),
+                patches: Vec::new(),
+                conflicts: Vec::new(),
+            })
+        });
+        change.origin = origin;
+        change.authors.clear();
+        if is_merge {
+            change.authors.extend(recorder.new_events().iter_ranges().map(|span| span.replica));
+            change.authors.dedup();
         } else {
-            vec![state.author()]
-        };
-        authors.dedup();
-        let mut change = Change { origin, authors, patches, conflicts };
+            change.authors.push(state.author());
+        }
+        // If a subscriber panics, the values of the sets are not taken back, and are then built again.
+        let mut sets = self.sets.take().unwrap_or_default();
+        // Edits among the elements of a list or the characters of a text hide nothing, and local ones meet nothing.
+        let is_within_sequences = recorder.is_within_sequences(state);
+        let visibility = if is_within_sequences { None } else { Visibility::of(recorder, state) };
+        recorder.add_patches(state, visibility.as_deref(), &mut sets, &mut change.patches);
+        if is_merge || !is_within_sequences {
+            self.contested.add_new_conflicts(state, recorder, &mut change.conflicts);
+        }
+
         if !change.patches.is_empty() || !change.conflicts.is_empty() {
             self.subscribers.notify(&change);
         }
         if let Some(patches) = self.patches.as_mut().filter(|_| is_merge) {
             patches.recent().append(&mut change.patches);
         }
-        sets.take_back(change.patches);
+        sets.take_back(&mut change.patches);
         self.sets = Some(sets);
+        if change.patches.capacity() <= SPARE_PATCHES && change.conflicts.is_empty() {
+            change.patches.clear();
+            self.spare = Some(change);
+        }
     }
 }

@@ -11,6 +11,9 @@ pub(crate) fn segments(pointer: &str) -> Option<impl Iterator<Item = String> + '
 /// Adds a key to a JSON pointer.
 pub(crate) fn point(pointer: &mut String, key: &str) {
     pointer.push('/');
+    if !key.bytes().any(|byte| byte == b'~' || byte == b'/') {
+        return pointer.push_str(key);
+    }
     for c in key.chars() {
         match c {
             '~' => pointer.push_str("~0"),
@@ -18,6 +21,20 @@ pub(crate) fn point(pointer: &mut String, key: &str) {
             c => pointer.push(c),
         }
     }
+}
+
+/// Appends an index of a list to a JSON pointer.
+pub(crate) fn point_at(pointer: &mut String, index: usize) {
+    pointer.push('/');
+    push_digits(pointer, index);
+}
+
+/// This is several times as fast as `write!`.
+fn push_digits(pointer: &mut String, number: usize) {
+    if number >= 10 {
+        push_digits(pointer, number / 10);
+    }
+    pointer.push(char::from(b'0' + (number % 10) as u8));
 }
 
 /// The keys of a path as [`Doc::get`](crate::Doc::get) takes it: a JSON pointer, or one key without a leading slash.

@@ -10,15 +10,15 @@ use std::fmt;
 use std::ops::Range;
 
 use crdt_core::context::DotRanges;
-use crdt_core::dots::DotStore;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Dot, Span, VersionVector};
 
 use crate::state::State;
-use crate::state::container::{Children, Container};
+use crate::state::container::Container;
 use crate::state::gc::can_reference;
 use crate::state::marks::{Index, Mark, MarkEntry, Placed};
+use crate::state::nodes::NodeRef;
 use crate::state::path::{ContainerType, Key, Path};
 use crate::state::tree::{Spot, TreeState};
 use crate::text::{Cursor, Side, Text};
@@ -152,21 +152,21 @@ impl Finder<'_> {
     fn all(&mut self, spans: &[Span]) {
         let unsent: DotRanges = spans.iter().copied().collect();
         let (stale, onto) = (self.stale, self.onto);
-        let written = stale.root().part(&unsent);
-        self.values(&Path::default(), &written);
+        let written = stale.nodes().fragment(&unsent);
+        self.values(&Path::default(), written.root());
         let ended = stale.removals().part(&unsent);
-        self.removals(&Path::default(), &onto.root().part(ended.removed()));
+        self.removals(&Path::default(), onto.nodes().fragment(ended.removed()).root());
         for (path, text) in stale.texts().iter() {
-            if self.is_part_of_another_edit(path) {
+            if self.is_part_of_another_edit(&path) {
                 continue;
             }
             let gone = text.deleted_by(spans);
             if path.is_list() {
-                self.elements(path, text, &gone);
+                self.elements(&path, text, &gone);
             } else {
-                self.deletions(path, &gone);
-                self.insertions(path, text);
-                self.marks(path, text, &unsent);
+                self.deletions(&path, &gone);
+                self.insertions(&path, text);
+                self.marks(&path, text, &unsent);
             }
         }
     }
@@ -218,19 +218,21 @@ impl Finder<'_> {
     }
 
     /// Finds the unsent writes in the container at `path` and its descendants.
-    fn values(&mut self, path: &Path, written: &Children) {
+    fn values(&mut self, path: &Path, written: NodeRef<'_>) {
         self.deleted_keys(path, written);
-        for (key, container) in written.iter() {
-            let below = path.child(key.clone());
+        for child in written.children() {
+            let Some(container) = child.peek() else { continue };
+            let below = path.child(child.key().into_owned());
             if self.is_part_of_another_edit(&below) {
                 continue;
             }
-            if let Container::Tree(tree_state) = container {
+            if let Container::Tree(tree_state) = &*container {
                 self.nodes(&below, tree_state);
             }
-            match container.children() {
-                Some(children) => self.values(&below, children),
-                None => self.value(&below, container),
+            if child.ty().nests() {
+                self.values(&below, child);
+            } else {
+                self.value(&below, &container);
             }
         }
     }
@@ -348,19 +350,19 @@ impl Finder<'_> {
     }
 
     /// Finds the unsent removals below `path`. `still` is the removed content that `onto` still has.
-    fn removals(&mut self, path: &Path, still: &Children) {
-        for (key, container) in still.iter() {
-            let below = path.child(key.clone());
-            if matches!(key.ty, ContainerType::Present | ContainerType::Marks) {
+    fn removals(&mut self, path: &Path, still: NodeRef<'_>) {
+        for child in still.children() {
+            let below = path.child(child.key().into_owned());
+            if matches!(child.ty(), ContainerType::Present | ContainerType::Marks) {
                 continue; // removed with its element or its text
             }
             if self.is_inside_deletion(&below) {
                 continue;
             }
-            match container.children() {
-                Some(children) => self.removals(&below, children),
-                None if container.shows() => self.removal(&below, container),
-                None => {} // removed earlier; only the record of that is gone
+            match child.peek() {
+                _ if child.ty().nests() => self.removals(&below, child),
+                Some(container) if container.shows() => self.removal(&below, &container),
+                _ => {} // removed earlier; only the record of that is gone
             }
         }
     }
@@ -452,7 +454,7 @@ impl Finder<'_> {
             let dropped = gone
                 .iter()
                 .any(|span| span.replica == slot.replica && span.after < slot.seq && slot.seq <= span.to);
-            let redo = if stale.list(path).is_some_and(|list| list.is_deleted(element)) {
+            let redo = if stale.has_tombstone(path, element) {
                 Existence::DeleteElement.at(path.child(Key::item(element, ContainerType::Deleted)))
             } else if dropped && order.place_of(slot).is_some() {
                 Inverse::RemoveElement { list: path.clone(), element }

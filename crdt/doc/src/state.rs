@@ -1,21 +1,18 @@
 //! [`State`]: the replicated state of a document.
 //!
-//! A document is a tree of containers below a root map. Each container is a dot store: it tags every value
-//! with the event that wrote it, so one causal join merges them all. Texts are kept outside that tree, by
-//! path, because they merge by operations.
+//! A document is a tree of containers below a root map. Each container but a text is a dot store: it tags every value
+//! with the event that wrote it, so one causal join merges them all. Texts merge by operations.
 //!
 //! | file | holds |
 //! |---|---|
+//! | `nodes.rs` | the table in which each container is a numbered node |
 //! | `container.rs` | `Container`, an enum of all container types |
-//! | `children.rs` | `Children`, the entries of a map, list or tree, and their compact storage |
 //! | `generation.rs` | the generations of deleted and replaced keys |
-//! | `list.rs` | the elements of a list, and where they were moved |
-//! | `tree.rs` | the nodes of a movable tree, and their data |
+//! | `list.rs` | where the elements of a list were moved |
+//! | `tree.rs` | the positions in a movable tree |
 //! | `marks.rs` | the rich-text marks of a text |
-//! | `texts.rs` | all texts, including those that order lists |
 //! | `removals.rs` | the removal log |
-//! | `blocks.rs`, `dot_column.rs`, `finger.rs` | the blocks in which children and texts are loaded, searched and saved |
-//! | `path.rs` | the address of a container |
+//! | `path.rs` | the address of a container, which is the same on all replicas |
 //!
 //! | file | does with the whole state |
 //! |---|---|
@@ -28,11 +25,7 @@
 //! | `gc.rs` | collects garbage |
 
 pub(crate) mod authorship;
-pub(crate) mod blocks;
-mod children;
 pub(crate) mod container;
-mod dot_column;
-mod finger;
 pub(crate) mod gc;
 pub(crate) mod generation;
 pub(crate) mod initial;
@@ -40,31 +33,27 @@ pub(crate) mod list;
 mod lookup;
 pub(crate) mod marks;
 mod names;
+pub(crate) mod nodes;
 pub(crate) mod path;
 mod plain;
 pub(crate) mod pointers;
 pub(crate) mod removals;
-pub(crate) mod texts;
 pub(crate) mod tree;
 mod values;
-pub(crate) mod write;
+mod write;
 
 use std::sync::OnceLock;
 
-use crdt_core::context::CausalContext;
-use crdt_core::dots::{Changes, DotStore, RemovalLog};
+use crdt_core::dots::RemovalLog;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use crate::damage::{Damage, Damaged};
 use crate::graph::{EventGraph, GraphError, Parents, Sightings};
-use crate::text::{Ops, Text};
-use container::{Children, Container};
-use list::List;
+use crate::text::Text;
 use marks::{Indexes, MarkChanges};
+use nodes::{Join, NodeRef, Nodes, Texts, WrittenNodes};
 use path::Path;
 use removals::Removals;
-use texts::Texts;
-use write::StateMut;
 
 /// The content of one replica, and the events that wrote it.
 #[derive(Clone, Debug)]
@@ -72,15 +61,12 @@ pub(crate) struct State {
     /// The replica id of local edits.
     author: ReplicaId,
     graph: EventGraph,
-    /// The root map, and through it all containers except texts.
-    root: Children,
+    nodes: Nodes,
     /// Records which event removed which values, so that deltas can carry removals.
     removals: Removals,
     /// The next transaction expires the tombstones of removals up to this version.
     expiring: VersionVector,
-    /// The texts, and the placeholder texts that give lists their order.
-    texts: Texts,
-    /// An index of the marks of each rich text, derived from `root` and `texts`.
+    /// An index of the marks of each rich text, derived from `nodes`.
     marks: Indexes,
     /// What is wrong with the file or snapshot that the state was loaded from, if there was one.
     damage: Option<Damage>,
@@ -91,9 +77,8 @@ impl State {
         State::restored(
             author,
             EventGraph::new(),
-            Children::default(),
+            Nodes::default(),
             Removals::default(),
-            Texts::default(),
             Indexes::new(),
             None,
         )
@@ -108,15 +93,14 @@ impl State {
     pub(crate) fn restored(
         author: ReplicaId,
         graph: EventGraph,
-        root: Children,
+        nodes: Nodes,
         removals: Removals,
-        texts: Texts,
         marks: Indexes,
         damage: Option<Damage>,
     ) -> Self {
         // It may have been saved after a garbage collection but before its tombstones expired.
         let expiring = graph.forgotten().clone();
-        State { author, graph, root, removals, expiring, texts, marks, damage }
+        State { author, graph, nodes, removals, expiring, marks, damage }
     }
 
     /// A copy whose edits are made under `author`.
@@ -139,8 +123,19 @@ impl State {
     }
 
     #[inline]
-    pub(crate) fn root(&self) -> &Children {
-        &self.root
+    pub(crate) fn nodes(&self) -> &Nodes {
+        &self.nodes
+    }
+
+    /// The nodes, for finding or creating one. Changes of their content need events.
+    #[inline]
+    pub(crate) fn nodes_mut(&mut self) -> &mut Nodes {
+        &mut self.nodes
+    }
+
+    #[inline]
+    pub(crate) fn root(&self) -> NodeRef<'_> {
+        self.nodes.root()
     }
 
     pub(crate) fn removals(&self) -> &RemovalLog {
@@ -153,8 +148,9 @@ impl State {
         &self.removals
     }
 
-    pub(crate) fn texts(&self) -> &Texts {
-        &self.texts
+    #[inline]
+    pub(crate) fn texts(&self) -> Texts<'_> {
+        self.nodes.texts()
     }
 
     #[inline]
@@ -192,57 +188,13 @@ impl State {
     pub(crate) fn marked_texts(&self) -> impl Iterator<Item = &Path> {
         // An edit that has written no mark may have built an empty index.
         let has_marks = |(path, index): &(&Path, &OnceLock<_>)| {
-            index.get().is_none() || self.root.marks_at(path).is_some()
+            index.get().is_none() || self.root().marks_at(path).is_some()
         };
         self.marks.iter().filter(has_marks).map(|(path, _)| path)
     }
 
     pub(crate) fn has_marks(&self, text: &Path) -> bool {
         self.marks.contains_key(text)
-    }
-}
-
-/// A text that is open for local edits: the rest of the state, the text with its path, and the mark indexes.
-pub(crate) type OpenText<'a> = (StateMut<'a>, &'a Path, &'a mut Text, &'a mut Indexes);
-
-/// Local edits.
-impl State {
-    /// Opens the containers for an edit.
-    #[inline]
-    pub(crate) fn open(&mut self) -> StateMut<'_> {
-        let State { author, graph, root, removals, .. } = self;
-        StateMut { author: *author, graph, root, removals }
-    }
-
-    /// Opens the text at a path, and creates it if there is none.
-    pub(crate) fn open_text(&mut self, path: &Path) -> OpenText<'_> {
-        self.texts.select(path);
-        self.open_selected_text()
-    }
-
-    /// Whether the text at a root has characters. It selects that text, so opening it next needs no search.
-    #[inline]
-    pub(crate) fn has_root_text(&mut self, root: &str) -> bool {
-        self.texts.select_root(root);
-        !self.texts.is_selected_empty()
-    }
-
-    /// Opens the text that was selected last.
-    #[inline]
-    pub(crate) fn open_selected_text(&mut self) -> OpenText<'_> {
-        let State { author, graph, root, removals, texts, marks, .. } = self;
-        let (path, text) = texts.edit_selected(*author, graph.version());
-        (StateMut { author: *author, graph, root, removals }, path, text, marks)
-    }
-
-    /// The list at a path, for changes that add and remove no dots.
-    pub(crate) fn list_mut(&mut self, path: &Path) -> Option<&mut List> {
-        let (first, rest) = path.keys().split_first()?;
-        let first = self.root.get_mut(first)?;
-        match rest.iter().try_fold(first, |container, key| container.children_mut()?.get_mut(key))? {
-            Container::List(list) => Some(list),
-            _ => None,
-        }
     }
 
     /// Goes back to a copy from before the latest local edits.
@@ -263,44 +215,34 @@ impl State {
         self.graph.check_horizon(ordered, parents)
     }
 
-    /// Joins the containers and removals of a delta. `ours` and `theirs` are the dots that each side has seen.
+    /// Finds the nodes that a join will change.
+    #[inline]
+    pub(crate) fn prepare_join(&mut self, join: &mut Join<'_>) {
+        join.find_targets(&mut self.nodes, self.graph.version());
+    }
+
+    /// Joins the containers and removals of a delta.
+    #[inline]
     pub(crate) fn join_containers(
         &mut self,
-        ours: &CausalContext,
-        fragment: &Children,
-        theirs: &CausalContext,
+        join: &Join<'_>,
         removals: &RemovalLog,
+        written: &mut WrittenNodes,
     ) {
-        self.root.join(ours, fragment, theirs, &mut Changes::default());
+        join.apply(&mut self.nodes, self.graph.version(), written);
         if !removals.is_empty() {
             self.removals.merge(removals, self.graph.forgotten());
         }
     }
 
-    /// The text at a path, for applying the operations of a delta; a new one if there was none.
-    #[inline]
-    pub(crate) fn text_to_join(&mut self, path: &Path) -> &mut Text {
-        self.texts.edit(path).1
-    }
-
-    /// Records which texts the operations of a delta were applied to.
-    #[inline]
-    pub(crate) fn note_joined_texts(&mut self, texts: &[(Path, Ops<'_>)]) {
-        self.texts.note_merge(self.graph.version(), texts);
-    }
-
     /// Updates the mark index of a text. This must follow the join of the texts, as marks may be anchored to new
     /// characters.
     pub(crate) fn index_marks(&mut self, path: &Path, changes: &MarkChanges) {
-        // The anchors of marks decide which expired characters are saved, so the saved text is out of date.
-        if !self.forgotten().is_empty() && self.texts.contains(path) {
-            self.texts.select(path);
-        }
-        if self.root.marks_at(path).is_none() {
+        if self.root().marks_at(path).is_none() {
             self.marks.remove(path);
         } else if let Some(index) = self.marks.entry(path.clone()).or_default().get_mut() {
             let empty = Text::default(); // marks may arrive before any text
-            let text = self.texts.get(path).unwrap_or(&empty);
+            let text = self.nodes.texts().get(path).unwrap_or(&empty);
             for mark in &changes.added {
                 index.insert(mark.clone(), text);
             }

@@ -264,6 +264,24 @@ impl Text {
         }
     }
 
+    /// The text, if it is kept as one string.
+    #[inline]
+    pub(crate) fn as_str(&self) -> Option<&str> {
+        match &self.0 {
+            Representation::Stored(stored) => Some(stored.visible()),
+            _ => self.flat().map(|flat| flat.text),
+        }
+    }
+
+    /// Calls `f` with the [`chunks`](Self::chunks). This is faster for a short text.
+    #[inline]
+    pub(crate) fn for_each_chunk(&self, mut f: impl FnMut(&str)) {
+        match self.as_str() {
+            Some(whole) => f(whole),
+            None => self.chunks().for_each(f),
+        }
+    }
+
     /// The characters in a range that exist, in pieces, without copying.
     ///
     /// ```
@@ -366,6 +384,12 @@ impl Text {
         }
         let core = self.core();
         Either::Right(self.pending().ids(core).inspect(|_| core.count_step()).map(|id| core.dot(id)))
+    }
+
+    /// Calls `f` with the [`dots`](Self::dots). This is faster than the iterator, as it goes run by run.
+    #[inline]
+    pub(crate) fn for_each_dot(&self, f: impl FnMut(Dot)) {
+        self.dots().for_each(f);
     }
 
     /// The event that inserted the character at `pos`; `None` past the end. `O(log n)`.
@@ -496,6 +520,16 @@ impl Text {
         match self.stored() {
             Some(stored) => stored.events(),
             None => self.all_ops().map(|(at, op)| op.events(at)).collect(),
+        }
+    }
+
+    /// Calls `f` with the [`events`](Self::events).
+    pub(crate) fn for_each_event_run(&self, f: &mut dyn FnMut(Span)) {
+        match &self.0 {
+            Representation::Empty => {}
+            Representation::Appended(appended) => appended.ids().for_each_operation(f),
+            Representation::Draft(_) | Representation::Materialized(_) => self.core().events().for_each(f),
+            _ => self.events().into_iter().for_each(f),
         }
     }
 

@@ -374,6 +374,17 @@ impl Value {
         Value::Map(map)
     }
 
+    /// Makes the content of a map from entries that are sorted by key.
+    pub(crate) fn entries_of(entries: Vec<(String, Value)>) -> BTreeMap<String, Value> {
+        // Inserting searches for each key. Collecting does not, but its sort is too much code for WebAssembly.
+        if cfg!(target_family = "wasm") || entries.len() <= 2 {
+            let mut map = BTreeMap::new();
+            map.extend(entries);
+            return map;
+        }
+        BTreeMap::from_iter(entries)
+    }
+
     pub(crate) fn as_scalar(&self) -> Option<&Scalar> {
         if let Value::Scalar(scalar) = self { Some(scalar) } else { None }
     }

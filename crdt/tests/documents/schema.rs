@@ -337,12 +337,12 @@ fn a_subscriber_hears_of_its_field() {
     };
     assert_eq!(heard(&mut doc, |mut board| board.owner().born().set(2)), [(true, false, true)]);
     assert_eq!(heard(&mut doc, |mut board| board.owner().clear()), [(true, false, true)]);
-    assert_eq!(heard(&mut doc, |mut board| drop(board.cards().push())), [(false, true, true)]);
+    assert_eq!(heard(&mut doc, |mut board| _ = board.cards().push()), [(false, true, true)]);
     let deep: fn(BoardMut<'_>) =
         |mut board| board.cards().at(0).unwrap().parts().at(0).unwrap().what().set("x");
     assert_eq!(heard(&mut doc, deep), [(false, true, true)]);
     assert_eq!(heard(&mut doc, |mut board| board.votes().add(1)), [(false, false, true)]);
-    assert_eq!(heard(&mut doc, |mut board| drop(board.owner())), []);
+    assert_eq!(heard(&mut doc, |mut board| _ = board.owner()), []);
 }
 
 /// The struct of an app as it was, and as it is a year later: one field more, one renamed in Rust, one of another type.

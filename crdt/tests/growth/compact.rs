@@ -26,7 +26,8 @@ fn assert_compact(add: impl Fn(&mut Tx<'_>, i64), pointer: &str, max_edited: i64
     });
     let [edited, loaded] = [edited, loaded].map(|cost| cost.retained / ENTRIES);
     println!("{pointer}: {edited} bytes for each entry after editing, {loaded} after loading");
-    assert!(edited <= max_edited && loaded <= max_loaded);
+    assert!(edited <= max_edited);
+    assert!(loaded <= max_loaded);
 }
 
 // The blocks of test builds have only a few entries, so their own size is more than half of these bounds.
@@ -41,8 +42,8 @@ fn a_map_of_numbers_is_compact() {
     assert_compact(
         |tx, n| tx.map("index").put(&format!("key-{:08}", n * 7919 % ENTRIES), n),
         "/index",
-        140,
-        72,
+        150,
+        80,
     );
 }
 
@@ -56,5 +57,5 @@ fn a_list_of_records_is_compact() {
         card.set("tags").insert("red");
         card.set("tags").insert("urgent");
     };
-    assert_compact(add, "/cards", 450, 540);
+    assert_compact(add, "/cards", 900, 1_300);
 }

@@ -112,3 +112,14 @@ fn saving_a_loaded_text_copies_its_history() {
     let (again, cost) = measure(|| loaded.save());
     assert!(again == saved && cost.allocations < 100, "{cost:?}");
 }
+
+#[test]
+fn expiring_nothing_opens_no_block() {
+    let mut doc = doc(1);
+    for n in 0..2_000 {
+        doc.transact(n, |tx| tx.map("all").map(&n.to_string()).put("done", true));
+    }
+    let mut loaded = Doc::load(&doc.save(), id(2)).unwrap();
+    let cost = cost(|| loaded.expire_tombstones());
+    assert!(cost.allocations < 100, "{} allocations", cost.allocations);
+}

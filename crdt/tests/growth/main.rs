@@ -4,6 +4,7 @@
 
 mod allocations;
 mod bulk;
+mod catching_up;
 mod edits;
 mod files;
 mod long_lived;

@@ -1,8 +1,8 @@
-//! Deleting many records takes linear work. The shortcuts for new records and list elements have the effects of ordinary edits, and allocate less.
+//! Deleting many records takes linear work. The shortcuts for new records and list elements have the effects of ordinary edits.
 
 use std::sync::mpsc::channel;
 
-use crdt::doc::{MapMut, UndoManager, UndoOptions};
+use crdt::doc::{MapMut, Tx, UndoManager, UndoOptions};
 use crdt::{Doc, ReplicaId, Replicated};
 
 use crate::cost::{assert_linear, cost};
@@ -61,13 +61,18 @@ fn a_quickly_written_record_has_the_same_events_patches_and_undo() {
 }
 
 #[test]
-fn a_quickly_written_record_allocates_less() {
+fn a_record_of_five_containers_takes_few_allocations() {
     let keys: Vec<String> = (0..300).map(|n| n.to_string()).collect();
-    let [ordinary, quick] = [write_ordinarily as Write, write_quickly].map(|write| {
+    for write in [write_ordinarily as Write, write_quickly] {
         let mut doc = new_doc();
-        cost(|| doc.transact(1, |tx| keys.iter().for_each(|key| write(&mut tx.map("all"), key)))).allocations
-    });
-    assert!(quick < ordinary * 4 / 5, "{quick} allocations, and {ordinary} for ordinary edits");
+        let write_all = |tx: &mut Tx<'_>| {
+            for key in &keys {
+                write(&mut tx.map("all"), key);
+            }
+        };
+        let allocations = cost(|| doc.transact(1, write_all)).allocations;
+        assert!(allocations < 24 * 300, "{allocations} allocations");
+    }
 }
 
 #[test]

@@ -3,8 +3,9 @@
 //! Snapshots use it because they hold long runs of similar values. Deltas hold few values, and use a variant
 //! with short timestamps, which start from a recent epoch and omit a predictable counter.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
+
+use smallvec::SmallVec;
 
 use super::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::hlc::Hlc;
@@ -16,9 +17,9 @@ pub(super) struct Previous {
     /// The replica of the last dot, by its index in the table.
     replica: usize,
     /// For each replica in the table, its last sequence number. Starts at 1.
-    seqs: Vec<u64>,
+    seqs: SmallVec<[u64; 2]>,
     stamp: u64,
-    key: Vec<u8>,
+    key: PreviousKey,
     /// Whether a map key is being written or read.
     in_key: bool,
     /// Whether timestamps use the short form.
@@ -35,18 +36,57 @@ const COUNTER: u64 = 0xffff;
 /// back to 1970.
 const EPOCH: Hlc = Hlc::new(1_704_067_200_000, 0);
 
-impl Previous {
-    /// The initial state for short timestamps. `seqs` gives the starting sequence numbers of the first
-    /// replicas in the table.
-    fn short(seqs: impl Iterator<Item = u64>) -> Box<Self> {
-        Box::new(Previous {
-            short: true,
-            stamp: EPOCH.to_bits(),
-            seqs: seqs.collect(),
-            ..Previous::default()
-        })
+/// Most keys have at most this many bytes, and need no allocation.
+const SHORT_KEY: usize = 47;
+
+/// The bytes of the previous key.
+#[derive(Clone, Debug)]
+enum PreviousKey {
+    Short { len: u8, bytes: [u8; SHORT_KEY] },
+    Long(Vec<u8>),
+}
+
+impl Default for PreviousKey {
+    #[inline]
+    fn default() -> Self {
+        PreviousKey::Short { len: 0, bytes: [0; SHORT_KEY] }
+    }
+}
+
+impl PreviousKey {
+    #[inline]
+    fn get(&self) -> &[u8] {
+        match self {
+            PreviousKey::Short { len, bytes } => &bytes[..usize::from(*len)],
+            PreviousKey::Long(bytes) => bytes,
+        }
     }
 
+    /// Keeps the first `shared` bytes, and appends `rest`.
+    #[inline]
+    fn replace_after(&mut self, shared: usize, rest: &[u8]) {
+        let end = shared + rest.len();
+        match self {
+            PreviousKey::Short { len, bytes } if end <= SHORT_KEY => {
+                bytes[shared..end].copy_from_slice(rest);
+                *len = end as u8;
+            }
+            _ => self.replace_long(shared, rest),
+        }
+    }
+
+    fn replace_long(&mut self, shared: usize, rest: &[u8]) {
+        let mut bytes = match self {
+            PreviousKey::Short { .. } => self.get().to_vec(),
+            PreviousKey::Long(bytes) => core::mem::take(bytes),
+        };
+        bytes.truncate(shared);
+        bytes.extend_from_slice(rest);
+        *self = PreviousKey::Long(bytes);
+    }
+}
+
+impl Previous {
     /// The counter that a short timestamp has if it omits one: the previous counter within the same
     /// millisecond, and otherwise 0.
     fn counter(&self, millis: u64) -> u64 {
@@ -55,12 +95,15 @@ impl Previous {
 
     #[inline]
     fn seq(&mut self, replica: usize) -> &mut u64 {
-        match self.seqs.len() {
-            n if n == replica => self.seqs.push(1), // most are named one after the other
-            n if n < replica => self.seqs.resize(replica + 1, 1),
-            _ => {}
+        if replica >= self.seqs.len() {
+            self.add_replicas(replica + 1);
         }
         &mut self.seqs[replica]
+    }
+
+    #[cold]
+    fn add_replicas(&mut self, len: usize) {
+        self.seqs.resize(len, 1);
     }
 
     /// Records a dot. Returns whether its replica is that of the previous dot, and its distance from that
@@ -90,23 +133,34 @@ macro_rules! forms {
         /// Switches to the compact encoding.
         #[doc(hidden)]
         pub fn in_compact(mut self) -> Self {
-            self.compact = Some(Box::default());
+            self.compact = Some(Previous::default());
             self
         }
 
         /// Switches to the compact encoding with short timestamps. `first` gives the starting sequence
         /// numbers of the replicas in the table; others start at 1.
         #[doc(hidden)]
-        pub fn in_short(mut self, first: impl Iterator<Item = u64>) -> Self {
-            self.compact = Some(Previous::short(first));
+        #[inline]
+        pub fn begin_short(&mut self, first: impl Iterator<Item = u64>) {
+            let previous = self.compact.insert(Previous::default());
+            previous.short = true;
+            previous.stamp = EPOCH.to_bits();
+            for seq in first {
+                previous.seqs.push(seq);
+            }
+        }
+
+        /// Like [`begin_short`](Self::begin_short), by value.
+        pub(crate) fn in_short(mut self, first: impl Iterator<Item = u64>) -> Self {
+            self.begin_short(first);
             self
         }
 
         /// Switches back to the plain encoding.
         #[doc(hidden)]
-        pub fn in_plain(mut self) -> Self {
+        #[inline]
+        pub fn end_compact(&mut self) {
             self.compact = None;
-            self
         }
 
         #[inline]
@@ -155,23 +209,28 @@ impl Writer {
     }
 
     /// Writes a timestamp.
+    #[inline]
     pub(crate) fn stamp(&mut self, bits: u64) {
         match &mut self.compact {
             None => self.u64(bits),
-            Some(last) if last.short => {
-                let millis = |bits| Hlc::from_bits(bits).millis();
-                let step = millis(bits).wrapping_sub(millis(last.stamp)) as i64;
-                let (counter, implied) = (bits & COUNTER, last.counter(millis(bits)));
-                last.stamp = bits;
-                self.u64(zigzag(step) << 1 | u64::from(counter != implied));
-                if counter != implied {
-                    self.u64(counter);
-                }
-            }
+            Some(last) if last.short => self.short_stamp(bits),
             Some(last) => {
                 let step = bits.wrapping_sub(core::mem::replace(&mut last.stamp, bits));
                 self.i64(step as i64);
             }
+        }
+    }
+
+    #[inline(never)]
+    fn short_stamp(&mut self, bits: u64) {
+        let Some(last) = &mut self.compact else { return };
+        let millis = |bits| Hlc::from_bits(bits).millis();
+        let step = millis(bits).wrapping_sub(millis(last.stamp)) as i64;
+        let (counter, implied) = (bits & COUNTER, last.counter(millis(bits)));
+        last.stamp = bits;
+        self.u64(zigzag(step) << 1 | u64::from(counter != implied));
+        if counter != implied {
+            self.u64(counter);
         }
     }
 
@@ -188,10 +247,9 @@ impl Writer {
     #[doc(hidden)]
     pub fn string(&mut self, s: &str) {
         let Some(last) = self.compact.as_mut().filter(|last| last.in_key) else { return self.str(s) };
-        let both = last.key.iter().zip(s.as_bytes()).take(MAX_SHARED);
+        let both = last.key.get().iter().zip(s.as_bytes()).take(MAX_SHARED);
         let shared = both.take_while(|(a, b)| a == b).count();
-        last.key.clear();
-        last.key.extend_from_slice(s.as_bytes());
+        last.key.replace_after(shared, &s.as_bytes()[shared..]);
         self.u64(shared as u64);
         self.bytes(&s.as_bytes()[shared..]);
     }
@@ -210,16 +268,18 @@ impl Reader<'_> {
 
     /// Returns the dot that is `step` past the previous one of `replica`, and whether that is the replica of
     /// the previous dot. `None` stands for that replica.
+    #[inline]
     fn dot_after(&mut self, replica: Option<u64>, step: i64) -> Result<(Dot, bool), DecodeError> {
         let before = self.compact.as_ref().map_or(0, |last| last.replica);
         let id = self.replica_at(replica.unwrap_or(before as u64))?;
         let at = replica.map_or(before, |at| at as usize);
-        let seq = self.compact.as_mut().and_then(|last| last.seq(at).checked_add_signed(step));
-        let seq = seq.filter(|seq| (1..=Dot::MAX_SEQ).contains(seq));
-        let seq = seq.ok_or_else(|| self.invalid("sequence number out of range"))?;
-        self.compact.iter_mut().for_each(|last| {
-            last.step(at, seq);
-        });
+        let out_of_range = DecodeError::Invalid { at: self.position(), what: "sequence number out of range" };
+        let Some(previous) = &mut self.compact else { return Err(out_of_range) };
+        let last = previous.seq(at);
+        let seq = last.checked_add_signed(step).filter(|seq| (1..=Dot::MAX_SEQ).contains(seq));
+        let Some(seq) = seq else { return Err(out_of_range) };
+        *last = seq;
+        previous.replica = at;
         Ok((Dot::new(id, seq), at == before))
     }
 
@@ -250,6 +310,7 @@ impl Reader<'_> {
     }
 
     /// Reads a timestamp.
+    #[inline]
     pub(crate) fn stamp(&mut self) -> Result<u64, DecodeError> {
         if !self.is_compact() {
             return self.u64();
@@ -263,6 +324,23 @@ impl Reader<'_> {
         Ok(last.stamp)
     }
 
+    /// Reads several timestamps.
+    ///
+    /// # Errors
+    /// If one is malformed.
+    #[doc(hidden)]
+    pub fn stamps(&mut self, count: usize) -> Result<Vec<Hlc>, DecodeError> {
+        let Some(previous) = self.compact.as_ref().filter(|previous| !previous.short) else {
+            return (0..count).map(|_| Hlc::decode(self)).collect();
+        };
+        let stamps = self.sums(count, previous.stamp as i64)?;
+        if let Some((previous, last)) = self.compact.as_mut().zip(stamps.last()) {
+            previous.stamp = *last as u64;
+        }
+        Ok(stamps.into_iter().map(|bits| Hlc::from_bits(bits as u64)).collect())
+    }
+
+    #[inline]
     fn short_stamp(&mut self) -> Result<u64, DecodeError> {
         let head = self.u64()?;
         let explicit = if head & 1 == 1 { Some(self.u64()?) } else { None };
@@ -300,16 +378,15 @@ impl Reader<'_> {
         let at = self.position();
         let invalid = |what| DecodeError::Invalid { at, what };
         let Some(last) = &mut self.compact else { return Err(invalid("text is not UTF-8")) };
-        if shared > last.key.len().min(MAX_SHARED) as u64 {
+        if shared > last.key.get().len().min(MAX_SHARED) as u64 {
             return Err(invalid("shared prefix is longer than the previous key"));
         }
         let shared = shared as usize;
-        if shared < MAX_SHARED && rest.first().is_some_and(|next| last.key.get(shared) == Some(next)) {
+        if shared < MAX_SHARED && rest.first().is_some_and(|next| last.key.get().get(shared) == Some(next)) {
             return Err(invalid("shared key prefix is not the longest possible"));
         }
-        last.key.truncate(shared);
-        last.key.extend_from_slice(rest);
-        core::str::from_utf8(&last.key).map(make).map_err(|_| invalid("text is not UTF-8"))
+        last.key.replace_after(shared, rest);
+        core::str::from_utf8(last.key.get()).map(make).map_err(|_| invalid("text is not UTF-8"))
     }
 }
 

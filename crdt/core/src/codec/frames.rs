@@ -200,6 +200,12 @@ impl<'a> Reader<'a> {
         matches!(self.layout, Layout::Framed)
     }
 
+    /// Whether values may have frames, or may be skipped.
+    #[inline]
+    pub(crate) fn has_frames(&self) -> bool {
+        self.is_framed() || self.skipping.is_some()
+    }
+
     /// Reads a value that [`Writer::frame`] wrote. In the framed form, one that cannot be decoded is `None`.
     #[inline]
     pub(crate) fn skippable<T>(

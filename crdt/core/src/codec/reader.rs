@@ -1,6 +1,8 @@
 //! [`Reader`], which decodes values and checks that their encoding is canonical.
 
 use alloc::boxed::Box;
+use alloc::vec;
+use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use super::DecodeError;
@@ -43,7 +45,7 @@ pub struct Reader<'a> {
     /// How many replicas of the table were named; `usize::MAX` once one was named before its turn.
     pub(super) named: usize,
     depth: usize,
-    pub(super) compact: Option<Box<Previous>>,
+    pub(super) compact: Option<Previous>,
     duplicate_check: DuplicateCheck,
     pub(super) layout: Layout,
     /// Present in the framed form.
@@ -90,6 +92,7 @@ impl<'a> Reader<'a> {
     /// let bomb = [1; 1_000];
     /// assert!(matches!(depth(&mut Reader::new(&bomb, &[])), Err(DecodeError::Limit { at: 65, .. })));
     /// ```
+    #[inline]
     pub fn nested<T>(
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
@@ -105,6 +108,7 @@ impl<'a> Reader<'a> {
 
     /// Runs `read` with another mode of checking for duplicate dots.
     #[doc(hidden)]
+    #[inline]
     pub fn with_duplicate_check<T>(
         &mut self,
         duplicate_check: DuplicateCheck,
@@ -154,6 +158,15 @@ impl<'a> Reader<'a> {
         Ok(byte)
     }
 
+    /// Skips the next byte if it is zero, and returns whether it was.
+    #[doc(hidden)]
+    #[inline]
+    pub fn skip_zero(&mut self) -> bool {
+        let is_zero = self.bytes.get(self.at) == Some(&0);
+        self.at += usize::from(is_zero);
+        is_zero
+    }
+
     /// The next number; a longer form than the shortest is refused.
     ///
     /// # Errors
@@ -164,6 +177,63 @@ impl<'a> Reader<'a> {
             self.at += 1; // most are of one byte
             return Ok((*byte).into());
         }
+        self.long_u64()
+    }
+
+    /// Reads a number whose first byte is missing, or says that more follow.
+    fn long_u64(&mut self) -> Result<u64, DecodeError> {
+        // Most are sequence numbers of two or three bytes.
+        let (n, len) = match self.bytes.get(self.at..).unwrap_or_default() {
+            [a, b @ 1..0x80, ..] => (u64::from(a & 0x7f) | u64::from(*b) << 7, 2),
+            [a, b @ 0x80..=0xff, c @ 1..0x80, ..] => {
+                (u64::from(a & 0x7f) | u64::from(b & 0x7f) << 7 | u64::from(*c) << 14, 3)
+            }
+            _ => return self.u64_at_once().map_or_else(|| self.u64_by_bytes(), Ok),
+        };
+        self.at += len;
+        Ok(n)
+    }
+
+    /// Reads a number of up to eight bytes without a loop. Returns `None` for any other input, and reads nothing then.
+    #[inline(always)]
+    fn u64_at_once(&mut self) -> Option<u64> {
+        const MORE: u64 = 0x8080_8080_8080_8080;
+        let bytes = self.bytes.get(self.at..)?.first_chunk()?;
+        let word = u64::from_le_bytes(*bytes);
+        let last_bytes = !word & MORE;
+        let last = last_bytes.trailing_zeros() as usize / 8;
+        if *bytes.get(last)? == 0 && last > 0 {
+            return None;
+        }
+        // Drop what follows the number, and then close the gaps between its groups of seven bits.
+        let mut n = word & (last_bytes ^ (last_bytes - 1)) & !MORE;
+        n = n & 0x007f_007f_007f_007f | (n & 0x7f00_7f00_7f00_7f00) >> 1;
+        n = n & 0x0000_3fff_0000_3fff | (n & 0x3fff_0000_3fff_0000) >> 2;
+        n = n & 0x0000_0000_0fff_ffff | (n & 0x0fff_ffff_0000_0000) >> 4;
+        self.at += last + 1;
+        Some(n)
+    }
+
+    /// Reads a column of differences, and returns their wrapping sums, starting from `previous`.
+    ///
+    /// # Errors
+    /// As for [`i64`](Self::i64).
+    #[doc(hidden)]
+    pub fn sums(&mut self, count: usize, mut previous: i64) -> Result<Vec<i64>, DecodeError> {
+        let mut sums = vec![0; count.min(self.remaining() + 1)];
+        for sum in &mut sums {
+            let n = match self.u64_at_once() {
+                Some(n) => n,
+                None => self.u64_by_bytes()?,
+            };
+            previous = previous.wrapping_add((n >> 1) as i64 ^ -((n & 1) as i64));
+            *sum = previous;
+        }
+        Ok(sums)
+    }
+
+    #[inline(never)]
+    fn u64_by_bytes(&mut self) -> Result<u64, DecodeError> {
         let mut n = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.u8()?;

@@ -1,5 +1,6 @@
 //! [`Index`] maps each live dot of a `DotMap` to its key, so that a join can find the entries it affects.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use smallvec::SmallVec;
@@ -23,7 +24,8 @@ pub(super) enum Index<K> {
     /// Only the number of dots, while scanning the map is as fast as an index.
     Few(usize),
     /// For each replica, in order, its runs of dots: the first and last sequence number, and the key.
-    Many(Vec<(ReplicaId, Runs<K>)>),
+    #[expect(clippy::box_collection, reason = "most maps are small, and should not need room for an index")]
+    Many(Box<Vec<(ReplicaId, Runs<K>)>>),
 }
 
 type Runs<K> = SortedMap<u64, (u64, K)>;
@@ -58,7 +60,7 @@ impl<K: Ord + Clone> Index<K> {
         let run = |run: &[(Dot, u32)]| (run[0].0.seq, (run[run.len() - 1].0.seq, key(run[0].1)));
         let runs = |dots: &[(Dot, u32)]| Runs::from_sorted(dots.chunk_by(follows).map(run).collect());
         let replicas = dots.chunk_by(|a, b| a.0.replica == b.0.replica);
-        Some(Index::Many(replicas.map(|dots| (dots[0].0.replica, runs(dots))).collect()))
+        Some(Index::Many(Box::new(replicas.map(|dots| (dots[0].0.replica, runs(dots))).collect())))
     }
 
     /// Returns the index for this many dots, if a count is enough.
@@ -232,14 +234,14 @@ mod tests {
         assert_eq!((count(&index), index.is_due()), (Some(FEW), false));
         index.note(1, &[dot(99)], &[]);
         assert!(index.is_due());
-        assert!(Index::<u8>::Unbuilt.is_due() && !Index::<u8>::Many(Vec::new()).is_due());
+        assert!(Index::<u8>::Unbuilt.is_due() && !Index::<u8>::Many(Box::default()).is_due());
         assert_eq!(Index::<u8>::few(FEW).as_ref().and_then(count), Some(FEW));
         assert!(Index::<u8>::few(FEW + 1).is_none());
     }
 
     #[test]
     fn dots_of_two_replicas_are_no_run() {
-        let mut index = Index::Many(Vec::new());
+        let mut index = Index::Many(Box::default());
         let other = Dot::new(ReplicaId::from_u128(2), 6);
         index.note(1, &[dot(5), other], &[]);
         for (dot, wanted) in [(dot(5), 1), (dot(6), 0), (other, 1)] {
@@ -265,7 +267,7 @@ mod tests {
     proptest! {
         #[test]
         fn it_finds_what_is_live(steps in prop::collection::vec((0u128..3, 1u64..40, 0u8..3), 0..300)) {
-            let (mut index, mut model) = (Index::Many(Vec::new()), BTreeMap::new());
+            let (mut index, mut model) = (Index::Many(Box::default()), BTreeMap::new());
             for (replica, seq, key) in steps {
                 let dot = Dot::new(ReplicaId::from_u128(replica), seq);
                 if let Some(key) = model.remove(&dot) {

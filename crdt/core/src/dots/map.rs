@@ -261,7 +261,7 @@ fn index<K: Ord + Clone, S: DotStore>(
             if is_implicit(implicit_key, key, dot) { implicit += 1 } else { dots.push(dot, number) }
         });
     }
-    let keys: Vec<&K> = if dots.is_empty() { Vec::new() } else { entries.keys().collect() };
+    let keys: Vec<&K> = if dots.len() + implicit <= FEW { Vec::new() } else { entries.keys().collect() };
     Index::of(dots, implicit, |number| keys[number as usize].clone())
 }
 

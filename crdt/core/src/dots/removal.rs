@@ -118,21 +118,19 @@ impl RemovalLog {
         if removed.is_empty() {
             return;
         }
-        let whole = {
-            let included = self.within(&removed).map(|(_, removal)| removal);
-            let included: SmallVec<[&Removal; 2]> = included.collect();
-            if included.is_empty() && forgotten.is_empty() {
-                Removal { removed: removed.clone(), replaces: None }
-            } else {
-                Removal::including(removed.clone(), forgotten, included.iter().copied())
-            }
-        };
-        if whole.removed.run_count() > removed.run_count() + Self::MAX_INCLUDED {
-            self.insert(by, Removal::new(removed, DotRanges::new()));
-        } else {
-            self.take_within(&removed);
-            self.insert(by, whole);
+        let replaced = self.take_within(&removed);
+        if replaced.is_empty() && forgotten.is_empty() {
+            return self.insert(by, Removal { removed, replaces: None });
         }
+        let whole =
+            Removal::including(removed.clone(), forgotten, replaced.iter().map(|(_, removal)| removal));
+        if whole.removed.run_count() <= removed.run_count() + Self::MAX_INCLUDED {
+            return self.insert(by, whole);
+        }
+        for (event, removal) in replaced {
+            self.entries.insert(event, removal);
+        }
+        self.insert(by, Removal::new(removed, DotRanges::new()));
     }
 
     /// Notes that a new event `by` ended dots that showed nothing. It ends itself besides, which says that it is no removal that
@@ -154,7 +152,7 @@ impl RemovalLog {
             if !here.is_empty() {
                 // What it stands for is no other.
                 let mut included = DotRanges::new();
-                self.within(removal.replaces()).for_each(|(_, other)| included.extend(&other.removed));
+                self.for_each_within(removal.replaces(), |_, other| included.extend(&other.removed));
                 let other = |span: &Span| {
                     let run: DotRanges = core::iter::once(*span).collect();
                     !included.contains_span(*span) || run.intersects(known)
@@ -201,18 +199,36 @@ impl RemovalLog {
     }
 
     /// The entries of these events. Costs the events' runs and what is returned.
-    fn within(&self, events: &DotRanges) -> impl Iterator<Item = (&Dot, &Removal)> {
-        let dots = |span: Span| Dot::new(span.replica, span.after + 1)..=Dot::new(span.replica, span.to);
-        events.iter_ranges().flat_map(move |span| self.entries.range(dots(span)))
+    fn for_each_within(&self, events: &DotRanges, mut f: impl FnMut(Dot, &Removal)) {
+        for span in events.iter_ranges() {
+            let last = Dot::new(span.replica, span.to);
+            for (event, removal) in self.entries.range(Dot::new(span.replica, span.after + 1)..) {
+                if *event > last {
+                    break;
+                }
+                f(*event, removal);
+            }
+        }
     }
 
     /// Takes out the entries of these events.
-    fn take_within(&mut self, events: &DotRanges) -> SmallVec<[Removal; 1]> {
-        if let Some(dot) = events.only_dot() {
-            return self.entries.remove(&dot).into_iter().collect();
+    #[inline]
+    fn take_within(&mut self, events: &DotRanges) -> SmallVec<[(Dot, Removal); 1]> {
+        let mut taken = SmallVec::new();
+        if let Some(event) = events.only_dot() {
+            if let Some(removal) = self.entries.remove(&event) {
+                taken.push((event, removal));
+            }
+            return taken;
         }
-        let included: SmallVec<[Dot; 1]> = self.within(events).map(|(dot, _)| *dot).collect();
-        included.iter().filter_map(|dot| self.entries.remove(dot)).collect()
+        let mut included = SmallVec::<[Dot; 2]>::new();
+        self.for_each_within(events, |event, _| included.push(event));
+        for event in included {
+            if let Some(removal) = self.entries.remove(&event) {
+                taken.push((event, removal));
+            }
+        }
+        taken
     }
 
     /// Drops the entries of events that `stable` has seen, with all that they ended: who has an event and not yet what it ended
@@ -240,6 +256,7 @@ impl RemovalLog {
 
     /// [Merges](Self::merge) what another log holds, but for the entries of forgotten events.
     #[doc(hidden)]
+    #[inline]
     pub fn merge_after(&mut self, other: &RemovalLog, forgotten: &VersionVector) {
         if forgotten.is_empty() {
             return self.merge(other);
@@ -252,11 +269,22 @@ impl RemovalLog {
     /// The entries of these events.
     #[must_use]
     pub fn part(&self, wanted: &DotRanges) -> RemovalLog {
-        let part = self.within(wanted).map(|(by, removal)| (*by, removal.clone()));
-        Self::from_entries(SortedMap::from_sorted(part.collect()))
+        let mut part = Vec::new();
+        if !self.is_empty() {
+            self.for_each_within(wanted, |by, removal| {
+                // Most parts have one entry, and should not have to give back the room for more.
+                part.reserve_exact(usize::from(part.is_empty()));
+                part.push((by, removal.clone()));
+            });
+        }
+        if part.is_empty() { RemovalLog::default() } else { Self::from_entries(SortedMap::from_sorted(part)) }
     }
 
     fn from_entries(entries: SortedMap<Dot, Removal>) -> Self {
+        if let Some((_, only)) = entries.last_key_value().filter(|_| entries.len() == 1) {
+            let (ended, replaced) = (only.removed.clone(), only.replaces.clone());
+            return RemovalLog { entries, ended, replaced };
+        }
         let all = |runs: fn(&Removal) -> &DotRanges| -> DotRanges {
             entries.iter().flat_map(|(_, removal)| runs(removal).iter_ranges()).collect()
         };
@@ -320,10 +348,11 @@ impl Entries {
 impl RemovalLog {
     /// In which form it is the shortest, in a difference of which this is the last event.
     #[doc(hidden)]
+    #[inline]
     pub fn shortest(&self, last: Option<Dot>) -> Entries {
-        match (self.entries.len(), last.and_then(|last| Some((last, self.entries.get(&last)?)))) {
+        match (self.entries.len(), self.entries.last_key_value()) {
             (0, _) => Entries::None,
-            (1, Some((last, Removal { replaces: None, .. }))) => Entries::Of(last),
+            (1, Some((by, Removal { replaces: None, .. }))) if Some(*by) == last => Entries::Of(*by),
             _ => Entries::Any,
         }
     }
@@ -339,6 +368,7 @@ impl RemovalLog {
 
     /// Reads what [`encode_as`](Self::encode_as) wrote in the [shortest](Self::shortest) form.
     #[doc(hidden)]
+    #[inline]
     pub fn decode_as(form: Entries, last: Option<Dot>, r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let log = match form {
             Entries::None => RemovalLog::default(),
@@ -347,7 +377,9 @@ impl RemovalLog {
                 if removed.is_empty() || removed.contains(last) {
                     return Err(r.invalid("a removal is empty or removes itself"));
                 }
-                Self::from_entries(SortedMap::from_sorted(vec![(last, Removal { removed, replaces: None })]))
+                let ended = removed.clone();
+                let entries = SortedMap::from_sorted(vec![(last, Removal { removed, replaces: None })]);
+                return Ok(RemovalLog { entries, ended, replaced: None });
             }
             Entries::Any => Self::decode(r)?,
         };

@@ -2,17 +2,22 @@
 
 use alloc::vec::Vec;
 
+use smallvec::SmallVec;
+
 use crate::clock::context::DotRanges;
 use crate::id::Span;
 use crate::id::{Dot, ReplicaId};
 use crate::util::sort::LeanSort;
 use crate::util::sorted::SortedMap;
 
+/// The dots of one edit or of a small set need no allocation.
+type Dots<T> = SmallVec<[(Dot, T); 8]>;
+
 /// Collects dots in any order, each with a payload, and then sorts them.
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct DotSorter<T> {
-    dots: Vec<(Dot, T)>,
+    dots: Dots<T>,
     /// Whether the dots have arrived in order so far.
     in_order: bool,
 }
@@ -20,27 +25,29 @@ pub struct DotSorter<T> {
 impl<T: Copy> DotSorter<T> {
     #[doc(hidden)]
     pub const fn new() -> Self {
-        DotSorter { dots: Vec::new(), in_order: true }
+        DotSorter { dots: Dots::new_const(), in_order: true }
     }
 
     #[doc(hidden)]
+    #[inline]
     pub fn push(&mut self, dot: Dot, note: T) {
-        if self.dots.capacity() == 0 {
-            self.dots.reserve(16); // as many as a small document has
-        }
         self.in_order = self.in_order && self.dots.last().is_none_or(|(last, _)| *last < dot);
         self.dots.push((dot, note));
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.dots.is_empty()
+    pub(crate) fn len(&self) -> usize {
+        self.dots.len()
     }
 
     /// Returns the entries sorted by dot, or `None` if a dot occurs twice.
     #[doc(hidden)]
-    pub fn sorted(self) -> Option<Vec<(Dot, T)>> {
+    pub fn sorted(mut self) -> Option<Dots<T>> {
         if self.in_order {
             return Some(self.dots);
+        }
+        if !self.dots.spilled() {
+            self.dots.lean_sort_unstable_by_key(|entry| entry.0);
+            return self.dots.windows(2).all(|pair| pair[0].0 != pair[1].0).then_some(self.dots);
         }
         let mut replicas: SortedMap<ReplicaId, Vec<(Dot, T)>> = SortedMap::new();
         for run in self.dots.chunk_by(|a, b| a.0.replica == b.0.replica) {
@@ -50,7 +57,7 @@ impl<T: Copy> DotSorter<T> {
         for (_, dots) in replicas {
             by_number(dots, &mut sorted)?;
         }
-        Some(sorted)
+        Some(sorted.into())
     }
 }
 
@@ -119,7 +126,8 @@ mod tests {
             gathered
         };
         let one = gathered(&[dot(1, 2)]);
-        assert!(one.in_order && one.dots.capacity() == 16);
+        assert!(one.in_order);
+        assert!(!one.dots.spilled());
         assert!(gathered(&[dot(1, 2), dot(1, 3), dot(2, 1)]).in_order);
         assert!(!gathered(&[dot(1, 3), dot(1, 2), dot(1, 4)]).in_order);
         assert!(!gathered(&[dot(1, 3), dot(1, 3)]).in_order);
@@ -154,7 +162,7 @@ mod tests {
             (0u32..).zip(dots()).for_each(|(i, dot)| gathered.push(dot, i));
             let once: SortedMap<Dot, u32> = dots().zip(0..).collect();
             let wanted = (once.len() == dots().count()).then(|| once.into_iter().collect::<Vec<_>>());
-            prop_assert_eq!(gathered.sorted(), wanted);
+            prop_assert_eq!(gathered.sorted().map(Dots::into_vec), wanted);
         }
     }
 }

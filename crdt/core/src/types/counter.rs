@@ -21,6 +21,17 @@ pub use bounded::{BoundedCounter, NotEnoughRights};
 pub use grow::GCounter;
 pub use pos_neg::PnCounter;
 
+/// An `i128` would raise the alignment of a counter, and with it the size of each container of a document.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+#[repr(Rust, packed(8))]
+struct Sum(i128);
+
+impl Sum {
+    fn get(self) -> i128 {
+        self.0
+    }
+}
+
 /// For each replica its last event here and its running total. What all counters are made of.
 ///
 /// Where changes came out of order an earlier event of a replica may be there too, until it is known to have ended: were
@@ -29,7 +40,7 @@ pub use pos_neg::PnCounter;
 struct Totals<N: Total> {
     entries: SortedMap<Dot, N>,
     /// What the last totals come to, so that reading costs nothing.
-    sum: i128,
+    sum: Sum,
     /// What else follows from the last totals.
     index: N::Index,
 }
@@ -63,7 +74,7 @@ impl<N: Total> Totals<N> {
             sum += total.net();
             total.count(dot.replica, 1, &mut index);
         }
-        Totals { sum, index, ..totals }
+        Totals { sum: Sum(sum), index, ..totals }
     }
 
     /// The entries of a replica.
@@ -94,10 +105,10 @@ impl<N: Total> Totals<N> {
             cx.remove(dot);
             total = self.entries.remove(&dot).unwrap_or_default();
         }
-        self.sum -= total.net();
+        self.sum.0 -= total.net();
         total.count(cx.author(), -1, &mut self.index);
         f(&mut total);
-        self.sum += total.net();
+        self.sum.0 += total.net();
         total.count(cx.author(), 1, &mut self.index);
         self.entries.insert(cx.add(), total);
     }
@@ -116,7 +127,7 @@ impl<N: Total> Totals<N> {
         if let Some((_, total)) =
             self.entries.range(Dot::new(replica, 0)..=Dot::new(replica, u64::MAX)).next_back()
         {
-            self.sum += sign * total.net();
+            self.sum.0 += sign * total.net();
             total.count(replica, sign, &mut self.index);
         }
     }

@@ -1,7 +1,7 @@
 //! Transactions: [`Tx`], and the plumbing that the editing handles share.
 //!
-//! Each handle wraps a [`Place`], which is a path in a mutably borrowed document. Every change to a container
-//! goes through [`Place::mutate`], which adds its events to the graph, logs its removals and informs the
+//! Each handle wraps a [`Place`], which is a node of a mutably borrowed document. Every change to a container
+//! goes through [`Edit::write`], which adds its events to the graph, logs its removals and informs the
 //! recorder.
 //!
 //! | file | handles |
@@ -46,13 +46,12 @@ use crdt_core::dots::Cx;
 use crdt_core::{Dot, Hlc};
 
 use super::doc::Doc;
-use crate::recorder::Recorder;
+use crate::recorder::{Recorder, Subject};
 use crate::state::State;
 use crate::state::container::Container;
-use crate::state::generation::has_deleted_keys;
+use crate::state::generation::Generation;
+use crate::state::nodes::{Bounds, NodeIdx, NodeRef, Nodes, View};
 use crate::state::path::{ContainerType, Key, Name, Path};
-use crate::state::write::StateMut;
-use crate::text::Text;
 use crate::undo::inverse::{Inverse, Write};
 use crate::value::Scalar;
 
@@ -97,32 +96,34 @@ pub struct Tx<'a>(MapMut<'a>);
 
 impl<'a> Tx<'a> {
     pub(crate) fn new(doc: &'a mut Doc, stamp: Hlc) -> Self {
-        Tx(MapMut(Place { doc, stamp, path: Path::default() }))
+        Tx(MapMut(Place { doc, stamp, node: NodeIdx::ROOT }))
     }
 
     /// The text at a root.
     #[inline]
     pub fn text(&mut self, root: &str) -> TextMut<'_> {
-        let (state, _) = self.0.0.doc.editing();
-        // The key of an empty text may show a plain string.
-        if has_deleted_keys(state.root()) || !state.has_root_text(root) {
-            return self.0.text(root);
+        let root_map = &mut self.0.0;
+        // Every keystroke comes here, and usually goes to the same text as the one before it.
+        if !root_map.node().has_generations()
+            && let Some(node) = root_map.nodes_mut().typed_root(root)
+        {
+            return self.0.0.at_node(node).into_text();
         }
-        // Directly to the text: every keystroke takes this path.
-        let Place { doc, stamp, .. } = &mut self.0.0;
-        TextMut::open_selected(doc, *stamp)
+        self.0.text(root)
     }
 
     /// The place of an earlier edit, which follows keys that were deleted and restored since.
     pub(crate) fn place(&mut self, path: &Path) -> Place<'_> {
+        let root_map = &mut self.0.0;
         // An undo may restore a container next to a plain value that overrides a concurrent replacement. The key
         // then shows that replacement, which needs a patch.
-        if let Some((recorder, state)) = self.0.0.doc.recording() {
+        if root_map.doc.recorder().is_some_and(Recorder::wants_patches) {
             for depth in 1..=path.depth() {
-                recorder.generation(&Path::from(&path.keys()[..depth]), state.root());
+                root_map.at(&Path::from(&path.keys()[..depth])).touch_generation();
             }
         }
-        Place { path: self.0.0.state().current_path(path), ..self.0.0.here() }
+        let current = root_map.state().current_path(path);
+        root_map.at(&current)
     }
 }
 
@@ -140,31 +141,66 @@ impl DerefMut for Tx<'_> {
     }
 }
 
-/// A path in a document that is being edited, with the timestamp of the transaction.
+/// A node of a document that is being edited, with the timestamp of the transaction.
 #[derive(Debug)]
 pub(crate) struct Place<'a> {
     doc: &'a mut Doc,
     stamp: Hlc,
-    path: Path,
+    node: NodeIdx,
 }
 
 impl<'a> Place<'a> {
+    #[inline]
     pub(crate) fn here(&mut self) -> Place<'_> {
-        Place { doc: self.doc, stamp: self.stamp, path: self.path.clone() }
+        self.at_node(self.node)
+    }
+
+    #[inline]
+    fn at_node(&mut self, node: NodeIdx) -> Place<'_> {
+        Place { doc: self.doc, stamp: self.stamp, node }
     }
 
     /// Another place in the same document. The names in `path` are taken as they are.
-    fn at(&mut self, path: Path) -> Place<'_> {
-        Place { doc: self.doc, stamp: self.stamp, path }
+    fn at(&mut self, path: &Path) -> Place<'_> {
+        let node = self.nodes_mut().node_at(path);
+        self.at_node(node)
+    }
+
+    /// The child of this place with exactly this key, whichever generation is current.
+    fn at_key(&mut self, key: Key) -> Place<'_> {
+        let parent = self.node;
+        let node = self.nodes_mut().child(parent, key);
+        self.at_node(node)
     }
 
     /// The place with the same name and another type.
     fn beside(&mut self, ty: ContainerType) -> Place<'_> {
-        self.at(self.path.beside(ty))
+        let own = self.node;
+        let node = self.nodes_mut().beside(own, ty);
+        self.at_node(node)
     }
 
+    /// The map, list or tree that contains this place; `None` for the root.
+    fn parent(&mut self) -> Option<Place<'_>> {
+        let parent = self.nodes().parent(self.node)?;
+        Some(self.at_node(parent))
+    }
+
+    /// The key of this place in its parent.
+    #[inline]
+    fn key(&self) -> &Key {
+        self.nodes().key(self.node)
+    }
+
+    #[inline]
     fn is(&self, ty: ContainerType) -> bool {
-        self.path.keys().last().is_some_and(|key| key.ty == ty)
+        self.key().ty == ty
+    }
+
+    /// Whether the name of this place may also have a container of this type.
+    #[inline]
+    fn may_share_name_with(&self, ty: ContainerType) -> bool {
+        self.nodes().namesakes(self.node).contains(ty)
     }
 
     /// This place, for writes that lose against every concurrent one.
@@ -173,24 +209,51 @@ impl<'a> Place<'a> {
         Place { stamp: Hlc::ZERO, ..self.here() }
     }
 
-    /// The child `key` of this place. Panics beyond [`Doc::MAX_DEPTH`].
+    /// The child `key` of this place. A string stands for the current generation of that key. Panics beyond
+    /// [`Doc::MAX_DEPTH`].
+    #[inline]
     pub(crate) fn child(&mut self, key: Key) -> Place<'_> {
-        self.at(self.path.with_room()).into_child(key)
+        self.here().into_child(key)
     }
 
     /// Like [`child`](Self::child), but the result borrows the document for as long as this place did.
+    #[inline]
     pub(crate) fn into_child(mut self, key: Key) -> Place<'a> {
         self.assert_room_for_children();
-        if let (Name::Str(name), ContainerType::Map | ContainerType::List) = (&key.name, key.ty) {
-            self.settle(name);
-        }
-        self.path.push(self.state().current_key(&self.path, key));
+        self.node = match &key.name {
+            Name::Str(name) if self.node().has_generations() => self.current_child(name, key.ty),
+            _ => self.at_key(key).node,
+        };
         self
     }
 
+    /// The node of a container in the current generation of a key of this map.
+    fn current_child(&mut self, key: &str, ty: ContainerType) -> NodeIdx {
+        /// The usual key has its register and the containers of one generation. Among more, a search is faster.
+        const FEW: usize = 6;
+        let renewed = self.node().children_in(Bounds::Renewed(key));
+        let (mut current, greatest) = Generation::among(self.node(), key, renewed.clone());
+        if current != greatest && matches!(ty, ContainerType::Map | ContainerType::List) {
+            self.settle(key);
+            current = Generation::current(Some(self.node()), key);
+        } else if let Some(child) =
+            renewed.take(FEW).find(|child| child.ty() == ty && child.name().generation() == current)
+            && let Some(node) = self.nodes().resolved(child)
+        {
+            return node;
+        }
+        self.at_key(Key::new(Name::in_generation(key, current), ty)).node
+    }
+
+    #[inline]
+    pub(crate) fn depth(&self) -> usize {
+        self.nodes().upwards(self.node).count()
+    }
+
     /// A deeper container could be created, but no replica could decode it.
+    #[inline]
     fn assert_room_for_children(&self) {
-        assert!(self.path.depth() < Doc::MAX_DEPTH, "a document nests at most {} levels", Doc::MAX_DEPTH);
+        assert!(self.depth() < Doc::MAX_DEPTH, "a document nests at most {} levels", Doc::MAX_DEPTH);
     }
 
     /// Like [`child`](Self::child), but first clears the containers of the same name that would hide the new
@@ -199,48 +262,70 @@ impl<'a> Place<'a> {
         if let Name::Str(name) = &key.name {
             self.drop_losers(name);
         }
-        let (ty, mut place) = (key.ty, self.child(key));
-        if place.state().may_be_hidden(&place.path) {
-            for front in ty.higher_precedence() {
-                place.path = place.path.beside(*front);
-                place.clear();
-            }
-            place.path = place.path.beside(ty);
+        let ty = key.ty;
+        let mut place = self.child(key);
+        for in_front in place.nodes().namesakes(place.node).before(ty).iter() {
+            place.beside(in_front).clear();
         }
         place
     }
 
+    #[inline]
     pub(crate) fn state(&self) -> &State {
         self.doc.state()
     }
 
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
+    #[inline]
+    fn nodes(&self) -> &Nodes {
+        self.state().nodes()
     }
 
+    #[inline]
+    fn nodes_mut(&mut self) -> &mut Nodes {
+        self.doc.editing().0.nodes_mut()
+    }
+
+    #[inline]
+    fn node(&self) -> NodeRef<'_> {
+        self.nodes().get(self.node)
+    }
+
+    /// All that is here and below, for reading.
+    #[inline]
+    pub(crate) fn view(&self) -> View<'_> {
+        self.nodes().view(self.node)
+    }
+
+    /// The address of this place, which stays valid after the transaction.
+    pub(crate) fn path(&self) -> Path {
+        self.nodes().path(self.node)
+    }
+
+    #[inline]
     pub(crate) fn container(&self) -> Option<&Container> {
-        self.state().container(self.path.keys())
+        self.node().container()
     }
 
-    /// Runs `mutate` on the container at this path, creating it if necessary. See [`Edit::mutate`].
+    /// Runs `mutate` on the container at this place. See [`Edit::write`].
+    #[inline]
     pub(crate) fn mutate(&mut self, mutate: impl FnOnce(&mut Container, &mut Cx)) {
+        self.write(|nodes, node, cx| nodes.edit(node, cx, mutate));
+    }
+
+    /// Runs an edit of the node at this place, or of those below it. See [`Edit::write`].
+    #[inline]
+    fn write(&mut self, edit: impl FnOnce(&mut Nodes, NodeIdx, &mut Cx)) {
         self.touch_moved();
         let (state, recorder) = self.doc.editing();
-        Edit { state: state.open(), stamp: self.stamp, recorder }.mutate(&self.path, mutate);
+        Edit { state, stamp: self.stamp, recorder }.write(self.node, edit);
     }
 
-    /// Records the positions of the moved list elements that contain this path. If such an element was
+    /// Records the positions of the moved list elements that contain this place. If such an element was
     /// removed concurrently, it exists only while it has content, so an edit inside it can change its list.
+    #[inline]
     fn touch_moved(&mut self) {
-        let Some((recorder, state)) = self.doc.recording() else { return };
-        let keys = self.path.keys();
-        for (depth, key) in keys.iter().enumerate() {
-            if let Some(element) = key.item_name()
-                && let Some(list) = state.container(&keys[..depth]).and_then(Container::list)
-                && list.moves(element).is_some()
-            {
-                recorder.list(&Path::from(&keys[..depth]), state, [list.slot(element)].into_iter());
-            }
+        if let Some((recorder, state)) = self.doc.recording() {
+            recorder.moved_elements_above(state, self.node);
         }
     }
 
@@ -256,71 +341,88 @@ impl<'a> Place<'a> {
 
     /// Removes everything visible at this place and below it.
     pub(crate) fn clear(&mut self) {
-        if self.container().is_none() && self.state().texts_below(&self.path).next().is_none() {
+        if !self.view().has_content() {
             return;
         }
-        self.undoable(|place| Inverse::restore(place.state(), &place.path));
+        self.undoable(|place| Inverse::restore(place.state(), &place.path()));
         self.touch_moved(); // the marks of a text may be all that such an element holds
         self.touch_generation();
-        let path = self.path.clone();
-        self.clear_texts(&path);
+        self.clear_texts();
         let tree = self.container().and_then(Container::tree);
         let nodes = tree.map_or_else(Vec::new, |tree| tree.nodes().placed().collect());
         self.note_nodes(nodes);
         self.touch_log();
-        self.mutate(Container::clear_content);
+        self.write(Nodes::clear_content);
     }
 
-    /// Deletes the texts, their marks and the list placeholders at a path and below it.
-    pub(crate) fn clear_texts(&mut self, path: &Path) {
-        let below: Vec<Path> = self.state().texts_below(path).cloned().collect();
-        let depth = path.depth();
+    /// Deletes the texts, their marks and the list placeholders at this place and below it.
+    fn clear_texts(&mut self) {
+        if !self.key().ty.holds_texts() {
+            return;
+        }
+        let top = self.path();
+        let below: Vec<Path> = self.state().texts().below(&top).map(|(path, _)| path).collect();
         for path in below {
-            let (state, recorder) = self.doc.editing();
-            // A generation that a plain value overrides was never shown, although it is current once that is cleared.
-            let recorder =
-                recorder.filter(|_| state.deleted_on(&path).is_none_or(|(map, _)| map.depth() < depth));
-            let text = state.texts().get(&path).filter(|text| !text.is_empty());
-            let len = text.map_or(0, Text::len);
-            match (recorder, text) {
-                (Some(recorder), _) if path.is_list() => recorder.whole_list(&path, state),
-                (Some(recorder), Some(text)) => recorder.text(&path, text.deletion(0..len)),
-                _ => {}
+            let node = self.nodes_mut().node_at(&path);
+            if let Some((recorder, state)) = self.doc.recording()
+                // A generation that a plain value overrides was never shown, although it is current once that is cleared.
+                && state.deleted_on(&path).is_none_or(|(map, _)| map.depth() < top.depth())
+            {
+                let text = state.nodes().text(node);
+                if path.is_list() {
+                    recorder.list(Subject::of(state, node), text.dots());
+                } else if !text.is_empty() {
+                    recorder.text(node, text.deletion(0..text.len()));
+                }
             }
-            let mut text = Place { doc: self.doc, stamp: self.stamp, path }.into_text();
-            text.delete_unrecorded(0..len);
+            let mut text = self.at_node(node).into_text();
+            text.delete_unrecorded(0..text.len());
             text.end_marks();
         }
     }
 
+    #[inline]
     pub(crate) fn into_text(self) -> TextMut<'a> {
-        TextMut::open(self.doc, self.stamp, &self.path)
+        let (state, recorder) = self.doc.editing();
+        TextMut { edit: Edit { state, stamp: self.stamp, recorder }, node: self.node }
     }
 }
 
-/// An edit of the parts of a state other than its texts.
+/// What an edit changes, and who hears of it.
 #[derive(Debug)]
 struct Edit<'a> {
-    state: StateMut<'a>,
+    state: &'a mut State,
     stamp: Hlc,
     /// The recorder of the transaction, if it is observed.
     recorder: Option<&'a mut Recorder>,
 }
 
 impl Edit<'_> {
-    /// Runs `mutate` on the container at a path, and records what it changes.
-    fn mutate(&mut self, path: &Path, mutate: impl FnOnce(&mut Container, &mut Cx)) {
-        let before = self.recorder.as_ref().and_then(|recorder| recorder.before(path, self.state.root()));
-        if let Some(recorder) = &mut self.recorder
-            && path.keys().last().is_some_and(|key| key.ty == ContainerType::Log)
-        {
+    /// Runs an edit of the containers at a node, and records what it changes.
+    #[inline]
+    fn write(&mut self, node: NodeIdx, edit: impl FnOnce(&mut Nodes, NodeIdx, &mut Cx)) {
+        // All edits share one copy of the rest, which keeps the code small.
+        let mut edit = Some(edit);
+        self.write_dyn(node, &mut |nodes, cx| {
+            if let Some(edit) = edit.take() {
+                edit(nodes, node, cx);
+            }
+        });
+    }
+
+    fn write_dyn(&mut self, node: NodeIdx, edit: &mut dyn FnMut(&mut Nodes, &mut Cx)) {
+        let Some(recorder) = self.recorder.as_mut().filter(|recorder| recorder.wants_patches()) else {
+            self.state.write(self.stamp, edit);
+            return;
+        };
+        let subject = Subject::of(self.state, node);
+        let old_value = recorder.old_value(subject);
+        if subject.old.ty() == ContainerType::Log {
             // One event appends one entry.
-            recorder.log(path, self.state.root(), core::iter::once(self.state.next_event()));
+            recorder.log(subject, core::iter::once(self.state.next_event(1)));
         }
-        if self.state.mutate(path, self.stamp, mutate)
-            && let Some(recorder) = &mut self.recorder
-        {
-            recorder.touch(path, before);
+        if self.state.write(self.stamp, edit) {
+            recorder.touch(node, old_value);
         }
     }
 }
@@ -329,7 +431,7 @@ impl Place<'_> {
     /// Writes a max or min register on behalf of an undo or a rebase.
     fn put_extreme(&mut self, value: Scalar) {
         let retraction = self.retraction();
-        let before = self.container().and_then(|container| Inverse::rewrite(container, &self.path));
+        let before = self.container().and_then(|container| Inverse::rewrite(container, &self.path()));
         let last = self.state().next_event(0);
         self.put_unrecorded(value);
         // Nothing was written if the current number is better.
@@ -340,24 +442,20 @@ impl Place<'_> {
 
     /// Writes a last-writer-wins register. Undo and rebase also use it for max and min registers.
     pub(crate) fn put(&mut self, value: Scalar) {
-        if !self.path.is_register() {
+        if !self.is(ContainerType::Register) {
             return self.put_extreme(value);
         }
         let now = self.stamp;
         // The zero timestamp marks a write that is not meant to win any conflict.
-        if let Some(key) = self.path.keys().last().filter(|_| now != Hlc::ZERO) {
-            self.stamp = key.name.generation().time_of_edit(now);
+        if now != Hlc::ZERO {
+            self.stamp = self.key().name.generation().time_of_edit(now);
         }
         let is_tracked = self.doc.recorder().is_some_and(Recorder::wants_inverses);
         let old = is_tracked.then(|| self.container().and_then(Write::shown_by)).flatten();
         self.put_unrecorded(value);
         self.stamp = now;
         self.undoable(|place| {
-            Some(Inverse::Overwrite {
-                path: place.path.clone(),
-                old,
-                new: Write::shown_by(place.container()?),
-            })
+            Some(Inverse::Overwrite { path: place.path(), old, new: Write::shown_by(place.container()?) })
         });
     }
 
@@ -368,7 +466,7 @@ impl Place<'_> {
                 Some(Container::Values(register)) => register.iter().next().cloned(),
                 _ => None,
             };
-            Some(Inverse::Offer { path: place.path.clone(), value: before })
+            Some(Inverse::Offer { path: place.path(), value: before })
         });
         self.mutate(|container, cx| {
             if let Container::Values(register) = container {
@@ -378,7 +476,7 @@ impl Place<'_> {
     }
 
     pub(crate) fn add(&mut self, n: i64) {
-        self.undoable(|place| Some(Inverse::subtract(place.state(), &place.path, n)));
+        self.undoable(|place| Some(Inverse::subtract(place.state(), &place.path(), n)));
         self.mutate(|container, cx| {
             if let Container::Counter(counter) = container {
                 counter.add(n, cx);
@@ -389,11 +487,11 @@ impl Place<'_> {
     pub(crate) fn member(&mut self, member: Scalar, put_in: bool) {
         self.undoable(|place| {
             let was_in = place.container().is_some_and(|set| set.has_member(&member));
-            let (path, member) = (place.path.clone(), member.clone());
+            let (path, member) = (place.path(), member.clone());
             (was_in != put_in).then_some(Inverse::Member { path, member, put_in: was_in })
         });
         if let Some((recorder, state)) = self.doc.recording() {
-            recorder.set(&self.path, state.root(), &[&member]);
+            recorder.set(Subject::of(state, self.node), &[&member]);
         }
         self.mutate(|container, cx| match container {
             Container::Set(set) if put_in => set.insert(member, cx),
@@ -411,7 +509,7 @@ impl Place<'_> {
                 Some(Container::DwFlag(flag)) => flag.is_enabled(),
                 _ => false,
             };
-            (was != enable).then_some(Inverse::Flag { path: place.path.clone(), enable: was })
+            (was != enable).then_some(Inverse::Flag { path: place.path(), enable: was })
         });
         self.mutate(|container, cx| match container {
             Container::Flag(flag) if enable => flag.enable(cx),
@@ -442,7 +540,7 @@ impl Place<'_> {
 
     /// The inverse of whatever the next event writes here.
     fn retraction(&self) -> Inverse {
-        Inverse::Retract { path: self.path.clone(), event: self.state().next_event(1) }
+        Inverse::Retract { path: self.path(), event: self.state().next_event(1) }
     }
 }
 
@@ -458,26 +556,26 @@ impl Place<'_> {
 
     /// Records where nodes of this tree are before they are moved.
     pub(crate) fn note_nodes(&mut self, nodes: impl IntoIterator<Item = Dot>) {
-        if let Some((recorder, state)) = self.doc.recording()
-            && self.path.is_tree()
+        if self.is(ContainerType::Tree)
+            && let Some((recorder, state)) = self.doc.recording()
         {
-            recorder.tree(&self.path, state.root(), nodes.into_iter());
+            recorder.tree(Subject::of(state, self.node), nodes.into_iter());
         }
     }
 
     /// Records all entries of this log, if there is one, before they are removed.
     fn touch_log(&mut self) {
         if let Some((recorder, state)) = self.doc.recording()
-            && let Some(log) = state.container(self.path.keys()).and_then(Container::log)
+            && let Some(log) = state.nodes().get(self.node).container().and_then(Container::log)
         {
-            recorder.log(&self.path, state.root(), log.stamped().map(|(_, entry, _)| entry));
+            recorder.log(Subject::of(state, self.node), log.stamped().map(|(_, entry, _)| entry));
         }
     }
 
     /// Records the elements at these placeholders of this list, before they change.
     fn touch_list(&mut self, placeholders: impl Iterator<Item = Dot>) {
         if let Some((recorder, state)) = self.doc.recording() {
-            recorder.list(&self.path, state, placeholders);
+            recorder.list(Subject::of(state, self.node), placeholders);
         }
     }
 }

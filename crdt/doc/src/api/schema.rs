@@ -431,7 +431,7 @@ impl<'a, F> FieldMut<'a, F> {
             Some(_) => self.place.clear(),
             None => {
                 let state = self.place.state();
-                for key in state.keys_below(&Path::default(), state.children(&Path::default())) {
+                for key in state.keys_below(&Path::default()) {
                     self.place.child(key).clear();
                 }
             }
@@ -468,7 +468,7 @@ impl<F: Schema> FieldMut<'_, F> {
 
 impl<F> fmt::Debug for FieldMut<'_, F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let pointer = self.place.state().pointer(self.place.path()).unwrap_or_default();
+        let pointer = self.place.state().pointer(&self.place.path()).unwrap_or_default();
         f.debug_tuple("FieldMut").field(&pointer).finish()
     }
 }

@@ -260,7 +260,7 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         }),
         Inverse::Subtract { path, n, event } => {
             let mut counter = tx.place(&ids.path(&path));
-            if counter.state().pointer(counter.path()).is_some() {
+            if counter.state().pointer(&counter.path()).is_some() {
                 counter.revert_addition(n, event, ids);
             }
         }
@@ -362,7 +362,7 @@ fn restore_element(
     let may_revive = !ids.is_rebase() && holds != ElementContent::Container(ContainerType::Text);
     let (mut placeholder, mut copy) = (None, None);
     with_list(tx, list, ids, |mut list| {
-        let order = list.0.state().texts().get(list.0.path());
+        let order = list.0.state().texts().get(&list.0.path());
         if !may_revive || order.is_none_or(|order| order.place_of(slot).is_none()) {
             placeholder = Some(list.insert_at(spot, holds));
             copy = placeholder.zip(Some(list.0.path().clone()));
@@ -391,7 +391,7 @@ fn write_marks(tx: &mut Tx<'_>, ids: &mut IdMap, edit: impl FnOnce(&mut Tx<'_>, 
 /// Edits the place at a path, unless an element or a key on the way is gone.
 fn with_place(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(Place<'_>)) {
     let place = tx.place(&ids.path(path));
-    if place.state().pointer(place.path()).is_some() {
+    if place.state().pointer(&place.path()).is_some() {
         edit(place);
     }
 }

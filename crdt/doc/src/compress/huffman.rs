@@ -18,6 +18,9 @@ const STREAMS: usize = 4;
 /// Encodes `bytes`. Returns `None` if they have fewer than two distinct values.
 pub(super) fn pack(bytes: &[u8]) -> Option<Vec<u8>> {
     let lengths = lengths(bytes);
+    if lengths == [0; 256] {
+        return None;
+    }
     let mut codes = [(0, 0); 256];
     let mut w = Writer::with_capacity(bytes.len());
     w.u8(MARK);
@@ -32,26 +35,36 @@ pub(super) fn pack(bytes: &[u8]) -> Option<Vec<u8>> {
     }
     let mut streams = bytes.chunks(bytes.len().div_ceil(STREAMS).max(1));
     (0..STREAMS).for_each(|_| w.bytes(&encode_stream(streams.next().unwrap_or_default(), &codes)));
-    (next > 0).then(|| w.into_body())
+    Some(w.into_body())
 }
 
 /// Returns the code length of each byte value: 0 if it does not occur, or is the only one that does.
 fn lengths(bytes: &[u8]) -> [usize; 256] {
     let mut counts = [0_usize; 256];
     bytes.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
-    let mut symbols: Vec<(usize, Vec<u8>)> =
-        (0..=255).map(|byte| (counts[usize::from(byte)], vec![byte])).collect();
+    // An item is a symbol or, without one, a package of two neighbouring items of the level before.
+    let mut symbols: Vec<(usize, Option<u8>)> = counts.into_iter().zip((0..=255).map(Some)).collect();
     symbols.retain(|(count, _)| *count > 0);
-    let mut packages: Vec<(usize, Vec<u8>)> = Vec::new();
+    let sort = |items: &mut [(usize, Option<u8>)]| items.lean_sort_by_key(|(count, _)| *count);
+    sort(&mut symbols);
+    let mut levels: Vec<Vec<(usize, Option<u8>)>> = Vec::with_capacity(BITS);
     for _ in 0..BITS {
-        let pairs =
-            packages.chunks_exact(2).map(|two| (two[0].0 + two[1].0, [&*two[0].1, &two[1].1].concat()));
-        packages = symbols.iter().cloned().chain(pairs).collect();
-        packages.lean_sort_by_key(|(count, _)| *count);
+        let before = levels.last().map_or(&[][..], Vec::as_slice);
+        let mut items = symbols.clone();
+        items.extend(before.chunks_exact(2).map(|two| (two[0].0 + two[1].0, None)));
+        sort(&mut items);
+        levels.push(items);
     }
-    let mut lengths = [0; 256];
-    let cheapest = packages.iter().take(2 * symbols.len().saturating_sub(1));
-    cheapest.flat_map(|(_, bytes)| bytes).for_each(|byte| lengths[usize::from(*byte)] += 1);
+    // The cheapest packages of a level consist of the cheapest items of the level before.
+    let (mut lengths, mut chosen) = ([0; 256], 2 * symbols.len().saturating_sub(1));
+    for items in levels.iter().rev() {
+        for (_, symbol) in items.iter().take(std::mem::take(&mut chosen)) {
+            match symbol {
+                Some(byte) => lengths[usize::from(*byte)] += 1,
+                None => chosen += 2,
+            }
+        }
+    }
     lengths
 }
 

@@ -21,9 +21,10 @@ impl ConflictFinder<'_> {
     /// The conflicts of all deleted keys.
     pub(super) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
         let mut deleted: SortedSet<_> =
-            self.state.texts().paths().filter_map(|text| self.state.deleted_on(text)).collect();
-        self.state.root().walk(&Path::default(), &mut |path, siblings, key, _| {
-            let is_deleted = is_deleted(Some(siblings), key);
+            self.state.texts().paths().filter_map(|text| self.state.deleted_on(&text)).collect();
+        self.state.root().walk(&Path::default(), &mut |path, siblings, child| {
+            let key = child.key();
+            let is_deleted = is_deleted(Some(siblings), &key);
             if is_deleted {
                 deleted.insert((path.clone(), key.name.clone()));
             }
@@ -32,19 +33,23 @@ impl ConflictFinder<'_> {
         self.losses(deleted).into_iter().map(|(conflict, _)| conflict).collect()
     }
 
-    /// The conflicts of this kind that a merge created.
-    pub(super) fn new_deleted_key_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
-        if recorder.new_events().is_empty() {
-            return Vec::new();
-        }
+    /// Adds the conflicts of this kind that a merge created.
+    pub(super) fn add_new_deleted_key_conflicts(&self, recorder: &Recorder, found: &mut Vec<Conflict>) {
         let mut deleted = SortedSet::new();
-        deleted.extend(
-            recorder.touched().chain(recorder.texts()).filter_map(|path| self.state.deleted_on(path)),
-        );
+        for node in recorder.written() {
+            if let Some(key) = self.state.deleted_above(node) {
+                deleted.insert(key);
+            }
+        }
         deleted.extend(recorder.ended_generations(self.state));
-        let lost = self.losses(deleted).into_iter();
-        let is_new = |event: &Dot| recorder.new_events().contains(*event);
-        lost.filter(|(_, events)| events.iter().any(is_new)).map(|(conflict, _)| conflict).collect()
+        if deleted.is_empty() {
+            return;
+        }
+        for (conflict, events) in self.losses(deleted) {
+            if events.iter().any(|event| recorder.new_events().contains(*event)) {
+                found.push(conflict);
+            }
+        }
     }
 
     /// The conflicts of these hidden generations, each with the events involved.

@@ -16,7 +16,7 @@ impl ConflictFinder<'_> {
         let (initial, mut found) = (InitialContent::of(self.state), Vec::new());
         let mut maps = Vec::from_iter((!initial.is_empty()).then(Path::default));
         while let Some(map) = maps.pop() {
-            let mut keys = self.state.keys_below(&map, self.state.children(&map));
+            let mut keys = self.state.keys_below(&map);
             keys.dedup_by(|a, b| a.name == b.name);
             for key in keys.iter().filter_map(|key| key.name.as_str()) {
                 if !initial.authors(&map, key).is_empty() {
@@ -39,7 +39,8 @@ impl ConflictFinder<'_> {
             return Vec::new();
         }
         let mut keys = SortedSet::new();
-        for path in recorder.touched().chain(recorder.texts()).chain(recorder.lists()) {
+        for node in recorder.changed() {
+            let path = &self.state.nodes().path(node);
             // Initial content is under the first key that is no map, or in an enum above it.
             for (depth, key) in path.keys().iter().enumerate() {
                 let (Name::Str(name), map) = (&key.name, Path::from(&path.keys()[..depth])) else { break };

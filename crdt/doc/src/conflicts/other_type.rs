@@ -6,7 +6,8 @@ use crdt_core::util::sorted::SortedSet;
 use super::{ConflictFinder, as_scalar, is_initial};
 use crate::change::{Candidate, Conflict, Rule};
 use crate::recorder::Recorder;
-use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::state::nodes::NodeIdx;
+use crate::state::path::{ContainerType, Name, Path};
 use crate::value::{Scalar, Value};
 
 impl ConflictFinder<'_> {
@@ -14,7 +15,8 @@ impl ConflictFinder<'_> {
     pub(super) fn type_conflicts(&self) -> Vec<Conflict> {
         let (mut names, mut previous) = (SortedSet::new(), None);
         // The containers with one name are adjacent, unless the first has children. Those and texts are looked up.
-        self.state.root().walk(&Path::default(), &mut |parent, _, key, _| {
+        self.state.root().walk(&Path::default(), &mut |parent, _, child| {
+            let key = child.key();
             let repeats = previous.replace(key.name.clone()).is_some_and(|name| name == key.name);
             if (repeats || key.ty.nests()) && self.has_several_types(parent, &key.name) {
                 names.insert((parent.clone(), key.name.clone()));
@@ -22,19 +24,44 @@ impl ConflictFinder<'_> {
             true
         });
         for text in self.state.texts().paths() {
-            names.extend(self.names_with_several_types(text));
+            names.extend(self.names_with_several_types(&text));
         }
         names.iter().filter_map(|(parent, name)| self.type_conflict(parent, name)).collect()
     }
 
-    /// The conflicts of the names under which a change has made a container appear or disappear.
-    pub(super) fn new_type_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
-        let mut names = SortedSet::new();
-        for path in recorder.may_have_appeared(self.state) {
-            names.extend(self.names_with_several_types(path));
+    /// Adds the conflicts of the names under which a change has made a container appear or disappear.
+    #[inline]
+    pub(super) fn add_new_type_conflicts(&self, recorder: &Recorder, found: &mut Vec<Conflict>) {
+        let nodes = self.state.nodes();
+        let mut shared = Vec::new();
+        for changed in recorder.changed() {
+            for (node, _) in nodes.upwards(changed) {
+                let namesakes = nodes.namesakes(node);
+                let is_shared =
+                    namesakes.has_several() && namesakes.iter().filter(|ty| is_value(*ty)).count() > 1;
+                if is_shared && !recorder.stays_visible(self.state, changed) {
+                    shared.push(node);
+                }
+            }
         }
-        recorder.retain_changed_types(self.state, &mut names);
-        names.iter().filter_map(|(parent, name)| self.type_conflict(parent, name)).collect()
+        if !shared.is_empty() {
+            self.add_changed_type_conflicts(recorder, shared.into_iter().collect(), found);
+        }
+    }
+
+    fn add_changed_type_conflicts(
+        &self,
+        recorder: &Recorder,
+        mut shared: SortedSet<NodeIdx>,
+        found: &mut Vec<Conflict>,
+    ) {
+        let nodes = self.state.nodes();
+        recorder.retain_changed_types(self.state, &mut shared);
+        let mut names = SortedSet::new();
+        for node in shared {
+            names.extend(nodes.parent(node).map(|parent| (nodes.path(parent), nodes.key(node).name.clone())));
+        }
+        found.extend(names.iter().filter_map(|(parent, name)| self.type_conflict(parent, name)));
     }
 
     /// The names on a path that may show one of several types, each with its parent.
@@ -45,16 +72,11 @@ impl ConflictFinder<'_> {
     }
 
     fn has_several_types(&self, parent: &Path, name: &Name) -> bool {
-        let has_content = |key: &Key| {
-            let path = parent.child(key.clone());
-            self.state.children(parent).is_some_and(|children| children.contains(key))
-                || self.state.texts_below(&path).next().is_some()
-        };
-        self.state.keys_named(parent, name).filter(is_value).filter(has_content).nth(1).is_some()
+        self.state.keys_named(parent, name).filter(|key| is_value(key.ty)).nth(1).is_some()
     }
 
     fn type_conflict(&self, parent: &Path, name: &Name) -> Option<Conflict> {
-        let keys = self.state.keys_named(parent, name).filter(is_value);
+        let keys = self.state.keys_named(parent, name).filter(|key| is_value(key.ty));
         let paths: Vec<Path> =
             keys.map(|key| parent.child(key)).filter(|path| self.state.is_visible(path)).collect();
         let (shown, hidden) = paths.split_first()?;
@@ -97,7 +119,7 @@ impl ConflictFinder<'_> {
 }
 
 /// Whether a container holds a value, and does not only describe another one.
-fn is_value(key: &Key) -> bool {
-    use ContainerType::{EmptyList, EmptyMap, Marks, Present};
-    !matches!(key.ty, Present | Marks | EmptyList | EmptyMap)
+fn is_value(ty: ContainerType) -> bool {
+    use ContainerType::{Deleted, EmptyList, EmptyMap, Marks, Present};
+    !matches!(ty, Present | Marks | EmptyList | EmptyMap | Deleted)
 }

@@ -16,6 +16,7 @@ use crate::change::{Candidate, Conflict, Rule};
 use crate::derived::Purpose;
 use crate::recorder::{Moved, Recorder};
 use crate::state::container::Container;
+use crate::state::nodes::{NodeIdx, NodeRef, View};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::tree::TreeState;
 use crate::value::{Scalar, id_of};
@@ -30,30 +31,37 @@ impl ConflictFinder<'_> {
         tree.trash().filter_map(|node| Some(self.lost_with(path, tree, node)?.0)).collect()
     }
 
-    /// Whether a merge touched a removed element in which content is left. Its removal must then be looked up.
-    pub(super) fn has_lost_elements(&self, recorder: &Recorder) -> bool {
-        let has_content =
-            |(list, element): &(Path, Dot)| !self.left_in(list, &Name::Item(*element)).is_empty();
-        self.changed_elements(recorder).iter().any(has_content)
+    /// Whether content is left in one of these removed elements. Its removal must then be looked up.
+    pub(super) fn has_content_left(&self, gone: &SortedSet<(Path, Dot)>) -> bool {
+        gone.iter().any(|(list, element)| !self.left_in(list, &Name::Item(*element)).is_empty())
     }
 
-    /// The conflicts of this kind that a merge created, in all trees and lists.
-    pub(super) fn new_removed_parent_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
+    /// Adds the conflicts of this kind that a merge created, in all trees and in the [elements](Self::changed_elements)
+    /// that are `gone`.
+    pub(super) fn add_new_removed_parent_conflicts(
+        &self,
+        recorder: &Recorder,
+        gone: SortedSet<(Path, Dot)>,
+        found: &mut Vec<Conflict>,
+    ) {
         let is_new = |dot: &Dot| recorder.new_events().contains(*dot);
-        let in_lists = self.lost_elements(self.changed_elements(recorder)).into_iter();
-        let mut found: Vec<Conflict> =
-            in_lists.filter(|(_, events)| events.iter().any(is_new)).map(|(conflict, _)| conflict).collect();
-        for path in recorder.changed_trees() {
-            let Some(Container::Tree(tree)) = self.state.container(path.keys()) else { continue };
+        if !gone.is_empty() {
+            for (conflict, events) in self.lost_elements(gone) {
+                if events.iter().any(is_new) {
+                    found.push(conflict);
+                }
+            }
+        }
+        let nodes = self.state.nodes();
+        for (number, written) in self.changed_trees(recorder) {
+            let Some(Container::Tree(tree)) = nodes.get(number).container() else { continue };
             if tree.trash().next().is_none() {
                 continue;
             }
             // Something below a removed node changed, or on the way there.
-            let moved = moved_in(recorder, &path, tree);
-            let part = tree.part(recorder.new_events());
-            let written = part.items().iter().filter_map(|(key, _)| key.item_name());
-            let typed = recorder.texts().filter_map(|text| node_below(&path, text));
-            let changed = moved.iter().copied().chain(written).chain(typed);
+            let path = nodes.path(number);
+            let moved = moved_in(recorder, number, tree);
+            let changed = moved.iter().chain(&written).copied();
             let removed: SortedSet<NodeId> = changed.filter_map(|node| removed_with(tree, node)).collect();
             for node in removed {
                 let Some((conflict, events)) = self.lost_with(&path, tree, node) else { continue };
@@ -63,7 +71,22 @@ impl ConflictFinder<'_> {
                 }
             }
         }
-        found
+    }
+
+    /// The trees in which a merge may have changed something, each with the nodes whose data it has changed.
+    fn changed_trees(&self, recorder: &Recorder) -> SortedMap<NodeIdx, SortedSet<NodeId>> {
+        let nodes = self.state.nodes();
+        let is_tree = |node: NodeIdx| nodes.key(node).ty == ContainerType::Tree;
+        let mut trees: SortedMap<NodeIdx, SortedSet<NodeId>> = SortedMap::new();
+        for tree in recorder.moved().keys().filter(|node| is_tree(**node)) {
+            trees.insert(*tree, SortedSet::new());
+        }
+        for written in recorder.written() {
+            for (data, tree) in nodes.upwards(written).filter(|(_, parent)| is_tree(*parent)) {
+                trees.entry(tree).or_default().extend(nodes.key(data).item_name());
+            }
+        }
+        trees
     }
 
     /// What the removal of a node removed without having seen it, and the events that wrote it.
@@ -74,15 +97,16 @@ impl ConflictFinder<'_> {
             all.into_iter().map(|span| self.state.graph().unaware(span, removal)).collect();
         let unseen: Vec<Span> = unseen.into_iter().filter(|span| span.to > span.after).collect();
         let events: DotRanges = unseen.iter().copied().collect();
-        let part = tree.part(&events);
+        let fragment = self.state.nodes().fragment(&events);
+        let part = fragment.root().descendant(path.keys());
         let mut lost: Vec<(Dot, Scalar)> = Vec::new();
-        for (key, written) in part.items().iter() {
-            if key.item_name().and_then(|below| removed_with(tree, below)) == Some(node) {
+        for written in part.into_iter().flat_map(NodeRef::children) {
+            if written.key().item_name().and_then(|below| removed_with(tree, below)) == Some(node) {
                 written.for_each_dot(&mut |dot| lost.extend(self.written_by(dot).map(|value| (dot, value))));
             }
         }
-        for below in part.placed().filter(|below| *below != node && removed_with(tree, *below) == Some(node))
-        {
+        let placed = part.and_then(|part| part.container()?.tree()).into_iter().flat_map(TreeState::placed);
+        for below in placed.filter(|below| *below != node && removed_with(tree, *below) == Some(node)) {
             let put = tree.moves(below).and_then(|moves| moves.into_iter().next());
             let counts = put.filter(|(dot, _, _)| events.contains(*dot));
             lost.extend(counts.map(|(dot, _, _)| (dot, Scalar::from(id_of(below)))));
@@ -90,7 +114,7 @@ impl ConflictFinder<'_> {
         for span in &unseen {
             for (at, text) in self.state.texts().touched_by(&[*span]) {
                 if !at.is_list()
-                    && node_below(path, at).and_then(|below| removed_with(tree, below)) == Some(node)
+                    && node_below(path, &at).and_then(|below| removed_with(tree, below)) == Some(node)
                 {
                     lost.push((Dot::new(span.replica, span.to), Scalar::from(text.to_string())));
                 }
@@ -125,15 +149,16 @@ impl ConflictFinder<'_> {
     /// The edits in removed elements of lists that the removals had not seen.
     pub(super) fn removed_element_conflicts(&self) -> impl Iterator<Item = Conflict> {
         let mut elements = SortedSet::new();
-        self.state.root().walk(&Path::default(), &mut |path, _, key, _| {
+        self.state.root().walk(&Path::default(), &mut |path, _, child| {
             if path.is_list() {
-                let gone = key.item_name().filter(|element| self.is_gone(path, *element));
+                let gone = child.key().item_name().filter(|element| self.is_gone(path, *element));
                 elements.extend(gone.map(|element| (path.clone(), element)));
             }
             true
         });
-        let typed = self.state.texts().paths().flat_map(Path::elements_above);
-        elements.extend(typed.filter(|(list, element)| self.is_gone(list, *element)));
+        for text in self.state.texts().paths() {
+            elements.extend(text.elements_above().filter(|(list, element)| self.is_gone(list, *element)));
+        }
         self.lost_elements(elements).into_iter().map(|(conflict, _)| conflict)
     }
 
@@ -143,12 +168,23 @@ impl ConflictFinder<'_> {
     }
 
     /// The removed elements in which a merge changed something, or that it removed.
-    fn changed_elements(&self, recorder: &Recorder) -> SortedSet<(Path, Dot)> {
-        if recorder.new_events().is_empty() {
-            return SortedSet::new();
+    pub(super) fn changed_elements(&self, recorder: &Recorder) -> SortedSet<(Path, Dot)> {
+        let nodes = self.state.nodes();
+        let mut gone = SortedSet::new();
+        let mut add_if_gone = |list: NodeIdx, element: Dot| {
+            if View::of(nodes.get(list)).index_of(element).is_none() {
+                gone.insert((nodes.path(list), element));
+            }
+        };
+        for written in recorder.written() {
+            for (node, list) in nodes.upwards(written).filter(|(_, parent)| nodes.is_list(*parent)) {
+                if let Some(element) = nodes.key(node).item_name() {
+                    add_if_gone(list, element);
+                }
+            }
         }
-        let changed = recorder.touched().chain(recorder.texts()).flat_map(Path::elements_above);
-        changed.chain(recorder.elements()).filter(|(list, element)| self.is_gone(list, *element)).collect()
+        recorder.for_each_element(add_if_gone);
+        gone
     }
 
     /// What was lost with removed elements, each with its events.
@@ -168,16 +204,16 @@ impl ConflictFinder<'_> {
     /// What is left in a removed element or a deleted key: what the removal had not seen.
     pub(super) fn left_in(&self, parent: &Path, name: &Name) -> Vec<(Dot, Scalar)> {
         let mut left = Vec::new();
-        for key in Key::all_named(name) {
+        for key in self.state.keys_named(parent, name) {
             let place = parent.child(key);
-            if let Some(container) = self.state.container(place.keys()) {
+            if let Some(container) = self.state.node_at(place.keys()) {
                 container
                     .for_each_dot(&mut |dot| left.extend(self.written_by(dot).map(|value| (dot, value))));
             }
-            for text in self.state.texts_below(&place).filter(|text| !text.is_list()) {
-                let Some(text) = self.state.texts().get(text).filter(|text| !text.is_empty()) else {
+            for (path, text) in self.state.texts().below(&place) {
+                if path.is_list() {
                     continue;
-                };
+                }
                 let mut last: SortedMap<ReplicaId, Dot> = SortedMap::new();
                 for dot in text.dots() {
                     last.entry(dot.replica).and_modify(|last| *last = dot.max(*last)).or_insert(dot);
@@ -244,8 +280,8 @@ impl ConflictFinder<'_> {
 }
 
 /// The nodes that a merge moved, or that are elsewhere because others were moved.
-fn moved_in(recorder: &Recorder, path: &Path, tree: &TreeState) -> SortedSet<NodeId> {
-    let Some(Moved { placed, gave_way }) = recorder.moved().get(path) else { return SortedSet::new() };
+fn moved_in(recorder: &Recorder, number: NodeIdx, tree: &TreeState) -> SortedSet<NodeId> {
+    let Some(Moved { placed, gave_way }) = recorder.moved().get(&number) else { return SortedSet::new() };
     let now: SortedSet<NodeId> = tree.gave_way().collect();
     let changed = now.difference(gave_way).chain(gave_way.difference(&now));
     placed.iter().chain(changed).copied().collect()

@@ -69,8 +69,13 @@ impl Serializer {
         Ok(ListBuilder { inner: self.nested()?, items: Vec::new(), kind, variant })
     }
 
-    fn map(self, name: &'static str, variant: Option<&'static str>) -> Result<MapBuilder, ValueError> {
-        let (entries, skipped) = (SortedMap::new(), Vec::new());
+    fn map(
+        self,
+        name: &'static str,
+        variant: Option<&'static str>,
+        len: usize,
+    ) -> Result<MapBuilder, ValueError> {
+        let (entries, skipped) = (SortedMap::expecting(len), Vec::new());
         let inner = Serializer { field_of: variant.is_none().then_some(name), ..self.nested()? };
         Ok(MapBuilder { inner, entries, skipped, key: String::new(), name, variant, is_flattened: false })
     }
@@ -243,11 +248,11 @@ impl ser::Serializer for Serializer {
     }
 
     fn serialize_map(self, len: Option<usize>) -> Result<MapBuilder, ValueError> {
-        Ok(MapBuilder { is_flattened: len.is_none(), ..self.map("", None)? })
+        Ok(MapBuilder { is_flattened: len.is_none(), ..self.map("", None, len.unwrap_or(0))? })
     }
 
-    fn serialize_struct(self, name: &'static str, _: usize) -> Result<MapBuilder, ValueError> {
-        self.map(name, None)
+    fn serialize_struct(self, name: &'static str, len: usize) -> Result<MapBuilder, ValueError> {
+        self.map(name, None, len)
     }
 
     fn serialize_struct_variant(
@@ -255,9 +260,9 @@ impl ser::Serializer for Serializer {
         name: &'static str,
         _: u32,
         variant: &'static str,
-        _: usize,
+        len: usize,
     ) -> Result<MapBuilder, ValueError> {
-        self.map(name, Some(variant))
+        self.map(name, Some(variant), len)
     }
 }
 

@@ -16,15 +16,13 @@ use std::ops::Range;
 
 use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crdt_core::context::DotRanges;
-use crdt_core::dots::{DotSorter, DotStore, Entries, RemovalLog};
-use crdt_core::util::sort::LeanSort;
+use crdt_core::dots::{DotSorter, Entries, RemovalLog};
 use crdt_core::{Delta, Dot, ReplicaId, Span, VersionVector};
 use smallvec::SmallVec;
 
 use crate::graph::Parents;
-use crate::state::container::{Children, Container, decode_children};
-use crate::state::marks::Marks;
-use crate::state::path::{ContainerType, Path};
+use crate::state::nodes::{Fragment, NodeRef, Part, Table};
+use crate::state::path::Path;
 use crate::text::{Op, Ops, Text};
 
 const STATE: u8 = 1;
@@ -60,68 +58,21 @@ type Texts<'a> = SmallVec<[(Path, Ops<'a>); 1]>;
 
 /// The effects of a delta's events on the containers.
 #[derive(Debug, Default)]
-pub(crate) struct StateDelta {
+pub(crate) struct StateDelta<F = Table> {
     /// Events outside the delta that the receiver must have; see the module comment.
     pub(crate) needed: Vec<Dot>,
     pub(crate) removals: RemovalLog,
     /// The values that the events wrote and that still exist, at their paths.
-    pub(crate) fragment: Children,
+    pub(crate) fragment: F,
 }
 
-impl StateDelta {
-    /// The ids of the list elements, list slots and tree nodes that the fragment refers to.
-    pub(crate) fn placeholders(&self) -> Vec<Dot> {
-        let (mut found, mut open) = (Vec::new(), vec![&self.fragment]);
-        while let Some(children) = open.pop() {
-            for (_, container) in children.iter() {
-                open.extend(container.children());
-                if let Container::List(list) = container {
-                    found.extend(list.placeholders());
-                }
-                if let Container::Tree(tree) = container {
-                    found.extend(tree.named());
-                }
-            }
-        }
-        found
-    }
-
-    /// The marks in the fragment, with the paths of their texts.
-    pub(crate) fn marks(&self) -> Vec<(Path, &Marks)> {
-        let (mut found, mut open) = (Vec::new(), vec![(Path::default(), &self.fragment)]);
-        while let Some((path, children)) = open.pop() {
-            for (key, container) in children.loose() {
-                if let Some(marks) = container.marks() {
-                    found.push((path.child(key.clone()).beside(ContainerType::Text), marks));
-                }
-                open.extend(container.children().map(|children| (path.child(key.clone()), children)));
-            }
-        }
-        found
-    }
-
+impl<F: Fragment> StateDelta<F> {
     pub(crate) fn is_empty(&self) -> bool {
-        self.needed.is_empty() && self.removals.is_empty() && self.fragment.is_bottom()
-    }
-
-    /// The events that wrote or removed something here. Fails if one is outside `spans` or wrote two values.
-    pub(crate) fn effects(&self, spans: &[Span]) -> Result<DotRanges, &'static str> {
-        let claimed: DotRanges = spans.iter().copied().collect();
-        let (mut dots, mut outside) = (DotSorter::new(), false);
-        self.fragment.for_each_dot(&mut |dot| {
-            outside |= !claimed.contains(dot);
-            dots.push(dot, ());
-        });
-        let done = dots.into_ranges().filter(|_| !outside);
-        let mut done = done.ok_or("a value's event is outside the delta or belongs to another value too")?;
-        if self.removals.iter().any(|(by, _)| !claimed.contains(by)) {
-            return Err("a removal's event is outside the delta");
-        }
-        done.extend(&self.removals.iter().map(|(by, _)| by).collect());
-        Ok(done)
+        self.needed.is_empty() && self.removals.is_empty() && self.fragment.is_empty()
     }
 
     /// The flags that describe the compact encoding of this state.
+    #[inline]
     fn flags(&self, spans: &[Span]) -> u8 {
         let needed = if self.needed.is_empty() { 0 } else { NEEDED };
         let entries = self.removals.shortest(last(spans)).number();
@@ -129,29 +80,80 @@ impl StateDelta {
     }
 
     /// Writes the compact encoding.
-    pub(super) fn encode(&self, spans: &[Span], w: Writer) -> Writer {
-        let mut w = w.in_short(firsts(spans));
+    pub(super) fn encode(&self, spans: &[Span], w: &mut Writer) {
+        w.begin_short(firsts(spans));
         if !self.needed.is_empty() {
-            encode_dots(&self.needed, &mut w);
+            encode_dots(&self.needed, w);
         }
-        self.removals.encode_as(self.removals.shortest(last(spans)), &mut w);
-        self.fragment.encode(&mut w);
-        w.in_plain()
+        self.removals.encode_as(self.removals.shortest(last(spans)), w);
+        self.fragment.encode(w);
+        w.end_compact();
+    }
+}
+
+impl StateDelta {
+    /// See [`Table::for_each_placeholder`].
+    pub(crate) fn placeholders(&self) -> Vec<Dot> {
+        let mut found = Vec::new();
+        self.fragment.for_each_placeholder(|placeholder| found.push(placeholder));
+        found
     }
 
-    /// Reads the compact encoding; `flags` say which parts are present.
-    fn decode(flags: u8, spans: &[Span], r: &mut Reader<'_>) -> Result<StateDelta, DecodeError> {
-        let needed = if flags & NEEDED == 0 { Vec::new() } else { decode_dots(r)? };
+    /// The events that wrote or removed something here. Fails if one is outside `spans` or wrote two values.
+    #[inline]
+    pub(crate) fn effects(&self, spans: &[Span]) -> Result<DotRanges, &'static str> {
+        const MISPLACED: &str = "a value's event is outside the delta or belongs to another value too";
+        let several: Option<DotRanges> = (spans.len() != 1).then(|| spans.iter().copied().collect());
+        let claims = |dot: Dot| match &several {
+            Some(all) => all.contains(dot),
+            None => spans[0].includes(&dot.into()),
+        };
+        let mut last = None;
+        let mut others: Option<DotSorter<()>> = None;
+        let mut is_claimed = true;
+        self.fragment.for_each_dot(|dot| {
+            is_claimed &= claims(dot);
+            // Most deltas have one value, which needs no sorting.
+            if let Some(earlier) = last.replace(dot) {
+                others.get_or_insert_with(DotSorter::new).push(earlier, ());
+            }
+        });
+        if !is_claimed {
+            return Err(MISPLACED);
+        }
+        let mut done = match (last, others) {
+            (None, _) => DotRanges::new(),
+            (Some(only), None) => DotRanges::of(only.into()),
+            (Some(last), Some(mut all)) => {
+                all.push(last, ());
+                all.into_ranges().ok_or(MISPLACED)?
+            }
+        };
+        for (by, _) in self.removals.iter() {
+            if !claims(by) {
+                return Err("a removal's event is outside the delta");
+            }
+            done.insert(by);
+        }
+        Ok(done)
+    }
+
+    /// Reads the compact encoding into an empty state; `flags` say which parts are present.
+    fn decode(&mut self, flags: u8, spans: &[Span], r: &mut Reader<'_>) -> Result<(), DecodeError> {
+        if flags & NEEDED != 0 {
+            self.needed = decode_dots(r)?;
+        }
         let number = (flags & ENTRIES) >> ENTRIES.trailing_zeros();
         let entries = Entries::numbered(number, last(spans));
         let entries = entries.ok_or_else(|| r.invalid("unknown encoding of the removal log"))?;
-        let removals = RemovalLog::decode_as(entries, last(spans), r)?;
-        let state = StateDelta { needed, removals, fragment: decode_children(None, r)? };
-        if state.is_empty() || state.needed.is_empty() != (flags & NEEDED == 0) {
-            Err(r.invalid("a section of the delta is present but empty"))
-        } else {
-            Ok(state)
+        if entries != Entries::None {
+            self.removals = RemovalLog::decode_as(entries, last(spans), r)?;
         }
+        self.fragment.decode(r)?;
+        if self.is_empty() || self.needed.is_empty() != (flags & NEEDED == 0) {
+            return Err(r.invalid("a section of the delta is present but empty"));
+        }
+        Ok(())
     }
 }
 
@@ -172,18 +174,18 @@ pub(crate) fn encode_dots(dots: &[Dot], w: &mut Writer) {
     dots.iter().for_each(|dot| w.dot(*dot));
 }
 
-pub(crate) fn encode_state(needed: &[Dot], removals: &RemovalLog, fragment: &Children, w: &mut Writer) {
+pub(crate) fn encode_state(needed: &[Dot], removals: &RemovalLog, root: NodeRef<'_>, w: &mut Writer) {
     encode_dots(needed, w);
     removals.encode(w);
-    fragment.encode(w);
+    root.encode_children(w);
 }
 
 /// Encodes a delta.
 pub(crate) fn encode(
     spans: Vec<Span>,
     parents: &Parents,
-    state: &StateDelta,
-    texts: &[(&Path, &Text)],
+    state: &StateDelta<Part<'_>>,
+    texts: &[(Path, &Text)],
 ) -> Delta {
     let mut w = Delta::writer(&spans);
     let flags =
@@ -191,7 +193,7 @@ pub(crate) fn encode(
     w.u8(flags);
     parents.encode(&spans, &mut w);
     if flags & STATE != 0 {
-        w = state.encode(&spans, w);
+        state.encode(&spans, &mut w);
     }
     if flags & TEXTS != 0 {
         w.u64(texts.len() as u64);
@@ -206,31 +208,39 @@ pub(crate) fn encode(
 /// Decodes the body of a delta, and checks that its content belongs to its events. `table` lists the delta's
 /// replicas.
 pub(crate) fn decode<'a>(delta: &'a Delta, table: &'a [ReplicaId]) -> Result<Body<'a>, DecodeError> {
+    let mut body = Body::default();
+    decode_into(&mut body, delta, table)?;
+    Ok(body)
+}
+
+/// Like [`decode`], into an empty body. A body is large, so this is faster than returning it.
+pub(crate) fn decode_into<'a>(
+    body: &mut Body<'a>,
+    delta: &'a Delta,
+    table: &'a [ReplicaId],
+) -> Result<(), DecodeError> {
     let mut r = Reader::new(&delta.body, table);
     let flags = r.u8()?;
     let known = if flags & STATE != 0 && flags & BRIEF != 0 { BRIEF | ENTRIES | NEEDED } else { 0 };
     if flags & !(STATE | TEXTS | known) != 0 {
         return Err(r.invalid("unknown flags in the delta"));
     }
-    let parents = Parents::decode(&delta.spans, &mut r)?;
-    let state = match flags & (STATE | BRIEF) {
-        0 => StateDelta::default(),
-        STATE => r.with_duplicate_check(DuplicateCheck::Part, decode_state)?,
-        _ => {
-            r = r.in_short(firsts(&delta.spans));
-            let state =
-                r.with_duplicate_check(DuplicateCheck::Part, |r| StateDelta::decode(flags, &delta.spans, r))?;
-            r = r.in_plain();
-            state
-        }
-    };
-    let texts = if flags & TEXTS != 0 { decode_texts(&delta.spans, &mut r)? } else { Texts::new() };
+    body.parents = Parents::decode(&delta.spans, &mut r)?;
+    if flags & (STATE | BRIEF) == STATE {
+        body.state = r.with_duplicate_check(DuplicateCheck::Part, decode_state)?;
+    } else if flags & STATE != 0 {
+        r.begin_short(firsts(&delta.spans));
+        r.with_duplicate_check(DuplicateCheck::Part, |r| body.state.decode(flags, &delta.spans, r))?;
+        r.end_compact();
+    }
+    if flags & TEXTS != 0 {
+        decode_texts(&delta.spans, &mut r, &mut body.texts)?;
+    }
     r.end()?;
-    let mut body = Body { parents, state, texts, done: None };
     if !body.is_one_text(&delta.spans) {
         body.done = Some(body.effects(&delta.spans).map_err(|what| r.invalid(what))?);
     }
-    Ok(body)
+    Ok(())
 }
 
 /// The state in an ordinary body and its position there, if it has one in the compact encoding.
@@ -244,9 +254,10 @@ pub(super) fn find_state(
         return Ok(None);
     }
     Parents::decode(&delta.spans, &mut r)?;
-    let (start, mut r) = (r.position(), r.in_short(firsts(&delta.spans)));
-    let state =
-        r.with_duplicate_check(DuplicateCheck::Part, |r| StateDelta::decode(flags, &delta.spans, r))?;
+    let start = r.position();
+    r.begin_short(firsts(&delta.spans));
+    let mut state = StateDelta::default();
+    r.with_duplicate_check(DuplicateCheck::Part, |r| state.decode(flags, &delta.spans, r))?;
     Ok(Some((state, start..r.position())))
 }
 
@@ -261,12 +272,12 @@ pub(crate) fn decode_dots(r: &mut Reader<'_>) -> Result<Vec<Dot>, DecodeError> {
 
 pub(crate) fn decode_state(r: &mut Reader<'_>) -> Result<StateDelta, DecodeError> {
     let needed = decode_dots(r)?;
-    let state = StateDelta { needed, removals: RemovalLog::decode(r)?, fragment: decode_children(None, r)? };
+    let mut state = StateDelta { needed, removals: RemovalLog::decode(r)?, fragment: Table::default() };
+    state.fragment.decode(r)?;
     if state.is_empty() { Err(r.invalid("a section of the delta is present but empty")) } else { Ok(state) }
 }
 
-fn decode_texts<'a>(spans: &[Span], r: &mut Reader<'a>) -> Result<Texts<'a>, DecodeError> {
-    let mut texts = Texts::new();
+fn decode_texts<'a>(spans: &[Span], r: &mut Reader<'a>, texts: &mut Texts<'a>) -> Result<(), DecodeError> {
     for _ in 0..r.count(3)? {
         let path = Path::decode(r)?;
         if texts.last().is_some_and(|(last, _)| *last >= path) {
@@ -278,7 +289,7 @@ fn decode_texts<'a>(spans: &[Span], r: &mut Reader<'a>) -> Result<Texts<'a>, Dec
         }
         texts.push((path, ops));
     }
-    if texts.is_empty() { Err(r.invalid("a section of the delta is present but empty")) } else { Ok(texts) }
+    if texts.is_empty() { Err(r.invalid("a section of the delta is present but empty")) } else { Ok(()) }
 }
 
 impl Body<'_> {
@@ -288,9 +299,9 @@ impl Body<'_> {
         self.done.is_none()
     }
 
-    /// Whether the delta is a single text operation, such as a keystroke.
-    pub(crate) fn is_one_op(&self) -> bool {
-        self.is_text_only() && matches!(self.texts.as_slice(), [(_, ops)] if ops.len() == 1)
+    /// Whether the delta has a single text operation, as a keystroke or a new list element has.
+    pub(crate) fn has_one_op(&self) -> bool {
+        matches!(self.texts.as_slice(), [(_, ops)] if ops.len() == 1)
     }
 
     fn is_one_text(&self, spans: &[Span]) -> bool {
@@ -307,31 +318,29 @@ impl Body<'_> {
     /// This stops a replica from claiming another's events by mistake. A malicious one can still claim that
     /// they were written and then overwritten, because that is what an honest replica reports after writing
     /// one key many times. A node prevents that by binding replica ids to the subjects of its clients.
-    pub(crate) fn accounts_for(&self, spans: &[Span], ended: &DotRanges) -> bool {
+    #[inline]
+    pub(crate) fn accounts_for(&self, spans: &[Span], ended: Option<&DotRanges>) -> bool {
         let Some(all) = &self.done else { return true };
         spans.iter().all(|span| {
-            all.contains_span(*span) || {
-                let mut done = DotRanges::new();
-                done.extend_within(all, *span);
-                done.extend_within(ended, *span);
-                done.contains_span(*span)
-            }
+            all.contains_span(*span) || ended.is_some_and(|ended| fill_together(all, ended, *span))
         })
     }
 
     /// The events that the body accounts for. Fails if one is outside `spans` or has two effects.
     fn effects(&self, spans: &[Span]) -> Result<DotRanges, &'static str> {
         let mut done = self.state.effects(spans)?;
-        if !self.texts.is_empty() {
-            let typed = self.texts.iter().flat_map(|(_, ops)| ops).map(|(at, op)| op.events(*at));
-            let mut all: Vec<Span> = done.iter_ranges().chain(typed).collect();
-            all.lean_sort_unstable();
-            if all.windows(2).any(|w| matches!(w, [a, b] if a.replica == b.replica && b.after < a.to)) {
-                return Err("one event is used for two edits");
+        for (_, ops) in &self.texts {
+            for (at, op) in ops {
+                let events = op.events(*at);
+                if done.overlaps(events) {
+                    return Err("one event is used for two edits");
+                }
+                done.insert_span(events);
             }
-            done = all.into_iter().collect();
         }
-        done.extend(self.state.removals.removed());
+        if !self.state.removals.is_empty() && !spans.iter().all(|span| done.contains_span(*span)) {
+            done.extend(self.state.removals.removed());
+        }
         Ok(done)
     }
 
@@ -348,6 +357,14 @@ impl Body<'_> {
     pub(crate) fn inserted(&self) -> Vec<(&Path, DotRanges)> {
         self.texts.iter().map(|(path, ops)| (path, inserts(ops))).collect()
     }
+}
+
+/// Whether each dot of a span is in one of two sets.
+fn fill_together(one: &DotRanges, other: &DotRanges, span: Span) -> bool {
+    let mut both = DotRanges::new();
+    both.extend_within(one, span);
+    both.extend_within(other, span);
+    both.contains_span(span)
 }
 
 /// The characters that operations insert.
@@ -385,6 +402,13 @@ pub(crate) fn in_order<'a>(ordered: &[Span], ops: &[(Dot, Op<'a>)]) -> impl Iter
             (Dot::new(at.replica, at.seq + skip), op.part(*at, skip, span.to + 1 - at.seq - skip))
         })
     })
+}
+
+/// Whether the new events are one run that contains all of `ops`, which then need not be sorted or cut.
+#[inline]
+pub(crate) fn is_one_run(ordered: &[Span], ops: &[(Dot, Op<'_>)]) -> bool {
+    let ([run], Some((first, _)), Some((last, _))) = (ordered, ops.first(), ops.last()) else { return false };
+    first.replica == run.replica && last.replica == run.replica && first.seq > run.after
 }
 
 /// Where a delta comes from.

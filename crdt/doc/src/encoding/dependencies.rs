@@ -18,7 +18,7 @@ pub(crate) fn dependencies(delta: &Delta) -> VersionVector {
     let mut events: Vec<Dot> = body.parents.all().collect();
     events.extend(&body.state.needed);
     events.extend(body.state.placeholders());
-    for (_, marks) in body.state.marks() {
+    for (_, marks) in body.state.fragment.marks() {
         events.extend(marks.anchors());
     }
     events.lean_sort_unstable();

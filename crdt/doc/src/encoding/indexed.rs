@@ -10,23 +10,20 @@
 use std::sync::{Arc, OnceLock};
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crdt_core::dots::DotStore;
 use crdt_core::{ApplyError, ReplicaId, Span, VersionVector};
 
 use super::delta::{decode_dots, encode_dots};
 use super::sections::{check_heads, encode_graph, read_horizon};
-use crate::block::{Block, BlockReader, BlockWriter};
 use crate::compress::Compressed;
 use crate::damage::Damage;
+use crate::file_block::{BlockReader, BlockWriter, FileBlock};
 use crate::graph::{EventGraph, StoredGraph};
 use crate::state::State;
-use crate::state::blocks::{File, Origin};
-use crate::state::container::Children;
 use crate::state::gc::anchors;
 use crate::state::marks::Indexes;
+use crate::state::nodes::{File, Nodes, Origin};
 use crate::state::path::Path;
 use crate::state::removals::Removals;
-use crate::state::texts::Texts;
 use crate::text::small;
 
 /// A document with fewer events loads and saves quickly without an index.
@@ -71,9 +68,9 @@ pub(crate) struct Indexed {
 pub(crate) fn is_worthwhile(state: &State, keeps_history: bool) -> bool {
     let has_parts = || {
         keeps_history
-            || !state.root().is_bottom()
+            || state.root().has_dots()
             || !state.lazy_removals().is_empty()
-            || state.texts().iter().filter(|(_, text)| text.is_written()).nth(1).is_some()
+            || state.texts().paths().nth(1).is_some()
     };
     state.version().total() >= MIN_EVENTS && has_parts()
 }
@@ -105,9 +102,8 @@ fn encode_state(state: &State, events: &[Span], w: &mut Writer) {
 
     let mut out = BlockWriter::new();
     encode_dots(state.graph().heads(), &mut out.body);
-    state.root().save(&mut out);
     state
-        .texts()
+        .nodes()
         .save(&mut out, &|path, text| text.standalone(state.forgotten(), &|| anchors(state.root(), path)));
     out.body.u64(state.marked_texts().count() as u64);
     state.marked_texts().for_each(|path| path.encode(&mut out.body));
@@ -122,7 +118,7 @@ fn read_history(flags: Flags, r: &mut Reader<'_>) -> Result<Option<Vec<Compresse
 /// The decompressed size of all blocks and steps. `r` is after the version.
 pub(super) fn unpacked_len(flags: Flags, mut r: Reader<'_>) -> Result<usize, DecodeError> {
     Compressed::skip(&mut r).and(Compressed::skip(&mut r))?;
-    let blocks = Block::decode(&mut r)?.unpacked_len()?;
+    let blocks = FileBlock::decode(&mut r)?.unpacked_len()?;
     Ok(read_history(flags, &mut r)?.iter().flatten().map(Compressed::len).fold(blocks, usize::saturating_add))
 }
 
@@ -134,21 +130,22 @@ pub(super) fn decode(
     r: &mut Reader<'_>,
 ) -> Result<Indexed, ApplyError> {
     let version: VersionVector = events.iter().map(|span| (span.replica, span.to)).collect();
-    let (graph, removals, block) = (Compressed::decode(r)?, Compressed::decode(r)?, Block::decode(r)?);
+    let (graph, removals, block) = (Compressed::decode(r)?, Compressed::decode(r)?, FileBlock::decode(r)?);
     let history = read_history(flags, r)?;
     let damage = if flags.is_damaged() { Damage::load(r)? } else { Damage::none(version.clone()) };
     r.end()?;
     let horizon = read_horizon(&events, &graph)?;
     let file = File::new(version.clone(), horizon.cut().clone(), damage.clone());
-    let (heads, root, texts, marks) = block.read(|r| {
-        let (heads, root) = (decode_dots(&mut r.body)?, Children::load(r, &Origin::root(&file))?);
-        Ok((heads, root, Texts::load(r, Origin::root(&file))?, read_marked(r)?))
+    let (heads, nodes, marks) = block.read(|r| {
+        let heads = decode_dots(&mut r.body)?;
+        let nodes = Nodes::load(r, &Origin::root(&file))?;
+        Ok((heads, nodes, read_marked(r)?))
     })?;
     check_heads(&version, &heads)?;
     let stored = Arc::new(StoredGraph::new(events, graph, damage.clone()));
     let (graph, removals) =
         (EventGraph::restored(version, heads, stored, horizon), Removals::load(removals, &file));
-    Ok(Indexed { state: State::restored(author, graph, root, removals, texts, marks, Some(damage)), history })
+    Ok(Indexed { state: State::restored(author, graph, nodes, removals, marks, Some(damage)), history })
 }
 
 fn read_marked(r: &mut BlockReader<'_>) -> Result<Indexes, DecodeError> {

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! `head` is the ordinary body up to its state, with any sections in front of it. `children` has [runs of
-//! elements](crate::state::container::Children::save) with their values in a column. The receiver restores the ordinary
+//! elements](crate::state::nodes::Table::save_with_runs) with their values in a column. The receiver restores the ordinary
 //! body at once, so that stores and older peers never see this form.
 
 use crdt_core::authors::section;
@@ -15,10 +15,9 @@ use crdt_core::{Delta, Dot, VersionVector};
 
 use super::delta::{StateDelta, decode_dots, encode_dots, find_state};
 use super::history::without_history;
-use crate::block::{BlockReader, BlockWriter};
 use crate::damage::Damage;
-use crate::state::blocks::{File, Origin};
-use crate::state::container::Children;
+use crate::file_block::{BlockReader, BlockWriter};
+use crate::state::nodes::{File, Origin, Table};
 
 /// The first byte of such a body. No other body starts with it.
 const RUNS: u8 = 130;
@@ -38,7 +37,7 @@ pub fn with_runs(delta: &Delta) -> Option<Delta> {
     out.body.bytes(&delta.body[..sections + at.start]);
     encode_dots(&state.needed, &mut out.body);
     state.removals.encode(&mut out.body);
-    state.fragment.save(&mut out);
+    state.fragment.save_with_runs(&mut out);
     out.body.bytes(&events.body[at.end..]);
     let body = Some(out.body.into_body()).filter(|body| body.len() <= MAX_BYTES.min(size - size / 8))?;
     Some(Delta { spans: delta.spans.clone(), others: delta.others.clone(), body })
@@ -59,10 +58,10 @@ pub fn without_runs(delta: &mut Delta) -> Result<(), DecodeError> {
     w.raw(r.body.bytes()?);
     // The events are checked when the ordinary form is applied.
     let any_event = table.iter().map(|replica| (*replica, Dot::MAX_SEQ)).collect();
-    let origin =
-        Origin::root(&File::new(any_event, VersionVector::new(), Damage::none(VersionVector::new())));
+    let file = File::new(any_event, VersionVector::new(), Damage::none(VersionVector::new()));
+    let origin = Origin::root(&file);
     let (needed, removals) = (decode_dots(&mut r.body)?, RemovalLog::decode(&mut r.body)?);
-    w = StateDelta { needed, removals, fragment: Children::load(&mut r, &origin)? }.encode(&delta.spans, w);
+    StateDelta { needed, removals, fragment: Table::load(&mut r, &origin)? }.encode(&delta.spans, &mut w);
     w.raw(r.body.bytes()?);
     r.body.end()?;
     delta.body = w.into_body();

@@ -17,7 +17,6 @@
 use std::sync::{Arc, OnceLock};
 
 use crdt_core::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
-use crdt_core::dots::DotStore;
 use crdt_core::{ApplyError, Dot, ReplicaId, Span, VersionVector};
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
@@ -26,8 +25,8 @@ use crate::damage::Damage;
 use crate::graph::{EventGraph, Horizon, LinearOrder, Parents, StoredGraph};
 use crate::state::State;
 use crate::state::gc::anchors;
+use crate::state::nodes::Nodes;
 use crate::state::path::Path;
-use crate::state::texts::Texts;
 use crate::text::{Text, TextSource};
 
 /// The encoding options that a format number or a snapshot's flags select.
@@ -53,30 +52,27 @@ pub(super) fn encode_sections(
     let parents = state.graph().all_parents();
     parts.push(encode_graph(state.graph(), events, parents));
     let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, parents) };
-    for (path, text) in written_texts(state) {
+    for (path, text) in state.texts().iter() {
         parts.extend(match shallow {
-            true => text.shallow(events, &replicas, &anchors(state.root(), path)),
+            true => text.shallow(events, &replicas, &anchors(state.root(), &path)),
             false => text.history(events, &linear_order, &replicas),
         });
     }
     parts
 }
 
-fn written_texts(state: &State) -> impl Iterator<Item = (&Path, &Text)> {
-    state.texts().iter().filter(|(_, text)| text.is_written())
-}
-
 /// Encodes the heads, the containers and the visible text.
 fn encode_content(state: &State, replicas: &[ReplicaId]) -> Vec<u8> {
     let mut w = Writer::with_table(replicas.iter().copied()).in_compact();
     encode_dots(state.graph().heads(), &mut w);
-    let is_empty = state.removals().is_empty() && state.root().is_bottom();
+    let is_empty = state.removals().is_empty() && !state.root().has_dots();
     w.u8(u8::from(!is_empty));
     if !is_empty {
         encode_state(&[], state.removals(), state.root(), &mut w);
     }
-    w.u64(written_texts(state).count() as u64);
-    for (path, text) in written_texts(state) {
+    let texts = Vec::from_iter(state.texts().iter());
+    w.u64(texts.len() as u64);
+    for (path, text) in texts {
         path.encode(&mut w);
         w.u64(text.len_utf8() as u64);
         text.chunks().for_each(|chunk| w.raw(chunk.as_bytes()));
@@ -118,13 +114,13 @@ pub(super) fn decode_sections(
         }
         texts.push((path, Text::read(visible, r, &source)?));
     }
-    let texts = Texts::loaded(texts, &version);
     s.end()?;
     r.end()?;
     check(&version, horizon.cut(), &heads, &all, &delta)?;
-    let marks = delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())).collect();
+    let marks = delta.fragment.marks().into_iter().map(|(path, _)| (path, OnceLock::new())).collect();
+    let nodes = Nodes::from_snapshot(delta.fragment, texts, &version);
     let graph = EventGraph::restored(version, heads, order, horizon);
-    Ok(State::restored(author, graph, delta.fragment, delta.removals.into(), texts, marks, Some(damage)))
+    Ok(State::restored(author, graph, nodes, delta.removals.into(), marks, Some(damage)))
 }
 
 /// Checks that a file refers only to events that it contains.

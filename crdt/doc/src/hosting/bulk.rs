@@ -2,12 +2,12 @@
 
 use crdt_core::Delta;
 use crdt_core::context::DotRanges;
-use crdt_core::dots::DotStore;
 
 use crate::api::doc::Doc;
 use crate::encoding::delta::decode;
 use crate::encoding::history::without_history;
-use crate::state::container::{Children, Container};
+use crate::state::container::Container;
+use crate::state::nodes::NodeRef;
 use crate::value::Scalar;
 
 /// What a container counts for besides its values.
@@ -27,22 +27,33 @@ pub fn freed_bytes(doc: &Doc, delta: &Delta) -> usize {
     let mut removed = DotRanges::new();
     let new = body.state.removals.iter().filter(|(by, _)| !doc.state().version().contains(*by));
     new.for_each(|(_, dots)| removed.extend(dots));
-    measure(&doc.state().root().part(&removed), &mut { usize::MAX }).unwrap_or(0)
+    measure(doc.state().nodes().fragment(&removed).root(), &mut { usize::MAX }).unwrap_or(0)
 }
 
-fn measure(children: &Children, containers_left: &mut usize) -> Option<usize> {
-    *containers_left = containers_left.checked_sub(children.len())?;
-    children.scan().try_fold(0, |sum, (_, container)| {
-        let bytes = match &*container {
-            Container::Register(register) => register.candidates().map(|(.., value)| size(value)).sum(),
-            Container::Values(values) => values.iter().map(size).sum(),
-            Container::Set(set) => set.iter().map(size).sum(),
-            Container::RwSet(set) => set.iter().map(size).sum(),
-            Container::Log(log) => log.iter().map(size).sum(),
-            other => other.children().map_or(Some(0), |nested| measure(nested, containers_left))?,
+fn measure(parent: NodeRef<'_>, containers_left: &mut usize) -> Option<usize> {
+    *containers_left = containers_left.checked_sub(parent.len())?;
+    let mut total = Some(0);
+    parent.for_each_child(&mut |child| {
+        let Some(sum) = total else { return };
+        let bytes = if child.ty().nests() {
+            measure(child, containers_left)
+        } else {
+            child.peek().map(|leaf| values_in(&leaf))
         };
-        Some(sum + bytes + CONTAINER_BYTES)
-    })
+        total = bytes.map(|bytes| sum + bytes + CONTAINER_BYTES);
+    });
+    total
+}
+
+fn values_in(container: &Container) -> usize {
+    match container {
+        Container::Register(register) => register.candidates().map(|(.., value)| size(value)).sum(),
+        Container::Values(values) => values.iter().map(size).sum(),
+        Container::Set(set) => set.iter().map(size).sum(),
+        Container::RwSet(set) => set.iter().map(size).sum(),
+        Container::Log(log) => log.iter().map(size).sum(),
+        _ => 0,
+    }
 }
 
 fn size(value: &Scalar) -> usize {

@@ -7,7 +7,7 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::{ApplyError, Delta, Dot, Span, VersionVector};
 
 use super::run_index::RunIndex;
-use crate::encoding::delta::in_order;
+use crate::encoding::delta::{in_order, is_one_run};
 use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
 use crate::graph::{Ancestry, EventGraph, Parents};
 use crate::state::State;
@@ -19,6 +19,7 @@ const HIDDEN_DEPENDENCY: ApplyError =
 const UNREADABLE_HISTORY: ApplyError = ApplyError::Refused("the history in the snapshot cannot be decoded");
 
 /// Checks the operations of the `ordered` runs of new events, whose parents are `parents`.
+#[inline]
 pub(super) fn check(
     graph: &EventGraph,
     ancestry: &mut Ancestry,
@@ -71,12 +72,6 @@ pub(super) fn check(
     if all_seen { Ok(()) } else { Err(HIDDEN_DEPENDENCY) }
 }
 
-/// Whether the new events are one run that contains all of `ops`, which then need not be sorted or cut.
-fn is_one_run(ordered: &[Span], ops: &[(Dot, Op<'_>)]) -> bool {
-    let ([run], Some((first, _)), Some((last, _))) = (ordered, ops.first(), ops.last()) else { return false };
-    first.replica == run.replica && last.replica == run.replica && first.seq > run.after
-}
-
 /// The characters of other replicas that an operation refers to; `at` is its first event.
 #[inline]
 fn foreign_references(at: Dot, op: &Op<'_>) -> [Option<Dot>; 2] {
@@ -99,7 +94,7 @@ pub(crate) fn verify_state(snapshot: &State) -> Result<(), ApplyError> {
     if !snapshot.texts().iter().all(|(_, text)| text.has_readable_history()) {
         return Err(UNREADABLE_HISTORY);
     }
-    let texts = snapshot.texts().iter().map(|(path, text)| (path.clone(), text.all_ops().collect()));
+    let texts = snapshot.texts().iter().map(|(path, text)| (path, text.all_ops().collect()));
     let texts: Vec<(Path, Ops<'_>)> = texts.collect();
     check(&start, &mut Ancestry::default(), &ordered, &parents, &texts)
 }

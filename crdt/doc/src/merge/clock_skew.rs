@@ -9,7 +9,8 @@ use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, Span};
 
 use super::diff::Diff;
 use crate::state::State;
-use crate::state::container::{Children, Container};
+use crate::state::container::Container;
+use crate::state::nodes::NodeRef;
 
 /// An overwrite is stamped at least one tick after the value that it replaces, so a delta may run ahead of the
 /// document by one tick for each of its events. This caps that allowance, because a delta can claim any number of
@@ -37,7 +38,7 @@ impl<'a> ClockLimit<'a> {
     }
 
     /// Checks that no new event in `children`, the fragment of `delta`, is stamped later than allowed.
-    pub(super) fn check(&self, delta: &Delta, children: &Children) -> Result<(), ApplyError> {
+    pub(super) fn check(&self, delta: &Delta, children: NodeRef<'_>) -> Result<(), ApplyError> {
         let future = self.future_events(delta.events(), children);
         if future.is_empty() {
             return Ok(());
@@ -48,7 +49,7 @@ impl<'a> ClockLimit<'a> {
     }
 
     /// The new events in `children` that are stamped later than allowed, for a delta with `events` events.
-    fn future_events(&self, events: u64, children: &Children) -> Vec<(Dot, Hlc)> {
+    fn future_events(&self, events: u64, children: NodeRef<'_>) -> Vec<(Dot, Hlc)> {
         let mut future = Vec::new();
         if self.latest_ms < u64::MAX {
             each_stamp(children, &mut |dot, stamp| {
@@ -100,16 +101,16 @@ impl<'a> ClockLimit<'a> {
         for _ in 0..MAX_ROUNDS {
             let until = parents.without(here, &ordered, &out);
             let spans: Vec<Span> = until.since(here).collect();
-            let effects = diff.effects(&spans, &until);
-            if spans.is_empty() || !effects.placeholders().iter().all(|dot| until.contains(*dot)) {
+            let (needed, placeholders) = diff.references(&spans, &until);
+            if spans.is_empty() || !placeholders.iter().all(|dot| until.contains(*dot)) {
                 return None;
             }
-            if effects.needed.is_empty() {
+            if needed.is_empty() {
                 return Some(diff.events_until(&until));
             }
             // What a left-out event removed must not be shown without that event.
             let wanted: DotRanges = spans.into_iter().collect();
-            for by in effects.needed {
+            for by in needed {
                 out.extend(&all.removals().of(by)?.meet(&wanted));
             }
         }
@@ -148,11 +149,12 @@ fn last_successor(here: Hlc, events: u64) -> Hlc {
 }
 
 /// Calls `f` with the event and timestamp of each stored write, including those that lost a conflict.
-fn each_stamp(children: &Children, f: &mut dyn FnMut(Dot, Hlc)) {
-    for (_, container) in children.scan() {
-        if let Some(children) = container.children() {
-            each_stamp(children, f);
+fn each_stamp(children: NodeRef<'_>, f: &mut dyn FnMut(Dot, Hlc)) {
+    children.for_each_child(&mut |child| {
+        if child.ty().nests() {
+            each_stamp(child, f);
         }
+        let Some(container) = child.peek_own() else { return };
         match &*container {
             Container::Register(register) => register.each_stamp(f),
             Container::Present(register) => register.each_stamp(f),
@@ -182,5 +184,5 @@ fn each_stamp(children: &Children, f: &mut dyn FnMut(Dot, Hlc)) {
             | Container::EmptyMap(_)
             | Container::Deleted(_) => {}
         }
-    }
+    });
 }

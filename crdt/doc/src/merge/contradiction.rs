@@ -3,11 +3,12 @@
 //! An event has the same effect on every replica. So a value or character that both documents have seen is equal in
 //! both, unless one of them has removed it with an event that the other lacks.
 
+use crdt_core::codec::Writer;
 use crdt_core::context::DotRanges;
-use crdt_core::dots::DotStore;
-use crdt_core::{Dot, Span, VersionVector};
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use crate::state::State;
+use crate::state::nodes::Fragment;
 use crate::state::path::Path;
 use crate::text::Text;
 
@@ -20,7 +21,7 @@ pub(crate) fn contradict(one: &State, other: &State) -> bool {
     let sides = [Side::new(one, other), Side::new(other, one)];
     let mut paths =
         one.texts().paths().chain(other.texts().paths().filter(|path| !one.texts().contains(path)));
-    values_differ(&sides, &shared) || paths.any(|path| texts_differ(&sides, &shared, path))
+    values_differ(&sides, &shared) || paths.any(|path| texts_differ(&sides, &shared, &path))
 }
 
 /// One of the two documents.
@@ -58,7 +59,14 @@ fn values_differ([ours, theirs]: &[Side<'_>; 2], shared: &DotRanges) -> bool {
     let both = here.meet(&there);
     lacks_any(ours, there.without(&both))
         || lacks_any(theirs, here.without(&both))
-        || ours.state.root().part(&both) != theirs.state.root().part(&both)
+        || encoded_values(ours.state, &both) != encoded_values(theirs.state, &both)
+}
+
+/// The values that some events wrote, in a form that can be compared.
+fn encoded_values(state: &State, events: &DotRanges) -> (Vec<u8>, Vec<ReplicaId>) {
+    let mut w = Writer::new();
+    state.nodes().part(events).encode(&mut w);
+    w.into_parts()
 }
 
 fn texts_differ([ours, theirs]: &[Side<'_>; 2], shared: &DotRanges, path: &Path) -> bool {

@@ -8,7 +8,6 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use crdt_core::context::DotRanges;
-use crdt_core::dots::DotStore;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Delta, Dot, Span, VersionVector};
@@ -52,32 +51,42 @@ impl<'a> Diff<'a> {
     /// Encodes the events up to `until` and their effects, never as a snapshot. `until` must not be ahead
     /// of the document.
     pub(crate) fn events_until(&self, until: &VersionVector) -> Delta {
-        let spans: Vec<Span> = until.since(self.since).collect();
-        let effects = self.effects(&spans, until);
-        let texts = self.state.texts().touched_by(&spans);
+        let mut spans = Vec::with_capacity(1);
+        until.since(self.since).for_each(|span| spans.push(span));
+        let events: DotRanges = spans.iter().copied().collect();
+        let written = self.state.nodes().written_by(&spans);
+        let effects = StateDelta {
+            needed: self.needed(&spans, &events, until),
+            removals: self.state.lazy_removals().part(&events),
+            fragment: self.state.nodes().part_among(&written.values, &events),
+        };
+        let texts = self.state.texts().touched_among(&written.texts, &spans);
         let parents = self.state.graph().parents_in(&spans);
         encode(spans, &parents, &effects, &texts)
     }
 
-    /// Extracts the effects of `spans`, the events up to `until`, on the containers.
-    pub(super) fn effects(&self, spans: &[Span], until: &VersionVector) -> StateDelta {
-        let mut effects = StateDelta::default();
-        if !self.state.root().is_bottom() || !self.state.lazy_removals().is_empty() {
-            let wanted: DotRanges = spans.iter().copied().collect();
-            effects.needed = self.later_removals(&wanted, until);
-            effects.removals = self.state.lazy_removals().part(&wanted);
-            effects.fragment = self.state.root().part(&wanted);
+    /// The events that a delta of `spans`, the events up to `until`, refers to: the later ones that it
+    /// [needs](StateDelta::needed), and the placeholders of its values.
+    pub(super) fn references(&self, spans: &[Span], until: &VersionVector) -> (Vec<Dot>, Vec<Dot>) {
+        let events: DotRanges = spans.iter().copied().collect();
+        let mut placeholders = Vec::new();
+        self.state.nodes().fragment(&events).for_each_placeholder(|id| placeholders.push(id));
+        (self.needed(spans, &events, until), placeholders)
+    }
+
+    #[inline]
+    fn needed(&self, spans: &[Span], events: &DotRanges, until: &VersionVector) -> Vec<Dot> {
+        if std::ptr::eq(until, self.state.version()) || until == self.state.version() {
+            return Vec::new(); // the usual case: there are no later events
         }
-        self.add_later_erasures(spans, until, &mut effects.needed);
-        effects
+        let mut needed = self.later_removals(events, until);
+        self.add_later_erasures(spans, until, &mut needed);
+        needed
     }
 
     /// Finds the events after both versions that removed a value written by a `wanted` event. The delta cannot
     /// carry that value any more, so the receiver must wait for these events too.
     fn later_removals(&self, wanted: &DotRanges, until: &VersionVector) -> Vec<Dot> {
-        if until == self.state.version() {
-            return Vec::new(); // the usual case: there are no later events
-        }
         let later: DotRanges = self.state.version().since(&until.clone().merged(self.since)).collect();
         // An event that only expired characters is not needed, because their insertions are still sent.
         let typed = OnceCell::new();
@@ -96,9 +105,6 @@ impl<'a> Diff<'a> {
     /// Adds the events to `needed` without which a delta of `spans` would show erased characters: the
     /// deletions of those characters that are in neither version.
     fn add_later_erasures(&self, spans: &[Span], until: &VersionVector, needed: &mut Vec<Dot>) {
-        if until == self.state.version() {
-            return;
-        }
         let mut latest = VersionVector::new();
         for deletion in self
             .state
@@ -152,9 +158,9 @@ impl<'a> Diff<'a> {
             let spans: Vec<Span> = until.since(self.since).collect();
             // A step that depends on a later one would wait for ever; so would the content of an element without the
             // element, which is placed by the event after it.
-            let delta = self.effects(&spans, &until);
+            let (needed, placeholders) = self.references(&spans, &until);
             let is_later = |dot: &Dot| !until.contains(*dot) && !self.since.contains(*dot);
-            let needed = delta.needed.iter().copied().chain(delta.placeholders()).filter(is_later);
+            let needed = needed.into_iter().chain(placeholders).filter(is_later);
             let moves = spans.iter().filter_map(|span| self.end_of_move(Dot::new(span.replica, span.to)));
             let before = with.len();
             with.extend(needed.chain(moves));

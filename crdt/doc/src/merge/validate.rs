@@ -9,6 +9,7 @@ use super::run_index::RunIndex;
 use crate::encoding::delta::{Body, deletes, in_order};
 use crate::state::State;
 use crate::state::marks::Marks;
+use crate::state::nodes::NodeIdx;
 use crate::state::path::Path;
 use crate::text::{Op, Text};
 
@@ -50,29 +51,52 @@ pub(super) struct Validator<'a, 'b> {
     /// The new events, as runs in causal order.
     ordered: &'a [Span],
     body: &'a Body<'b>,
+    /// The nodes of the delta's texts.
+    texts: &'a [NodeIdx],
 }
 
 impl<'a, 'b> Validator<'a, 'b> {
-    pub(super) fn new(state: &'a State, delta: &'a Delta, ordered: &'a [Span], body: &'a Body<'b>) -> Self {
-        Validator { state, delta, ordered, body }
+    pub(super) fn new(
+        state: &'a State,
+        delta: &'a Delta,
+        ordered: &'a [Span],
+        body: &'a Body<'b>,
+        texts: &'a [NodeIdx],
+    ) -> Self {
+        Validator { state, delta, ordered, body, texts }
     }
 
-    /// Checks that the delta fits the state, so that applying it cannot fail. `marks` are those in the delta.
+    /// Checks that the delta fits the state, so that applying it cannot fail halfway. `marks` are those in the delta.
+    #[inline]
     pub(super) fn check(&self, marks: &[(Path, &Marks)]) -> Result<(), ApplyError> {
-        let Validator { state, delta, ordered, body } = *self;
-        if !body.is_text_only() {
+        if !self.body.is_text_only() {
             self.check_containers(marks)?;
         }
+        // A single operation in one piece is applied before anything else, and checks itself.
+        let is_written = |text: &NodeIdx| self.state.nodes().text(*text).is_written();
+        if self.texts.is_empty()
+            || self.body.has_one_op() && self.ordered.len() == 1 && self.texts.iter().all(is_written)
+        {
+            return Ok(());
+        }
+        self.check_texts()
+    }
+
+    /// The error to report for a delta that has passed [`check`](Self::check) and failed a later test. An unknown
+    /// character is the more telling cause.
+    #[cold]
+    pub(super) fn cause_of(&self, error: ApplyError) -> ApplyError {
+        if self.body.is_text_only() { error } else { self.check_texts().err().unwrap_or(error) }
+    }
+
+    fn check_texts(&self) -> Result<(), ApplyError> {
+        let Validator { state, delta, ordered, body, texts } = *self;
         // For events that are here already, an operation no longer says what it was, so its new part is checked on
         // its own.
         let is_new = |span: &Span| state.version().get(span.replica) <= span.after;
         let runs = RunIndex::new(ordered, body.texts.len());
-        for (path, ops) in &body.texts {
-            // A single operation in one piece, such as a keystroke, is checked when it is applied.
-            if body.is_one_op() && ordered.len() == 1 && state.texts().contains(path) {
-                break;
-            }
-            let text = state.texts().get(path);
+        for (node, (_, ops)) in texts.iter().zip(&body.texts) {
+            let text = Some(state.nodes().text(*node)).filter(|text| text.is_written());
             // Many operations may delete the same characters, so look them up only once.
             let gone = deletes(ops, state.version());
             if !gone.iter_ranges().all(|span| Text::has_all(text, span, &DotRanges::new())) {
@@ -93,40 +117,44 @@ impl<'a, 'b> Validator<'a, 'b> {
         Ok(())
     }
 
+    #[inline]
     fn check_containers(&self, marks: &[(Path, &Marks)]) -> Result<(), ApplyError> {
-        let Validator { state, delta, ordered, body } = *self;
+        let Validator { state, delta, ordered, body, .. } = *self;
         let coming = |dot: &Dot| delta.spans.iter().any(|s| s.replica == dot.replica && dot.seq <= s.to);
-        let here = |dot: &Dot| state.version().contains(*dot) || coming(dot);
+        let here = |dot: &Dot| coming(dot) || state.version().contains(*dot);
         // The content of an element is written just before its placeholder, and must not arrive without it.
-        if !body.state.needed.iter().all(here)
-            || !body.state.placeholders().iter().all(here)
-            || !marks.iter().flat_map(|(_, marks)| marks.anchors()).all(|dot| here(&dot))
+        let mut has_placeholders = true;
+        body.state.fragment.for_each_placeholder(|placeholder| has_placeholders &= here(&placeholder));
+        if !has_placeholders
+            || !body.state.needed.iter().all(here)
+            || !marks.is_empty() && !marks.iter().flat_map(|(_, marks)| marks.anchors()).all(|dot| here(&dot))
         {
             return Err(ApplyError::Missing);
         }
-        let coming = body.inserted();
-        let come =
-            |path: &Path| coming.binary_search_by(|(at, _)| (*at).cmp(path)).ok().map(|i| &coming[i].1);
-        // Only new marks are checked: a known one may have been removed, and its anchors dropped.
-        let is_placed = |path: &Path, marks: &Marks| {
-            let new = marks.iter().filter(|(dot, _)| !state.version().contains(*dot));
-            new.flat_map(|(_, mark)| mark.anchors())
-                .all(|dot| Text::has(state.texts().get(path), dot, come(path)))
-        };
-        if !marks.iter().all(|(path, marks)| is_placed(path, marks)) {
-            return Err(ApplyError::Refused("a mark is anchored to an unknown character"));
+        if !marks.is_empty() {
+            self.check_anchors(marks)?;
         }
-        let known = delta.spans.iter().fold(state.version().clone(), |mut version, span| {
-            version.advance(span.replica, span.to);
-            version
-        });
-        if !body.state.removals.removed().within(&known) {
+        let removed = body.state.removals.removed();
+        if !removed.is_empty() && !removed.iter_ranges().all(|span| here(&Dot::new(span.replica, span.to))) {
             return Err(ApplyError::Refused("a removal refers to an unknown event"));
         }
         // Only new events are checked: the removals of known ones may have been garbage-collected.
-        let none = DotRanges::new();
-        if !body.accounts_for(ordered, state.lazy_removals().recent().map_or(&none, |log| log.removed())) {
+        if !body.accounts_for(ordered, state.lazy_removals().recent().map(|log| log.removed())) {
             return Err(ApplyError::Refused("the delta lists events that have no effect"));
+        }
+        Ok(())
+    }
+
+    fn check_anchors(&self, marks: &[(Path, &Marks)]) -> Result<(), ApplyError> {
+        let inserted = self.body.inserted();
+        for (path, marks) in marks {
+            let text = self.state.texts().get(path);
+            let coming = inserted.binary_search_by(|(at, _)| (*at).cmp(path)).ok().map(|at| &inserted[at].1);
+            // Only new marks are checked: a known one may have been removed, and its anchors dropped.
+            let new = marks.iter().filter(|(dot, _)| !self.state.version().contains(*dot));
+            if !new.flat_map(|(_, mark)| mark.anchors()).all(|dot| Text::has(text, dot, coming)) {
+                return Err(ApplyError::Refused("a mark is anchored to an unknown character"));
+            }
         }
         Ok(())
     }

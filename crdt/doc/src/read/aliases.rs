@@ -96,7 +96,7 @@ impl<'a> Side<'a> {
             |event: Dot| _ = !is_derived_id(event.replica) && edits.advance(event.replica, event.seq);
         state.for_each_event(&path, &mut note);
         // The operations of texts and lists include deletions.
-        let texts = state.texts_below(&path).filter_map(|text| state.texts().get(text));
+        let texts = state.texts().below(&path).map(|(_, text)| text);
         texts.flat_map(|text| text.events()).for_each(|events| note(Dot::new(events.replica, events.to)));
         let stamp = match state.container(path.keys()) {
             Some(Container::Register(register)) => register.stamp(),

@@ -33,8 +33,7 @@ impl Lines<'_> {
 
     /// Everything below a map, or the root.
     fn below(&mut self, f: &mut Formatter<'_>, path: &Path, depth: usize) -> fmt::Result {
-        let children = self.state.children(path);
-        for key in self.state.keys_below(path, children) {
+        for key in self.state.keys_below(path) {
             let Some(name) = key.name.as_str() else { continue };
             let place = path.child(key.clone());
             if self.state.is_visible(&place) {

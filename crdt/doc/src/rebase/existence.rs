@@ -3,17 +3,19 @@
 use crdt_core::Dot;
 
 use super::{Finder, Rescued};
-use crate::state::container::{Children, Container};
-use crate::state::path::{ContainerType, Path};
+use crate::state::container::Container;
+use crate::state::nodes::NodeRef;
+use crate::state::path::{ContainerType, Key, Path};
 use crate::undo::inverse::{Existence, Inverse};
 
 impl Finder<'_> {
     /// Finds the keys of a map that were deleted. One edit covers a deletion and the value that replaced it.
-    pub(super) fn deleted_keys(&mut self, map: &Path, written: &Children) {
-        for (register, _) in written.iter().filter(|(key, _)| key.ty == ContainerType::Generation) {
+    pub(super) fn deleted_keys(&mut self, map: &Path, written: NodeRef<'_>) {
+        for register in written.children().filter(|child| child.ty() == ContainerType::Generation) {
+            let register = register.key();
             let Some(key) = register.name.as_str() else { continue };
             let [ours, theirs] = [self.stale, self.onto].map(|state| state.current_name(map, key));
-            let register = map.child(register.clone());
+            let register = map.child(Key::clone(&register));
             self.deleted.insert(register.clone());
             let what = match (self.stale.entry_value(map, key), self.onto.entry_value(map, key)) {
                 (Some(value), now) => Rescued::Put { value, now },
@@ -31,7 +33,7 @@ impl Finder<'_> {
     /// whose deletion is unsent.
     pub(super) fn is_inside_deletion(&self, path: &Path) -> bool {
         let is_deleted = |(list, element): (Path, Dot)| {
-            self.stale.list(&list).is_some_and(|list| list.is_deleted(element))
+            self.stale.has_tombstone(&list, element)
                 && self.onto.place_of(&list, element).is_some_and(|(_, here)| here)
         };
         !self.deleted.is_empty()

@@ -2,51 +2,48 @@
 
 use crdt_core::util::sorted::{SortedMap, SortedSet};
 
-use super::Recorder;
 use super::set_values::SetValues;
+use super::{Recorder, Subject};
 use crate::change::Patch;
 use crate::pointer::point;
 use crate::state::State;
-use crate::state::container::{Children, Container};
 use crate::state::generation::Generation;
+use crate::state::nodes::{NodeRef, Nodes};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::Value;
 
 impl Recorder {
-    /// Records the current generation of a key before its container at `path` changes, if that can change it.
-    pub(crate) fn generation(&mut self, path: &Path, root: &Children) {
+    /// Records the current generation of a key of a map before its container changes, if that can change it.
+    pub(crate) fn generation(&mut self, map: Subject<'_>, key: &Key) {
         use ContainerType::{List, Map, Register};
-        let Some((map, key)) = path.parent().filter(|_| self.watched) else { return };
-        let is_register = key.ty == ContainerType::Generation;
-        let matters = is_register || matches!(key.ty, Register | Map | List);
-        let Some(name) = key.name.as_str().filter(|_| matters) else { return };
-        let children =
-            if map.is_empty() { Some(root) } else { root.container_at(map).and_then(Container::children) };
-        if is_register || Generation::greatest(children, name).replacement().is_some() {
-            let register = Path::from(map).child(Key::generation_of(name));
-            self.generations.entry(register).or_insert_with(|| Generation::current(children, name));
+        let Some(name) = key.name.as_str().filter(|_| self.watched) else { return };
+        let children = map.old.node();
+        // A plain value can override a replacement, and a map or list next to it prevents that.
+        let may_override = || {
+            matches!(key.ty, Register | Map | List)
+                && Generation::greatest(children, name).replacement().is_some()
+        };
+        if key.ty == ContainerType::Generation || may_override() {
+            let entry = self.generations.entry((map.node, Name::from(name)));
+            entry.or_insert_with(|| Generation::current(children, name));
         }
     }
 
     /// The names that were current before this change and are no longer, each with the path of its map.
     pub(crate) fn ended_generations(&self, state: &State) -> impl Iterator<Item = (Path, Name)> {
-        self.generations.iter().filter_map(|(path, before)| {
-            let (map, key) = path.parent()?;
-            let (map, key) = (Path::from(map), key.name.as_str()?);
-            let has_ended = Generation::current(state.children(&map), key) != *before;
-            has_ended.then(|| (map, Name::in_generation(key, *before)))
+        self.generations.iter().filter_map(|((map, key), before)| {
+            let key = key.as_str()?;
+            let has_ended = Generation::current(Some(state.nodes().get(*map)), key) != *before;
+            has_ended.then(|| (state.nodes().path(*map), Name::in_generation(key, *before)))
         })
     }
 
-    /// Whether `key` was in its current generation when the change began. `children` are those of `map`.
-    pub(super) fn was_current(&self, map: &Path, children: Option<&Children>, key: &Key) -> bool {
+    /// Whether a key of a map was in its current generation when the change began.
+    pub(super) fn was_current(&self, nodes: &Nodes, map: NodeRef<'_>, key: &Key) -> bool {
         let Some(name) = key.name.as_str() else { return true };
-        let recorded = if self.generations.is_empty() {
-            None
-        } else {
-            self.generations.get(&map.child(Key::generation_of(name)))
-        };
-        key.name.generation() == recorded.copied().unwrap_or_else(|| Generation::current(children, name))
+        let number = nodes.number_of(map).filter(|_| !self.generations.is_empty());
+        let recorded = number.and_then(|map| self.generations.get(&(map, Name::from(name))));
+        key.name.generation() == recorded.copied().unwrap_or_else(|| Generation::current(Some(map), name))
     }
 
     /// Replaces the patches under each deleted key by one at the end. They describe the new value, and so do not

@@ -7,10 +7,10 @@
 use crdt_core::log::Log;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted::SortedMap;
-use crdt_core::{Dot, Hlc};
+use crdt_core::{Dot, Hlc, Span};
 
 use crate::state::list::List;
-use crate::text::Text;
+use crate::state::nodes::{NodeRef, View};
 use crate::value::Scalar;
 
 /// The state of the touched part of a list before a change.
@@ -20,6 +20,8 @@ pub(super) struct ListDiff {
     pub(super) was_shown: bool,
     /// For each placeholder that was touched: the element there.
     at: SortedMap<Dot, Option<Dot>>,
+    /// The placeholders of the first insertion, which had no elements. They are not in `at`.
+    inserted: Option<Span>,
 }
 
 /// A splice: adjacent elements that were removed (`gone`), and those inserted in their place (`come`).
@@ -54,24 +56,50 @@ fn element(list: Option<&List>, placeholder: Dot) -> Option<Dot> {
 }
 
 impl ListDiff {
-    /// The state before a change of the list with this order, if there is one.
-    pub(super) fn new(list: Option<&List>, order: Option<&Text>) -> Self {
-        let len = order.map_or(0, |order| list.map_or(order.len(), |list| list.len(order)));
-        ListDiff { was_shown: len > 0, at: SortedMap::new() }
+    #[inline]
+    pub(super) fn new(list: &View<'_>) -> Self {
+        ListDiff { was_shown: list.list_len() > 0, at: SortedMap::new(), inserted: None }
     }
 
-    /// Records which elements are at placeholders before that may change; the first record of each counts.
-    pub(super) fn note(
-        &mut self,
-        list: Option<&List>,
-        order: Option<&Text>,
-        placeholders: impl Iterator<Item = Dot>,
-    ) {
-        for placeholder in placeholders {
-            let is_here = || order.is_some_and(|order| order.position_of(placeholder).is_some());
-            let stood = || is_here().then(|| element(list, placeholder)).flatten();
-            self.at.entry(placeholder).or_insert_with(stood);
+    /// Records which element is at a placeholder before that may change; the first record of each counts.
+    pub(super) fn note(&mut self, list: &View<'_>, placeholder: Dot) {
+        if self.inserted.is_some_and(|inserted| inserted.includes(&placeholder.into())) {
+            return;
         }
+        self.at.entry(placeholder).or_insert_with(|| {
+            list.text()?.position_of(placeholder)?;
+            element(list.moves(), placeholder)
+        });
+    }
+
+    /// Records placeholders that are not in the list yet.
+    pub(super) fn note_new(&mut self, placeholders: Span) {
+        if self.inserted.is_none() && self.at.is_empty() {
+            self.inserted = Some(placeholders);
+            return;
+        }
+        for placeholder in placeholders.dots() {
+            self.at.entry(placeholder).or_insert(None);
+        }
+    }
+
+    /// Whether it is evident that no element has gone.
+    #[inline]
+    pub(super) fn has_only_grown(&self, list: NodeRef<'_>) -> bool {
+        self.at.is_empty() && list.moves().is_none()
+    }
+
+    /// The index and the ids of the new elements, if one insertion is all that has happened.
+    #[inline]
+    pub(super) fn only_insertion(&self, now: &View<'_>) -> Option<(usize, Span)> {
+        let inserted = self.inserted.filter(|_| self.at.is_empty() && now.moves().is_none())?;
+        let order = now.text()?;
+        let index = order.position_of(Dot::new(inserted.replica, inserted.after + 1))?;
+        // Some of them may have been deleted again.
+        let more = inserted.len() as usize - 1;
+        let is_whole =
+            more == 0 || order.position_of(Dot::new(inserted.replica, inserted.to)) == Some(index + more);
+        is_whole.then_some((index, inserted))
     }
 
     /// The elements that were at touched placeholders.
@@ -80,9 +108,12 @@ impl ListDiff {
     }
 
     /// What has changed since, from the start of the list to its end. `O(log n)` for each touched placeholder.
-    pub(super) fn splices(&self, list: Option<&List>, order: &Text) -> Vec<Splice> {
+    pub(super) fn splices(&self, now: &View<'_>) -> Vec<Splice> {
+        let Some(order) = now.text() else { return Vec::new() };
+        let list = now.moves();
+        let inserted = self.inserted.into_iter().flat_map(Span::dots).filter(|id| !self.at.contains_key(id));
         let mut all: Vec<Splice> = Vec::new();
-        for (placeholder, pos, is_visible) in order.in_order(self.at.keys().copied()) {
+        for (placeholder, pos, is_visible) in order.in_order(self.at.keys().copied().chain(inserted)) {
             let stood = self.at.get(&placeholder).copied().flatten();
             let stands = element(list, placeholder).filter(|_| is_visible);
             if stood != stands {
@@ -129,4 +160,34 @@ impl LogDiff {
         }
         all
     }
+}
+
+/// A longest common subsequence of both orders: the longest increasing run of new places, in the old order. `O(n log
+/// n)`.
+pub(crate) fn common(old: &[Dot], new: &[Dot]) -> Vec<Dot> {
+    if old.is_empty() || new.is_empty() {
+        return Vec::new();
+    }
+    let prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+    let (old, rest) = (&old[prefix..], &new[prefix..]);
+    let place: SortedMap<Dot, usize> = rest.iter().enumerate().map(|(i, dot)| (*dot, i)).collect();
+    // `tails[n]`: the run of length n + 1 that ends earliest, as an index into `links`.
+    let (mut tails, mut links): (Vec<usize>, Vec<(usize, Option<usize>)>) = (Vec::new(), Vec::new());
+    for at in old.iter().filter_map(|dot| place.get(dot)).copied() {
+        let length = tails.partition_point(|tail| links[*tail].0 < at);
+        links.push((at, length.checked_sub(1).map(|i| tails[i])));
+        let link = links.len() - 1;
+        match tails.get_mut(length) {
+            Some(tail) => *tail = link,
+            None => tails.push(link),
+        }
+    }
+    let mut run = Vec::new();
+    let mut link = tails.last().copied();
+    while let Some((at, before)) = link.map(|link| links[link]) {
+        run.push(rest[at]);
+        link = before;
+    }
+    run.reverse();
+    new[..prefix].iter().copied().chain(run).collect()
 }

@@ -69,8 +69,9 @@ impl SetValues {
     }
 
     /// Takes the values back from the patches of the reported change, if nobody has kept those.
-    pub(crate) fn take_back(&mut self, mut patches: Vec<Patch>) {
-        for (at, set) in self.lent.drain(..) {
+    #[inline]
+    pub(crate) fn take_back(&mut self, patches: &mut [Patch]) {
+        while let Some((at, set)) = self.lent.pop() {
             if let Some(Patch::Value { value: Some(Value::List(members)), .. }) = patches.get_mut(at) {
                 self.latest.push((set, std::mem::take(members)));
             }

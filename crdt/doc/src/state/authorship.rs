@@ -1,6 +1,5 @@
 //! Finds the events that wrote the current content of a container.
 
-use crdt_core::dots::DotStore;
 use crdt_core::{Dot, ReplicaId};
 
 use super::State;
@@ -10,11 +9,12 @@ use crate::derived::Purpose;
 impl State {
     /// Calls `f` with the event of each value and character at a path and below it.
     pub(crate) fn for_each_event(&self, path: &Path, f: &mut dyn FnMut(Dot)) {
-        if let Some(container) = self.peek(path) {
-            container.for_each_dot(f);
+        if let Some(node) = self.node_at(path.keys()) {
+            node.for_each_dot(f);
         }
-        let texts = self.texts_below(path).filter(|text| !text.is_list());
-        texts.filter_map(|text| self.texts.get(text)).for_each(|text| text.dots().for_each(&mut *f));
+        for (_, text) in self.texts().below(path).filter(|(text, _)| !text.is_list()) {
+            text.dots().for_each(&mut *f);
+        }
     }
 
     /// Whether a replica other than `own` has written a part of the container at a path.

@@ -1,28 +1,29 @@
-//! [`Container`]: the CRDT stored at one path of a document.
+//! [`Container`]: the CRDT stored at one path of a document. That of a map, list or tree does not include its
+//! children, which are [nodes](super::nodes) of their own.
 //!
 //! To add a container type, append it to `container_types!` in `path.rs` and to `containers!` below. The
 //! compiler then reports the matches that need a new arm.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::counter::PnCounter;
-use crdt_core::dots::{Changes, Cx, DotStore};
+use crdt_core::dots::{Changes, Cx, DotStore, is_within};
 use crdt_core::flag::{DwFlag, EwFlag};
 use crdt_core::log::Log;
 use crdt_core::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crdt_core::set::{AwSet, RwSet};
 use crdt_core::{Dot, VersionVector};
 
-use super::generation::{Generation, is_deleted};
+use super::generation::Generation;
 use super::list::List;
 use super::marks::Marks;
-use super::path::{ContainerType, Key, Path};
+use super::path::ContainerType;
 use super::tree::TreeState;
 use crate::value::{Scalar, Value};
-
-pub(crate) use super::children::Children;
 
 /// Declares [`Container`] and forwards its traits to each variant. A variant may give a function that
 /// replaces its [`Decode`] implementation.
@@ -132,8 +133,8 @@ macro_rules! containers {
 }
 
 containers! {
-    List(Box<List>) = |r: &mut Reader<'_>| r.nested(List::decode).map(Box::new);
-    Map(Children) = |r: &mut Reader<'_>| r.nested(|r| decode_children(Some(ContainerType::Map), r));
+    List(Box<List>) = |r: &mut Reader<'_>| List::decode(r).map(Box::new);
+    Map(());
     Set(AwSet<Scalar>);
     Counter(PnCounter);
     Flag(EwFlag);
@@ -142,23 +143,38 @@ containers! {
     /// The [`ContainerType`] that a list element was created with, as a number. It lets an empty one be
     /// shown.
     Present(LwwRegister<u64>);
-    Tree(Box<TreeState>) = |r: &mut Reader<'_>| r.nested(TreeState::decode).map(Box::new);
+    Tree(Box<TreeState>) = |r: &mut Reader<'_>| TreeState::decode(r).map(Box::new);
     Marks(Marks);
     Max(MaxRegister<i64>);
     Min(MinRegister<i64>);
-    DwFlag(DwFlag);
-    RwSet(RwSet<Scalar>);
-    Log(Log<Scalar>);
+    DwFlag(Box<DwFlag>) = |r: &mut Reader<'_>| DwFlag::decode(r).map(Box::new);
+    RwSet(Box<RwSet<Scalar>>) = |r: &mut Reader<'_>| RwSet::decode(r).map(Box::new);
+    Log(Box<Log<Scalar>>) = |r: &mut Reader<'_>| Log::decode(r).map(Box::new);
     EmptyList(EwFlag);
     EmptyMap(EwFlag);
     Generation(Box<MaxRegister<Generation>>) = |r: &mut Reader<'_>| MaxRegister::decode(r).map(Box::new);
     Deleted(EwFlag);
 }
 
-// A map stores a container for each key, so anything larger than a register is boxed.
-const _: () = assert!(size_of::<Container>() <= 80);
+// Each node has room for a container, so anything larger than a register is boxed.
+const _: () = assert!(size_of::<Container>() <= 72);
+
+/// A set or counter with at most this many entries is searched by a scan.
+const FEW: usize = 8;
 
 impl Container {
+    /// What a map holds besides its children, and a list or tree in which nothing was placed.
+    pub(super) fn bare(ty: ContainerType) -> &'static Container {
+        static MAP: Container = Container::Map(());
+        static LIST: LazyLock<Container> = LazyLock::new(|| ContainerType::List.empty());
+        static TREE: LazyLock<Container> = LazyLock::new(|| ContainerType::Tree.empty());
+        match ty {
+            ContainerType::List => &LIST,
+            ContainerType::Tree => &TREE,
+            _ => &MAP,
+        }
+    }
+
     /// Returns the container, after initializing it as a `ty` if it is `Empty`.
     pub(crate) fn or_init(&mut self, ty: ContainerType) -> &mut Self {
         if matches!(self, Container::Empty) {
@@ -174,66 +190,16 @@ impl Container {
         }
     }
 
-    /// The nested containers, if this is a map, list or tree.
-    pub(crate) fn children(&self) -> Option<&Children> {
-        match self {
-            Container::Map(children) => Some(children),
-            Container::List(list) => Some(list.items()),
-            Container::Tree(tree) => Some(tree.items()),
-            _ => None,
+    /// Writes the marker that says which kind of container a list element holds.
+    pub(crate) fn hold(&mut self, kind: ContainerType, cx: &mut Cx) {
+        if let Container::Present(marker) = self {
+            marker.set(kind as u64, cx);
         }
     }
 
-    /// The nested containers, for changes that add and remove no dots.
-    pub(crate) fn children_mut(&mut self) -> Option<&mut Children> {
-        match self {
-            Container::Map(children) => Some(children),
-            Container::List(list) => Some(list.items_mut()),
-            Container::Tree(tree) => Some(tree.items_mut()),
-            _ => None,
-        }
-    }
-
-    /// Calls `f` with the dots that are not in nested containers.
-    pub(super) fn for_each_own_dot(&self, f: &mut dyn FnMut(Dot)) {
-        match self {
-            Container::Map(_) => {}
-            Container::List(list) => list.slots().for_each_dot(f),
-            Container::Tree(tree) => tree.nodes().for_each_dot(f),
-            leaf => leaf.for_each_dot(f),
-        }
-    }
-
-    /// Writes everything but the nested containers.
-    pub(super) fn encode_own(&self, w: &mut Writer) {
-        match self {
-            Container::Map(_) => {}
-            Container::List(list) => list.slots().encode(w),
-            Container::Tree(tree) => tree.nodes().encode(w),
-            leaf => leaf.encode(w),
-        }
-    }
-
-    /// Reads what [`encode_own`](Self::encode_own) wrote for a map, list or tree with these children.
-    pub(super) fn decode_own(
-        ty: ContainerType,
-        children: Children,
-        r: &mut Reader<'_>,
-    ) -> Result<Self, DecodeError> {
-        Ok(match ty {
-            ContainerType::List => Container::List(Box::new(List::new(children, Decode::decode(r)?))),
-            ContainerType::Tree => Container::Tree(Box::new(TreeState::new(Decode::decode(r)?, children))),
-            _ => Container::Map(children),
-        })
-    }
-
-    /// Whether the container has visible content, not counting texts. One that holds only tombstones has
-    /// none.
+    /// Whether a container without children has visible content. One that holds only tombstones has none.
     pub(crate) fn shows(&self) -> bool {
         match self {
-            Container::Map(children) => {
-                children.scan().any(|(key, container)| container.shows() && !is_deleted(Some(children), &key))
-            }
             Container::Generation(_) | Container::Deleted(_) => false,
             Container::DwFlag(flag) => flag.is_enabled(),
             Container::RwSet(set) => !set.is_empty(),
@@ -241,12 +207,48 @@ impl Container {
         }
     }
 
-    /// Whether one of these events has a live dot in the container.
-    pub(super) fn holds_any(&self, events: &DotRanges) -> bool {
+    /// The event of a last-writer-wins register that has exactly one value.
+    #[inline]
+    pub(crate) fn only_event(&self) -> Option<Dot> {
         match self {
-            Container::Map(children) => children.holds_any(events),
-            Container::List(list) => list.holds_any(events),
-            other => !other.part(events).is_bottom(),
+            Container::Register(register) => Some(register.only()?.0),
+            Container::Present(register) => Some(register.only()?.0),
+            _ => None,
+        }
+    }
+
+    /// The values that these events wrote, if there are any. The result is borrowed if those are all that it has.
+    #[inline]
+    pub(super) fn written_by(&self, events: &DotRanges) -> Option<Cow<'_, Container>> {
+        match self.only_event() {
+            Some(event) => events.contains(event).then_some(Cow::Borrowed(self)),
+            None => self.several_written_by(events),
+        }
+    }
+
+    fn several_written_by(&self, events: &DotRanges) -> Option<Cow<'_, Container>> {
+        let is_small = match self {
+            Container::Set(set) => set.len() <= FEW,
+            Container::Counter(counter) => counter.by_replica().nth(FEW).is_none(),
+            container => container.ty().is_some_and(ContainerType::is_plain),
+        };
+        if is_small && !self.is_bottom() {
+            let mut are_all_wanted = true;
+            self.for_each_dot(&mut |dot| are_all_wanted &= events.contains(dot));
+            if are_all_wanted {
+                return Some(Cow::Borrowed(self));
+            }
+        }
+        let part = self.part(events);
+        (!part.is_bottom()).then_some(Cow::Owned(part))
+    }
+
+    /// Whether all its dots are among the events of a version.
+    #[inline]
+    pub(super) fn is_within(&self, version: &VersionVector) -> bool {
+        match self.only_event() {
+            Some(event) => version.contains(event),
+            None => is_within(self, version),
         }
     }
 
@@ -295,6 +297,7 @@ impl Container {
     pub(crate) fn leaf(&self) -> Option<Value> {
         let plain = |scalar: &Scalar| Value::Scalar(scalar.clone());
         match self {
+            Container::Register(register) => register.get().map(plain),
             Container::Empty
             | Container::List(_)
             | Container::Map(_)
@@ -308,7 +311,6 @@ impl Container {
             Container::Counter(counter) => Some(Value::from(counter.get())),
             Container::Flag(flag) => Some(Value::from(flag.is_enabled())),
             Container::Values(register) => Some(Value::List(register.iter().map(plain).collect())),
-            Container::Register(register) => register.get().map(plain),
             Container::Max(register) => register.get().copied().map(Value::from),
             Container::Min(register) => register.get().copied().map(Value::from),
             Container::DwFlag(flag) => Some(Value::from(flag.is_enabled())),
@@ -316,53 +318,6 @@ impl Container {
             Container::Log(log) => Some(Value::List(log.iter().map(plain).collect())),
             Container::EmptyList(_) => Some(Value::List(Vec::new())),
             Container::EmptyMap(_) => Some(Value::Map(BTreeMap::new())),
-        }
-    }
-}
-
-/// Decodes the children of a container of type `above`, or of the root for `None`.
-pub(crate) fn decode_children(
-    above: Option<ContainerType>,
-    r: &mut Reader<'_>,
-) -> Result<Children, DecodeError> {
-    Children::decode(above, r)
-}
-
-impl Children {
-    /// The container at a path below these children.
-    pub(crate) fn container_at(&self, path: &[Key]) -> Option<&Container> {
-        let (first, rest) = path.split_first()?;
-        rest.iter().try_fold(self.get(first)?, |container, key| container.children()?.get(key))
-    }
-
-    /// The marks of the text at a path below these children.
-    pub(crate) fn marks_at(&self, text: &Path) -> Option<&Marks> {
-        self.container_at(text.beside(ContainerType::Marks).keys())?.marks()
-    }
-}
-
-/// Calls `f` for each container that joining `fragment` into `root` will touch: those in `fragment`, and those
-/// that hold a dot in `ended`. `f` gets the path, its last key, the local container and the incoming one.
-pub(crate) fn for_each_touched(
-    root: &Children,
-    fragment: &Children,
-    ended: &DotRanges,
-    mut f: impl FnMut(&Path, &Key, Option<&Container>, Option<&Container>),
-) {
-    let empty = Children::default();
-    let mut stack = vec![(Path::default(), Some(root), Some(fragment))];
-    while let Some((path, here, there)) = stack.pop() {
-        let (here, there) = (here.unwrap_or(&empty), there.unwrap_or(&empty));
-        let mut keys = here.keys_within(ended);
-        keys.extend(there.iter().map(|(key, _)| key.clone()));
-        for key in keys {
-            let child = path.child(key.clone());
-            let containers = [here, there].map(|children| children.get(&key));
-            f(&child, &key, containers[0], containers[1]);
-            if key.ty.nests() {
-                let [here, there] = containers.map(|container| container.and_then(Container::children));
-                stack.push((child, here, there));
-            }
         }
     }
 }

@@ -9,18 +9,18 @@
 //! version.
 
 use crdt_core::context::DotRanges;
-use crdt_core::dots::{Cx, DotStore, RemovalLog};
+use crdt_core::dots::{Cx, RemovalLog};
 use crdt_core::{Dot, Hlc, VersionVector};
 
 use super::State;
-use super::container::Children;
+use super::nodes::{NodeIdx, NodeRef};
 use super::path::Path;
 use crate::text::Text;
 
 impl State {
     /// Whether any text still holds tombstones whose expiry event has been garbage-collected.
     pub(crate) fn has_expired(&self) -> bool {
-        !self.forgotten().is_empty() && self.texts.iter().any(|(_, text)| text.has_expired())
+        !self.forgotten().is_empty() && self.texts().iter().any(|(_, text)| text.has_expired())
     }
 
     /// Garbage-collects the history up to `stable`. Returns `false` if the horizon has reached it already,
@@ -35,9 +35,18 @@ impl State {
         }
         let events: DotRanges = cut.since(&VersionVector::new()).collect();
         let forgotten = self.removals.part(&events);
-        self.texts.each(|path, text| text.forget(&cut, forgotten.removed(), &anchors(&self.root, path)));
-        if self.removals.get_mut().forget_events(&cut) || self.texts.iter().any(|(_, text)| text.is_written())
-        {
+        let texts = self.nodes.claim_all_texts();
+        for node in &texts {
+            let anchors = if self.has_any_marks() {
+                anchors(self.root(), &self.nodes.path(*node))
+            } else {
+                DotRanges::new()
+            };
+            self.nodes.rewrite_text(*node, |text| text.forget(&cut, forgotten.removed(), &anchors));
+        }
+        self.nodes.trim_index();
+        let has_forgotten_removals = self.removals.get_mut().forget_events(&cut);
+        if has_forgotten_removals || !texts.is_empty() {
             self.expiring.merge(&stable.meet(self.version()));
         }
         true
@@ -53,10 +62,13 @@ impl State {
     pub(crate) fn expire(&mut self) {
         let stable = std::mem::take(&mut self.expiring);
         let mut cx = Cx::new(self.author, self.version().get(self.author), Hlc::ZERO);
-        self.root.expire(&VersionVector::new(), &stable, &mut cx);
+        // This visits all nodes, and opens all blocks.
+        if !stable.is_empty() {
+            self.nodes.expire(NodeIdx::ROOT, &stable, &mut cx);
+        }
         let mut expired = cx.removed();
         let deleted =
-            self.texts.iter().map(|(path, text)| text.expirable().without(&anchors(&self.root, path)));
+            self.texts().iter().map(|(path, text)| text.expirable().without(&anchors(self.root(), &path)));
         let deleted: DotRanges = deleted.flat_map(|dots| dots.iter_ranges().collect::<Vec<_>>()).collect();
         expired.extend(&deleted.without(self.removals().removed()));
         // A damaged state may not know of a mark that still needs a tombstone.
@@ -76,18 +88,18 @@ impl State {
     /// Erases the text that events in `before` deleted, and returns the number of newly erased characters.
     pub(crate) fn erase_deleted(&mut self, before: &VersionVector) -> u64 {
         let mut erased = 0;
-        self.texts.each(|path, text| {
+        for node in self.nodes.claim_all_texts() {
             // The text of a list consists of placeholders.
-            if !path.is_list() {
-                erased += text.erase_deleted(before);
+            if !self.nodes.is_list(node) {
+                erased += self.nodes.rewrite_text(node, |text| text.erase_deleted(before));
             }
-        });
+        }
         erased
     }
 }
 
 /// The characters to which the marks of a text are anchored. Their tombstones must be kept.
-pub(crate) fn anchors(root: &Children, text: &Path) -> DotRanges {
+pub(crate) fn anchors(root: NodeRef<'_>, text: &Path) -> DotRanges {
     root.marks_at(text).into_iter().flat_map(|marks| marks.anchors()).collect()
 }
 

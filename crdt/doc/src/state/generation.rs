@@ -13,11 +13,11 @@
 //! until the next edit of the key copies the value to a new generation.
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crdt_core::dots::{Cx, DotStore};
 use crdt_core::{Hlc, ReplicaId};
 use smallvec::SmallVec;
 
-use super::container::{Children, Container};
+use super::container::Container;
+use super::nodes::{Bounds, NodeRef};
 use super::path::{ContainerType, Key, Name};
 
 /// One lifetime of a key of a map, from one deletion or replacement to the next.
@@ -95,27 +95,49 @@ impl Generation {
     }
 
     /// The greatest generation of a key of the map with these children.
-    pub(crate) fn greatest(children: Option<&Children>, key: &str) -> Generation {
-        let children = children.filter(|children| has_deleted_keys(children));
-        let register = children.and_then(|children| children.get(&Key::generation_of(key)));
-        register.and_then(Generation::held_by).unwrap_or(Generation::FIRST)
+    pub(crate) fn greatest(children: Option<NodeRef<'_>>, key: &str) -> Generation {
+        let Some(children) = children.filter(|children| children.has_generations()) else {
+            return Generation::FIRST;
+        };
+        // The register sorts before the generations of its key.
+        let first = children.children_in(Bounds::Renewed(key)).next();
+        first.and_then(NodeRef::container).and_then(Generation::held_by).unwrap_or(Generation::FIRST)
     }
 
     /// The generation that a key of the map with these children shows.
-    pub(crate) fn current(children: Option<&Children>, key: &str) -> Generation {
+    pub(crate) fn current(children: Option<NodeRef<'_>>, key: &str) -> Generation {
         Generation::current_and_greatest(children, key).0
     }
 
-    fn current_and_greatest(children: Option<&Children>, key: &str) -> (Generation, Generation) {
-        let Some(children) = children.filter(|children| has_deleted_keys(children)) else {
+    /// The two differ if the key [is overridden](Self::is_overridden).
+    pub(crate) fn current_and_greatest(children: Option<NodeRef<'_>>, key: &str) -> (Generation, Generation) {
+        let Some(children) = children.filter(|children| children.has_generations()) else {
             return (Generation::FIRST, Generation::FIRST);
         };
-        let (mut greatest, mut plain) = (Generation::FIRST, SmallVec::<[_; 2]>::new());
-        children.for_each_renewed(key, &mut |Key { name, .. }, container| match container {
-            Container::Register(register) => plain.push((name, register)),
-            _ => greatest = Generation::held_by(container).unwrap_or(greatest),
-        });
+        Generation::among(children, key, children.children_in(Bounds::Renewed(key)))
+    }
+
+    /// Like [`current_and_greatest`](Self::current_and_greatest), given the children that are
+    /// [`Bounds::Renewed`] for the key.
+    pub(crate) fn among<'a>(
+        children: NodeRef<'a>,
+        key: &str,
+        mut renewed: impl Iterator<Item = NodeRef<'a>>,
+    ) -> (Generation, Generation) {
+        // The register sorts before the generations of its key.
+        let register = renewed.next().and_then(NodeRef::container);
+        let greatest = register.and_then(Generation::held_by).unwrap_or(Generation::FIRST);
         let Some(replacement) = greatest.replacement() else { return (greatest, greatest) };
+
+        // Each past generation with a text keeps its node, so there may be many, which most maps need not pass.
+        let mut plain = SmallVec::<[_; 2]>::new();
+        if children.has_renewed_registers() {
+            for child in renewed {
+                if let Some(Container::Register(register)) = child.container() {
+                    plain.push((child.name(), register));
+                }
+            }
+        }
         let first = Key::new(key, ContainerType::Register);
         let first = match children.get(&first) {
             Some(Container::Register(register)) => Some((&first.name, register)),
@@ -141,7 +163,7 @@ impl Generation {
     }
 
     /// Whether a key shows a plain value that has won over a concurrent replacement.
-    pub(crate) fn is_overridden(children: Option<&Children>, key: &str) -> bool {
+    pub(crate) fn is_overridden(children: Option<NodeRef<'_>>, key: &str) -> bool {
         let (current, greatest) = Generation::current_and_greatest(children, key);
         current != greatest
     }
@@ -182,22 +204,20 @@ impl Decode for Generation {
     }
 }
 
-/// Whether any key of a map has a generation.
-#[inline]
-pub(crate) fn has_deleted_keys(children: &Children) -> bool {
-    children.has_generations()
-}
-
 /// Whether `key` belongs to a generation that is not current in the map with these children.
-pub(crate) fn is_deleted(children: Option<&Children>, key: &Key) -> bool {
+#[inline]
+pub(crate) fn is_deleted(children: Option<NodeRef<'_>>, key: &Key) -> bool {
+    if !children.is_some_and(NodeRef::has_generations) {
+        return key.ty != ContainerType::Generation && matches!(key.name, Name::Renewed(_));
+    }
     key.ty != ContainerType::Generation
         && key.name.as_str().is_some_and(|name| Generation::current(children, name) != key.name.generation())
 }
 
 /// Like [`is_deleted`], for a pass over the children. It finds the current generation once for adjacent generations of a
 /// key, of which many concurrent replacements leave as many.
-pub(crate) fn deleted_among(children: Option<&Children>) -> impl FnMut(&Key) -> bool {
-    let children = children.filter(|children| has_deleted_keys(children));
+pub(crate) fn deleted_among(children: Option<NodeRef<'_>>) -> impl FnMut(&Key) -> bool {
+    let children = children.filter(|children| children.has_generations());
     let mut known: Option<(Name, Generation)> = None;
     move |key| {
         let (Name::Renewed(_), Some(name)) = (&key.name, key.name.as_str()) else {
@@ -208,34 +228,4 @@ pub(crate) fn deleted_among(children: Option<&Children>) -> impl FnMut(&Key) -> 
             && known.get_or_insert_with(|| (key.name.clone(), Generation::current(children, name))).1
                 != key.name.generation()
     }
-}
-
-impl Container {
-    /// Removes the content with one event, but keeps the generations of the keys of a map. Without them,
-    /// concurrent edits under those keys would be hidden, and deleted values would return.
-    pub(crate) fn clear_content(&mut self, cx: &mut Cx) {
-        if self.end_content(cx) {
-            cx.event();
-        }
-    }
-
-    fn end_content(&mut self, cx: &mut Cx) -> bool {
-        match self {
-            Container::Generation(_) => false,
-            Container::Map(children) if has_generations_below(children) => {
-                let keys: Vec<Key> = children.keys().collect();
-                keys.into_iter()
-                    .fold(false, |any, key| children.update(key, cx, Container::end_content) | any)
-            }
-            _ => self.end(cx),
-        }
-    }
-}
-
-/// Whether a key was deleted in a map or in the maps nested in it.
-fn has_generations_below(children: &Children) -> bool {
-    has_deleted_keys(children)
-        || children
-            .scan()
-            .any(|(_, child)| matches!(&*child, Container::Map(map) if has_generations_below(map)))
 }

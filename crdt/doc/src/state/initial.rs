@@ -184,7 +184,7 @@ impl<'a> InitialContent<'a> {
             }
             Some(ContainerType::List) => (Edit::HideElement, self.untouched_elements(path, author)),
             Some(ContainerType::Map) => {
-                let keys = self.state.keys_below(path, self.state.children(path));
+                let keys = self.state.keys_below(path);
                 return keys.into_iter().for_each(|key| self.withdraw_all(&path.child(key), author, found));
             }
             _ => return,

@@ -1,59 +1,51 @@
 //! Finds the containers, texts, list elements and keys at a path.
 
-use std::borrow::Cow;
-
 use crdt_core::Dot;
 use crdt_core::tree::NodeId;
-use crdt_core::util::sort::LeanSort;
-use smallvec::SmallVec;
 
 use super::State;
-use super::container::{Children, Container};
+use super::container::Container;
 use super::generation::deleted_among;
 use super::list::List;
 use super::marks::Index;
-use super::path::{ContainerType, Key, Name, Path};
+use super::nodes::{NodeRef, View};
+use super::path::{ContainerType, Key, Name, Path, Types};
 use super::tree::TreeState;
 
 impl State {
-    /// The children of the container at a path, or of the root for the empty path.
-    pub(crate) fn children(&self, path: &Path) -> Option<&Children> {
-        if path.depth() == 0 { Some(&self.root) } else { self.container(path.keys())?.children() }
+    pub(crate) fn node_at(&self, path: &[Key]) -> Option<NodeRef<'_>> {
+        self.root().descendant(path)
     }
 
+    /// All that is at a path, including texts.
+    pub(crate) fn view_at(&self, path: &Path) -> View<'_> {
+        self.nodes.view_at(path)
+    }
+
+    /// The map, list or tree at a path, for reading its children. The empty path is the root.
+    pub(crate) fn children(&self, path: &Path) -> Option<NodeRef<'_>> {
+        self.node_at(path.keys())
+    }
+
+    /// The container at a path, if it has dots. That of a map, list or tree does not include its children.
     pub(crate) fn container(&self, path: &[Key]) -> Option<&Container> {
-        self.root.container_at(path)
-    }
-
-    /// Like [`container`](Self::container), but does not cache the container if it is packed.
-    pub(super) fn peek(&self, path: &Path) -> Option<Cow<'_, Container>> {
-        let (above, key) = path.parent()?;
-        let children = if above.is_empty() { &self.root } else { self.container(above)?.children()? };
-        children.peek(key)
+        self.node_at(path).filter(|_| !path.is_empty())?.container()
     }
 
     /// The marks of the text at a path, in the order of the text.
     pub(crate) fn marks_of(&self, path: &Path) -> Option<&Index> {
-        let text = self.texts.get(path)?;
-        Some(self.marks.get(path)?.get_or_init(|| Index::new(self.root.marks_at(path), text)))
+        let index = self.marks.get(path)?;
+        let text = self.texts().get(path)?;
+        Some(index.get_or_init(|| Index::new(self.root().marks_at(path), text)))
     }
 
-    /// Like [`Key::all_named`] for a child of `parent`, but leaves out types that cannot have content.
+    /// Like [`Key::all_named`] for a child of `parent`, but leaves out the types that have no content.
     pub(crate) fn keys_named<'a>(
         &self,
         parent: &Path,
         name: &'a Name,
     ) -> impl Iterator<Item = Key> + use<'a> {
-        let stored: SmallVec<[ContainerType; 4]> =
-            self.children(parent).into_iter().flat_map(|children| children.types_of(name)).collect();
-        let first = parent.child(Key::new(name.clone(), ContainerType::FIRST));
-        let text =
-            self.texts.paths_from(&first).next().and_then(|text| text.keys().strip_prefix(parent.keys()));
-        let has_texts = text.and_then(<[Key]>::first).is_some_and(|key| key.name == *name);
-        let may_exist = move |ty: &ContainerType| {
-            stored.contains(ty) || has_texts && (*ty == ContainerType::Text || ty.nests())
-        };
-        name.types().iter().copied().filter(may_exist).map(move |ty| Key::new(name.clone(), ty))
+        self.view_at(parent).keys_named(name)
     }
 
     pub(crate) fn list(&self, path: &Path) -> Option<&List> {
@@ -62,113 +54,53 @@ impl State {
 
     /// The elements of the list at a path, in order.
     pub(crate) fn elements(&self, path: &Path) -> Vec<Dot> {
-        match (self.list(path), self.texts.get(path)) {
-            (Some(list), Some(order)) => list.elements(order).collect(),
-            (None, Some(order)) => order.dots().collect(),
-            (_, None) => Vec::new(),
-        }
+        self.view_at(path).elements()
     }
 
     /// How many elements the list at a path has.
     pub(crate) fn list_len(&self, path: &Path) -> usize {
-        let Some(order) = self.texts.get(path) else { return 0 };
-        self.list(path).map_or(order.len(), |list| list.len(order))
+        self.view_at(path).list_len()
     }
 
     /// How many elements of a list precede an element, and whether it is there itself.
     pub(crate) fn place_of(&self, path: &Path, element: Dot) -> Option<(usize, bool)> {
-        let order = self.texts.get(path)?;
-        match self.list(path) {
-            Some(list) => list.place(order, element),
-            None => order.place_of(element),
-        }
+        self.view_at(path).place_of(element)
     }
 
     /// The element at an index of the list at a path.
     pub(crate) fn element(&self, path: &Path, index: usize) -> Option<Dot> {
-        let order = self.texts.get(path)?;
-        match self.list(path) {
-            Some(list) => list.element(order.dot_at(list.position(order, index))?),
-            None => order.dot_at(index),
-        }
+        self.view_at(path).element_at(index)
     }
 
     pub(crate) fn index(&self, path: &Path, element: Dot) -> Option<usize> {
-        self.place_of(path, element).filter(|(_, here)| *here).map(|(index, _)| index)
+        self.view_at(path).index_of(element)
     }
 
     /// The nearest occupied placeholder to the left of another one in the order of a list.
     pub(crate) fn left_of(&self, list: &Path, slot: Dot) -> Option<Dot> {
-        let (order, list) = (self.texts.get(list)?, self.list(list));
-        let left = (0..order.place_of(slot)?.0).rev().filter_map(|pos| order.dot_at(pos));
-        let mut taken = left.filter(|left| list.is_none_or(|list| list.element(*left).is_some()));
-        taken.next()
+        let list = self.view_at(list);
+        let order = list.text()?;
+        let mut left = (0..order.place_of(slot)?.0).rev().filter_map(|pos| order.dot_at(pos));
+        left.find(|left| list.moves().is_none_or(|moves| moves.element(*left).is_some()))
+    }
+
+    /// Whether an element of a list has been deleted, and not only removed.
+    pub(crate) fn has_tombstone(&self, list: &Path, element: Dot) -> bool {
+        self.children(list).is_some_and(|list| list.contains(&Key::item(element, ContainerType::Deleted)))
     }
 
     /// The kind of container that an element of a list was created with.
     pub(crate) fn container_kind(&self, list: &Path, element: Dot) -> Option<ContainerType> {
-        match &*self.children(list)?.peek(&Key::item(element, ContainerType::Present))? {
-            Container::Present(kind) => ContainerType::container(*kind.get()?),
-            _ => None,
-        }
-    }
-
-    /// The paths of the texts and lists at a path and below it.
-    pub(crate) fn texts_below<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
-        let from = self.texts.paths_from(path);
-        from.take_while(|text| text.keys().starts_with(path.keys()))
+        View::of(self.children(list)?).container_kind(element)
     }
 
     /// The keys of the children at a path, including texts and lists that have only placeholders. Deleted
     /// generations of keys are left out.
-    pub(crate) fn keys_below(&self, path: &Path, children: Option<&Children>) -> Vec<Key> {
-        let mut keys: Vec<Key> = children.into_iter().flat_map(Children::keys).collect();
-        keys.extend(self.keys_with_texts(path).cloned());
-        keys.lean_sort_unstable();
-        keys.dedup();
-        let mut is_deleted = deleted_among(children);
-        keys.retain(|key| !is_deleted(key));
-        keys
-    }
-
-    /// Like [`keys_below`](Self::keys_below), but lazily, in no particular order, and with deleted generations.
-    pub(crate) fn child_keys<'a>(
-        &'a self,
-        path: &'a Path,
-        children: Option<&'a Children>,
-    ) -> impl Iterator<Item = &'a Key> {
-        let containers = children.into_iter().flat_map(|children| children.iter().map(|(key, _)| key));
-        let has_no_container = move |key: &&Key| children.is_none_or(|children| !children.contains(key));
-        containers.chain(self.keys_with_texts(path).filter(has_no_container))
-    }
-
-    /// The keys of the children at a path that are or contain texts, in order and with deleted generations.
-    pub(super) fn keys_with_texts<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Key> {
-        let texts = self.texts_below(path).filter_map(|text| text.keys().get(path.depth()));
-        // The texts below one child are adjacent.
-        let mut last = None;
-        texts.filter(move |key| last.replace(*key) != Some(*key))
-    }
-
-    /// Calls `f` with each child at a path in order of their keys, including those that hold only texts.
-    pub(super) fn for_each_child(
-        &self,
-        path: &Path,
-        children: Option<&Children>,
-        f: &mut dyn FnMut(&Key, Option<&Container>),
-    ) {
-        let mut texts = self.keys_with_texts(path).peekable();
-        if let Some(children) = children {
-            children.for_each(&mut |key, container| {
-                while let Some(text) = texts.next_if(|text| *text <= key) {
-                    if text != key {
-                        f(text, None);
-                    }
-                }
-                f(key, Some(container));
-            });
-        }
-        texts.for_each(|text| f(text, None));
+    pub(crate) fn keys_below(&self, path: &Path) -> Vec<Key> {
+        let parent = self.view_at(path);
+        let mut is_deleted = deleted_among(parent.node());
+        let keys = parent.children().map(|(key, _)| key.into_owned());
+        keys.filter(|key| !is_deleted(key)).collect()
     }
 
     pub(super) fn tree_state(&self, path: &Path) -> Option<&TreeState> {
@@ -184,5 +116,74 @@ impl State {
     /// The row of a node. `O(log n)`.
     pub(crate) fn row_of(&self, path: &Path, node: NodeId) -> Option<usize> {
         self.tree_state(path)?.nodes().row_of(node)
+    }
+}
+
+impl View<'_> {
+    /// Like [`Key::all_named`] for a child, but leaves out the types that have no content.
+    pub(crate) fn keys_named<'n>(&self, name: &'n Name) -> impl Iterator<Item = Key> + use<'n> {
+        let types: Types = self.named(name).map(|child| child.ty()).collect();
+        types.iter().filter(|ty| name.types().contains(ty)).map(|ty| Key::new(name.clone(), ty))
+    }
+
+    /// The elements of a list, in order.
+    pub(crate) fn elements(&self) -> Vec<Dot> {
+        match (self.moves(), self.text()) {
+            (Some(moves), Some(order)) => moves.elements(order).collect(),
+            (None, Some(order)) => order.dots().collect(),
+            (_, None) => Vec::new(),
+        }
+    }
+
+    /// How many elements a list has.
+    #[inline]
+    pub(crate) fn list_len(&self) -> usize {
+        let Some(order) = self.text() else { return 0 };
+        self.moves().map_or_else(|| order.len(), |moves| moves.len(order))
+    }
+
+    /// The position in the order of a list of the element at `index`; past the end, the end.
+    #[inline]
+    pub(crate) fn position_at(&self, index: usize) -> usize {
+        let Some(order) = self.text() else { return 0 };
+        self.moves().map_or_else(|| index.min(order.len()), |moves| moves.position(order, index))
+    }
+
+    /// The element at an index of a list.
+    #[inline]
+    pub(crate) fn element_at(&self, index: usize) -> Option<Dot> {
+        let order = self.text()?;
+        match self.moves() {
+            Some(moves) => moves.element(order.dot_at(moves.position(order, index))?),
+            None => order.dot_at(index),
+        }
+    }
+
+    /// How many elements of a list precede an element, and whether it is there itself.
+    #[inline]
+    pub(crate) fn place_of(&self, element: Dot) -> Option<(usize, bool)> {
+        let order = self.text()?;
+        match self.moves() {
+            Some(moves) => moves.place(order, element),
+            None => order.place_of(element),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn index_of(&self, element: Dot) -> Option<usize> {
+        self.place_of(element).filter(|(_, is_here)| *is_here).map(|(index, _)| index)
+    }
+
+    /// All placeholders of an element of a list that may still be visible.
+    pub(crate) fn slots_of(&self, element: Dot) -> Vec<Dot> {
+        self.moves().map_or_else(|| vec![element], |moves| moves.all_slots(element))
+    }
+
+    /// The kind of container that an element of a list was created with.
+    pub(crate) fn container_kind(&self, element: Dot) -> Option<ContainerType> {
+        match self.node()?.get(&Key::item(element, ContainerType::Present))? {
+            Container::Present(kind) => ContainerType::container(*kind.get()?),
+            _ => None,
+        }
     }
 }

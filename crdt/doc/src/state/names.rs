@@ -4,7 +4,8 @@ use crdt_core::util::sorted::SortedSet;
 
 use super::State;
 use super::container::Container;
-use super::generation::{Generation, has_deleted_keys, is_deleted};
+use super::generation::{Generation, is_deleted};
+use super::nodes::NodeIdx;
 use super::path::{ContainerType, Key, Name, Path};
 
 impl State {
@@ -16,26 +17,19 @@ impl State {
     /// The names of the generations of a key that may have content. It may leave out the first one if there is no other.
     pub(crate) fn generation_names(&self, map: &Path, key: &str) -> SortedSet<Name> {
         let mut names = SortedSet::new();
-        let Some(children) = self.children(map).filter(|map| has_deleted_keys(map)) else { return names };
+        let Some(children) = self.children(map).filter(|map| map.has_generations()) else { return names };
         let first = Name::from(key);
-        names.extend(children.types_of(&first).next().map(|_| first));
-        children.for_each_renewed(key, &mut |child, container| match container {
+        if !children.types_of(&first).is_empty() {
+            names.insert(first);
+        }
+        children.for_each_renewed(key, &mut |name, container| match container {
             // A generation that holds only a text has no container.
             Container::Generation(register) => {
                 names.extend(register.candidates().map(|(_, held)| Name::in_generation(key, *held)));
             }
-            _ => _ = names.insert(child.name.clone()),
+            _ => _ = names.insert(name.clone()),
         });
         names
-    }
-
-    /// Whether a key of the map at `map` has neither content nor generations.
-    pub(crate) fn is_unused(&self, map: &Path, key: &str) -> bool {
-        let mut is_unused = self.keys_named(map, &Name::from(key)).next().is_none();
-        if let Some(children) = self.children(map) {
-            children.for_each_renewed(key, &mut |_, _| is_unused = false);
-        }
-        is_unused
     }
 
     /// Whether a path ends in a key that [is overridden](Generation::is_overridden).
@@ -62,7 +56,7 @@ impl State {
 
     /// The path that an earlier one has now. It differs if a key on the way was deleted and restored.
     pub(crate) fn current_path(&self, path: &Path) -> Path {
-        let (mut now, mut children) = (Path::default(), Some(&self.root));
+        let (mut now, mut children) = (Path::default(), Some(self.root()));
         for mut key in path.keys().iter().cloned() {
             if let Some(name) = key.name.as_str().filter(|_| key.ty != ContainerType::Generation) {
                 let (current, then) = (Generation::current(children, name), key.name.generation());
@@ -75,7 +69,7 @@ impl State {
                     }
                 }
             }
-            children = children.and_then(|children| children.get(&key)?.children());
+            children = children.and_then(|children| children.child(&key));
             now.push(key);
         }
         now
@@ -83,13 +77,21 @@ impl State {
 
     /// The first name on a path that belongs to a deleted generation of its key, with the path of its map.
     pub(crate) fn deleted_on(&self, path: &Path) -> Option<(Path, Name)> {
-        let mut children = Some(&self.root);
+        let mut children = Some(self.root());
         for (depth, key) in path.keys().iter().enumerate() {
             if is_deleted(children, key) {
                 return Some((Path::from(&path.keys()[..depth]), key.name.clone()));
             }
-            children = children.filter(|_| key.ty.nests()).and_then(|children| children.get(key)?.children());
+            children = children.filter(|_| key.ty.nests()).and_then(|children| children.child(key));
         }
         None
+    }
+
+    /// Like [`deleted_on`](Self::deleted_on), for the path of a node.
+    pub(crate) fn deleted_above(&self, node: NodeIdx) -> Option<(Path, Name)> {
+        let is_dead =
+            |(node, map): &(NodeIdx, NodeIdx)| is_deleted(Some(self.nodes.get(*map)), self.nodes.key(*node));
+        let (outermost, map) = self.nodes.upwards(node).filter(is_dead).last()?;
+        Some((self.nodes.path(map), self.nodes.key(outermost).name.clone()))
     }
 }

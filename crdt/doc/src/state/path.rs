@@ -59,8 +59,6 @@ container_types! {
 impl ContainerType {
     /// The first type in order.
     pub(crate) const FIRST: ContainerType = ContainerType::Text;
-    /// The last type in order.
-    pub(crate) const LAST: ContainerType = ContainerType::ALL[ContainerType::ALL.len() - 1];
 
     /// The type with this number, if a list element can be created with it.
     pub(crate) fn container(number: u64) -> Option<ContainerType> {
@@ -95,14 +93,73 @@ impl ContainerType {
         matches!(self, Register | Values | Flag | DwFlag | Max | Min)
     }
 
-    /// The types that take precedence over this one when they have the same name.
-    pub(crate) fn higher_precedence(self) -> &'static [ContainerType] {
-        ContainerType::ALL.split_at(self as usize).0
-    }
-
     /// Whether a container of this type has children.
     pub(crate) fn nests(self) -> bool {
         matches!(self, ContainerType::Map | ContainerType::List | ContainerType::Tree)
+    }
+
+    /// Whether it is a text, or can have one below it.
+    pub(crate) fn holds_texts(self) -> bool {
+        self == ContainerType::Text || self.nests()
+    }
+
+    /// Whether changes of such a container produce no `Patch::Value`, because it is internal or has its own kind of
+    /// patch.
+    pub(crate) fn is_hidden(self) -> bool {
+        use ContainerType::{Deleted, Generation, List, Log, Marks, Present, Tree};
+        matches!(self, Present | List | Tree | Marks | Log | Generation | Deleted)
+    }
+}
+
+/// A set of container types.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Types(u32);
+
+impl Types {
+    pub(crate) const NONE: Types = Types(0);
+
+    pub(crate) const fn of(ty: ContainerType) -> Types {
+        Types::NONE.with(ty)
+    }
+
+    pub(crate) const fn with(self, ty: ContainerType) -> Types {
+        Types(self.0 | 1 << ty as u32)
+    }
+
+    pub(crate) const fn without(self, ty: ContainerType) -> Types {
+        Types(self.0 & !(1 << ty as u32))
+    }
+
+    /// Those that take precedence over a type.
+    pub(crate) fn before(self, ty: ContainerType) -> Types {
+        Types(self.0 & ((1 << ty as u32) - 1))
+    }
+
+    pub(crate) fn is_empty(self) -> bool {
+        self == Types::NONE
+    }
+
+    pub(crate) fn has_several(self) -> bool {
+        self.0 & self.0.wrapping_sub(1) != 0
+    }
+
+    pub(crate) fn contains(self, ty: ContainerType) -> bool {
+        self.with(ty) == self
+    }
+
+    /// The types in order of precedence.
+    pub(crate) fn iter(mut self) -> impl Iterator<Item = ContainerType> {
+        std::iter::from_fn(move || {
+            let first = *ContainerType::ALL.get(self.0.trailing_zeros() as usize)?;
+            self = self.without(first);
+            Some(first)
+        })
+    }
+}
+
+impl FromIterator<ContainerType> for Types {
+    fn from_iter<I: IntoIterator<Item = ContainerType>>(types: I) -> Self {
+        types.into_iter().fold(Types::NONE, Types::with)
     }
 }
 
@@ -143,6 +200,31 @@ impl Name {
         }
     }
 
+    /// Whether it sorts before the first generation of a key of a map.
+    #[inline(always)]
+    pub(crate) fn is_before_key(&self, key: &[u8]) -> bool {
+        matches!(self, Name::Str(own) if compare(own.as_bytes(), key).is_lt())
+    }
+
+    /// Whether it sorts before a list element or tree node.
+    #[inline(always)]
+    pub(crate) fn is_before_item(&self, item: Dot) -> bool {
+        match self {
+            Name::Str(_) => true,
+            Name::Item(own) => *own < item,
+            Name::Renewed(_) => false,
+        }
+    }
+
+    /// Whether it sorts before, among or after the names that a key of a map has in its later generations.
+    #[inline(always)]
+    pub(crate) fn cmp_to_renewed(&self, key: &str) -> Ordering {
+        match self {
+            Name::Renewed(renewed) => compare(renewed.0.as_bytes(), key.as_bytes()),
+            Name::Str(_) | Name::Item(_) => Ordering::Less,
+        }
+    }
+
     pub(crate) fn generation(&self) -> Generation {
         match self {
             Name::Renewed(renewed) => renewed.1,
@@ -178,6 +260,7 @@ impl PartialEq for Name {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Name::Str(a), Name::Str(b)) => a == b,
+            (Name::Item(a), Name::Item(b)) => a == b,
             _ => self.cmp(other).is_eq(),
         }
     }
@@ -187,24 +270,27 @@ impl Eq for Name {}
 
 /// The order of slices. For short keys, this is faster than a call of `memcmp`, which in WebAssembly goes byte by byte.
 #[inline(always)]
-fn compare(a: &[u8], b: &[u8]) -> Ordering {
-    let (common, mut at) = (a.len().min(b.len()), 0);
-    while let (Some(x), Some(y)) = (a[at..].first_chunk(), b[at..].first_chunk()) {
-        let difference = u64::from_le_bytes(*x) ^ u64::from_le_bytes(*y);
-        at += difference.trailing_zeros() as usize / 8;
-        if difference != 0 {
-            break;
+fn compare(mut a: &[u8], mut b: &[u8]) -> Ordering {
+    while let (Some((x, after_x)), Some((y, after_y))) = (a.split_first_chunk(), b.split_first_chunk()) {
+        if x != y {
+            return u64::from_be_bytes(*x).cmp(&u64::from_be_bytes(*y));
+        }
+        (a, b) = (after_x, after_y);
+    }
+    for (x, y) in a.iter().zip(b) {
+        if x != y {
+            return x.cmp(y);
         }
     }
-    while at < common && a[at] == b[at] {
-        at += 1;
-    }
-    if at < common { a[at].cmp(&b[at]) } else { a.len().cmp(&b.len()) }
+    a.len().cmp(&b.len())
 }
 
 impl From<&str> for Name {
+    #[inline]
     fn from(name: &str) -> Self {
-        Name::Str(name.into())
+        // `SmolStr::new` is a call that first looks for runs of whitespace.
+        const MAX_INLINE: usize = 23;
+        Name::Str(if name.len() <= MAX_INLINE { SmolStr::new_inline(name) } else { name.into() })
     }
 }
 
@@ -220,6 +306,13 @@ impl Key {
         Key { name: name.into(), ty }
     }
 
+    /// The key of something that has no name, such as a root.
+    #[inline]
+    pub(crate) fn unnamed(ty: ContainerType) -> Self {
+        Key { name: Name::Str(SmolStr::new_static("")), ty }
+    }
+
+    #[inline]
     pub(crate) fn item(element: Dot, ty: ContainerType) -> Self {
         Key { name: Name::Item(element), ty }
     }
@@ -242,11 +335,18 @@ impl Key {
         }
     }
 
+    /// Whether it names a plain value in a generation after the first.
+    #[inline]
+    pub(crate) fn is_renewed_register(&self) -> bool {
+        matches!(self.name, Name::Renewed(_)) && self.ty == ContainerType::Register
+    }
+
     pub(crate) fn is_text(&self) -> bool {
         self.ty == ContainerType::Text
     }
 
     /// A quick hash that is the same on every platform. It decides where the blocks of a file start.
+    #[inline]
     pub(crate) fn hash(&self, seed: u64) -> u64 {
         let name = match (self.item_name(), self.name.as_str()) {
             (Some(item), _) => item.seq ^ u128::from_be_bytes(*item.replica.as_bytes()) as u64,
@@ -258,11 +358,12 @@ impl Key {
 
     /// Whether this key is valid in a parent of type `above`. Lists hold elements, trees hold the maps of
     /// their nodes, and maps hold string keys.
+    #[inline]
     pub(crate) fn fits(&self, above: Option<ContainerType>) -> bool {
         let item = matches!(self.name, Name::Item(_));
         match above {
             Some(ContainerType::List) => {
-                item && (ContainerType::in_elements().contains(&self.ty) || self.ty == ContainerType::Deleted)
+                item && (self.ty <= ContainerType::Marks || self.ty == ContainerType::Deleted)
             }
             Some(ContainerType::Tree) => item && self.ty == ContainerType::Map,
             _ => !item && !matches!(self.ty, ContainerType::Present | ContainerType::Deleted),
@@ -300,6 +401,7 @@ impl Encode for Key {
 }
 
 impl Decode for Key {
+    #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let kind = r.u8()?;
         let (number, known) = (kind & !ITEM, ContainerType::ALL.len() as u64 - 1);
@@ -321,36 +423,25 @@ impl Decode for Key {
 
 /// The keys from the root down.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) struct Path(SmallVec<[Key; 2]>);
+pub(crate) struct Path(SmallVec<[Key; 1]>);
 
 impl Path {
-    /// The text at a root.
-    pub(crate) fn root_text(name: &str) -> Path {
-        Path::from(Key::new(name, ContainerType::Text))
-    }
-
-    /// Whether it leads to the text at a root.
-    #[inline]
-    pub(crate) fn is_root_text(&self, root: &str) -> bool {
-        matches!(self.keys(), [Key { name: Name::Str(name), ty: ContainerType::Text }] if name == root)
+    /// The path of the root, with room for this many keys.
+    pub(crate) fn with_capacity(keys: usize) -> Path {
+        Path(SmallVec::with_capacity(keys))
     }
 
     /// The path of the child `key`.
     pub(crate) fn child(&self, key: Key) -> Path {
-        let mut path = self.with_room();
+        let mut path = Path::with_capacity(self.depth() + 1);
+        for key in self.keys() {
+            path.push(key.clone());
+        }
         path.push(key);
         path
     }
 
-    /// A copy that can take one more key without growing.
-    pub(crate) fn with_room(&self) -> Path {
-        let mut keys = SmallVec::with_capacity(self.depth() + 1);
-        for key in self.keys() {
-            keys.push(key.clone());
-        }
-        Path(keys)
-    }
-
+    #[inline]
     pub(crate) fn push(&mut self, key: Key) {
         self.0.push(key);
     }
@@ -410,23 +501,6 @@ impl Path {
         self.0.last().is_some_and(|key| key.ty == ContainerType::Tree)
     }
 
-    /// Whether changes here produce no `Patch::Value`, because the container is internal or has its own kind
-    /// of patch.
-    pub(crate) fn is_hidden(&self) -> bool {
-        self.0.last().is_none_or(|key| {
-            matches!(
-                key.ty,
-                ContainerType::Present
-                    | ContainerType::List
-                    | ContainerType::Tree
-                    | ContainerType::Marks
-                    | ContainerType::Log
-                    | ContainerType::Generation
-                    | ContainerType::Deleted
-            )
-        })
-    }
-
     /// An encoding of any path, for hashing.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         self.0.iter().flat_map(to_bytes).collect()
@@ -445,17 +519,14 @@ impl Path {
             Some((list.is_list().then_some(list)?, below.first()?.item_name()?))
         })
     }
-
-    /// The trees that contain this path.
-    pub(crate) fn trees_above(&self) -> impl Iterator<Item = Path> + '_ {
-        let prefixes = (1..self.keys().len()).map(|len| Path::from(&self.keys()[..len]));
-        prefixes.filter(Path::is_tree)
-    }
 }
 
 impl From<Key> for Path {
+    #[inline]
     fn from(key: Key) -> Self {
-        Path(core::iter::once(key).collect())
+        let mut path = Path::default();
+        path.push(key);
+        path
     }
 }
 
@@ -490,12 +561,17 @@ impl Encode for Path {
 }
 
 impl Decode for Path {
+    #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let head = r.u64()?;
         if head >> 2 > Reader::MAX_DEPTH as u64 {
             return Err(r.limit("nesting depth of a path"));
         }
-        let mut path = Path::default();
+        if head & !TO_LIST == 0 {
+            let ty = if head == TO_LIST { ContainerType::List } else { ContainerType::Text };
+            return Ok(Path::from(Key::new(r.str()?, ty)));
+        }
+        let mut path = Path::with_capacity((head >> 2) as usize + 1);
         for _ in 0..head >> 2 {
             path.push(Key::decode(r)?);
         }
@@ -509,8 +585,7 @@ impl Decode for Path {
             if path.depth() == Reader::MAX_DEPTH {
                 return Err(r.limit("nesting depth of a path"));
             }
-            let name =
-                if head & LAST_IS_ITEM == 0 { Name::Str(r.str()?.into()) } else { Name::Item(r.dot()?) };
+            let name = if head & LAST_IS_ITEM == 0 { Name::from(r.str()?) } else { Name::Item(r.dot()?) };
             let ty = if head & TO_LIST == 0 { ContainerType::Text } else { ContainerType::List };
             path.push(Key { name, ty });
         }

@@ -4,9 +4,11 @@ use crdt_core::log::Log;
 
 use super::State;
 use super::container::Container;
+use super::generation::is_deleted;
 use super::marks::Index;
+use super::nodes::{NodeIdx, View};
 use super::path::{ContainerType, Key, Name, Path};
-use crate::pointer::{point, segments};
+use crate::pointer::{point, point_at, segments};
 use crate::text::Text;
 use crate::value::{Scalar, Value};
 
@@ -35,7 +37,7 @@ impl State {
 
     /// The text at a JSON pointer or root key, if one was ever written there.
     pub(crate) fn text(&self, pointer: &str) -> Option<&Text> {
-        self.texts.get(&self.text_path(pointer)?).filter(|text| text.is_written())
+        self.texts().get(&self.text_path(pointer)?)
     }
 
     /// The log that is shown at a JSON pointer or root key.
@@ -47,7 +49,7 @@ impl State {
     /// The text at a JSON pointer, or at a root, with its marks if it has any.
     pub(crate) fn rich_text(&self, pointer: &str) -> Option<(&Text, Option<&Index>)> {
         let path = self.text_path(pointer)?;
-        let text = self.texts.get(&path).filter(|text| text.is_written())?;
+        let text = self.texts().get(&path)?;
         Some((text, self.marks_of(&path)))
     }
 
@@ -91,7 +93,7 @@ impl State {
     /// The path of the list at a JSON pointer, and its length.
     pub(crate) fn list_path(&self, pointer: &str) -> Option<(Path, usize)> {
         let Found::At(path) = self.resolve(pointer)? else { return None };
-        self.texts.get(&path).filter(|_| path.is_list())?;
+        self.texts().get(&path).filter(|_| path.is_list())?;
         let len = self.list_len(&path);
         Some((path, len))
     }
@@ -156,13 +158,52 @@ impl State {
                 Name::Str(name) => point(&mut pointer, name),
                 Name::Renewed(renewed) => point(&mut pointer, &renewed.0),
                 Name::Item(node) if above.is_tree() => {
-                    point(&mut pointer, &self.row_of(&above, *node)?.to_string());
+                    point_at(&mut pointer, self.row_of(&above, *node)?);
                     point(&mut pointer, "data");
                 }
-                Name::Item(element) => point(&mut pointer, &self.index(&above, *element)?.to_string()),
+                Name::Item(element) => point_at(&mut pointer, self.index(&above, *element)?),
             }
             above.push(key.clone());
         }
         Some(pointer)
+    }
+
+    /// Like [`pointer`](Self::pointer) for the path of a node, without a search. It is also `None` if a container of
+    /// another type hides one on the way.
+    #[inline]
+    pub(crate) fn shown_pointer(&self, node: NodeIdx) -> Option<String> {
+        let mut pointer = String::with_capacity(32);
+        self.point_to(node, &mut pointer)?;
+        Some(pointer)
+    }
+
+    fn point_to(&self, node: NodeIdx, pointer: &mut String) -> Option<()> {
+        let Some(parent) = self.nodes.parent(node) else { return Some(()) };
+        if parent != NodeIdx::ROOT {
+            self.point_to(parent, pointer)?;
+        }
+        let (above, key) = (self.nodes.get(parent), self.nodes.key(node));
+        let may_be_hidden = !self.nodes.namesakes(node).before(key.ty).is_empty();
+        if is_deleted(Some(above), key) || may_be_hidden && self.is_hidden_by_namesake(node, parent) {
+            return None;
+        }
+        match &key.name {
+            Name::Str(name) => point(pointer, name),
+            Name::Renewed(renewed) => point(pointer, &renewed.0),
+            Name::Item(item) if above.ty() == ContainerType::Tree => {
+                point_at(pointer, above.container()?.tree()?.nodes().row_of(*item)?);
+                point(pointer, "data");
+            }
+            Name::Item(element) => point_at(pointer, View::of(above).index_of(*element)?),
+        }
+        Some(())
+    }
+
+    #[cold]
+    fn is_hidden_by_namesake(&self, node: NodeIdx, parent: NodeIdx) -> bool {
+        let key = self.nodes.key(node);
+        let mut in_front =
+            self.nodes.namesakes(node).before(key.ty).iter().filter(|ty| key.name.types().contains(ty));
+        in_front.any(|ty| self.nodes.view(parent).child(&Key::new(key.name.clone(), ty)).is_visible())
     }
 }

@@ -7,7 +7,7 @@ use crdt_core::context::DotRanges;
 use crdt_core::dots::RemovalLog;
 use crdt_core::{ReplicaId, VersionVector};
 
-use super::blocks::File;
+use super::nodes::File;
 use crate::compress::Compressed;
 
 #[derive(Clone, Debug, Default)]
@@ -76,14 +76,22 @@ impl Removals {
         log.merge_after(entries, forgotten);
     }
 
+    #[inline]
     pub(crate) fn get_mut(&mut self) -> &mut RemovalLog {
-        self.get();
-        (self.stored, self.merged) = (None, None);
+        if self.stored.is_some() || self.log.get_mut().is_none() {
+            self.get();
+            (self.stored, self.merged) = (None, None);
+        }
         self.log.get_mut().unwrap_or_else(|| unreachable!("the log has just been decoded"))
     }
 
     /// The entries of these events. The log is not decoded for events that are later than its file.
+    #[inline]
     pub(crate) fn part(&self, wanted: &DotRanges) -> RemovalLog {
+        if self.is_empty() { RemovalLog::default() } else { self.nonempty_part(wanted) }
+    }
+
+    fn nonempty_part(&self, wanted: &DotRanges) -> RemovalLog {
         match self.stored.as_deref() {
             Some((_, file)) if !wanted.iter_ranges().any(|span| file.has_some_of(span)) => {
                 self.recent().map(|log| log.part(wanted)).unwrap_or_default()

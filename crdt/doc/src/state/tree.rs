@@ -4,16 +4,12 @@ use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotStore};
 use crdt_core::tree::{NodeId, Parent, Position, Tree};
-use crdt_core::{Dot, Hlc, VersionVector};
+use crdt_core::{Dot, Hlc};
 
-use super::container::{Children, Container, decode_children};
-use super::path::{ContainerType, Key};
-
-/// The parent and position of each node, and the map of data that it holds.
+/// The parent and position of each node of a tree. The map of data that one holds is a child of the tree.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct TreeState {
     nodes: Tree<()>,
-    items: Children,
 }
 
 /// The position of a node: its parent, and its previous sibling if it has one.
@@ -30,10 +26,6 @@ impl Spot {
 }
 
 impl TreeState {
-    pub(super) fn new(nodes: Tree<()>, items: Children) -> Self {
-        TreeState { nodes, items }
-    }
-
     pub(crate) fn nodes(&self) -> &Tree<()> {
         &self.nodes
     }
@@ -42,37 +34,12 @@ impl TreeState {
         &mut self.nodes
     }
 
-    /// Empties the trash with a single event. `trashed` must be all nodes in it.
-    pub(crate) fn purge(&mut self, trashed: &[NodeId], cx: &mut Cx) {
-        let mut any = false;
-        for key in trashed.iter().map(|node| Key::item(*node, ContainerType::Map)) {
-            any |= self.items.get(&key).is_some() && self.items.update(key, cx, Container::end);
-        }
-        any |= self.nodes.end_trash(cx);
-        if any {
-            cx.event();
-        }
-    }
-
-    pub(crate) fn items(&self) -> &Children {
-        &self.items
-    }
-
-    pub(crate) fn items_mut(&mut self) -> &mut Children {
-        &mut self.items
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.nodes.child_count(None) == 0
     }
 
     pub(crate) fn walk(&self) -> impl Iterator<Item = (usize, NodeId)> {
         self.nodes.walk()
-    }
-
-    /// The ids of all nodes that this state refers to. The document must have these events.
-    pub(crate) fn named(&self) -> Vec<Dot> {
-        self.items.iter().filter_map(|(key, _)| key.item_name()).chain(self.nodes.named()).collect()
     }
 
     /// All nodes, each before those below it; the trash comes last.
@@ -146,41 +113,34 @@ impl TreeState {
 
 impl DotStore for TreeState {
     fn is_bottom(&self) -> bool {
-        self.nodes.is_bottom() && self.items.is_bottom()
+        self.nodes.is_bottom()
     }
 
     fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
         self.nodes.for_each_dot(f);
-        self.items.for_each_dot(f);
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
         self.nodes.join(ours, &other.nodes, theirs, changes);
-        self.items.join(ours, &other.items, theirs, changes);
     }
 
     fn part(&self, wanted: &DotRanges) -> Self {
-        TreeState { nodes: self.nodes.part(wanted), items: self.items.part(wanted) }
+        TreeState { nodes: self.nodes.part(wanted) }
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
-        self.nodes.end(cx) | self.items.end(cx)
-    }
-
-    fn expire(&mut self, since: &VersionVector, stable: &VersionVector, cx: &mut Cx) {
-        self.items.expire(since, stable, cx);
+        self.nodes.end(cx)
     }
 }
 
 impl Encode for TreeState {
     fn encode(&self, w: &mut Writer) {
         self.nodes.encode(w);
-        self.items.encode(w);
     }
 }
 
 impl Decode for TreeState {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(TreeState { nodes: Decode::decode(r)?, items: decode_children(Some(ContainerType::Tree), r)? })
+        Ok(TreeState { nodes: Decode::decode(r)? })
     }
 }

@@ -1,114 +1,74 @@
-//! [`StateMut`]: turns a local edit into events.
+//! Turns a local edit into events.
 
-use crdt_core::dots::{Cx, RemovalLog};
-use crdt_core::{Dot, Hlc, ReplicaId};
+use std::sync::OnceLock;
 
-use super::container::{Children, Container};
-use super::path::{Key, Path};
-use super::removals::Removals;
-use crate::graph::EventGraph;
+use crdt_core::dots::Cx;
+use crdt_core::{Dot, Hlc};
 
-/// The parts of a [`State`](super::State) that a local edit changes, other than texts. They are borrowed separately
-/// so that an edit can hold a text as well.
-#[derive(Debug)]
-pub(crate) struct StateMut<'a> {
-    pub(super) author: ReplicaId,
-    pub(super) graph: &'a mut EventGraph,
-    pub(super) root: &'a mut Children,
-    pub(super) removals: &'a mut Removals,
-}
+use super::State;
+use super::marks::Index;
+use super::nodes::{NodeIdx, Nodes};
+use crate::text::Text;
 
-impl StateMut<'_> {
-    pub(crate) fn graph(&self) -> &EventGraph {
-        self.graph
-    }
-
-    pub(crate) fn root(&self) -> &Children {
-        self.root
-    }
-
-    pub(crate) fn removals(&self) -> &RemovalLog {
-        self.removals.get()
-    }
-
-    /// The id that the next local event will have.
-    pub(crate) fn next_event(&self) -> Dot {
-        Dot::new(self.author, self.graph.version().get(self.author) + 1)
-    }
-
-    /// Adds the events of a text operation to the graph, and returns the first one.
+impl State {
+    /// Runs an edit of the containers. The dots that it uses become events in the graph, and the dots that it removes
+    /// go into the removal log. Returns whether there were any events.
     #[inline]
-    pub(crate) fn append(&mut self, count: u64) -> Dot {
-        Dot::new(self.author, self.graph.append(self.author, count))
+    pub(crate) fn write(&mut self, stamp: Hlc, edit: impl FnOnce(&mut Nodes, &mut Cx)) -> bool {
+        let mut cx = Cx::new(self.author, self.version().get(self.author), stamp);
+        edit(&mut self.nodes, &mut cx);
+        self.add_events_of(&cx)
     }
 
-    /// Runs `mutate` on the container at a path. The dots that it uses become events in the graph, and the
-    /// dots that it removes go into the removal log. Returns whether there were any events.
-    pub(crate) fn mutate(
-        &mut self,
-        path: &Path,
-        stamp: Hlc,
-        mutate: impl FnOnce(&mut Container, &mut Cx),
-    ) -> bool {
-        let Some((above, key)) = path.parent() else { return false };
-        let mut cx = Cx::new(self.author, self.graph.version().get(self.author), stamp);
-        if cfg!(target_family = "wasm") {
-            // All edits share one copy of the descent, which keeps the module small.
-            let mut mutate = Some(mutate);
-            let shared: &mut dyn FnMut(&mut Container, &mut Cx) =
-                &mut |container, cx| mutate.take().map_or((), |mutate| mutate(container, cx));
-            at(self.root, above, key, &mut cx, shared);
-        } else {
-            at(self.root, above, key, &mut cx, mutate);
-        }
-        let used = cx.used();
-        let removed = cx.removed();
+    fn add_events_of(&mut self, cx: &Cx) -> bool {
         let Some(span) = cx.span() else { return false };
-        self.graph.append(self.author, used);
-        if !removed.is_empty() {
-            self.removals.get_mut().record_after(
-                Dot::new(self.author, span.to),
-                removed,
-                self.graph.forgotten(),
-            );
+        self.graph.append(self.author, span.len());
+        let (_, removed) = cx.changes().len();
+        if removed > 0 {
+            let last = Dot::new(self.author, span.to);
+            self.removals.get_mut().record_after(last, cx.removed(), self.graph.forgotten());
         }
         true
     }
-}
 
-/// Runs `mutate` on the container at the path `above` + `key`, creating any missing containers on the way.
-fn at(
-    children: &mut Children,
-    above: &[Key],
-    key: &Key,
-    cx: &mut Cx,
-    mutate: impl FnOnce(&mut Container, &mut Cx),
-) {
-    let Some((first, rest)) = above.split_first() else {
-        return children.update(key.clone(), cx, |container, cx| mutate(container.or_init(key.ty), cx));
-    };
-    children
-        .update(first.clone(), cx, |container, cx| below(container.or_init(first.ty), rest, key, cx, mutate));
-}
+    /// Adds the events of a text operation to the graph. Returns the first one, and the text of the node or the order
+    /// of the list, in which the caller must make that operation.
+    #[inline]
+    pub(crate) fn write_text(&mut self, node: NodeIdx, events: u64) -> (Dot, &mut Text) {
+        let first = Dot::new(self.author, self.graph.append(self.author, events));
+        (first, self.nodes.edit_text(node, first))
+    }
 
-fn below(
-    container: &mut Container,
-    above: &[Key],
-    key: &Key,
-    cx: &mut Cx,
-    mutate: impl FnOnce(&mut Container, &mut Cx),
-) {
-    match (container, above.split_first()) {
-        (Container::Map(children), _) => at(children, above, key, cx, mutate),
-        (Container::List(list), None) => {
-            list.update(key.clone(), cx, |container, cx| mutate(container.or_init(key.ty), cx));
-        }
-        (Container::List(list), Some((first, rest))) => {
-            list.update(first.clone(), cx, |container, cx| {
-                below(container.or_init(first.ty), rest, key, cx, mutate)
-            });
-        }
-        (Container::Tree(tree), _) => at(tree.items_mut(), above, key, cx, mutate),
-        _ => {}
+    /// Whether any text has marks.
+    #[inline]
+    pub(crate) fn has_any_marks(&self) -> bool {
+        !self.marks.is_empty()
+    }
+
+    /// Whether the text at a node has marks.
+    #[inline]
+    pub(crate) fn has_marks_at(&self, text: NodeIdx) -> bool {
+        self.has_any_marks() && self.has_marks(&self.nodes.path(text))
+    }
+
+    /// The index of the marks of the text at a node; `None` if it has no marks.
+    pub(crate) fn mark_index(&self, text: NodeIdx) -> Option<&Index> {
+        let path = self.nodes.path(text);
+        let build = || Index::new(self.root().marks_at(&path), self.nodes.text(text));
+        Some(self.marks.get(&path)?.get_or_init(build))
+    }
+
+    /// Like [`mark_index`](Self::mark_index), for a change, and with the text. The index is created if there is none.
+    pub(crate) fn mark_index_mut(&mut self, node: NodeIdx) -> Option<(&mut Index, &Text)> {
+        let path = self.nodes.path(node);
+        let text = self.nodes.text(node);
+        let index: &mut OnceLock<Index> = self.marks.entry(path.clone()).or_default();
+        index.get_or_init(|| Index::new(self.nodes.root().marks_at(&path), text));
+        Some((index.get_mut()?, text))
+    }
+
+    /// Drops the index of the marks of a text, and returns whether there was one.
+    pub(crate) fn remove_mark_index(&mut self, text: NodeIdx) -> bool {
+        self.has_any_marks() && self.marks.remove(&self.nodes.path(text)).is_some()
     }
 }

@@ -110,12 +110,18 @@ impl<'a> Compact<'a> {
 
     /// Whether there are operations among these events.
     pub(super) fn touches(self, spans: &[Span]) -> bool {
-        spans.iter().any(|span| self.ops(*span).next().is_some())
+        match self {
+            Compact::Appended(text) => spans.iter().any(|span| text.touches(*span)),
+            Compact::Packed(text) => spans.iter().any(|span| text.ops(*span).next().is_some()),
+        }
     }
 
     /// Writes the operations among these events, by replica and number.
     pub(super) fn encode(self, spans: &[Span], w: &mut Writer) {
-        op::encode_all(spans, |span| self.ops(span), w);
+        match self {
+            Compact::Appended(text) => op::encode_all(spans, |span| text.ops(span), w),
+            Compact::Packed(text) => op::encode_all(spans, |span| text.ops(span), w),
+        }
     }
 
     /// The replicas that wrote here, in any order and possibly more than once.
@@ -154,6 +160,15 @@ impl<L: Iterator, R: Iterator<Item = L::Item>> Iterator for Either<L, R> {
         match self {
             Either::Left(items) => items.next(),
             Either::Right(items) => items.next(),
+        }
+    }
+
+    /// Lets `for_each` choose the side once, and run the loops of that side.
+    #[inline]
+    fn fold<B, F: FnMut(B, L::Item) -> B>(self, init: B, f: F) -> B {
+        match self {
+            Either::Left(items) => items.fold(init, f),
+            Either::Right(items) => items.fold(init, f),
         }
     }
 }

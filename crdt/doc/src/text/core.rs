@@ -12,8 +12,9 @@ use super::gc::history::Forgotten;
 use super::oplog::op::{self, Op};
 use super::oplog::replica_table::ReplicaTable;
 use super::oplog::{OpKind, OpLog};
-use super::rope::metrics::byte_of_char;
-use super::sequence::chunk::{Id, by_number};
+use super::rope::metrics::Cutter;
+use super::sequence::by_number::ByNumber;
+use super::sequence::chunk::Id;
 use super::sequence::redeleted::Redeleted;
 use super::sequence::{Place, Sequence};
 
@@ -106,13 +107,18 @@ impl Core {
 
     /// Fills in all blank text: the visible text as a whole, and deleted text by its characters.
     pub(super) fn fill(&mut self, visible: &str, deleted: Vec<(Id, &str)>) {
-        let (mut pieces, mut rest) = (deleted, visible);
-        for stretch in self.sequence.stretches().filter(|stretch| !stretch.deleted) {
-            let (piece, after) = rest.split_at(byte_of_char(rest, stretch.len));
-            rest = after;
-            pieces.push((stretch.first, piece));
+        let (mut pieces, mut rest) = (ByNumber::new(), Cutter::new(visible));
+        for (first, piece) in deleted {
+            pieces.push(first, piece);
         }
-        self.log.fill(by_number(pieces.into_iter()).into_iter().flatten().map(|(_, piece)| piece));
+        for stretch in self.sequence.stretches().filter(|stretch| !stretch.deleted) {
+            pieces.push(stretch.first, rest.take(stretch.len));
+        }
+        let mut inserted = String::with_capacity(visible.len());
+        for (_, piece) in pieces.sorted().iter().flatten() {
+            inserted.push_str(piece);
+        }
+        self.log.fill(&inserted);
         self.sequence.fill(visible);
         // They are found again if somebody writes there again.
         self.ancestors = Ancestors::default();
@@ -268,12 +274,9 @@ impl Core {
         })
     }
 
-    /// The events of each of its operations.
+    /// The events of its operations, in the longest possible spans.
     pub(super) fn events(&self) -> impl Iterator<Item = Span> {
-        let of = |(n, replica)| {
-            let entries = self.log.entries(Some(n), 0, u64::MAX);
-            entries.map(move |(entry, _)| Span { replica, after: entry.first - 1, to: entry.last() })
-        };
+        let of = |(n, replica)| self.log.events(n).map(move |(after, to)| Span { replica, after, to });
         self.replicas.iter().flat_map(of)
     }
 

@@ -10,10 +10,11 @@ use std::sync::OnceLock;
 
 use crdt_core::{Dot, ReplicaId};
 
+use super::compact::packed::Created;
 use super::core::Core;
 use super::oplog::OpKind;
 use super::rope::Rope;
-use super::rope::metrics::byte_of_char;
+use super::rope::metrics::Cutter;
 use super::rope::view::{Pieces, View};
 use super::sequence::chunk::Id;
 use edits::{Edit, EditKind, Edits};
@@ -73,6 +74,27 @@ impl Draft {
     /// Whether it was written in at most this many steps.
     pub(super) fn has_at_most_edits(&self, most: usize) -> bool {
         self.edits.iter().take(most + 1).count() <= most
+    }
+
+    /// The parts of a draft that was created as an empty text, and then written in one piece.
+    pub(super) fn as_created(&self) -> Option<Created<'_>> {
+        let mut edits = self.edits.iter();
+        let (marker, insertion) = edits.next()?;
+        let (after_marker, deletion) = edits.next()?;
+        let (first, typing) = edits.next()?;
+        let of_marker = |kind| Edit { kind, pos: 0, len: 1 };
+        let is_created = insertion == of_marker(EditKind::Insert)
+            && deletion == of_marker(EditKind::Delete)
+            && after_marker == marker + 1;
+        let is_one_piece = typing.kind == EditKind::Insert
+            && self.pending == PendingEdit::Insert { at: 0, len: typing.len as usize }
+            && edits.next().is_none();
+        (is_created && is_one_piece).then_some(Created {
+            author: self.author,
+            marker: (marker, &self.deleted),
+            content: (first, &self.typed),
+            chars: typing.len,
+        })
     }
 
     /// Whether `author` can continue the draft: it is theirs, and no ids have been assigned.
@@ -208,13 +230,8 @@ impl Draft {
                 }
             }
         }
-        let mut rest = self.deleted.as_str();
-        let deleted = gone.iter().map(|(first, len)| {
-            let (piece, after) = rest.split_at(byte_of_char(rest, *len));
-            rest = after;
-            (*first, piece)
-        });
-        let deleted = deleted.collect();
+        let mut deleted = Cutter::new(&self.deleted);
+        let deleted = gone.iter().map(|(first, len)| (*first, deleted.take(*len))).collect();
         let visible: String = self.rope.pieces(0..self.rope.total().chars()).collect();
         core.fill(&visible, deleted);
         core

@@ -12,10 +12,12 @@ pub(super) mod op;
 pub(super) mod replica_table;
 pub(super) mod segmented_vec;
 
+use std::sync::LazyLock;
+
 use crdt_core::Dot;
 use smallvec::SmallVec;
 
-use super::rope::metrics::byte_of_char;
+use super::rope::metrics::{Cutter, byte_of_char};
 use super::sequence::chunk::Id;
 use op::Op;
 use segmented_vec::SegmentedVec;
@@ -57,6 +59,26 @@ impl Entry {
         self.first + self.len - 1
     }
 
+    /// The first of the characters that it inserts or deletes, by number. `replica` is its author.
+    pub(super) fn subject(&self, replica: u32) -> Id {
+        match self.kind {
+            OpKind::Insert { .. } => Id::new(replica, self.first),
+            OpKind::Delete { target, back: false } => target,
+            OpKind::Delete { target, back: true } => {
+                Id { seq: target.seq.saturating_sub(self.len - 1), ..target }
+            }
+        }
+    }
+
+    /// The part of it up to one of its events.
+    fn until(mut self, to: u64) -> Entry {
+        self.len = to + 1 - self.first;
+        if let OpKind::Delete { back, .. } = &mut self.kind {
+            *back &= self.len > 1;
+        }
+        self
+    }
+
     /// The rest of it behind one of its events, without the text.
     fn after(self, replica: u32, to: u64) -> Entry {
         let skip = to + 1 - self.first;
@@ -71,11 +93,8 @@ impl Entry {
         Entry { first: to + 1, len, kind, ..self }
     }
 
-    /// One entry that replaces this one and the next one, if they can be joined.
+    /// One entry that replaces this one and the one that directly follows it, if they can be joined.
     fn joined(mut self, replica: u32, first: u64, len: u64, kind: OpKind) -> Option<Entry> {
-        if self.last() + 1 != first {
-            return None;
-        }
         match (&mut self.kind, kind) {
             (OpKind::Insert { right, .. }, OpKind::Insert { left, right: next_right }) => {
                 let goes_on = left == Some(Id::new(replica, first - 1)) && *right == next_right;
@@ -124,20 +143,16 @@ struct OverflowIds(Vec<Id>);
 impl OverflowIds {
     /// Stores an id, and returns its packed form. The last entry is often rewritten with the same ids, so the
     /// last two are reused.
-    fn pack(&mut self, id: Id) -> (u32, u16) {
-        let last = self.0.len().saturating_sub(2);
-        let known = self.0[last..].iter().position(|known| *known == id);
-        let at = known.map_or(self.0.len(), |at| last + at);
+    #[cold]
+    fn pack(overflow: &mut Option<Box<OverflowIds>>, id: Id) -> (u32, u16) {
+        let ids = &mut overflow.get_or_insert_default().0;
+        let last = ids.len().saturating_sub(2);
+        let known = ids[last..].iter().position(|known| *known == id);
+        let at = known.map_or(ids.len(), |at| last + at);
         if known.is_none() {
-            self.0.push(id);
+            ids.push(id);
         }
         (at as u32 + 1, OVERFLOW)
-    }
-
-    /// Unpacks an id, whether or not it overflowed.
-    #[cold]
-    fn id(&self, seq: u32, replica: u16) -> Id {
-        if replica == OVERFLOW { self.0[seq as usize - 1] } else { Id::new(replica.into(), seq.into()) }
     }
 }
 
@@ -154,30 +169,33 @@ struct PackedEntry {
 const _: () = assert!(size_of::<PackedEntry>() == 20);
 
 impl PackedEntry {
+    #[inline]
     fn new(entry: &Entry, overflow: &mut Option<Box<OverflowIds>>) -> PackedEntry {
-        let (flags, ids) = match entry.kind {
-            OpKind::Insert { left, right } => (0, [left, right]),
+        let (flags, first, second) = match entry.kind {
+            OpKind::Insert { left, right } => (0, left, right),
             OpKind::Delete { target, back } => {
-                (if back { DELETE | BACK } else { DELETE }, [Some(target), None])
+                (if back { DELETE | BACK } else { DELETE }, Some(target), None)
             }
         };
-        let packed_ids = ids.map(|id| {
+        let mut pack = |id: Option<Id>| {
             let Some(id) = id else { return (NONE, 0) };
             match (u32::try_from(id.seq), u16::try_from(id.replica)) {
                 (Ok(seq), Ok(replica)) if replica != OVERFLOW => (seq, replica),
-                _ => overflow.get_or_insert_default().pack(id),
+                _ => OverflowIds::pack(overflow, id),
             }
-        });
-        let (seqs, replicas) = (packed_ids.map(|id| id.0), packed_ids.map(|id| id.1));
-        PackedEntry { bits: flags | entry.len << TEXT_BITS | entry.text as u64, seqs, replicas }
+        };
+        let (first, second) = (pack(first), pack(second));
+        let bits = flags | entry.len << TEXT_BITS | entry.text as u64;
+        PackedEntry { bits, seqs: [first.0, second.0], replicas: [first.1, second.1] }
     }
 
-    #[inline]
+    // Inlined, a pass over the log unpacks only the fields that it uses.
+    #[cfg_attr(not(target_family = "wasm"), inline(always))]
     fn entry(&self, first: u64, overflow: Option<&OverflowIds>) -> Entry {
         let (seqs, replicas) = (self.seqs, self.replicas);
         let id = |i: usize| match overflow {
-            None => Id::new(replicas[i].into(), seqs[i].into()),
-            Some(overflow) => overflow.id(seqs[i], replicas[i]),
+            Some(overflow) if replicas[i] == OVERFLOW => overflow.0[seqs[i] as usize - 1],
+            _ => Id::new(replicas[i].into(), seqs[i].into()),
         };
         let some = |i: usize| (seqs[i] != NONE).then(|| id(i));
         let kind = match self.is_insertion() {
@@ -215,18 +233,31 @@ struct ReplicaLog {
     text: String,
 }
 
+/// The log of a replica without operations.
+static EMPTY: LazyLock<ReplicaLog> = LazyLock::new(ReplicaLog::default);
+
 impl ReplicaLog {
-    /// The place of the entry that holds an event, or of the next one.
-    fn at(&self, seq: u64) -> usize {
-        // Usually it is the last.
-        let next = match self.firsts.last() {
+    /// How many entries start at an event or before it.
+    #[inline]
+    fn started(&self, seq: u64) -> usize {
+        // Usually all do.
+        match self.firsts.last() {
             Some(last) if *last <= seq => self.firsts.len(),
             _ => self.firsts.partition_point(|first| *first <= seq),
-        };
-        match next.checked_sub(1).and_then(|last| self.entry(last)) {
-            Some(entry) if entry.last() >= seq => next - 1,
-            _ => next,
         }
+    }
+
+    /// The entry at a place and its first event, if it lasts until `seq`. It must not start after `seq`.
+    #[inline]
+    fn reaching(&self, at: usize, seq: u64) -> Option<(&PackedEntry, u64)> {
+        let (entry, first) = (self.entries.get(at)?, *self.firsts.get(at)?);
+        (seq - first < entry.len()).then_some((entry, first))
+    }
+
+    /// The place of the entry that holds an event, or of the next one.
+    fn at(&self, seq: u64) -> usize {
+        let next = self.started(seq);
+        next.checked_sub(1).filter(|last| self.reaching(*last, seq).is_some()).unwrap_or(next)
     }
 
     #[inline]
@@ -235,9 +266,24 @@ impl ReplicaLog {
         entry.map(|(entry, first)| entry.entry(*first, self.overflow.as_deref()))
     }
 
-    /// The entry that holds an event.
-    fn of(&self, seq: u64) -> Option<Entry> {
-        self.entry(self.at(seq)).filter(|entry| entry.first <= seq)
+    /// The entry that holds an event, and its first event.
+    #[inline]
+    fn of(&self, seq: u64) -> Option<(&PackedEntry, u64)> {
+        self.reaching(self.started(seq).checked_sub(1)?, seq)
+    }
+
+    /// The last entry, if an operation that starts at this event directly follows it, and it has room to grow.
+    #[inline]
+    fn open_before(&self, seq: u64) -> Option<Entry> {
+        let (last, first) = (self.entries.last()?, *self.firsts.last()?);
+        let is_open = first + last.len() == seq && last.len() < MAX_ENTRY_LEN;
+        is_open.then(|| last.entry(first, self.overflow.as_deref()))
+    }
+
+    /// The entries from a place on, each with its first event.
+    #[inline]
+    fn from(&self, at: usize) -> impl Iterator<Item = (u64, &PackedEntry)> {
+        self.firsts.get(at..).unwrap_or_default().iter().copied().zip(self.entries.from(at))
     }
 
     /// Appends text. Long text grows by an eighth, not by doubling.
@@ -275,9 +321,8 @@ impl OpLog {
     /// Appends an operation; the operations of a replica come in the order of their numbers.
     pub(super) fn push(&mut self, at: Id, len: u64, kind: OpKind, text: &str) {
         let replica_log = self.replica_log(at.replica);
-        let last = replica_log.entries.len().checked_sub(1).and_then(|last| replica_log.entry(last));
-        let last = last.filter(|last| last.len < MAX_ENTRY_LEN);
-        let joined = last.and_then(|last| last.joined(at.replica, at.seq, len, kind));
+        let joined =
+            replica_log.open_before(at.seq).and_then(|last| last.joined(at.replica, at.seq, len, kind));
         let most = MAX_ENTRY_LEN - joined.map_or(0, |joined| joined.len - len);
         if len > most {
             let (head, tail) = text.split_at(byte_of_char(text, most as usize));
@@ -372,35 +417,30 @@ impl OpLog {
         }
     }
 
-    /// Fills in the text of all insertions; the pieces are sorted by replica and number, without gaps.
-    pub(super) fn fill<'a>(&mut self, mut pieces: impl Iterator<Item = &'a str>) {
-        let mut rest = "";
+    /// Fills in the text of all insertions, which is sorted by replica and number.
+    pub(super) fn fill(&mut self, inserted: &str) {
+        let (mut rest, mut end) = (Cutter::new(inserted), 0);
         for replica_log in &mut self.by_replica {
-            replica_log.text.clear();
+            let start = end;
             for entry in replica_log.entries.iter_mut() {
-                entry.set_text(replica_log.text.len());
-                let mut left = if entry.is_insertion() { entry.len() as usize } else { 0 };
-                while left > 0 {
-                    if rest.is_empty() {
-                        let Some(next) = pieces.next() else { break };
-                        rest = next;
-                    }
-                    let (head, tail) = rest.split_at(byte_of_char(rest, left));
-                    left -= head.chars().count();
-                    replica_log.text.push_str(head);
-                    rest = tail;
+                entry.set_text(end - start);
+                if entry.is_insertion() {
+                    end += rest.take(entry.len() as usize).len();
                 }
             }
-            // Room to grow a little, without doubling.
+            replica_log.text = inserted[start..end].to_owned();
             replica_log.firsts.shrink_to_fit();
             replica_log.entries.shrink();
-            replica_log.text.shrink_to(replica_log.text.len() * 9 / 8);
         }
     }
 
     /// The neighbours of a character as its author saw them.
     pub(super) fn origins(&self, id: Id) -> (Option<Id>, Option<Id>) {
-        match self.by_replica.get(id.replica as usize).and_then(|replica_log| replica_log.of(id.seq)) {
+        let entry = self.by_replica.get(id.replica as usize).and_then(|replica_log| {
+            let (entry, first) = replica_log.of(id.seq)?;
+            Some(entry.entry(first, replica_log.overflow.as_deref()))
+        });
+        match entry {
             Some(Entry { first, kind: OpKind::Insert { left, right }, .. }) if first == id.seq => {
                 (left, right)
             }
@@ -419,14 +459,54 @@ impl OpLog {
 
     /// The last number of the insertion that contains an event; `None` if none does.
     pub(super) fn inserted_until(&self, id: Id) -> Option<u64> {
-        let entry = self.by_replica.get(id.replica as usize)?.of(id.seq)?;
-        matches!(entry.kind, OpKind::Insert { .. }).then(|| entry.last())
+        let (entry, first) = self.by_replica.get(id.replica as usize)?.of(id.seq)?;
+        entry.is_insertion().then(|| first + entry.len() - 1)
     }
 
     pub(super) fn touches(&self, replica: u32, after: u64, to: u64) -> bool {
         self.by_replica.get(replica as usize).is_some_and(|replica_log| {
             replica_log.firsts.get(replica_log.at(after + 1)).is_some_and(|first| *first <= to)
         })
+    }
+
+    /// The event before a replica's first operation, and the last event of its last one.
+    pub(super) fn bounds(&self, replica: u32) -> Option<(u64, u64)> {
+        let ReplicaLog { firsts, entries, .. } = self.by_replica.get(replica as usize)?;
+        Some((firsts.first()? - 1, firsts.last()? + entries.last()?.len() - 1))
+    }
+
+    /// The events of a replica's operations in the longest possible ranges: the event before each, and its last.
+    pub(super) fn events(&self, replica: u32) -> impl Iterator<Item = (u64, u64)> {
+        let mut entries = self.by_replica.get(replica as usize).unwrap_or_else(|| &EMPTY).from(0);
+        let mut next = entries.next();
+        std::iter::from_fn(move || {
+            let (first, _) = next?;
+            let mut end = first;
+            while let Some((_, entry)) = next.filter(|(first, _)| *first == end) {
+                end += entry.len();
+                next = entries.next();
+            }
+            Some((first - 1, end - 1))
+        })
+    }
+
+    /// The operations of a replica, cut to the events after `after` and up to `to`, without their text.
+    #[inline]
+    pub(super) fn within(&self, replica: u32, after: u64, to: u64) -> impl Iterator<Item = Entry> {
+        let replica_log =
+            self.by_replica.get(replica as usize).filter(|_| after < to).unwrap_or_else(|| &EMPTY);
+        let mut entries = replica_log.from(replica_log.at(after + 1));
+        std::iter::from_fn(
+            #[cfg_attr(not(target_family = "wasm"), inline(always))]
+            move || {
+                let (first, packed) = entries.next().filter(|(first, _)| *first <= to)?;
+                let mut entry = packed.entry(first, replica_log.overflow.as_deref());
+                if first <= after {
+                    entry = entry.after(replica, after);
+                }
+                Some(if entry.last() > to { entry.until(to) } else { entry })
+            },
+        )
     }
 
     /// The operations of a replica with events after `after` and up to `to`, uncut, each with its text.

@@ -197,6 +197,15 @@ impl Text {
         }
     }
 
+    /// Inserts one character into a text that was never written, and deletes it again. `first` is the first of the two
+    /// events.
+    pub(crate) fn mark_as_created(&mut self, first: Dot, marker: &str) {
+        let mut draft = Box::new(Draft::new(first.replica));
+        draft.insert(first.seq, 0, marker, 1);
+        draft.delete(first.seq + 1, 0, 1);
+        self.0 = Representation::Draft(draft);
+    }
+
     /// Deletes `len` characters from `pos` on for `author`; the events are those from `first` on.
     pub(crate) fn delete(&mut self, author: ReplicaId, first: u64, pos: usize, len: usize) {
         match &mut self.0 {
@@ -248,6 +257,12 @@ impl Text {
 
     /// Gives a short text its smallest representation. Does nothing to a long text, and takes bounded time.
     pub(crate) fn pack(&mut self) {
+        if let Representation::Draft(draft) = &self.0
+            && let Some(created) = draft.as_created().filter(|created| created.content.1.len() <= MAX_SHORT)
+        {
+            self.0 = Representation::Packed(Box::new(Packed::of_created(created)));
+            return;
+        }
         match &mut self.0 {
             Representation::Appended(appended) => return appended.shrink(),
             Representation::Packed(packed) => return packed.shrink(),

@@ -66,15 +66,15 @@ impl Rope {
         let (mut piece, before) = self.tree.find(Unit::Chars, pos);
         let mut byte = self.pieces[piece].byte(pos - before);
         while !text.is_empty() {
-            let (block, rest) = text.split_at(boundary(text, MAX_PIECE));
-            while self.pieces[piece].text.len() + block.len() > MAX_PIECE {
-                (piece, byte) = self.make_room(piece, byte, block.len());
+            let (slice, rest) = text.split_at(boundary(text, MAX_PIECE));
+            while self.pieces[piece].text.len() + slice.len() > MAX_PIECE {
+                (piece, byte) = self.make_room(piece, byte, slice.len());
             }
-            let count = Extent::of(block);
-            self.pieces[piece].text.insert_str(byte, block);
+            let count = Extent::of(slice);
+            self.pieces[piece].text.insert_str(byte, slice);
             self.pieces[piece].chars += count.chars();
             self.tree.add(piece, count);
-            byte += block.len();
+            byte += slice.len();
             text = rest;
         }
     }

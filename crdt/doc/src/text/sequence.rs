@@ -8,10 +8,12 @@
 //! |---|---|
 //! | `chunk.rs` | character ids, runs and chunks |
 //! | `id_index.rs` | maps ids to chunks |
+//! | `by_number.rs` | sorts values by id |
 //! | `pending_edit.rs` | buffers consecutive keystrokes before they enter the sequence |
 //! | `tombstones.rs` | queries that include deleted characters |
 //! | `redeleted.rs` | skips ranges that were deleted more than once |
 
+pub(super) mod by_number;
 pub(super) mod chunk;
 pub(super) mod id_index;
 pub(super) mod pending_edit;
@@ -25,7 +27,8 @@ use smallvec::SmallVec;
 use super::rope::btree::{BTree, push};
 use super::rope::metrics::{Extent, Unit, boundary, byte_of_char};
 use super::rope::view::Pieces;
-use chunk::{Chunk, Id, MAX_BYTES, MAX_RUN, Run, Spot, by_number};
+use by_number::ByNumber;
+use chunk::{Chunk, Id, MAX_BYTES, MAX_RUN, Run, Spot};
 use crdt_core::util::sort::LeanSort;
 use id_index::IdIndex;
 
@@ -283,10 +286,13 @@ impl Sequence {
         if !std::mem::take(&mut self.is_unindexed) {
             return;
         }
-        let runs = self.chunks.iter().zip(0_u32..).flat_map(|(chunk, number)| {
-            chunk.runs.iter().map(move |run| (run.first(), (run.len() as u32, number)))
-        });
-        for (replica, runs) in (0..).zip(by_number(runs)) {
+        let mut runs = ByNumber::new();
+        for (chunk, number) in self.chunks.iter().zip(0_u32..) {
+            for run in &chunk.runs {
+                runs.push(run.first(), (run.len() as u32, number));
+            }
+        }
+        for (replica, runs) in (0..).zip(runs.sorted()) {
             for (first, (len, chunk)) in runs {
                 self.note(Id::new(replica, first), first + u64::from(len) - 1, chunk as usize);
             }
@@ -312,12 +318,12 @@ impl Sequence {
             return self.insert_short(place, first, chained, (text, Extent::of(text)));
         }
         let mut rest = text;
-        let blocks = std::iter::from_fn(|| {
-            let (block, after) = rest.split_at(boundary(rest, MAX_BYTES));
+        let slices = std::iter::from_fn(|| {
+            let (slice, after) = rest.split_at(boundary(rest, MAX_BYTES));
             rest = after;
-            (!block.is_empty()).then(|| (block, Extent::of(block)))
+            (!slice.is_empty()).then(|| (slice, Extent::of(slice)))
         });
-        self.insert_long(place, first, chained, blocks);
+        self.insert_long(place, first, chained, slices);
     }
 
     /// Inserts characters at a place; [`fill`](Self::fill) adds their text later.
@@ -325,8 +331,8 @@ impl Sequence {
         if len <= MAX_RUN {
             return self.insert_short(place, first, chained, ("", Extent::of_chars(len)));
         }
-        let block = |from: usize| ("", Extent::of_chars(MAX_BYTES.min(len - from)));
-        self.insert_long(place, first, chained, (0..len).step_by(MAX_BYTES).map(block));
+        let slice = |from: usize| ("", Extent::of_chars(MAX_BYTES.min(len - from)));
+        self.insert_long(place, first, chained, (0..len).step_by(MAX_BYTES).map(slice));
     }
 
     fn insert_short(&mut self, place: Place, first: Id, chained: bool, (text, count): (&str, Extent)) {
@@ -347,21 +353,21 @@ impl Sequence {
         self.cut(place.chunk);
     }
 
-    /// Inserts a long text: each block becomes a chunk of its own.
+    /// Inserts a long text: each slice becomes a chunk of its own.
     fn insert_long<'a>(
         &mut self,
         place: Place,
         mut first: Id,
         mut chained: bool,
-        blocks: impl Iterator<Item = (&'a str, Extent)>,
+        slices: impl Iterator<Item = (&'a str, Extent)>,
     ) {
         let mut chunk = place.chunk;
         self.cut_at(place);
-        for (block, count) in blocks {
+        for (slice, count) in slices {
             let end = first.plus(count.chars() as u64);
             self.tree.add(chunk, count);
             chunk = self.tree.split(chunk, count);
-            push(&mut self.chunks, Chunk::of(Run::new(first, count.chars(), chained), block));
+            push(&mut self.chunks, Chunk::of(Run::new(first, count.chars(), chained), slice));
             self.note(first, end.seq - 1, chunk);
             (first, chained) = (end, true);
         }
@@ -396,13 +402,19 @@ impl Sequence {
     }
 
     /// Splits a chunk that has grown too big, repeatedly if necessary.
+    #[inline]
     fn cut(&mut self, chunk: usize) {
         if self.chunks[chunk].is_big() {
-            let rest = self.chunks[chunk].split();
-            let new = self.put_behind(chunk, rest);
-            self.cut(chunk);
-            self.cut(new);
+            self.halve(chunk);
         }
+    }
+
+    #[inline(never)]
+    fn halve(&mut self, chunk: usize) {
+        let rest = self.chunks[chunk].split();
+        let new = self.put_behind(chunk, rest);
+        self.cut(chunk);
+        self.cut(new);
     }
 
     /// Splits a chunk at a place; what is behind it goes into a new chunk.

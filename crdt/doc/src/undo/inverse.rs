@@ -286,8 +286,8 @@ fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
             let elements = state.elements(path);
             elements.into_iter().for_each(|element| restore_element_into(state, path, element, all));
         }
-        (ContainerType::Map, container) => {
-            let keys = state.keys_below(path, container.and_then(Container::children));
+        (ContainerType::Map, _) => {
+            let keys = state.keys_below(path);
             for keys in keys.chunk_by(|a, b| a.name == b.name) {
                 if keys.iter().any(|key| would_double(state, &path.child(key.clone()))) {
                     all.extend(Inverse::restore_key(state, path, &keys[0].name));

@@ -4,6 +4,7 @@ mod by_replica;
 mod runs;
 
 use alloc::format;
+use alloc::vec::Vec;
 use core::fmt;
 
 use smallvec::SmallVec;
@@ -66,15 +67,38 @@ impl DotRanges {
     #[doc(hidden)]
     #[inline]
     pub fn run_from(&self, dot: Dot) -> Option<u64> {
-        let (after, to) = self.ranges.get(dot.replica)?.ending_from(dot.seq).next()?;
+        let (after, to) = self.ranges.get(dot.replica)?.first_ending_from(dot.seq)?;
         (after < dot.seq).then_some(to)
     }
 
     /// The dot of a set with exactly one.
-    pub(crate) fn only_dot(&self) -> Option<Dot> {
-        let (replica, runs) = self.ranges.iter().next().filter(|_| self.ranges.len() == 1)?;
+    #[doc(hidden)]
+    #[inline]
+    pub fn only_dot(&self) -> Option<Dot> {
+        let span = self.only_span()?;
+        (span.after + 1 == span.to).then_some(Dot::new(span.replica, span.to))
+    }
+
+    /// The set of the dots in a run.
+    #[doc(hidden)]
+    #[inline]
+    pub fn of(span: Span) -> DotRanges {
+        if span.after >= span.to {
+            return DotRanges::new();
+        }
+        DotRanges { ranges: ByReplica::One((span.replica, Runs::One((span.after, span.to)))) }
+    }
+
+    /// The run that the set consists of, if it has exactly one.
+    #[inline]
+    pub(crate) fn only_span(&self) -> Option<Span> {
+        let (replica, runs) = match &self.ranges {
+            ByReplica::One((replica, runs)) => (*replica, runs),
+            ranges if ranges.len() == 1 => ranges.iter().next()?,
+            _ => return None,
+        };
         let (after, to) = runs.only()?;
-        (after + 1 == to).then_some(Dot::new(replica, to))
+        Some(Span { replica, after, to })
     }
 
     /// Whether the set has a dot of this replica.
@@ -94,6 +118,7 @@ impl DotRanges {
     /// Adds a run of dots, and merges it with the ranges that it touches.
     ///
     /// This takes `O(log ranges)` time, and shifts at most a few hundred other runs.
+    #[inline]
     pub fn insert_span(&mut self, span: Span) {
         if span.after >= span.to {
             return;
@@ -105,7 +130,11 @@ impl DotRanges {
     }
 
     /// Adds all dots of another set.
+    #[inline]
     pub fn extend(&mut self, other: &DotRanges) {
+        if let Some(span) = other.only_span() {
+            return self.insert_span(span);
+        }
         for (replica, runs) in other.ranges.iter() {
             self.extend_runs(replica, runs);
         }
@@ -116,6 +145,13 @@ impl DotRanges {
     pub fn united(self, mut more: DotRanges) -> DotRanges {
         more.extend(&self);
         more
+    }
+
+    fn insert_all(&mut self, mut spans: Vec<Span>) {
+        spans.lean_sort_unstable();
+        for span in spans {
+            self.insert_span(span);
+        }
     }
 
     fn extend_runs(&mut self, replica: ReplicaId, runs: &Runs) {
@@ -133,6 +169,7 @@ impl DotRanges {
 
     /// The parts of a run that are in the set, in order.
     #[doc(hidden)]
+    #[inline]
     pub fn parts(&self, span: Span) -> impl Iterator<Item = Span> + '_ {
         let runs = self.ranges.get(span.replica).map(|runs| runs.ending_from(span.after.saturating_add(1)));
         let runs = runs.unwrap_or_default().take_while(move |(after, _)| *after < span.to);
@@ -162,9 +199,19 @@ impl DotRanges {
     /// Iterates over the runs of dots, sorted by replica and sequence number.
     #[inline]
     pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
-        self.ranges
-            .iter()
-            .flat_map(|(replica, ranges)| ranges.iter().map(move |(after, to)| Span { replica, after, to }))
+        let mut replicas = self.ranges.iter();
+        let mut replica = ReplicaId::MIN;
+        let mut runs = runs::Iter::default();
+        core::iter::from_fn(move || {
+            loop {
+                if let Some((after, to)) = runs.next() {
+                    return Some(Span { replica, after, to });
+                }
+                let (next, its_runs) = replicas.next()?;
+                replica = next;
+                runs = its_runs.iter();
+            }
+        })
     }
 
     /// Returns `true` if `version` contains every dot of the set.
@@ -173,6 +220,7 @@ impl DotRanges {
     }
 
     /// Returns `true` if the set contains every dot of `span`.
+    #[inline]
     pub fn contains_span(&self, span: Span) -> bool {
         span.after >= span.to
             || self.run_from(Dot::new(span.replica, span.after + 1)).is_some_and(|end| end >= span.to)
@@ -180,7 +228,16 @@ impl DotRanges {
 
     /// Returns `true` if the sets have a dot in common, in `O(ranges · log ranges)` time.
     pub fn intersects(&self, other: &DotRanges) -> bool {
-        self.iter_ranges().any(|span| other.parts(span).next().is_some())
+        self.iter_ranges().any(|span| other.overlaps(span))
+    }
+
+    /// Whether any dot of a span is in the set.
+    #[doc(hidden)]
+    #[inline]
+    pub fn overlaps(&self, span: Span) -> bool {
+        let runs = self.ranges.get(span.replica);
+        let next = runs.and_then(|runs| runs.first_ending_from(span.after.saturating_add(1)));
+        next.is_some_and(|(after, _)| after < span.to)
     }
 
     /// Moves the runs of a replica that have no gap before them into `version`.
@@ -208,10 +265,17 @@ fn settle(replica: ReplicaId, runs: &mut Runs, version: &mut VersionVector) -> b
 /// Collects spans in `O(n log n)` time. They may overlap and come in any order.
 impl FromIterator<Span> for DotRanges {
     fn from_iter<I: IntoIterator<Item = Span>>(spans: I) -> Self {
-        let mut spans: SmallVec<[Span; 4]> = spans.into_iter().collect();
-        spans.lean_sort_unstable();
-        let mut set = DotRanges::new();
-        spans.into_iter().for_each(|span| set.insert_span(span));
+        let mut spans = spans.into_iter();
+        let Some(first) = spans.next() else { return DotRanges::new() };
+        let mut set = DotRanges::of(first);
+        // A few spans are inserted as they come. Many are sorted first, so that each goes to the end.
+        for _ in 0..3 {
+            match spans.next() {
+                Some(span) => set.insert_span(span),
+                None => return set,
+            }
+        }
+        set.insert_all(spans.collect());
         set
     }
 }
@@ -261,7 +325,10 @@ impl Decode for DotRanges {
         let mut set = DotRanges::new();
         let n = if r.is_compact() {
             match r.values()? {
-                (_, Some(dot)) => return Ok(core::iter::once(dot).collect()),
+                (_, Some(dot)) => {
+                    set.insert(dot);
+                    return Ok(set);
+                }
                 (n, None) => n,
             }
         } else {

@@ -163,7 +163,7 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     /// The result saturates at `i64::MAX`. It is also clamped to `MIN`; [`overspent`](Self::overspent) tells by how
     /// much.
     pub fn get(&self) -> i64 {
-        self.0.sum.saturating_add(MIN.into()).clamp(MIN.into(), i64::MAX.into()) as i64
+        self.0.sum.get().saturating_add(MIN.into()).clamp(MIN.into(), i64::MAX.into()) as i64
     }
 
     /// Returns how much more was subtracted than added, which [`get`](Self::get) does not show.
@@ -190,7 +190,7 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn overspent(&self) -> u64 {
-        at_least_zero(self.0.sum.saturating_neg())
+        at_least_zero(self.0.sum.get().saturating_neg())
     }
 
     /// Returns how many more rights `replica` has spent than it had. Unlike [`overspent`](Self::overspent), this

@@ -48,7 +48,7 @@ impl GCounter {
 
     /// Returns the sum over all replicas.
     pub fn get(&self) -> u64 {
-        u64::try_from(self.0.sum).unwrap_or(u64::MAX)
+        u64::try_from(self.0.sum.get()).unwrap_or(u64::MAX)
     }
 
     /// Iterates over each replica's total, in order of replica id.

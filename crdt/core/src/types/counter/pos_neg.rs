@@ -61,7 +61,7 @@ impl PnCounter {
 
     /// Returns the sum over all replicas, saturating at the bounds of `i64`.
     pub fn get(&self) -> i64 {
-        self.0.sum.clamp(i64::MIN.into(), i64::MAX.into()) as i64
+        self.0.sum.get().clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
 
     /// Iterates over each replica's net total, in order of replica id.

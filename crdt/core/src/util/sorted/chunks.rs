@@ -64,8 +64,8 @@ fn limit(len: usize) -> usize {
 /// Returns by how many items a chunk with this many grows when it has no room.
 #[inline]
 fn growth(len: usize) -> usize {
-    // Many maps never have more than one entry.
-    if len == 0 { 1 } else { len.clamp(3, MAX_GROWTH) }
+    // Many maps never have more than one or two entries.
+    if len < 2 { 1 } else { len.clamp(3, MAX_GROWTH) }
 }
 
 impl<T> Chunks<T> {

@@ -25,6 +25,11 @@ impl<K, V> SortedMap<K, V> {
         SortedMap { entries: Chunks::new() }
     }
 
+    /// An empty map with room for some of this many entries.
+    pub fn expecting(entries: usize) -> Self {
+        SortedMap { entries: Chunks::One(Vec::with_capacity(entries.min(16))) }
+    }
+
     /// Builds a map from entries with sorted, unique keys, in `O(n)` time and without spare capacity.
     pub fn from_sorted(entries: Vec<(K, V)>) -> Self {
         SortedMap { entries: Chunks::from_vec(entries) }
@@ -50,6 +55,15 @@ impl<K, V> SortedMap<K, V> {
     /// Removes all entries, and frees their memory.
     pub fn clear(&mut self) {
         self.entries = Chunks::new();
+    }
+
+    /// Removes all entries. A small map keeps its memory.
+    #[inline]
+    pub fn clear_and_keep_room(&mut self) {
+        match &mut self.entries {
+            Chunks::One(entries) => entries.clear(),
+            Chunks::Many(_) => self.clear(),
+        }
     }
 
     /// Iterates over the entries, in the order of their keys.

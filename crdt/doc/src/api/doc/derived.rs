@@ -5,7 +5,7 @@ use crdt_core::{ApplyError, Delta, Hlc, ReplicaId, Replicated, VersionVector};
 use super::Doc;
 use crate::api::edit::Tx;
 use crate::derived::Family;
-use crate::merge::apply_stored;
+use crate::merge::apply_in_transaction;
 use crate::merge::diff::Diff;
 use crate::observers::Observers;
 use crate::state::State;
@@ -37,12 +37,12 @@ impl Doc {
 
     /// Adds derived events in the middle of a transaction. The caller tells the recorder what they change.
     pub(crate) fn add_derived(&mut self, events: &Delta) -> Result<(), ApplyError> {
-        apply_stored(&mut self.state, &mut Observers::default(), events).map(drop)
+        apply_in_transaction(&mut self.state, &mut Observers::default(), events).map(drop)
     }
 
     /// Like [`add_derived`](Self::add_derived), for events whose effect the transaction reports as its own.
     #[cfg(feature = "serde")]
     pub(crate) fn add_derived_visibly(&mut self, events: &Delta) -> Result<(), ApplyError> {
-        crate::merge::apply_in_transaction(&mut self.state, &mut self.observers, events).map(drop)
+        apply_in_transaction(&mut self.state, &mut self.observers, events).map(drop)
     }
 }

@@ -67,7 +67,7 @@ impl Doc {
     ) -> R {
         self.observers.begin_transaction(origin, now_ms);
         let result = self.run(now_ms, edit);
-        self.observers.commit_transaction(&self.state, origin, now_ms);
+        self.observers.commit_transaction(&mut self.state, origin, now_ms);
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
@@ -170,7 +170,7 @@ impl Doc {
     ) -> Inverses {
         self.observers.begin_undo();
         let result = self.run(now_ms, edit);
-        let inverses = self.observers.end_undo(&self.state, origin);
+        let inverses = self.observers.end_undo(&mut self.state, origin);
         result.unwrap_or_else(|panic| resume_unwind(panic));
         inverses
     }
@@ -205,7 +205,7 @@ impl Doc {
             self.add_to_history(self.history.is_some().then(|| backup.version().clone()));
         }
         self.backup.put(backup);
-        self.observers.commit_transaction(&self.state, origin, now_ms);
+        self.observers.commit_transaction(&mut self.state, origin, now_ms);
     }
 
     fn roll_back(&mut self, Attempt { mut backup, inverses }: Attempt, now_ms: u64) {
@@ -214,6 +214,7 @@ impl Doc {
             let earlier = backup.rebuild(&self.state);
             self.state.roll_back_to(earlier);
         }
+        self.state.nodes_mut().sweep();
         self.backup.put(backup);
     }
 }
@@ -263,7 +264,7 @@ impl OpenTransaction {
                     doc.state.expire();
                 }
                 doc.add_to_history(before);
-                doc.observers.commit_transaction(&doc.state, &self.origin, self.now_ms);
+                doc.observers.commit_transaction(&mut doc.state, &self.origin, self.now_ms);
             }
         }
     }

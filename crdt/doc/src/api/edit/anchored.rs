@@ -12,7 +12,7 @@ use crate::value::Scalar;
 impl TextMut<'_> {
     /// The id that the next event gets.
     pub(crate) fn next_event(&self) -> Dot {
-        self.edit.state.next_event()
+        self.edit.state.next_event(1)
     }
 
     /// The time of the transaction, in milliseconds.
@@ -60,8 +60,9 @@ impl TextMut<'_> {
 
     /// Has an undo write marks before it reverts the edits so far.
     pub(crate) fn mark_on_undo(&mut self, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)>) {
+        let path = self.path();
         if let Some(recorder) = self.edit.recorder.as_mut().filter(|_| !marks.is_empty()) {
-            recorder.inverse(Inverse::Marks { path: self.path.clone(), marks });
+            recorder.inverse(Inverse::Marks { path, marks });
         }
     }
 }

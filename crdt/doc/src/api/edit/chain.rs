@@ -1,17 +1,17 @@
 //! The `into_` methods of the handles, which consume a handle instead of borrowing it.
 //!
 //! The result of such a method borrows the transaction, so the end of a chain can be kept in a variable or
-//! returned from a function. Each calls the borrowing method, and moves its own place to the resulting path.
+//! returned from a function. Each calls the borrowing method, and moves its own place to the resulting node.
 
 use crdt_core::tree::NodeId;
 
 use super::{CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, Place, SetMut, TextMut, TreeMut};
-use crate::state::path::Path;
+use crate::state::nodes::NodeIdx;
 
-/// A handle that edits the container at one path.
+/// A handle that edits the container at one node.
 trait Handle<'a> {
     fn at(place: Place<'a>) -> Self;
-    fn into_path(self) -> Path;
+    fn into_node(self) -> NodeIdx;
 }
 
 macro_rules! handles {
@@ -21,8 +21,8 @@ macro_rules! handles {
                 $handle(place)
             }
 
-            fn into_path(self) -> Path {
-                self.0.path
+            fn into_node(self) -> NodeIdx {
+                self.0.node
             }
         })*
     };
@@ -35,8 +35,8 @@ impl<'a> Handle<'a> for TextMut<'a> {
         place.into_text()
     }
 
-    fn into_path(self) -> Path {
-        self.path.clone()
+    fn into_node(self) -> NodeIdx {
+        self.node
     }
 }
 
@@ -56,8 +56,8 @@ macro_rules! consuming {
     (@type Option $handle:ident) => { Option<$handle<'a>> };
     (@type $handle:ident) => { $handle<'a> };
     (@body $self:ident $handle:ident) => {{
-        let path = $handle.into_path();
-        Handle::at(Place { path, ..$self.0 })
+        let node = $handle.into_node();
+        Handle::at(Place { node, ..$self.0 })
     }};
     (@body $self:ident $handle:ident $inner:ident) => {{
         let handle = $handle?;

@@ -9,6 +9,7 @@ use crdt_core::{Dot, Hlc};
 use super::derived::{derive_at, version_of};
 use super::{Place, TextMut};
 use crate::derived::{Family, Purpose};
+use crate::recorder::Subject;
 use crate::state::generation::Generation;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::text::TextPatch;
@@ -40,21 +41,27 @@ impl Place<'_> {
 
     /// Enables or disables the flag at this place.
     pub(crate) fn set_flag(&mut self, enable: bool) {
-        let (plain, is_enable_wins) = (self.state().plain_boolean(&self.path), self.is(ContainerType::Flag));
-        if plain.is_some() && !is_enable_wins {
+        if self.plain_boolean().is_some() && !self.is(ContainerType::Flag) {
             self.beside(ContainerType::Register).clear(); // it would hide the flag
         }
         self.flag(enable);
         // A disabled flag hides nothing.
-        if !enable && self.state().plain_boolean(&self.path) == Some(true) {
+        if !enable && self.plain_boolean() == Some(true) {
             self.beside(ContainerType::Register).put(false.into());
         }
     }
 
+    fn plain_boolean(&self) -> Option<bool> {
+        self.may_share_name_with(ContainerType::Register).then(|| self.state().plain_boolean(&self.path()))?
+    }
+
     pub(super) fn convert_string(&mut self) {
-        let Some(string) = self.state().plain_string(&self.path).map(str::to_owned) else { return };
+        if !self.may_share_name_with(ContainerType::Register) {
+            return;
+        }
+        let Some(string) = self.state().plain_string(&self.path()).map(str::to_owned) else { return };
         let fill = |text: Place<'_>| text.into_text().insert(0, &string);
-        if self.path.keys().last().and_then(Key::item_name).is_some() {
+        if self.key().item_name().is_some() {
             self.convert_element(&fill);
         } else {
             self.convert_entry(&fill);
@@ -62,14 +69,17 @@ impl Place<'_> {
     }
 
     pub(super) fn convert_integer(&mut self) {
-        if let Some(n) = self.state().plain_integer(&self.path).filter(|n| *n != 0) {
+        if self.may_share_name_with(ContainerType::Register)
+            && let Some(n) = self.state().plain_integer(&self.path()).filter(|n| *n != 0)
+        {
             self.convert_entry(&|mut counter| counter.add(n));
         }
     }
 
     /// Moves the plain value under a key to a container in a new generation, and this place with it.
     fn convert_entry(&mut self, fill: &dyn Fn(Place<'_>)) {
-        let Some(((above, key), (source, stamp))) = self.path.parent().zip(self.plain_write()) else {
+        let path = self.path();
+        let Some(((above, key), (source, stamp))) = path.parent().zip(self.plain_write()) else {
             return;
         };
         let (map, ty, Some(key)) = (Path::from(above), key.ty, key.name.as_str().map(str::to_owned)) else {
@@ -77,7 +87,7 @@ impl Place<'_> {
         };
         if stamp == Hlc::ZERO {
             // A default must not start a generation, which would hide a container that others have written there.
-            if self.copy_plain(&self.path.clone(), source, fill) {
+            if self.copy_plain(&path, source, fill) {
                 self.undoable_if_own(&[], |place| place.beside(ContainerType::Register).clear());
             }
             return;
@@ -86,15 +96,15 @@ impl Place<'_> {
             Generation::greatest(self.state().children(&map), &key).replaced(stamp, source.replica);
         let target = map.child(Key::new(Name::in_generation(&key, generation), ty));
         if self.copy_plain(&target, source, fill) {
-            self.undoable_if_own(&[source], |place| place.at(map).renew(&key, generation));
-            self.path = target;
+            self.undoable_if_own(&[source], |place| place.at(&map).renew(&key, generation));
+            self.node = self.at(&target).node;
         }
     }
 
     /// Turns the string of a list element into its text. An element has no generations.
     fn convert_element(&mut self, fill: &dyn Fn(Place<'_>)) {
         let Some((source, _)) = self.plain_write() else { return };
-        if self.copy_plain(&self.path.clone(), source, fill) {
+        if self.copy_plain(&self.path(), source, fill) {
             self.undoable_if_own(&[], |place| {
                 place.beside(ContainerType::Present).hold(ContainerType::Text);
                 place.beside(ContainerType::Register).clear();
@@ -105,14 +115,18 @@ impl Place<'_> {
     /// Turns a list of plain values into the set at this place. Sets merge whatever each replica has seen of the list,
     /// so they need no generation.
     fn convert_list(&mut self) {
-        let members: Vec<Scalar> = self.state().plain_members(&self.path).into_iter().cloned().collect();
+        if !self.may_share_name_with(ContainerType::List) {
+            return;
+        }
+        let path = self.path();
+        let members: Vec<Scalar> = self.state().plain_members(&path).into_iter().cloned().collect();
         if members.is_empty() {
             return;
         }
-        let (path, mut sources) = (self.path.clone(), Vec::new());
+        let mut sources = Vec::new();
         self.state().for_each_event(&path.beside(ContainerType::List), &mut |event| sources.push(event));
         if let Some((recorder, state)) = self.doc.recording() {
-            recorder.set(&path, state.root(), &members.iter().collect::<Vec<_>>());
+            recorder.set(Subject::of(state, self.node), &members.iter().collect::<Vec<_>>());
         }
         let fill = |mut set: Place<'_>| members.iter().for_each(|member| set.member(member.clone(), true));
         let family = Family::new(Purpose::Conversion, &path.to_bytes());
@@ -134,7 +148,7 @@ impl Place<'_> {
 
     /// The event and timestamp of the plain value that is shown under the name of this place.
     fn plain_write(&self) -> Option<(Dot, Hlc)> {
-        self.state().shown_register(&self.path)?.latest().map(|(event, stamp, _)| (event, stamp))
+        self.state().shown_register(&self.path())?.latest().map(|(event, stamp, _)| (event, stamp))
     }
 
     /// Copies the plain value that `source` has written to the container at a path.
@@ -149,13 +163,14 @@ impl Place<'_> {
         }
         let is_copied = self.add_derived(path, &copy).is_some();
         // Text patches continue from the old plain string, unless listeners have not heard of that string yet.
-        let register = self.path.beside(ContainerType::Register);
+        let register = self.beside(ContainerType::Register).node;
+        let copy = self.at(path).node;
         if let Some((recorder, state)) = self.doc.recording()
             && is_copied
-            && recorder.has_touched(&register)
+            && recorder.has_touched(register)
             && let Some(text) = state.texts().get(path).filter(|text| !text.is_empty())
         {
-            recorder.text(path, TextPatch::Insert { pos: text.extent_to(0), text: text.to_string() });
+            recorder.text(copy, TextPatch::Insert { pos: text.extent_to(0), text: text.to_string() });
         }
         is_copied
     }
@@ -167,7 +182,7 @@ impl Place<'_> {
         let Some(earlier) = self.swap_inverses(Inverses::default()) else { return edit(self) };
         edit(self);
         let reverts = self.swap_inverses(earlier).unwrap_or_default().into_reverts();
-        self.undoable(|place| is_own.then(|| Inverse::Conversion { path: place.path.clone(), reverts }));
+        self.undoable(|place| is_own.then(|| Inverse::Conversion { path: place.path(), reverts }));
     }
 
     /// Replaces the inverses that have been recorded, if any are being recorded.

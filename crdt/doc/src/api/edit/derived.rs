@@ -5,6 +5,7 @@ use crdt_core::{Delta, Dot, ReplicaId, VersionVector};
 use super::{Place, Tx};
 use crate::api::doc::derived::derive;
 use crate::derived::Family;
+use crate::recorder::Subject;
 use crate::state::path::Path;
 #[cfg(feature = "serde")]
 use crate::{
@@ -29,10 +30,11 @@ impl Place<'_> {
     /// Adds the default that `fill` writes under a key of this map, unless the document has had it before.
     #[cfg(feature = "serde")]
     pub(crate) fn write_default(&mut self, key: &str, fill: &dyn Fn(Place<'_>)) {
-        let entry = self.state().child_path(&self.path, Key::new(key, ContainerType::Map));
-        let generation = self.state().current_name(&self.path, key).generation();
+        let path = self.path();
+        let entry = self.state().child_path(&path, Key::new(key, ContainerType::Map));
+        let generation = Generation::current(Some(self.node()), key);
         let family = Family::new(Purpose::Default, &entry.to_bytes());
-        let events = derive_at(family, &self.path, &version_of(self.path.items()), &|mut map| {
+        let events = derive_at(family, &path, &version_of(path.items()), &|mut map| {
             if generation != Generation::FIRST {
                 Existence::Resume(generation).run(map.child(Key::generation_of(key)));
             }
@@ -51,8 +53,9 @@ impl Place<'_> {
 
     /// Adds derived events that change the container at a path. Returns their author, if the document has them now.
     pub(super) fn add_derived(&mut self, path: &Path, events: &Delta) -> Option<ReplicaId> {
+        let node = self.at(path).node;
         if let Some((recorder, state)) = self.doc.recording().filter(|_| !path.is_text()) {
-            recorder.touch(path, recorder.before(path, state.root()));
+            recorder.touch(node, recorder.old_value(Subject::of(state, node)));
         }
         self.doc.add_derived(events).ok()?;
         events.spans.first().map(|span| span.replica)
@@ -66,7 +69,7 @@ pub(super) fn derive_at(
     parents: &VersionVector,
     fill: &dyn Fn(Place<'_>),
 ) -> Delta {
-    derive(family, parents, &|tx: &mut Tx<'_>| fill(tx.0.0.at(path.clone())))
+    derive(family, parents, &|tx: &mut Tx<'_>| fill(tx.0.0.at(path)))
 }
 
 pub(super) fn version_of(events: impl IntoIterator<Item = Dot>) -> VersionVector {

@@ -9,11 +9,14 @@ use crdt_core::dots::DotStore;
 use crdt_core::register::LwwRegister;
 use crdt_core::{Dot, Hlc, ReplicaId};
 
-use super::{ListMut, Place, Spot, Tx};
+use super::{ListMut, Place, Tx};
 use crate::api::undo::run;
+use crate::recorder::Subject;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
-use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::state::list::PLACEHOLDER;
+use crate::state::nodes::{Bounds, NodeIdx, Nodes};
+use crate::state::path::{ContainerType, Key, Name};
 use crate::undo::ids::IdMap;
 use crate::undo::inverse::{Existence, Inverse};
 use crate::value::Scalar;
@@ -30,24 +33,18 @@ pub(crate) enum Restored {
 impl Existence {
     /// Makes the edit.
     pub(crate) fn run(self, mut place: Place<'_>) {
-        let Some((above, key)) = place.path.parent().map(|(above, key)| (Path::from(above), key.clone()))
-        else {
-            return;
-        };
+        let Some(parent) = place.nodes().parent(place.node) else { return };
+        let key = place.key().clone();
         match (self, key.item_name()) {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
             (Existence::Keep, ..) => place.set_marker(),
             (Existence::Created | Existence::DeleteKey(_), ..) if place.yield_to_rival() => {}
-            (Existence::Created, ..) => {
-                place.undoable(|place| Some(Existence::Uncreated.at(place.path.clone())))
-            }
-            (Existence::Uncreated, ..) => {
-                place.undoable(|place| Some(Existence::Created.at(place.path.clone())))
-            }
+            (Existence::Created, ..) => place.undoable(|place| Some(Existence::Uncreated.at(place.path()))),
+            (Existence::Uncreated, ..) => place.undoable(|place| Some(Existence::Created.at(place.path()))),
             (Existence::DeleteKey(created), _) => {
-                let (mut map, key) = (place.at(above), key.name.as_str().unwrap_or_default());
-                let [current, greatest] = [Generation::current, Generation::greatest]
-                    .map(|read| read(map.state().children(&map.path), key));
+                let mut map = place.at_node(parent);
+                let key = key.name.as_str().unwrap_or_default();
+                let (current, greatest) = Generation::current_and_greatest(Some(map.node()), key);
                 // Otherwise others have deleted the value already, and may be writing a new one.
                 if current.continues(created) {
                     map.renew(key, greatest.deleted().restoring(current));
@@ -56,11 +53,14 @@ impl Existence {
             (Existence::Resume(generation), ..) if place.container().is_none() => {
                 place.set_generation(generation);
             }
-            (Existence::DeleteElement, Some(element)) if place.state().index(&above, element).is_some() => {
-                ListMut(place.at(above)).delete_element(element);
+            (Existence::DeleteElement, Some(element)) => {
+                let mut list = ListMut(place.at_node(parent));
+                if list.has(element) {
+                    list.delete_element(element);
+                }
             }
             (Existence::ElementRestored, ..) => {
-                place.undoable(|place| Some(Existence::DeleteElement.at(place.path.clone())));
+                place.undoable(|place| Some(Existence::DeleteElement.at(place.path())));
             }
             _ => {}
         }
@@ -68,11 +68,16 @@ impl Existence {
 }
 
 impl Place<'_> {
+    /// The name that a key of this map has now.
+    fn current_name(&self, key: &str) -> Name {
+        Name::in_generation(key, Generation::current(Some(self.node()), key))
+    }
+
     /// Removes what is visible under a key of this map.
     pub(super) fn remove_key(&mut self, key: &str) {
         self.drop_losers(key);
-        let name = self.state().current_name(&self.path, key);
-        for key in self.state().keys_named(&self.path, &name) {
+        let name = self.current_name(key);
+        for key in self.view().keys_named(&name) {
             self.child(key).clear();
         }
     }
@@ -81,18 +86,24 @@ impl Place<'_> {
     pub(crate) fn remove_container(&mut self, key: &str, ty: ContainerType) {
         self.drop_losers(key);
         let mut place = self.child(Key::new(key, ty));
-        let placeholder = place.state().placeholder_of(&place.path);
+        let placeholder = place.state().placeholder_of(&place.path());
         place.clear();
         if let Some(placeholder) = placeholder {
-            place.at(placeholder).clear();
+            place.at(&placeholder).clear();
         }
     }
 
     /// Deletes a key of this map. A plain value has no inside that others could edit, so it is only removed.
     pub(crate) fn delete_key(&mut self, key: &str) {
-        let name = self.state().current_name(&self.path, key);
-        if Key::all_named(&name).any(|key| !key.ty.is_plain() && self.state().exists(&self.path.child(key))) {
-            let next = Generation::greatest(self.state().children(&self.path), key).deleted();
+        if self.is_unused(key) {
+            return;
+        }
+        let name = self.current_name(key);
+        let map = self.path();
+        // A kept container that is empty has only its placeholder, and a text also its deleted characters.
+        let is_container = |key: Key| !key.ty.is_plain() && self.state().exists(&map.child(key));
+        if self.view().keys_named(&name).any(is_container) {
+            let next = Generation::greatest(Some(self.node()), key).deleted();
             // If an earlier deletion was undone, that generation may hold what others wrote meanwhile.
             self.clear_generation(&Name::in_generation(key, next));
             self.renew(key, next);
@@ -103,16 +114,35 @@ impl Place<'_> {
 
     /// Empties a key of this map for a new value, which will not merge with any concurrent one.
     pub(crate) fn replace_key(&mut self, key: &str) {
-        let name = self.state().current_name(&self.path, key);
-        let has_tombstones =
-            self.state().children(&self.path).is_some_and(|map| map.types_of(&name).next().is_some());
-        if has_tombstones || self.state().first_visible(&self.path, &name).is_some() {
+        if self.is_unused(key) {
+            self.replace_unused_key(key);
+            return;
+        }
+        let name = self.current_name(key);
+        let has_tombstones = !self.node().types_of(&name).is_empty();
+        if has_tombstones || self.view().first_visible(&name).is_some() {
             return self.renew(key, self.replacing(key));
         }
         // There is nothing to restore, so an undo stays in the new generation, where others may have edited.
         let generation = self.replacing(key).restoring(name.generation());
         self.start_generation(key, generation, false);
         self.keep_whole_on_undo(key);
+    }
+
+    /// Whether a key of this map has neither content nor generations.
+    pub(crate) fn is_unused(&self, key: &str) -> bool {
+        let mut renewed = self.node().children_in(Bounds::Renewed(key));
+        !renewed.any(|child| child.has_dots()) && self.view().named(&Name::from(key)).next().is_none()
+    }
+
+    /// Like [`replace_key`](Self::replace_key), for an [unused](Self::is_unused) key. Returns its new name.
+    pub(crate) fn replace_unused_key(&mut self, key: &str) -> Name {
+        let first = Generation::FIRST;
+        let generation = first.replaced(self.stamp.with_room(), self.state().author()).restoring(first);
+        self.assert_room_for_children();
+        self.at_key(Key::generation_of(key)).set_generation(generation);
+        self.keep_whole_on_undo(key);
+        Name::in_generation(key, generation)
     }
 
     /// Empties the key whose generation register is at this place, for the value that it had in `generation`.
@@ -126,15 +156,11 @@ impl Place<'_> {
         restored: Restored,
         own: &[ReplicaId],
     ) -> bool {
-        let Some((above, Some(key))) = self.path.parent().map(|(above, key)| (above, key.name.as_str()))
-        else {
-            return false;
-        };
-        let (map, key) = (Path::from(above), key.to_owned());
-        let [current, greatest] =
-            [Generation::current, Generation::greatest].map(|read| read(self.state().children(&map), &key));
-        let is_ours = !self.state().is_shared(&self.path, own) && current == greatest;
-        let mut map = self.at(map);
+        let Some(key) = self.key().name.as_str().map(str::to_owned) else { return false };
+        let is_shared = self.state().is_shared(&self.path(), own);
+        let Some(mut map) = self.parent() else { return false };
+        let (current, greatest) = Generation::current_and_greatest(Some(map.node()), &key);
+        let is_ours = !is_shared && current == greatest;
         match restored {
             Restored::Own if current == generation => {}
             Restored::Nothing | Restored::Own if is_ours => map.renew(&key, generation),
@@ -152,22 +178,23 @@ impl Place<'_> {
         self.touch_generation();
         self.retract(event);
         // A redo has to leave the other's record alone.
-        self.undoable(|place| Some(Existence::Created.at(place.path.clone())));
+        self.undoable(|place| Some(Existence::Created.at(place.path())));
         true
     }
 
     fn generation_over_rival(&self) -> Option<Dot> {
-        let (state, (map, key)) = (self.state(), self.path.parent()?);
-        let (map, key) = (Path::from(map), key.name.as_str()?);
+        let state = self.state();
+        let map = self.nodes().view(self.nodes().parent(self.node)?);
+        let key = self.key().name.as_str()?;
         let Container::Generation(register) = self.container()? else { return None };
-        let current = state.current_name(&map, key);
+        let current = map.current_name(key);
         let generation = Some(current.generation()).filter(|generation| generation.is_replacement())?;
         let (event, _) = register
             .candidates()
             .find(|(event, held)| **held == generation && event.replica == state.author())?;
         let others = register.candidates().filter(|(other, _)| *other != event).map(|(_, held)| *held);
         let rival = others.max().or(Some(Generation::FIRST).filter(|first| generation.continues(*first)))?;
-        let shows = |name: &Name| state.first_visible(&map, name).is_some();
+        let shows = |name: &Name| map.first_visible(name).is_some();
         (!shows(&current) && shows(&Name::in_generation(key, rival))).then_some(event)
     }
 
@@ -176,36 +203,35 @@ impl Place<'_> {
     #[cfg(feature = "serde")]
     pub(crate) fn delete_key_on_undo(&mut self, key: &str) {
         self.undoable(|map| {
-            let generation = Generation::current(map.state().children(&map.path), key);
-            Some(Existence::DeleteKey(generation).at(map.path.child(Key::generation_of(key))))
+            let generation = Generation::current(Some(map.node()), key);
+            Some(Existence::DeleteKey(generation).at(map.path().child(Key::generation_of(key))))
         });
     }
 
     /// Makes an undo leave all of the map that is about to be created under a key of this map, if others write into it.
     pub(crate) fn keep_whole_on_undo(&mut self, key: &str) {
-        self.undoable(|map| Some(Existence::Created.at(map.path.child(Key::generation_of(key)))));
+        self.undoable(|map| Some(Existence::Created.at(map.path().child(Key::generation_of(key)))));
     }
 
     /// Makes an undo delete the element that was just inserted into this list, instead of removing it.
     #[cfg(feature = "serde")]
     pub(crate) fn delete_element_on_undo(&mut self, index: usize) {
         self.undoable(|list| {
-            let tombstone = Key::item(list.state().element(&list.path, index)?, ContainerType::Deleted);
-            Some(Existence::DeleteElement.at(list.path.child(tombstone)))
+            let tombstone = Key::item(list.view().element_at(index)?, ContainerType::Deleted);
+            Some(Existence::DeleteElement.at(list.path().child(tombstone)))
         });
     }
 
     /// The generation for a replacement of the value of a key of this map.
     pub(super) fn replacing(&self, key: &str) -> Generation {
-        let greatest = Generation::greatest(self.state().children(&self.path), key);
+        let greatest = Generation::greatest(Some(self.node()), key);
         let now = greatest.time_of_edit(self.stamp.with_room());
         let plain = self.plain_value(key).and_then(LwwRegister::stamp);
         greatest.replaced(plain.map_or(now, |seen| now.following(seen)), self.state().author())
     }
 
     fn plain_value(&self, key: &str) -> Option<&LwwRegister<Scalar>> {
-        let path = self.state().child_path(&self.path, Key::new(key, ContainerType::Register));
-        match self.state().container(path.keys())? {
+        match self.node().get(&Key::new(self.current_name(key), ContainerType::Register))? {
             Container::Register(register) => Some(register),
             _ => None,
         }
@@ -214,24 +240,30 @@ impl Place<'_> {
     /// If a key of this map [is overridden](Generation::is_overridden), copies its value to a new generation.
     /// Otherwise, removing the value or writing a map or list next to it would bring back the loser.
     pub(super) fn settle(&mut self, key: &str) {
-        if !Generation::is_overridden(self.state().children(&self.path), key) {
+        if !Generation::is_overridden(Some(self.node()), key) {
             return;
         }
-        let name = self.state().current_name(&self.path, key);
-        if let Some(copy) = Inverse::restore_key(self.state(), &self.path, &name) {
+        let name = self.current_name(key);
+        if let Some(copy) = Inverse::restore_key(self.state(), &self.path(), &name) {
             run(&mut Tx::new(self.doc, self.stamp), copy, &mut IdMap::for_rebase());
         }
     }
 
     /// Removes the values that have lost against the current one of a key of this map, which is about to be
     /// overwritten or removed. This resolves their conflict.
+    #[inline]
     pub(super) fn drop_losers(&mut self, key: &str) {
-        if Generation::greatest(self.state().children(&self.path), key).replacement().is_none() {
-            return;
+        if self.node().has_generations()
+            && Generation::greatest(Some(self.node()), key).replacement().is_some()
+        {
+            self.drop_other_generations(key);
         }
+    }
+
+    fn drop_other_generations(&mut self, key: &str) {
         self.settle(key);
-        let mut names = self.state().generation_names(&self.path, key);
-        names.remove(&self.state().current_name(&self.path, key));
+        let mut names = self.state().generation_names(&self.path(), key);
+        names.remove(&self.current_name(key));
         for name in &names {
             self.clear_generation(name);
         }
@@ -243,11 +275,11 @@ impl Place<'_> {
     }
 
     fn start_generation(&mut self, key: &str, generation: Generation, is_undoable: bool) {
-        let name = self.state().current_name(&self.path, key);
-        let mut names = self.state().generation_names(&self.path, key);
+        let name = self.current_name(key);
+        let mut names = self.state().generation_names(&self.path(), key);
         // The generation is written first, so that no part of a split delta shows a half-removed value.
         self.child(Key::generation_of(key)).set_generation(generation);
-        self.undoable(|map| Inverse::restore_key(map.state(), &map.path, &name).filter(|_| is_undoable));
+        self.undoable(|map| Inverse::restore_key(map.state(), &map.path(), &name).filter(|_| is_undoable));
         names.insert(name);
         names.remove(&Name::in_generation(key, generation));
         for name in &names {
@@ -256,19 +288,21 @@ impl Place<'_> {
     }
 
     fn clear_generation(&mut self, name: &Name) {
-        for key in self.state().keys_named(&self.path, name) {
-            let path = self.path.child(key);
-            self.clear_texts(&path);
-            if self.state().container(path.keys()).is_some() {
-                self.at(path).mutate(|container, cx| container.clear(cx));
+        for key in self.view().keys_named(name) {
+            let mut place = self.at_key(key);
+            place.clear_texts();
+            if place.container().is_some() {
+                place.write(Nodes::clear);
             }
         }
     }
 
     /// Records the current generation of the key at this place, before an edit that may change it.
     pub(super) fn touch_generation(&mut self) {
-        if let Some((recorder, state)) = self.doc.recording() {
-            recorder.generation(&self.path, state.root());
+        if let Some((recorder, state)) = self.doc.recording()
+            && let Some(map) = state.nodes().parent(self.node)
+        {
+            recorder.generation(Subject::of(state, map), state.nodes().key(self.node));
         }
     }
 
@@ -287,54 +321,73 @@ impl Place<'_> {
     }
 
     /// Makes a key of this map hold a text, list or map that stays while it is empty. Values of other types
-    /// under the key are dropped.
-    pub(super) fn create_key(&mut self, key: &str, ty: ContainerType) {
-        let path = self.child(Key::new(key, ty)).path;
-        let own = self.state().placeholder_of(&path).and(ty.placeholder());
-        let name = self.state().current_name(&self.path, key);
-        let others: Vec<Key> = self
-            .state()
-            .keys_named(&self.path, &name)
-            .filter(|other| other.ty != ty && Some(other.ty) != own)
-            .filter(|other| self.state().is_visible(&self.path.child(other.clone())))
-            .collect();
-        if others.first().is_some_and(|first| first.ty < ty || !self.state().is_visible(&path)) {
-            self.delete_key(key);
-        } else {
-            // These are hidden now, and would be shown once the container is empty.
-            for other in others {
-                self.child(other).clear();
-            }
+    /// under the key are dropped. Returns the place of the container.
+    pub(super) fn create_key(&mut self, key: &str, ty: ContainerType) -> Place<'_> {
+        let container = self.child(Key::new(key, ty)).node;
+        if !self.nodes().namesakes(container).has_several() {
+            self.at_node(container).keep();
+            return self.at_node(container);
         }
+        self.drop_other_types(key, container);
+        // The key may show another generation now.
         match ty.placeholder() {
             Some(placeholder) if ty != ContainerType::Text => {
                 self.child(Key::new(key, placeholder)).set_marker()
             }
             _ => self.child(Key::new(key, ty)).keep_text(),
         }
+        self.child(Key::new(key, ty))
+    }
+
+    /// Keeps the text, list or map at this place while it is empty.
+    fn keep(&mut self) {
+        match self.key().ty.placeholder() {
+            Some(ContainerType::Register) | None => self.keep_text(),
+            Some(placeholder) => self.beside(placeholder).set_marker(),
+        }
+    }
+
+    /// Drops the values of other types under a key of this map, which is to hold the container at a node.
+    fn drop_other_types(&mut self, key: &str, container: NodeIdx) {
+        let Key { name, ty } = self.nodes().key(container).clone();
+        let is_kept = self.state().placeholder_of(&self.nodes().path(container)).is_some();
+        let own_placeholder = ty.placeholder().filter(|_| is_kept);
+        let mut others = Vec::new();
+        for other in self.view().named(&name) {
+            if other.ty() != ty && Some(other.ty()) != own_placeholder && other.is_visible() {
+                others.push(other.ty());
+            }
+        }
+        let is_visible = || self.nodes().view(container).is_visible();
+        if others.first().is_some_and(|first| *first < ty || !is_visible()) {
+            return self.delete_key(key);
+        }
+        // These are hidden now, and would be shown once the container is empty.
+        for other in others {
+            self.child(Key::new(name.clone(), other)).clear();
+        }
     }
 
     /// Keeps the text at this place while it is empty.
     fn keep_text(&mut self) {
-        if self.state().is_kept_text(&self.path) {
+        if self.may_share_name_with(ContainerType::Register) && self.state().is_kept_text(&self.path()) {
             return;
         }
-        let is_written = self.state().texts().get(&self.path).is_some_and(|text| text.is_written());
+        let is_written = self.nodes().text(self.node).is_written();
         // A deleted character tells an empty text from an empty string that `put` wrote.
         if !is_written {
-            let mut text = self.here().into_text();
-            text.put_placeholder(Spot::At(0));
-            text.delete_unrecorded(0..1);
+            let (first, text) = self.doc.editing().0.write_text(self.node, 2);
+            text.mark_as_created(first, PLACEHOLDER);
         }
         // Keeping an existing text is no new value, and must not win over a concurrent replacement.
         let stamp = if is_written { Hlc::ZERO } else { self.stamp };
-        Place { stamp, ..self.at(self.path.beside(ContainerType::Register)) }.put("".into());
+        Place { stamp, ..self.beside(ContainerType::Register) }.put("".into());
     }
 
     /// Writes the placeholder of an empty list or map at this place, unless it is there.
     pub(super) fn set_marker(&mut self) {
         if self.container().is_none() {
-            self.undoable(|place| Some(Inverse::Put { path: place.path.clone(), value: None }));
+            self.undoable(|place| Some(Inverse::Put { path: place.path(), value: None }));
             self.mutate(Container::mark);
         }
     }

@@ -9,6 +9,7 @@ use crate::api::schema::Schema;
 use crate::read::refs::Ref;
 use crate::read::tree::TreeView;
 use crate::state::container::Container;
+use crate::state::generation::deleted_among;
 use crate::state::path::Name;
 use crate::value::{Scalar, Value};
 
@@ -61,22 +62,23 @@ impl Tx<'_> {
 impl MapMut<'_> {
     /// The value under a key; `None` if nothing is visible there.
     pub fn get(&self, key: &str) -> Option<Value> {
-        self.0.state().entry_value(self.0.path(), key)
+        self.0.view().entry_value(key)
     }
 
     /// Whether anything is visible under a key.
     pub fn contains_key(&self, key: &str) -> bool {
-        self.0.state().shown(self.0.path(), &Name::from(key)).is_some()
+        self.0.view().shown(&Name::from(key)).is_some()
     }
 
     /// The keys with visible content, in order. The iterator does not borrow the map, so you can edit the
     /// map in a loop over its keys. `O(n)`.
     pub fn keys(&self) -> impl Iterator<Item = String> + use<> {
-        let (state, path) = (self.0.state(), self.0.path());
+        let mut is_deleted = deleted_among(Some(self.0.node()));
         let mut names = Vec::new();
-        for key in state.keys_below(path, state.children(path)) {
+        for (key, child) in self.0.view().children() {
             if let Some(name) = key.name.as_str()
-                && state.is_visible(&path.child(key.clone()))
+                && !is_deleted(&key)
+                && child.is_visible()
             {
                 names.push(name.to_string());
             }
@@ -98,35 +100,32 @@ impl MapMut<'_> {
 
     /// The whole map as plain data; see [`Doc::value`].
     pub fn value(&self) -> Value {
-        match self.0.path().depth() {
-            0 => self.0.state().value(),
-            _ => self.0.state().value_of(self.0.path()).unwrap_or_else(|| Value::Map(Default::default())),
-        }
+        Value::Map(self.0.view().entries())
     }
 }
 
 impl ListMut<'_> {
     /// The value of the element at `index`; `None` if there is no such element.
     pub fn get(&self, index: usize) -> Option<Value> {
-        Some(self.0.state().element_value(self.0.path(), self.element(index)?))
+        Some(self.0.view().element_value(self.element(index)?))
     }
 
     /// The values of the elements, in order. `O(n)`.
     pub fn iter(&self) -> impl Iterator<Item = Value> {
-        let (state, path) = (self.0.state(), self.0.path());
-        state.elements(path).into_iter().map(move |element| state.element_value(path, element))
+        let list = self.0.view();
+        list.elements().into_iter().map(move |element| list.element_value(element))
     }
 
     /// The whole list as plain data.
     pub fn value(&self) -> Value {
-        self.0.state().value_of(self.0.path()).unwrap_or(Value::List(Vec::new()))
+        self.0.view().value().unwrap_or(Value::List(Vec::new()))
     }
 }
 
 impl TreeMut<'_> {
     /// The tree for reading; `None` if it never had a node.
     pub fn view(&self) -> Option<TreeView<'_>> {
-        TreeView::new(self.0.state(), self.0.path().clone())
+        TreeView::new(self.0.state(), self.0.path())
     }
 
     /// Whether a node exists and has not been removed.
@@ -138,24 +137,24 @@ impl TreeMut<'_> {
 impl CounterMut<'_> {
     /// The sum; 0 if nothing was added.
     pub fn get(&self) -> i64 {
-        self.0.state().count(self.0.path())
+        self.0.state().count(&self.0.path())
     }
 }
 
 impl SetMut<'_> {
     /// Whether a value is a member.
     pub fn contains(&self, member: impl Into<Scalar>) -> bool {
-        self.0.state().has_member(self.0.path(), &member.into())
+        self.0.state().has_member(&self.0.path(), &member.into())
     }
 
     /// The members, in order.
     pub fn iter(&self) -> impl Iterator<Item = &Scalar> {
-        self.0.state().members(self.0.path())
+        self.0.state().members(&self.0.path())
     }
 
     /// The number of members.
     pub fn len(&self) -> usize {
-        self.0.state().member_count(self.0.path())
+        self.0.state().member_count(&self.0.path())
     }
 
     /// Whether the set has no members.
@@ -167,7 +166,7 @@ impl SetMut<'_> {
 impl FlagMut<'_> {
     /// Whether the flag is enabled.
     pub fn get(&self) -> bool {
-        self.0.state().is_enabled(self.0.path())
+        self.0.state().is_enabled(&self.0.path())
     }
 }
 

@@ -2,14 +2,14 @@
 
 use std::iter::once;
 
-use crdt_core::dots::DotStore;
+use crdt_core::dots::Cx;
 use crdt_core::{Dot, Hlc, Span};
 
 use super::{MapMut, Place, TextMut};
+use crate::recorder::Subject;
 use crate::state::container::Container;
-use crate::state::list::List;
+use crate::state::nodes::{NodeIdx, Nodes, View};
 use crate::state::path::{ContainerType, Key, Name};
-use crate::text::Text;
 use crate::undo::inverse::{ElementContent, Existence, Inverse};
 use crate::value::Scalar;
 
@@ -64,7 +64,7 @@ pub struct ListMut<'a>(pub(crate) Place<'a>);
 impl ListMut<'_> {
     /// The number of elements.
     pub fn len(&self) -> usize {
-        self.view(|list, order| list.len(order))
+        self.list_view().list_len()
     }
 
     /// Whether there are none.
@@ -211,7 +211,7 @@ impl ListMut<'_> {
     /// ```
     pub fn delete(&mut self, index: usize) -> bool {
         let Some(element) = self.element(index) else { return false };
-        if self.0.state().shown(&self.0.path, &Name::Item(element)).is_none_or(|key| key.ty.is_plain()) {
+        if self.0.view().shown(&Name::Item(element)).is_none_or(|key| key.ty.is_plain()) {
             self.remove_element(element);
         } else {
             self.delete_element(element);
@@ -231,22 +231,20 @@ impl ListMut<'_> {
         true
     }
 
-    fn view<R>(&self, read: impl FnOnce(&List, &Text) -> R) -> R {
-        let (mut nothing, mut no_text) = (None, None);
-        let list =
-            self.0.container().and_then(Container::list).unwrap_or_else(|| nothing.insert(List::default()));
-        read(
-            list,
-            self.0.state().texts().get(&self.0.path).unwrap_or_else(|| no_text.insert(Text::default())),
-        )
+    /// The order and the moves, which are in the node of the list.
+    #[inline]
+    fn list_view(&self) -> View<'_> {
+        View::of(self.0.node())
     }
 
+    /// The position in the order of the element at an index. It may be past the end.
+    #[inline]
     fn position(&self, index: usize) -> usize {
-        self.view(|list, order| list.position(order, index))
+        if self.0.node().moves().is_some() { self.list_view().position_at(index) } else { index }
     }
 
     pub(crate) fn element(&self, index: usize) -> Option<Dot> {
-        self.view(|list, order| list.element(order.dot_at(list.position(order, index))?))
+        self.list_view().element_at(index)
     }
 
     fn item(&mut self, element: Dot, ty: ContainerType) -> Place<'_> {
@@ -261,10 +259,10 @@ impl ListMut<'_> {
     /// never shows an element without content, wherever it is split.
     pub(crate) fn insert_at(&mut self, spot: Spot, holds: ElementContent) -> Dot {
         let element = self.0.state().next_event(2);
-        self.fill_new(element.into(), &mut once(holds));
+        self.fill_new(element.into(), |nodes, list, cx| write_content(nodes, (list, element), holds, cx));
         let at = self.order().put_placeholder(spot);
         debug_assert_eq!(at, element, "the id of an element is the event that inserts its placeholder");
-        self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path.clone(), element }));
+        self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path(), element }));
         element
     }
 
@@ -285,10 +283,14 @@ impl ListMut<'_> {
             let (len, pos) = (run.len(), self.position(index));
             let Dot { replica, seq: after } = self.0.state().next_event(len as u64);
             let elements = Span { replica, after, to: after + len as u64 };
-            self.fill_new(elements, &mut run.into_iter().map(ElementContent::Plain));
+            self.fill_new(elements, |nodes, list, cx| {
+                for (element, value) in elements.dots().zip(run) {
+                    nodes.add_element(list, element, value, cx);
+                }
+            });
             self.order().put_placeholders(pos, len);
             for element in elements.dots() {
-                self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path.clone(), element }));
+                self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path(), element }));
             }
             index = index.saturating_add(len);
         }
@@ -296,29 +298,13 @@ impl ListMut<'_> {
 
     /// Writes the first contents of new elements, with one event for each. The patch that inserts an element has its
     /// content, so nothing but the list is recorded.
-    fn fill_new(&mut self, elements: Span, contents: &mut dyn Iterator<Item = ElementContent>) {
+    #[inline]
+    fn fill_new(&mut self, elements: Span, fill: impl FnOnce(&mut Nodes, NodeIdx, &mut Cx)) {
         self.0.assert_room_for_children();
-        self.0.touch_list(elements.dots());
-        self.0.mutate(|container, cx| {
-            let Container::List(list) = container else { return };
-            for (element, holds) in elements.dots().zip(contents) {
-                let ty = match holds {
-                    ElementContent::Plain(_) => ContainerType::Register,
-                    ElementContent::Container(_) => ContainerType::Present,
-                };
-                list.items_mut().update(Key::item(element, ty), cx, |new, cx| {
-                    match (new.or_init(ty), holds) {
-                        (Container::Register(register), ElementContent::Plain(value)) => {
-                            register.set(value, cx)
-                        }
-                        (Container::Present(marker), ElementContent::Container(kind)) => {
-                            marker.set(kind as u64, cx)
-                        }
-                        _ => {}
-                    }
-                });
-            }
-        });
+        if let Some((recorder, state)) = self.0.doc.recording() {
+            recorder.new_placeholders(Subject::of(state, self.0.node), elements);
+        }
+        self.0.write(fill);
     }
 
     /// Writes the first content of an element that is brought back.
@@ -334,10 +320,10 @@ impl ListMut<'_> {
     /// To other replicas this is a move. Concurrent edits of the element therefore show again, and an element that
     /// several replicas bring back appears once.
     pub(crate) fn revive(&mut self, element: Dot, spot: Spot, holds: ElementContent) -> Dot {
-        let slots = self.view(|list, _| list.all_slots(element));
+        let slots = self.list_view().slots_of(element);
         self.0.touch_list(slots.iter().copied());
         slots.into_iter().for_each(|slot| self.delete_placeholder(slot));
-        self.item(element, ContainerType::Deleted).mutate(|tombstone, cx| tombstone.clear(cx));
+        self.item(element, ContainerType::Deleted).write(Nodes::clear);
         // A concurrent write of a plain element wins, whether it is here already or arrives later.
         if self.item(element, ContainerType::Register).container().is_none() {
             ListMut(Place { stamp: Hlc::ZERO, ..self.0.here() }).fill(element, holds);
@@ -347,7 +333,7 @@ impl ListMut<'_> {
         self.0.touch_list(once(slot));
         self.set_slot(element, slot);
         self.order().put_placeholder(spot);
-        self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path.clone(), element }));
+        self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path(), element }));
         slot
     }
 
@@ -357,14 +343,15 @@ impl ListMut<'_> {
 
     /// Whether an element is in the list.
     pub(crate) fn has(&self, element: Dot) -> bool {
-        self.view(|list, order| list.place(order, element).is_some_and(|(_, here)| here))
+        self.list_view().index_of(element).is_some()
     }
 
     /// Removes an element, and leaves a tombstone.
     pub(super) fn delete_element(&mut self, element: Dot) {
-        let tombstone = self.0.path.child(Key::item(element, ContainerType::Deleted));
         self.0.undoable(|place| {
-            let restore = Inverse::restore_element(place.state(), &place.path, element)?;
+            let list = place.path();
+            let tombstone = list.child(Key::item(element, ContainerType::Deleted));
+            let restore = Inverse::restore_element(place.state(), &list, element)?;
             Some(Inverse::All(vec![restore, Existence::ElementRestored.at(tombstone)]))
         });
         self.delete_placeholders(element);
@@ -373,13 +360,13 @@ impl ListMut<'_> {
     }
 
     pub(crate) fn remove_element(&mut self, element: Dot) {
-        self.0.undoable(|place| Inverse::restore_element(place.state(), &place.path, element));
+        self.0.undoable(|place| Inverse::restore_element(place.state(), &place.path(), element));
         self.delete_placeholders(element);
         self.clear_element(element);
     }
 
     fn delete_placeholders(&mut self, element: Dot) {
-        let slots = self.view(|list, _| list.all_slots(element));
+        let slots = self.list_view().slots_of(element);
         self.0.touch_list(slots.iter().copied());
         for slot in slots {
             self.delete_placeholder(slot);
@@ -387,28 +374,20 @@ impl ListMut<'_> {
     }
 
     fn clear_element(&mut self, element: Dot) {
-        for key in self
-            .0
-            .state()
-            .keys_named(&self.0.path, &Name::Item(element))
-            .filter(|key| key.ty.nests() || key.is_text())
-        {
-            let below = self.0.path.child(key);
-            self.0.clear_texts(&below);
+        let name = Name::Item(element);
+        for key in self.0.view().keys_named(&name).filter(|key| key.ty.holds_texts()) {
+            self.0.at_key(key).clear_texts();
         }
-        self.0.here().mutate(|container, cx| {
-            if let Container::List(list) = container {
-                list.clear_element(element, cx);
-            }
-        });
+        self.0.write(|nodes, list, cx| nodes.clear_element(list, element, cx));
     }
 
     pub(crate) fn move_element(&mut self, element: Dot, spot: Spot) {
-        let (old, slots) = self.view(|list, _| (list.slot(element), list.all_slots(element)));
+        let old = self.0.node().moves().map_or(element, |moves| moves.slot(element));
+        let slots = self.list_view().slots_of(element);
         let new = self.0.state().next_event(1);
         self.0.touch_list(slots.iter().copied().chain([new]));
         self.0.undoable(|place| {
-            let (list, slot) = (place.path.clone(), old);
+            let (list, slot) = (place.path(), old);
             Some(Inverse::MoveBack { left: place.state().left_of(&list, slot), list, element, slot })
         });
         let slot = self.order().put_placeholder(spot);
@@ -417,22 +396,27 @@ impl ListMut<'_> {
     }
 
     fn set_slot(&mut self, element: Dot, slot: Dot) {
-        self.0.here().mutate(|container, cx| {
-            if let Container::List(list) = container {
-                list.set_slot(element, slot, cx);
-            }
-        });
+        self.0.write(|nodes, list, cx| nodes.set_slot(list, element, slot, cx));
     }
 
     pub(super) fn delete_placeholder(&mut self, slot: Dot) {
+        let list = self.0.node;
         let mut order = self.order();
-        if let Some((pos, true)) = order.text.place_of(slot) {
+        if let Some((pos, true)) = order.place_of(slot) {
             order.delete_unrecorded(pos..pos + 1);
-            let span = Span::from(slot);
-            let (state, _) = self.0.doc.editing();
-            if let Some(list) = state.list_mut(&self.0.path) {
-                list.deleted(span);
-            }
+            self.0.nodes_mut().note_deleted_placeholders(list, slot.into());
+        }
+    }
+}
+
+/// Writes the first content of a new element of a list, with one event.
+#[inline]
+fn write_content(nodes: &mut Nodes, (list, element): (NodeIdx, Dot), holds: ElementContent, cx: &mut Cx) {
+    match holds {
+        ElementContent::Plain(value) => nodes.add_element(list, element, value, cx),
+        ElementContent::Container(kind) => {
+            let marker = nodes.child(list, Key::item(element, ContainerType::Present));
+            nodes.edit(marker, cx, |marker, cx| marker.hold(kind, cx));
         }
     }
 }
@@ -440,10 +424,6 @@ impl ListMut<'_> {
 impl Place<'_> {
     /// Writes the marker that says which kind of container a list element holds.
     pub(super) fn hold(&mut self, kind: ContainerType) {
-        self.mutate(|container, cx| {
-            if let Container::Present(present) = container {
-                present.set(kind as u64, cx);
-            }
-        });
+        self.mutate(|marker, cx| marker.hold(kind, cx));
     }
 }

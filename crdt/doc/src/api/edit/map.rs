@@ -134,15 +134,13 @@ impl MapMut<'_> {
     /// assert_eq!(doc.value().to_string(), r#"{"settings":{}}"#);
     /// ```
     pub fn create_map(&mut self, key: &str) -> MapMut<'_> {
-        self.0.create_key(key, ContainerType::Map);
-        self.map(key)
+        MapMut(self.0.create_key(key, ContainerType::Map))
     }
 
     /// Like [`list`](Self::list), but the list exists even while it is empty. All that is said of
     /// [`create_map`](Self::create_map) applies.
     pub fn create_list(&mut self, key: &str) -> ListMut<'_> {
-        self.0.create_key(key, ContainerType::List);
-        self.list(key)
+        ListMut(self.0.create_key(key, ContainerType::List))
     }
 
     /// Like [`text`](Self::text), but the text exists even while it is empty, until its key is removed. A text
@@ -150,8 +148,7 @@ impl MapMut<'_> {
     /// this again writes nothing.
     pub fn create_text(&mut self, key: &str) -> TextMut<'_> {
         self.key(key, ContainerType::Text).convert_string();
-        self.0.create_key(key, ContainerType::Text);
-        self.text(key)
+        self.0.create_key(key, ContainerType::Text).into_text()
     }
 
     /// The text under a key. If the key shows a plain string, this call turns it into the text. Replicas that do so

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crdt_core::dots::DotStore;
+use crdt_core::dots::{Cx, DotStore};
 use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, Hlc, messages};
 use smol_str::SmolStr;
@@ -105,8 +105,8 @@ impl TextMut<'_> {
     /// The anchors of a mark on a range that grows exactly as `expand` says.
     fn anchors(&self, range: Range<usize>, expand: Expand) -> (Cursor, Cursor) {
         let side = |grows: bool, outside: Side, inside: Side| if grows { outside } else { inside };
-        let start = self.text.cursor(range.start, side(expand.at_start(), Side::After, Side::Before));
-        let end = self.text.cursor(range.end, side(expand.at_end(), Side::Before, Side::After));
+        let start = self.cursor(range.start, side(expand.at_start(), Side::After, Side::Before));
+        let end = self.cursor(range.end, side(expand.at_end(), Side::Before, Side::After));
         (start, end)
     }
 
@@ -118,7 +118,7 @@ impl TextMut<'_> {
     /// The attributes of the character at `pos`; none past the end.
     pub fn attributes(&self, pos: usize) -> Attributes<'_> {
         let index = self.marks().filter(|_| pos < self.len());
-        attributes_at(index, self.text, pos, false)
+        attributes_at(index, self, pos, false)
     }
 
     /// The attributes that a character inserted at `pos` would have.
@@ -135,16 +135,14 @@ impl TextMut<'_> {
     /// });
     /// ```
     pub fn attributes_for_insert(&self, pos: usize) -> Attributes<'_> {
-        attributes_at(self.marks(), self.text, pos.min(self.len()), true)
+        attributes_at(self.marks(), self, pos.min(self.len()), true)
     }
 
     /// The marks of this text, if it has any.
+    #[inline]
     pub(crate) fn marks(&self) -> Option<&Index> {
-        if self.marks.is_empty() {
-            return None;
-        }
-        let index = self.marks.get(self.path)?;
-        Some(index.get_or_init(|| Index::new(self.edit.state.root().marks_at(self.path), self.text)))
+        let state = &*self.edit.state;
+        if state.has_any_marks() { state.mark_index(self.node) } else { None }
     }
 
     /// Writes a mark between two anchors, and ends those of its key that lie within it. Removing an attribute that no
@@ -157,35 +155,34 @@ impl TextMut<'_> {
         priority: Priority,
     ) {
         let [start, end] = [start, end].map(|end| match end.anchor() {
-            Some(dot) if is_expired(self.edit.state.removals(), self.text, dot) => {
-                self.text.beside_shown(end)
-            }
+            Some(dot) if is_expired(self.edit.state.removals(), self, dot) => self.beside_shown(end),
             _ => end,
         });
-        let (Some(from), Some(to)) = (Rank::of(&start, self.text), Rank::of(&end, self.text)) else { return };
-        let index = self.marks.entry(self.path.clone()).or_default();
-        index.get_or_init(|| Index::new(self.edit.state.root().marks_at(self.path), self.text));
-        let Some(index) = index.get_mut() else { return };
+        let state = &*self.edit.state;
+        let text = state.nodes().text(self.node);
+        let (Some(from), Some(to)) = (Rank::of(&start, text), Rank::of(&end, text)) else { return };
+        let no_marks = Index::default();
+        let index = state.mark_index(self.node).unwrap_or(&no_marks);
         let met: Vec<Placed<'_>> =
-            index.between(from, to, self.text).filter(|placed| placed.mark.key == key).collect();
+            index.between(from, to, text).filter(|placed| placed.mark.key == key).collect();
         let nothing = value == Scalar::Null && met.iter().all(|placed| placed.mark.shown().is_none());
-        if nothing || from.cmp(&to, self.text).is_ge() {
+        if nothing || from.cmp(&to, text).is_ge() {
             return;
         }
         if let Some(recorder) = self.edit.recorder.as_deref_mut().filter(|recorder| recorder.wants_inverses())
         {
-            let event = self.edit.state.next_event();
+            let event = state.next_event(1);
             let (written, range) = ((key.clone(), value.clone()), ((start, from), (end, to)));
-            let before = Box::new(Reformat::new(written, event, &met, range, (self.text, index)));
-            recorder.inverse(Inverse::Reformat { path: self.path.clone(), before });
+            let before = Box::new(Reformat::new(written, event, &met, range, (text, index)));
+            recorder.inverse(Inverse::Reformat { path: state.nodes().path(self.node), before });
         }
-        let within = met.iter().filter(|placed| placed.is_within(&from, &to, self.text));
+        let within = met.iter().filter(|placed| placed.is_within(&from, &to, text));
         let ended: Vec<MarkEntry> = within.map(|placed| (placed.dot, Arc::clone(placed.mark))).collect();
         // The new mark has to outrank the marks that stay. Those that it ends are ignored if they are far ahead.
         let now = self.edit.stamp.with_room();
-        let rivals = met.iter().filter(|placed| {
-            !now.is_far_behind(placed.mark.stamp) || !placed.is_within(&from, &to, self.text)
-        });
+        let rivals = met
+            .iter()
+            .filter(|placed| !now.is_far_behind(placed.mark.stamp) || !placed.is_within(&from, &to, text));
         let mut seen = rivals.map(|placed| placed.mark.stamp).max().unwrap_or(Hlc::ZERO);
         let stamp = match priority {
             Priority::Now => now.after(seen).max(now.following(index.last())),
@@ -196,37 +193,45 @@ impl TextMut<'_> {
 
     /// Adds a mark, and ends others. It records no inverse.
     pub(super) fn add_mark(&mut self, mark: Mark, ended: Vec<MarkEntry>) {
-        let index = self.marks.entry(self.path.clone()).or_default();
-        index.get_or_init(|| Index::new(self.edit.state.root().marks_at(self.path), self.text));
-        let Some(index) = index.get_mut() else { return };
+        // An index that is built after the write would have the new mark twice.
+        self.edit.state.mark_index_mut(self.node);
         let mark = Arc::new(mark);
         let mut made = None;
-        self.edit.mutate(&self.path.beside(ContainerType::Marks), |container, cx| {
+        self.mutate_marks(|container, cx| {
             if let Container::Marks(marks) = container {
                 made = Some(marks.add(Arc::clone(&mark), &ended, cx));
             }
         });
         let Some(made) = made.map(|dot: Dot| (dot, mark)) else { return };
-        index.insert(made.clone(), self.text);
-        ended.iter().for_each(|gone| index.remove(gone, self.text));
+        if let Some((index, text)) = self.edit.state.mark_index_mut(self.node) {
+            index.insert(made.clone(), text);
+            for gone in &ended {
+                index.remove(gone, text);
+            }
+        }
         if let Some(recorder) = &mut self.edit.recorder {
-            recorder.marks(self.path, MarkChanges { added: vec![made], removed: ended });
+            recorder.marks(self.node, MarkChanges { added: vec![made], removed: ended });
         }
     }
 
     /// Ends all marks.
     pub(super) fn end_marks(&mut self) {
-        if self.marks.remove(self.path).is_none() {
+        if !self.edit.state.remove_mark_index(self.node) {
             return;
         }
-        let (mut removed, marks) = (Vec::new(), self.path.beside(ContainerType::Marks));
-        self.edit.mutate(&marks, |container, cx| {
+        let mut removed = Vec::new();
+        self.mutate_marks(|container, cx| {
             removed.extend(container.marks().into_iter().flat_map(Marks::all));
             container.clear(cx);
         });
         if let Some(recorder) = &mut self.edit.recorder {
-            recorder.marks(self.path, MarkChanges { added: Vec::new(), removed });
+            recorder.marks(self.node, MarkChanges { added: Vec::new(), removed });
         }
+    }
+
+    fn mutate_marks(&mut self, mutate: impl FnOnce(&mut Container, &mut Cx)) {
+        let marks = self.edit.state.nodes_mut().beside(self.node, ContainerType::Marks);
+        self.edit.write(marks, |nodes, marks, cx| nodes.edit(marks, cx, mutate));
     }
 
     /// Inserts text with exactly these attributes, whatever surrounds it. `expand` gives for each key where its marks
@@ -281,7 +286,7 @@ impl TextMut<'_> {
     pub(super) fn set_style(&mut self, range: Range<usize>, style: &Style) {
         let style_at = |pos: Option<usize>| {
             let index = self.marks().zip(pos.filter(|pos| *pos < self.len()));
-            Style::of(index.into_iter().flat_map(|(index, pos)| index.at(pos, self.text)))
+            Style::of(index.into_iter().flat_map(|(index, pos)| index.at(pos, self)))
         };
         let [left, has, right] =
             [range.start.checked_sub(1), Some(range.start), Some(range.end)].map(style_at);

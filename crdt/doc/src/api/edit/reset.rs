@@ -17,7 +17,7 @@ impl Place<'_> {
     pub(crate) fn reset(&mut self) {
         self.convert_integer();
         let Some(Container::Counter(counter)) = self.container() else { return };
-        let (sum, path) = (counter.get(), self.path.clone());
+        let (sum, path) = (counter.get(), self.path());
         let (resets, additions) = self.resets_and_additions();
         let family = Family::of_reset(&path.to_bytes(), &resets);
         if sum != 0 {
@@ -35,7 +35,7 @@ impl Place<'_> {
         }
         let reverted = if is_derived_id(event.replica) {
             // Several users may share this event, and each of them may undo it.
-            let family = Family::new(Purpose::Reversal, &self.path.to_bytes());
+            let family = Family::new(Purpose::Reversal, &self.path().to_bytes());
             self.add_once(family, &version_of([event]), opposite)
         } else {
             self.add(opposite);
@@ -50,7 +50,7 @@ impl Place<'_> {
 
     /// Adds to the counter at this place by a derived event, and returns that.
     fn add_once(&mut self, family: Family, parents: &VersionVector, n: i64) -> Option<Dot> {
-        let path = self.path.clone();
+        let path = self.path();
         let event = Dot::new(self.write_derived(family, &path, parents, &|mut counter| counter.add(n))?, 1);
         self.undoable(|_| Some(Inverse::Subtract { path, n, event }));
         // This event depends on the garbage collection horizon, which the derived one does not.
@@ -59,7 +59,7 @@ impl Place<'_> {
     }
 
     fn is_taken_by_reset(&self, n: i64, event: Dot, ids: &IdMap) -> bool {
-        let (graph, sum) = (self.state().graph(), self.state().count(&self.path));
+        let (graph, sum) = (self.state().graph(), self.state().count(&self.path()));
         let has_taken = |reset: Dot| {
             if graph.forgotten().contains(reset) {
                 // If the order of the two is no longer known, the counter has to hold what the undo takes.
@@ -78,7 +78,7 @@ impl Place<'_> {
 
     fn resets_and_additions(&self) -> (Vec<Dot>, Vec<Dot>) {
         let mut events = Vec::new();
-        self.state().for_each_event(&self.path, &mut |event| events.push(event));
+        self.state().for_each_event(&self.path(), &mut |event| events.push(event));
         events.into_iter().partition(is_reset)
     }
 }

@@ -7,6 +7,7 @@ use crdt_core::register::LwwRegister;
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::Place;
+use crate::recorder::Subject;
 use crate::state::authorship::is_foreign;
 use crate::state::container::Container;
 use crate::undo::inverse::{Inverse, Write};
@@ -53,7 +54,7 @@ impl Place<'_> {
             container.join(&CausalContext::default(), &other, &ended, &mut Changes::default());
         });
         self.undoable(|place| {
-            Some(Inverse::Overwrite { path: place.path.clone(), old: replaced, new: Some(restored) })
+            Some(Inverse::Overwrite { path: place.path(), old: replaced, new: Some(restored) })
         });
     }
 
@@ -125,12 +126,13 @@ impl Place<'_> {
         let only = Span { replica: event.replica, after: event.seq - 1, to: event.seq };
         let written = self.container().map(|container| container.part(&[only].into_iter().collect()));
         let Some(written) = written.filter(|written| !written.is_bottom()) else { return };
-        self.undoable(|place| Inverse::rewrite(&written, &place.path));
+        self.undoable(|place| Inverse::rewrite(&written, &place.path()));
         if let Some((recorder, state)) = self.doc.recording() {
+            let subject = Subject::of(state, self.node);
             match &written {
-                Container::Log(_) => recorder.log(&self.path, state.root(), core::iter::once(event)),
-                Container::Set(set) => recorder.set(&self.path, state.root(), &Vec::from_iter(set.iter())),
-                Container::RwSet(set) => recorder.set(&self.path, state.root(), &Vec::from_iter(set.iter())),
+                Container::Log(_) => recorder.log(subject, core::iter::once(event)),
+                Container::Set(set) => recorder.set(subject, &Vec::from_iter(set.iter())),
+                Container::RwSet(set) => recorder.set(subject, &Vec::from_iter(set.iter())),
                 _ => {}
             }
         }

@@ -2,16 +2,14 @@
 
 use std::ops::{Deref, Range};
 
-use crdt_core::{Dot, Hlc, Span};
+use crdt_core::{Dot, Span};
 
 use super::{Edit, Spot};
-use crate::api::doc::Doc;
 use crate::graph::EventGraph;
-use crate::recorder::Recorder;
-use crate::state::OpenText;
 use crate::state::gc::can_reference;
 use crate::state::list::PLACEHOLDER;
-use crate::state::marks::{Indexes, Insertion, Style};
+use crate::state::marks::{Insertion, Style};
+use crate::state::nodes::NodeIdx;
 use crate::state::path::Path;
 use crate::text::{Text, TextPatch};
 use crate::undo::inverse::Inverse;
@@ -54,34 +52,21 @@ const _: () = assert!(matches!(PLACEHOLDER.as_bytes(), [crate::text::PLACEHOLDER
 #[derive(Debug)]
 pub struct TextMut<'a> {
     pub(super) edit: Edit<'a>,
-    pub(super) path: &'a Path,
-    pub(super) text: &'a mut Text,
-    pub(super) marks: &'a mut Indexes,
+    pub(super) node: NodeIdx,
 }
 
 impl Deref for TextMut<'_> {
     type Target = Text;
 
+    #[inline]
     fn deref(&self) -> &Text {
-        self.text
+        self.edit.state.nodes().text(self.node)
     }
 }
 
-impl<'a> TextMut<'a> {
-    pub(super) fn open(doc: &'a mut Doc, stamp: Hlc, path: &Path) -> Self {
-        let (state, recorder) = doc.editing();
-        Self::new(state.open_text(path), stamp, recorder)
-    }
-
-    #[inline]
-    pub(super) fn open_selected(doc: &'a mut Doc, stamp: Hlc) -> Self {
-        let (state, recorder) = doc.editing();
-        Self::new(state.open_selected_text(), stamp, recorder)
-    }
-
-    #[inline]
-    fn new((state, path, text, marks): OpenText<'a>, stamp: Hlc, recorder: Option<&'a mut Recorder>) -> Self {
-        TextMut { edit: Edit { state, stamp, recorder }, path, text, marks }
+impl TextMut<'_> {
+    pub(super) fn path(&self) -> Path {
+        self.edit.state.nodes().path(self.node)
     }
 
     /// Inserts before the character at `pos`; past the end, appends. The inserted text has the attributes of the
@@ -95,9 +80,7 @@ impl<'a> TextMut<'a> {
         }
         let pos = pos.min(self.len());
         match self.marks() {
-            Some(index) => {
-                self.insert_at(pos, s, index.insertion(pos, self.text, |dot| self.can_reference(dot)))
-            }
+            Some(index) => self.insert_at(pos, s, index.insertion(pos, self, |dot| self.can_reference(dot))),
             None => self.insert_plain(pos, s),
         }
     }
@@ -124,14 +107,14 @@ impl<'a> TextMut<'a> {
     #[inline]
     fn insert_unrecorded(&mut self, pos: usize, s: &str) -> Dot {
         let len = s.chars().count();
-        let first = self.edit.state.append(len as u64);
-        self.text.insert(first.replica, first.seq, pos, s, len);
+        let (first, text) = self.edit.state.write_text(self.node, len as u64);
+        text.insert(first.replica, first.seq, pos, s, len);
         first
     }
 
     /// Whether an edit may refer to a character: it is in this text, and is not an expired tombstone.
     pub(crate) fn can_reference(&self, dot: Dot) -> bool {
-        can_reference(self.edit.state.removals(), self.text, dot)
+        can_reference(self.edit.state.removals(), self, dot)
     }
 
     pub(crate) fn graph(&self) -> &EventGraph {
@@ -140,8 +123,8 @@ impl<'a> TextMut<'a> {
 
     /// Inserts right behind a character, deleted or not; returns the position.
     pub(super) fn insert_behind(&mut self, left: Dot, s: &str) -> usize {
-        let first = self.edit.state.append(s.chars().count() as u64);
-        let pos = self.text.insert_after(first.replica, first.seq, left, s);
+        let (first, text) = self.edit.state.write_text(self.node, s.chars().count() as u64);
+        let pos = text.insert_after(first.replica, first.seq, left, s);
         self.note_insertion(pos, first, s);
         pos
     }
@@ -170,28 +153,29 @@ impl<'a> TextMut<'a> {
     /// or else the nearest visible character.
     fn anchor(&self, deleted: Dot, left: Option<Dot>) -> Option<Dot> {
         [Some(deleted), left].into_iter().flatten().find(|dot| self.can_reference(*dot)).or_else(|| {
-            let place_of = |dot| self.text.place_of(dot);
+            let place_of = |dot| self.place_of(dot);
             let left = left?;
             let near = place_of(deleted).or_else(|| place_of(left));
-            let (pos, is_visible) = near.or_else(|| place_of(self.text.typed_before(left)?))?;
-            self.text.dot_at((pos + usize::from(is_visible)).checked_sub(1)?)
+            let (pos, is_visible) = near.or_else(|| place_of(self.typed_before(left)?))?;
+            self.dot_at((pos + usize::from(is_visible)).checked_sub(1)?)
         })
     }
 
     #[inline]
     fn note_insertion(&mut self, pos: usize, first: Dot, s: &str) {
-        let path = self.path;
-        if let Some(recorder) = &mut self.edit.recorder {
-            let len = s.chars().count() as u64;
-            if recorder.wants_patches() {
-                let patch = TextPatch::Insert { pos: self.text.extent_to(pos), text: s.to_owned() };
-                recorder.text(path, patch);
-                if !self.marks.is_empty() && self.marks.contains_key(path) {
-                    let span = Span { replica: first.replica, after: first.seq - 1, to: first.seq + len - 1 };
-                    recorder.inserted(path, [span]);
-                }
+        let Some(recorder) = &mut self.edit.recorder else { return };
+        let state = &*self.edit.state;
+        let len = s.chars().count() as u64;
+        if recorder.wants_patches() {
+            let pos = state.nodes().text(self.node).extent_to(pos);
+            recorder.text(self.node, TextPatch::Insert { pos, text: s.to_owned() });
+            if state.has_marks_at(self.node) {
+                let span = Span { replica: first.replica, after: first.seq - 1, to: first.seq + len - 1 };
+                recorder.inserted(self.node, [span]);
             }
-            recorder.inverse(Inverse::Delete { path: path.clone(), first, len });
+        }
+        if let Some(inverses) = recorder.inverses() {
+            inverses.note(Inverse::Delete { path: state.nodes().path(self.node), first, len });
         }
     }
 
@@ -210,10 +194,10 @@ impl<'a> TextMut<'a> {
     fn note_deletion(&mut self, range: Range<usize>) {
         if let Some(recorder) = self.edit.recorder.take() {
             if recorder.wants_patches() {
-                recorder.text(self.path, self.text.deletion(range.clone()));
+                recorder.text(self.node, self.deletion(range.clone()));
             }
             if let Some(inverses) = recorder.inverses() {
-                inverses.note_deletion(self.text, self.marks(), self.path, range);
+                inverses.note_deletion(self, self.marks(), &self.path(), range);
             }
             self.edit.recorder = Some(recorder);
         }
@@ -232,7 +216,7 @@ impl<'a> TextMut<'a> {
             self.delete(range.clone());
             return self.insert(range.start, s);
         }
-        let style = self.marks().map(|index| index.style_of_replacement(range.clone(), self.text));
+        let style = self.marks().map(|index| index.style_of_replacement(range.clone(), self));
         let inserted = self.replace_characters(range, s);
         if let Some(style) = style.filter(|_| !inserted.is_empty()) {
             self.set_style(inserted, &style);
@@ -272,27 +256,28 @@ impl<'a> TextMut<'a> {
 
     /// Inserts a list placeholder, and returns its id.
     pub(super) fn put_placeholder(&mut self, spot: Spot) -> Dot {
-        let Dot { replica: author, seq: first } = self.edit.state.append(1);
-        match spot {
-            Spot::Again { slot, left } => match self.anchor(slot, left) {
-                Some(anchor) => drop(self.text.insert_after(author, first, anchor, PLACEHOLDER)),
-                None => self.text.insert(author, first, 0, PLACEHOLDER, 1),
-            },
-            Spot::At(pos) => self.text.insert(author, first, pos.min(self.text.len()), PLACEHOLDER, 1),
+        let (pos, left) = match spot {
+            Spot::Again { slot, left } => (0, self.anchor(slot, left)),
+            Spot::At(pos) => (pos, None),
+        };
+        let (id, order) = self.edit.state.write_text(self.node, 1);
+        match left {
+            Some(left) => drop(order.insert_after(id.replica, id.seq, left, PLACEHOLDER)),
+            None => order.insert(id.replica, id.seq, pos.min(order.len()), PLACEHOLDER, 1),
         }
-        Dot::new(author, first)
+        id
     }
 
     /// Inserts list placeholders with consecutive ids before the one at `pos`.
     pub(super) fn put_placeholders(&mut self, pos: usize, count: usize) {
-        let Dot { replica: author, seq: first } = self.edit.state.append(count as u64);
-        self.text.insert(author, first, pos.min(self.text.len()), &PLACEHOLDER.repeat(count), count);
+        let (first, order) = self.edit.state.write_text(self.node, count as u64);
+        order.insert(first.replica, first.seq, pos.min(order.len()), &PLACEHOLDER.repeat(count), count);
     }
 
     pub(super) fn delete_unrecorded(&mut self, range: Range<usize>) {
         if !range.is_empty() {
-            let Dot { replica: author, seq: first } = self.edit.state.append(range.len() as u64);
-            self.text.delete(author, first, range.start, range.len());
+            let (first, text) = self.edit.state.write_text(self.node, range.len() as u64);
+            text.delete(first.replica, first.seq, range.start, range.len());
         }
     }
 }

@@ -59,7 +59,7 @@ impl TreeMut<'_> {
         self.note_put(None, parent, position);
         self.change(|tree, cx| made = Some(tree.create(parent, position, cx)));
         let node = made.unwrap_or(self.0.state().next_event(0));
-        self.0.undoable(|place| Some(Inverse::Stand { tree: place.path().clone(), node, at: None }));
+        self.0.undoable(|place| Some(Inverse::Stand { tree: place.path(), node, at: None }));
         node
     }
 
@@ -111,15 +111,9 @@ impl TreeMut<'_> {
         let gone = self.tree().map(Tree::all_trash).unwrap_or_default();
         self.0.note_nodes(gone.iter().copied());
         for node in &gone {
-            let mut data = self.0.child(Key::item(*node, ContainerType::Map));
-            let path = data.path().clone();
-            data.clear_texts(&path);
+            self.0.child(Key::item(*node, ContainerType::Map)).clear_texts();
         }
-        self.0.mutate(|container, cx| {
-            if let Container::Tree(tree) = container {
-                tree.purge(&gone, cx);
-            }
-        });
+        self.0.write(|nodes, tree, cx| nodes.purge(tree, &gone, cx));
     }
 
     fn tree(&self) -> Option<&Tree<()>> {
@@ -154,7 +148,7 @@ impl TreeMut<'_> {
     }
 
     fn undo_to(&mut self, node: NodeId, at: Option<Spot>) {
-        self.0.undoable(|place| Some(Inverse::Stand { tree: place.path().clone(), node, at }));
+        self.0.undoable(|place| Some(Inverse::Stand { tree: place.path(), node, at }));
     }
 
     /// Puts a node somewhere, or in the trash; at the top, if the parent is gone.

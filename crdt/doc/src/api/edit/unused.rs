@@ -4,25 +4,15 @@
 //! from. A key that was never used has none of those, so these methods write the same events without looking.
 
 use super::{MapMut, Place, TextMut};
-use crate::state::generation::Generation;
-use crate::state::path::{ContainerType, Key, Name};
+use crate::state::path::{ContainerType, Key};
 use crate::value::Scalar;
 
 impl MapMut<'_> {
     /// Like `begin_replacement` followed by [`create_map`](Self::create_map). All keys of the result are unused.
     #[doc(hidden)]
     pub fn replace_with_map(&mut self, key: &str) -> MapMut<'_> {
-        let map = &mut self.0;
-        if !map.state().is_unused(&map.path, key) {
-            self.begin_replacement(key);
-            return self.create_map(key);
-        }
-        let generation = map.replacing(key).restoring(Generation::FIRST);
-        map.child(Key::generation_of(key)).set_generation(generation);
-        map.keep_whole_on_undo(key);
-        let name = Name::in_generation(key, generation);
-        map.child(Key::new(name.clone(), ContainerType::EmptyMap)).set_marker();
-        MapMut(self.0.child(Key::new(name, ContainerType::Map)))
+        self.begin_replacement(key);
+        self.create_map(key)
     }
 
     /// Like [`put`](Self::put), for an unused key.
@@ -53,6 +43,6 @@ impl MapMut<'_> {
 
     fn unused(&mut self, key: &str, ty: ContainerType) -> Place<'_> {
         self.0.assert_room_for_children();
-        self.0.at(self.0.path.child(Key::new(key, ty)))
+        self.0.at_key(Key::new(key, ty))
     }
 }

@@ -44,7 +44,7 @@ pub(super) fn fill(list: &mut ListMut<'_>, items: &[Node]) {
 
 /// The type of the container that an element shows.
 pub(super) fn element_type(list: &ListMut<'_>, element: Dot) -> Option<ContainerType> {
-    list.0.state().shown(list.0.path(), &Name::Item(element)).map(|key| key.ty)
+    list.0.state().shown(&list.0.path(), &Name::Item(element)).map(|key| key.ty)
 }
 
 /// Whether an element of the list at `list`, which shows `old`, can be edited to hold `new`. If not, it has to be
@@ -113,7 +113,7 @@ pub(super) struct Plan<'a> {
 impl<'a> Plan<'a> {
     pub(super) fn new(list: &ListMut<'_>, old: &'a [Value], new: &'a [Node], kind: &ListKind) -> Self {
         let (state, path) = (list.0.state(), list.0.path());
-        let elements = state.elements(path);
+        let elements = state.elements(&path);
         let mut sources = matching::sources(old, new, kind);
         for (source, new) in sources.iter_mut().zip(new) {
             source.take_if(|from| {
@@ -124,7 +124,7 @@ impl<'a> Plan<'a> {
                     && !matches!(kind, ListKind::Tuple)
                     && !new.matches(old)
                     && element_type(list, element) != Some(ContainerType::Text);
-                is_other_string || !can_hold(state, path, element, old, new)
+                is_other_string || !can_hold(state, &path, element, old, new)
             });
         }
         let dropped_members =
@@ -199,7 +199,7 @@ pub(super) fn arrange(
     for (nth, (source, stays)) in sources.iter().zip(matching::staying(sources)).enumerate() {
         let mut index = next;
         if let Some(from) = source {
-            let Some((at, _)) = list.0.state().place_of(list.0.path(), elements[*from]) else { continue };
+            let Some((at, _)) = list.0.state().place_of(&list.0.path(), elements[*from]) else { continue };
             if stays {
                 index = at;
             } else {

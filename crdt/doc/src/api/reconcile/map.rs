@@ -10,6 +10,7 @@
 //! alone. Other values under a new key merge with those that are created there concurrently. A field's default is
 //! written with the zero timestamp, so that it loses against whatever another replica writes there.
 
+use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ pub(super) type Entries = SortedMap<String, Node>;
 
 /// The type of the container that is shown under a key.
 pub(super) fn shown_type(map: &MapMut<'_>, key: &str) -> Option<ContainerType> {
-    map.0.state().shown(map.0.path(), &Name::from(key)).map(|key| key.ty)
+    map.0.view().shown(&Name::from(key)).map(|key| key.ty)
 }
 
 /// Fills an empty map that no other replica can have created too.
@@ -92,7 +93,13 @@ pub(super) fn create(map: &mut MapMut<'_>, key: &str, new: &Node) {
         Node::Scalar(scalar, _) => map.put(key, scalar.clone()),
         Node::List(items, _) if items.is_empty() => _ = map.create_list(key),
         Node::List(items, ListKind::Set) => {
-            update_set(&mut map.set(key), &[], items.iter().filter_map(Node::as_scalar).collect());
+            let mut members: Vec<&Scalar> = items.iter().filter_map(Node::as_scalar).collect();
+            members.lean_sort_unstable();
+            members.dedup();
+            let mut set = map.set(key);
+            for member in members {
+                set.insert(member.clone());
+            }
         }
         Node::List(items, _) => list::fill(&mut map.list(key), items),
         Node::Map(entries, ..) if entries.is_empty() => _ = map.create_map(key),
@@ -107,16 +114,26 @@ pub(super) fn replace(map: &mut MapMut<'_>, key: &str, new: &Node) {
         return empty::put(map, key, new);
     }
     let is_plain = matches!(new, Node::Scalar(_, kind) if !matches!(kind, Text | Counter | Flag));
-    match shown_type(map, key) {
+    let is_unused = map.0.is_unused(key);
+    let shown = if is_unused { None } else { shown_type(map, key) };
+    let mut new_name = None;
+    match shown {
         Some(ContainerType::Register) if is_plain => {}
         None if is_plain => map.delete(key),
-        None if new.is_indivisible() || matches!(new, Node::Map(_, Absent::Keep { .. }, _)) => {
-            map.0.replace_key(key);
-            map.0.delete_key_on_undo(key);
-        }
+        _ if is_unused => new_name = Some(map.0.replace_unused_key(key)),
         _ => map.0.replace_key(key),
     }
-    create(map, key, new);
+    let is_whole = new.is_indivisible() || matches!(new, Node::Map(_, Absent::Keep { .. }, _));
+    if shown.is_none() && !is_plain && is_whole {
+        map.0.delete_key_on_undo(key);
+    }
+    match (new_name, new) {
+        // A record is the usual value, and its name need not be looked up again.
+        (Some(name), Node::Map(entries, ..)) if !entries.is_empty() => {
+            fill(&mut MapMut(map.0.child(Key::new(name, ContainerType::Map))), entries);
+        }
+        _ => create(map, key, new),
+    }
 }
 
 /// The keys of `old` that have to be deleted.
@@ -155,7 +172,7 @@ fn empty(map: &mut MapMut<'_>, key: &str, old: &Value) {
         _ => return map.remove(key),
     }
     // The container keeps the tombstones of its content. Its marker goes, and so does whatever it has hidden.
-    let name = map.0.state().current_name(map.0.path(), key);
+    let name = map.0.state().current_name(&map.0.path(), key);
     for other in Key::all_named(&name).filter(|other| Some(other.ty) != ty) {
         map.0.child(other).clear();
     }
@@ -195,7 +212,7 @@ fn emptied_type(map: &mut MapMut<'_>, key: &str, shown: Option<&Value>) -> Optio
     };
     types.iter().copied().find(|ty| {
         let place = map.0.child(Key::new(key, *ty));
-        place.container().is_some() || place.state().texts().get(place.path()).is_some_and(Text::is_written)
+        place.container().is_some() || place.state().texts().get(&place.path()).is_some_and(Text::is_written)
     })
 }
 
@@ -226,7 +243,7 @@ fn update_scalar(
     let old_number = old.and_then(Value::as_i64).unwrap_or_default();
     let kind = match (ty, kind) {
         (ContainerType::Register, ScalarKind::Register | ScalarKind::Byte) => {
-            initial_type::noted_kind(map.0.state(), map.0.path(), key).unwrap_or(kind)
+            initial_type::noted_kind(map.0.state(), &map.0.path(), key).unwrap_or(kind)
         }
         _ => kind,
     };
@@ -283,7 +300,7 @@ fn update_list(map: &mut MapMut<'_>, key: &str, ty: ContainerType, old: Option<&
     match (ty, new.as_scalars()) {
         (ContainerType::List, _) => {
             let (state, key_of_list) = (map.0.state(), Key::new(key, ContainerType::List));
-            if !list::keeps_positions(state, &state.child_path(map.0.path(), key_of_list), old_items, new) {
+            if !list::keeps_positions(state, &state.child_path(&map.0.path(), key_of_list), old_items, new) {
                 return false;
             }
             let plan = list::Plan::new(&map.list(key), old_items, items, kind);

@@ -167,7 +167,7 @@ impl MapMut<'_> {
     }
 
     fn pointer_to(&self, path: &str) -> Option<String> {
-        let mut pointer = self.0.state().pointer(self.0.path())?;
+        let mut pointer = self.0.state().pointer(&self.0.path())?;
         keys_of(path).iter().for_each(|key| point(&mut pointer, key));
         Some(pointer)
     }

@@ -58,7 +58,7 @@ impl MapMut<'_> {
         match then {
             Part::Map(_) if keys.is_empty() && !fits(false) => {}
             Part::Map(then) if keys.is_empty() => {
-                restore_map(self, &excerpt::entries(self.0.state(), self.0.path()), then);
+                restore_map(self, &excerpt::entries(self.0.state(), &self.0.path()), then);
                 is_written = true;
             }
             _ if keys.is_empty() => return Err(ValueErrorKind::NotAMap.into()),
@@ -77,12 +77,12 @@ impl MapMut<'_> {
 fn restore_slot(slot: Slot<'_, '_>, then: &Part) {
     match slot {
         Slot::Entry(map, key) => {
-            let now = Part::named(map.0.state(), map.0.path(), &Name::from(key));
+            let now = Part::named(map.0.state(), &map.0.path(), &Name::from(key));
             restore_entry(map, key, now.as_ref(), then);
         }
         Slot::Element(list, index) => {
             let name = list.element(index).map(Name::Item);
-            match name.and_then(|name| Part::named(list.0.state(), list.0.path(), &name)) {
+            match name.and_then(|name| Part::named(list.0.state(), &list.0.path(), &name)) {
                 Some(now) if continues(&now, then) => restore_element(list, index, &now, then),
                 _ => {
                     list.delete(index);
@@ -276,7 +276,7 @@ fn restore_tree(tree: &mut TreeMut<'_>, then: &[Row]) {
     let listed: SortedSet<Dot> = then.iter().map(|row| row.node).collect();
     let others = tree::shown_nodes(tree).into_iter().filter(|node| !listed.contains(node));
     let mut equal =
-        ByValue::new(others.map(|node| (excerpt::value_of(&excerpt::node_data(state, path, node)), node)));
+        ByValue::new(others.map(|node| (excerpt::value_of(&excerpt::node_data(state, &path, node)), node)));
 
     let (mut slots, mut ancestors) = (Vec::new(), Vec::new());
     for (index, row) in then.iter().enumerate() {
@@ -286,7 +286,7 @@ fn restore_tree(tree: &mut TreeMut<'_>, then: &[Row]) {
         ancestors.push(index);
     }
     tree::arrange(tree, &slots, &mut |data, index| {
-        restore_map(data, &excerpt::entries(data.0.state(), data.0.path()), &then[index].data);
+        restore_map(data, &excerpt::entries(data.0.state(), &data.0.path()), &then[index].data);
     });
 }
 

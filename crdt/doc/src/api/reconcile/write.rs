@@ -185,7 +185,8 @@ impl Write<'_> {
 
     fn in_intact_map(self, map: &mut MapMut<'_>, keys: &[String]) -> Result<(), ValueError> {
         let Some((key, rest)) = keys.split_first() else { return self.whole_map(map) };
-        let result = match map::shown_type(map, key).filter(|_| !rest.is_empty()) {
+        let on_the_way = if rest.is_empty() { None } else { map::shown_type(map, key) };
+        let result = match on_the_way {
             None => self.entry(map, key, rest),
             Some(ContainerType::Map) => self.in_map(&mut map.map(key), rest),
             Some(ContainerType::List) => self.in_list(&mut map.list(key), rest),
@@ -199,7 +200,7 @@ impl Write<'_> {
         let Node::Map(entries, absent, _) = &self.node else { return Err(ValueErrorKind::NotAMap.into()) };
         let (state, path) = (map.0.state(), map.0.path());
         self.node.check_depth(path.depth())?;
-        let old = if path.depth() == 0 { Some(state.value()) } else { state.value_of(path) };
+        let old = if path.depth() == 0 { Some(state.value()) } else { state.value_of(&path) };
         let is_replaced = old.as_ref().is_some_and(|old| !self.node.matches(old) && self.node.replaces(old));
         let old = if let Some(Value::Map(old)) = old { old } else { BTreeMap::new() };
         if self.mode == Mode::Reconcile && !is_replaced {
@@ -217,7 +218,7 @@ impl Write<'_> {
 
     /// Writes the entry `key`, with new containers for the keys in `missing` around the value.
     fn entry(self, map: &mut MapMut<'_>, key: &str, missing: &[String]) -> Result<(), ValueError> {
-        let depth = map.0.path().depth() + 1 + missing.len();
+        let depth = map.0.depth() + 1 + missing.len();
         self.node
             .check_depth(depth)
             .map_err(|error| error.under_all(&missing[..missing.len().min(Doc::MAX_DEPTH)]))?;
@@ -272,12 +273,12 @@ impl Write<'_> {
         self.shape.check_element(new)?;
         if let Some(element) = list.element(index).filter(|_| self.mode != Mode::Insert) {
             let (old, ty) =
-                (list.0.state().element_value(list.0.path(), element), list::element_type(list, element));
+                (list.0.state().element_value(&list.0.path(), element), list::element_type(list, element));
             let reconciles = self.mode == Mode::Reconcile;
             if reconciles && new.matches(&old) {
                 return Ok(());
             }
-            let fits = list::can_hold(list.0.state(), list.0.path(), element, &old, new);
+            let fits = list::can_hold(list.0.state(), &list.0.path(), element, &old, new);
             if fits && (reconciles || ty == Some(ContainerType::Register)) {
                 list::update(list, index, &old, new);
                 return Ok(());
@@ -297,7 +298,7 @@ impl Write<'_> {
         let (state, path) = (tree.0.state(), tree.0.path());
         let len = TreeView::new(state, path.clone()).map_or(0, |view| view.walk().count());
         // A tree at the deepest level has no room for the data of its nodes.
-        let node = state.row(path, row).filter(|_| path.depth() < Doc::MAX_DEPTH);
+        let node = state.row(&path, row).filter(|_| path.depth() < Doc::MAX_DEPTH);
         match node.and_then(|node| tree.data(node)) {
             Some(mut data) => self.in_map(&mut data, rest).map_err(|error| error.under_all(&keys[..2])),
             None => Err(ValueError::from(ValueErrorKind::NoSuchElement { len }).under(row)),

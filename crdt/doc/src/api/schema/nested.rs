@@ -178,7 +178,7 @@ impl<'a, T: Field> FieldRef<'a, Map<T>> {
 
     /// The keys, in order.
     pub fn keys(&self) -> impl Iterator<Item = String> + use<'a, T> {
-        let keys = self.state.keys_below(&self.path, self.state.children(&self.path)).into_iter();
+        let keys = self.state.keys_below(&self.path).into_iter();
         let keys = keys.filter(|key| [Some(T::KIND.0), T::KIND.0.placeholder()].contains(&Some(key.ty)));
         let keys =
             keys.filter(|key| self.state.exists(&self.path.child(Key { ty: T::KIND.0, ..key.clone() })));

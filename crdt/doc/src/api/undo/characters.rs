@@ -36,10 +36,10 @@ pub(super) fn insert(
     ids: &mut IdMap,
 ) {
     let place = tx.place(path);
-    if place.state().pointer(place.path()).is_none() {
+    if place.state().pointer(&place.path()).is_none() {
         return;
     }
-    ids.note_container(place.state().next_event(1), place.path());
+    ids.note_container(place.state().next_event(1), &place.path());
     let (author, mut target) = (place.state().author(), place.into_text());
     let (tombstone, mut left) = (ids.character(first), left.map(|left| ids.character(left)));
     let parts = adjoining_parts(&target, tombstone, text).into_iter();

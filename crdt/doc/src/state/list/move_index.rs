@@ -57,6 +57,9 @@ impl MoveIndex {
 
     /// Records whether an element is at a placeholder; `None` if they are unrelated.
     pub(crate) fn set(&mut self, placeholder: Dot, element: Dot, stands: Option<bool>) {
+        if self.all.get(&(placeholder, element)).copied() == stands {
+            return;
+        }
         let was_ghost = self.at(placeholder).is_none();
         match stands {
             Some(stands) => drop(self.all.insert((placeholder, element), stands)),

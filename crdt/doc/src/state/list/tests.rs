@@ -53,7 +53,8 @@ fn costs(mut here: Doc) -> Vec<(&'static str, [u64; 2])> {
 fn hardly_grows(few: Doc, many: Doc) {
     for ((name, few), (_, many)) in costs(few).into_iter().zip(costs(many)) {
         for (at, few, many) in [("here", few[0], many[0]), ("there", few[1], many[1])] {
-            assert!(many <= 2 * few + 10, "{name} {at}: {few} steps, and for 16 times as many {many}");
+            // An edit takes one more search if its element has been moved, which it may be in only one of the lists.
+            assert!(many <= 2 * few + 25, "{name} {at}: {few} steps, and for 16 times as many {many}");
         }
     }
 }

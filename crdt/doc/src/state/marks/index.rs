@@ -114,9 +114,9 @@ impl<'a> Placed<'a> {
     }
 }
 
-/// Marks that start next to each other, or blocks of them.
+/// Marks that start next to each other, or buckets of them.
 #[derive(Clone, Debug)]
-struct Block {
+struct Bucket {
     entries: Entries,
     /// The furthest end of its marks.
     reach: Cursor,
@@ -127,18 +127,18 @@ struct Block {
 enum Entries {
     Marks(Vec<MarkEntry>),
     /// None of them is empty.
-    Blocks(Vec<Block>),
+    Buckets(Vec<Bucket>),
 }
 
-/// A block with more entries than this is split. The `small-blocks` feature lowers the limit, so that tests
+/// A bucket with more entries than this is split. The `small-blocks` feature lowers the limit, so that tests
 /// with few marks still build a tree of several levels.
-const MAX_BLOCK: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 4 } else { 16 };
+const MAX_BUCKET: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 4 } else { 16 };
 
-/// The marks of a text, sorted by start, in a tree of blocks that know how far they reach. Finding the marks over a
+/// The marks of a text, sorted by start, in a tree of buckets that know how far they reach. Finding the marks over a
 /// place costs `O(log m · log n)` for each of them, and the same if there are none, with `m` marks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    root: Block,
+    root: Bucket,
     /// The latest stamp of any mark that was ever here.
     last: Hlc,
 }
@@ -150,14 +150,15 @@ impl Index {
         placed.lean_sort_by(|a, b| a.start.cmp(&b.start, text));
         let last = placed.iter().map(|placed| placed.mark.stamp).max().unwrap_or_default();
         let made = |placed: &Placed<'_>| (placed.dot, Arc::clone(placed.mark));
-        let marks = placed.chunks(MAX_BLOCK).map(|marks| Entries::Marks(marks.iter().map(made).collect()));
-        let mut blocks: Vec<Block> = marks.map(|marks| Block::of(marks, text)).collect();
-        while blocks.len() > 1 {
-            let above =
-                blocks.chunks(MAX_BLOCK).map(|blocks| Block::of(Entries::Blocks(blocks.to_vec()), text));
-            blocks = above.collect();
+        let marks = placed.chunks(MAX_BUCKET).map(|marks| Entries::Marks(marks.iter().map(made).collect()));
+        let mut buckets: Vec<Bucket> = marks.map(|marks| Bucket::of(marks, text)).collect();
+        while buckets.len() > 1 {
+            let above = buckets
+                .chunks(MAX_BUCKET)
+                .map(|buckets| Bucket::of(Entries::Buckets(buckets.to_vec()), text));
+            buckets = above.collect();
         }
-        Index { root: blocks.pop().unwrap_or_default(), last }
+        Index { root: buckets.pop().unwrap_or_default(), last }
     }
 
     /// All marks, by their starts.
@@ -176,7 +177,7 @@ impl Index {
         self.last.observe(mark.stamp);
         if let Some(rest) = self.root.insert(made, (start, end), text) {
             let first = std::mem::take(&mut self.root);
-            self.root = Block::of(Entries::Blocks(vec![first, rest]), text);
+            self.root = Bucket::of(Entries::Buckets(vec![first, rest]), text);
         }
     }
 
@@ -186,7 +187,7 @@ impl Index {
             self.root.remove(*dot, (&start, mark.end), text);
         }
         if self.root.len() == 0 {
-            self.root = Block::default();
+            self.root = Bucket::default();
         }
     }
 
@@ -213,18 +214,18 @@ impl Index {
     }
 }
 
-/// An empty block.
-impl Default for Block {
+/// An empty bucket.
+impl Default for Bucket {
     fn default() -> Self {
-        Block { entries: Entries::Marks(Vec::new()), reach: Cursor::new(None, Side::After) }
+        Bucket { entries: Entries::Marks(Vec::new()), reach: Cursor::new(None, Side::After) }
     }
 }
 
-impl Block {
-    fn of(entries: Entries, text: &Text) -> Block {
-        let mut block = Block { entries, ..Block::default() };
-        block.measure(text);
-        block
+impl Bucket {
+    fn of(entries: Entries, text: &Text) -> Bucket {
+        let mut bucket = Bucket { entries, ..Bucket::default() };
+        bucket.measure(text);
+        bucket
     }
 
     /// Computes how far it reaches.
@@ -233,21 +234,21 @@ impl Block {
         let further = |a: Cursor, b: Cursor| if is_before(&a, &b, text) { b } else { a };
         self.reach = match &self.entries {
             Entries::Marks(marks) => marks.iter().map(|(_, mark)| mark.end).fold(start, further),
-            Entries::Blocks(blocks) => blocks.iter().map(|block| block.reach).fold(start, further),
+            Entries::Buckets(buckets) => buckets.iter().map(|bucket| bucket.reach).fold(start, further),
         };
     }
 
     fn len(&self) -> usize {
         match &self.entries {
             Entries::Marks(marks) => marks.len(),
-            Entries::Blocks(blocks) => blocks.len(),
+            Entries::Buckets(buckets) => buckets.len(),
         }
     }
 
     fn iter(&self) -> Box<dyn Iterator<Item = &MarkEntry> + '_> {
         match &self.entries {
             Entries::Marks(marks) => Box::new(marks.iter()),
-            Entries::Blocks(blocks) => Box::new(blocks.iter().flat_map(Block::iter)),
+            Entries::Buckets(buckets) => Box::new(buckets.iter().flat_map(Bucket::iter)),
         }
     }
 
@@ -255,12 +256,14 @@ impl Block {
     fn starts(&self, at: &Rank, text: &Text) -> Ordering {
         match &self.entries {
             Entries::Marks(marks) => marks.first().map_or(Ordering::Less, |mark| starts(mark, at, text)),
-            Entries::Blocks(blocks) => blocks.first().map_or(Ordering::Less, |block| block.starts(at, text)),
+            Entries::Buckets(buckets) => {
+                buckets.first().map_or(Ordering::Less, |bucket| bucket.starts(at, text))
+            }
         }
     }
 
-    /// Adds a mark at these places; returns the part that had to be split off, which goes behind this block.
-    fn insert(&mut self, made: MarkEntry, at: (Rank, Rank), text: &Text) -> Option<Block> {
+    /// Adds a mark at these places; returns the part that had to be split off, which goes behind this bucket.
+    fn insert(&mut self, made: MarkEntry, at: (Rank, Rank), text: &Text) -> Option<Bucket> {
         let (start, end) = &at;
         if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(end, text).is_lt()) {
             self.reach = made.1.end;
@@ -270,23 +273,23 @@ impl Block {
                 let place = marks.partition_point(|mark| starts(mark, start, text).is_lt());
                 marks.insert(place, made);
             }
-            Entries::Blocks(blocks) => {
-                let place = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1);
-                let rest = blocks.get_mut(place - 1).and_then(|block| block.insert(made, at, text));
+            Entries::Buckets(buckets) => {
+                let place = buckets.partition_point(|bucket| bucket.starts(start, text).is_lt()).max(1);
+                let rest = buckets.get_mut(place - 1).and_then(|bucket| bucket.insert(made, at, text));
                 if let Some(rest) = rest {
-                    blocks.insert(place, rest);
+                    buckets.insert(place, rest);
                 }
             }
         }
-        if self.len() <= MAX_BLOCK {
+        if self.len() <= MAX_BUCKET {
             return None;
         }
         let rest = match &mut self.entries {
-            Entries::Marks(marks) => Entries::Marks(marks.split_off(MAX_BLOCK / 2)),
-            Entries::Blocks(blocks) => Entries::Blocks(blocks.split_off(MAX_BLOCK / 2)),
+            Entries::Marks(marks) => Entries::Marks(marks.split_off(MAX_BUCKET / 2)),
+            Entries::Buckets(buckets) => Entries::Buckets(buckets.split_off(MAX_BUCKET / 2)),
         };
         self.measure(text);
-        Some(Block::of(rest, text))
+        Some(Bucket::of(rest, text))
     }
 
     /// Removes a mark with this start and end; returns whether it was here.
@@ -296,13 +299,13 @@ impl Block {
                 let place = marks.iter().position(|(other, _)| *other == dot);
                 place.map(|place| marks.remove(place)).is_some()
             }
-            Entries::Blocks(blocks) => {
-                // Several blocks may have marks that start there.
-                let first = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1) - 1;
-                let last = blocks.partition_point(|block| block.starts(start, text).is_le());
-                let place = (first..last).find(|place| blocks[*place].remove(dot, (start, end), text));
-                if let Some(place) = place.filter(|place| blocks[*place].len() == 0) {
-                    blocks.remove(place);
+            Entries::Buckets(buckets) => {
+                // Several buckets may have marks that start there.
+                let first = buckets.partition_point(|bucket| bucket.starts(start, text).is_lt()).max(1) - 1;
+                let last = buckets.partition_point(|bucket| bucket.starts(start, text).is_le());
+                let place = (first..last).find(|place| buckets[*place].remove(dot, (start, end), text));
+                if let Some(place) = place.filter(|place| buckets[*place].len() == 0) {
+                    buckets.remove(place);
                 }
                 place.is_some()
             }
@@ -324,9 +327,9 @@ impl Block {
                 let starting = placed.take_while(|placed| placed.start.cmp(to, text).is_le());
                 found.extend(starting.filter(|placed| placed.end.cmp(from, text).is_ge()));
             }
-            Entries::Blocks(blocks) => {
-                let starting = blocks.partition_point(|block| block.starts(to, text).is_le());
-                blocks.iter().take(starting).for_each(|block| block.touching(from, to, text, found));
+            Entries::Buckets(buckets) => {
+                let starting = buckets.partition_point(|bucket| bucket.starts(to, text).is_le());
+                buckets.iter().take(starting).for_each(|bucket| bucket.touching(from, to, text, found));
             }
         }
     }

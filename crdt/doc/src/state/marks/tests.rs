@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use crdt_core::{Dot, Hlc, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
-use crate::state::path::Path;
 use crate::text::{Cursor, Extent, Side, TextPatch};
 use crate::{Change, Doc, Expand, Patch, Scalar, TextMut, UndoManager, UndoOptions};
 
@@ -123,7 +122,7 @@ fn written_by_typing(doc: &Doc, before: &VersionVector) -> Vec<MarkEntry> {
         (Some(dot), Side::After) => End::Right(dot),
         (None, Side::Before) => End::Last,
     };
-    let marks = doc.state().marks_of(&Path::root_text("t")).into_iter().flat_map(Index::iter);
+    let marks = doc.state().marks_of(&doc.state().text_path("t").unwrap()).into_iter().flat_map(Index::iter);
     let entry = |(dot, mark): &super::MarkEntry| MarkEntry {
         dot: *dot,
         key: KEYS.iter().position(|key| mark.key == *key).unwrap(),

@@ -5,6 +5,7 @@
 //! progression with step 1. The placeholders of a list of numbers are one with step 2, because each element
 //! takes two events.
 
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use crdt_core::util::sorted::SortedMap;
@@ -16,7 +17,7 @@ use crate::text::draft::Draft;
 use crate::text::oplog::MAX_ENTRY_LEN;
 use crate::text::oplog::op::Op;
 
-use super::{Either, Flat, Location, MAX_SHORT};
+use super::{Flat, Location, MAX_SHORT};
 
 /// The character that stands for an element in the text that orders a list.
 pub(crate) const PLACEHOLDER: u8 = b'-';
@@ -68,15 +69,51 @@ impl Ids {
         self.runs.len().checked_sub(1).map(|run| self.end_of(run))
     }
 
-    /// The runs by id, starting with the last one that begins at or before `dot`, if there is one.
-    fn onward(&self, dot: Dot) -> impl Iterator<Item = usize> {
-        match &self.by_id {
-            Some(by_id) => Either::Left(by_id.onward(&dot).map(|(_, run)| *run as usize)),
-            None => {
-                let from = self.runs.partition_point(|run| run.first <= dot).saturating_sub(1);
-                Either::Right(from..self.runs.len())
-            }
+    /// The last run that begins at or before `dot`, or else the first one by id.
+    #[inline]
+    fn run_at(&self, dot: Dot) -> Option<usize> {
+        match (&self.by_id, self.runs.as_slice()) {
+            (Some(by_id), _) => by_id.onward(&dot).next().map(|(_, run)| *run as usize),
+            (None, []) => None,
+            (None, [earlier @ .., last]) if last.first <= dot => Some(earlier.len()),
+            (None, runs) => Some(runs.partition_point(|run| run.first <= dot).saturating_sub(1)),
         }
+    }
+
+    /// The run after another one by id.
+    #[inline]
+    fn run_after(&self, run: usize) -> Option<usize> {
+        match &self.by_id {
+            Some(by_id) => by_id.onward(&self.runs[run].first).nth(1).map(|(_, run)| *run as usize),
+            None => Some(run + 1).filter(|next| *next < self.runs.len()),
+        }
+    }
+
+    /// The first run from `run` on by id that has characters among some events, and their offsets in it.
+    #[inline]
+    fn next_within(&self, mut run: Option<usize>, events: Span) -> Option<(usize, Range<u64>)> {
+        loop {
+            let index = run?;
+            let Run { first, step, .. } = self.runs[index];
+            if first > Dot::new(events.replica, events.to) {
+                return None;
+            }
+            if first.replica == events.replica {
+                let step = u64::from(step);
+                let from = (events.after + 1).saturating_sub(first.seq).div_ceil(step);
+                let to = ((events.to - first.seq) / step + 1).min(self.len_of(index));
+                if from < to {
+                    return Some((index, from..to));
+                }
+            }
+            run = self.run_after(index);
+        }
+    }
+
+    /// Like [`next_within`](Self::next_within), for the first of all runs.
+    #[inline]
+    fn first_within(&self, events: Span) -> Option<(usize, Range<u64>)> {
+        self.next_within(self.run_at(Dot::new(events.replica, events.after + 1)), events)
     }
 
     /// Appends `len` characters with the ids from `first` on, which must be later than all others of their
@@ -101,6 +138,17 @@ impl Ids {
             1 => (run.first, 1, 1),
             len => (run.first, run.step.into(), len),
         })
+    }
+
+    /// Calls `f` with the events of each operation.
+    pub(in crate::text) fn for_each_operation(&self, f: &mut dyn FnMut(Span)) {
+        for (first, step, len) in self.runs() {
+            if step == 1 {
+                f(Span { replica: first.replica, after: first.seq - 1, to: first.seq - 1 + len });
+            } else {
+                (0..len).for_each(|offset| f(Dot::new(first.replica, first.seq + offset * step).into()));
+            }
+        }
     }
 
     /// Appends one of the [`runs`](Self::runs) of a text. Returns `false` if it is invalid.
@@ -187,7 +235,7 @@ impl Appended {
     }
 
     pub(super) fn locate(&self, dot: Dot) -> Option<Location> {
-        let index = self.ids.onward(dot).next()?;
+        let index = self.ids.run_at(dot)?;
         let run = Some(self.ids.runs[index]).filter(|run| run.first.replica == dot.replica)?;
         let offset = dot.seq.checked_sub(run.first.seq)? / u64::from(run.step);
         let rank = u64::from(run.start) + offset;
@@ -221,36 +269,48 @@ impl Appended {
         })
     }
 
-    /// The operations among these events, by number, cut to the span.
-    pub(in crate::text) fn ops(&self, span: Span) -> impl Iterator<Item = (Dot, Op<'_>)> {
-        let first = |index: &usize| self.ids.runs[*index].first;
-        let runs = self.ids.onward(Dot::new(span.replica, span.after + 1));
-        let runs = runs.take_while(move |index| first(index) <= Dot::new(span.replica, span.to));
-        let runs = runs.filter(move |index| first(index).replica == span.replica);
-        runs.flat_map(move |index| self.ops_of(index, span))
+    /// Whether there are operations among these events.
+    #[inline]
+    pub(super) fn touches(&self, span: Span) -> bool {
+        self.ids.first_within(span).is_some()
     }
 
-    /// The operations of one run within a span of the same replica, which must not end before the run begins.
-    fn ops_of(&self, index: usize, span: Span) -> impl Iterator<Item = (Dot, Op<'_>)> {
-        let run = self.ids.runs[index];
-        let step = u64::from(run.step);
-        let to = ((span.to - run.first.seq) / step + 1).min(self.ids.len_of(index));
-        let from = (span.after + 1).saturating_sub(run.first.seq).div_ceil(step).min(to);
-        let len = if step == 1 { (to - from).max(1) } else { 1 };
-        (from..to).step_by(len as usize).map(move |offset| {
-            let left = match offset.checked_sub(1) {
-                Some(before) => Some(run.dot(before)),
-                None => index.checked_sub(1).map(|before| self.ids.end_of(before)),
-            };
-            let pos = run.start as usize + offset as usize;
-            let text = self.flat().slice(pos..pos + len as usize);
-            (run.dot(offset), Op::Insert { left, right: None, text, len })
+    /// The operations among these events, by number, cut to the span.
+    #[inline]
+    pub(in crate::text) fn ops(&self, span: Span) -> impl Iterator<Item = (Dot, Op<'_>)> {
+        let mut next = self.ids.first_within(span);
+        std::iter::from_fn(move || {
+            let (index, offsets) = next.as_mut()?;
+            let op = self.take_op(*index, offsets);
+            if offsets.is_empty() {
+                next = self.ids.next_within(self.ids.run_after(*index), span);
+            }
+            Some(op)
         })
+    }
+
+    /// The first operation among some offsets in a run, which it removes from those.
+    #[inline]
+    fn take_op(&self, index: usize, offsets: &mut Range<u64>) -> (Dot, Op<'_>) {
+        let run = self.ids.runs[index];
+        let offset = offsets.start;
+        let len = if run.step == 1 { offsets.end - offset } else { 1 };
+        offsets.start += len;
+        let left = match offset.checked_sub(1) {
+            Some(before) => Some(run.dot(before)),
+            None => index.checked_sub(1).map(|before| self.ids.end_of(before)),
+        };
+        let pos = run.start as usize + offset as usize;
+        let text = self.flat().slice(pos..pos + len as usize);
+        (run.dot(offset), Op::Insert { left, right: None, text, len })
     }
 
     /// The first id, the text and the length of each insertion, in the order of the text.
     pub(in crate::text) fn insertions(&self) -> impl Iterator<Item = (Dot, &str, usize)> {
-        let ops = self.spans().enumerate().flat_map(|(index, span)| self.ops_of(index, span));
+        let ops = (0..self.ids.runs.len()).flat_map(move |index| {
+            let mut offsets = 0..self.ids.len_of(index);
+            std::iter::from_fn(move || (!offsets.is_empty()).then(|| self.take_op(index, &mut offsets)))
+        });
         ops.filter_map(|(at, op)| match op {
             Op::Insert { text, len, .. } => Some((at, text, len as usize)),
             Op::Delete { .. } => None,

@@ -70,7 +70,50 @@ pub(in crate::text) struct Packed {
 /// An operation as in the log: its first id, its length, its kind and its text.
 type Entry<'a> = (Id, u64, OpKind, &'a str);
 
+/// A text that starts with a deleted character, which marks it as created, and got its content in one piece. Each
+/// text of a record that is written as a whole is like this.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::text) struct Created<'a> {
+    pub(in crate::text) author: ReplicaId,
+    /// The event that inserted the marker, and that character. The next event deleted it.
+    pub(in crate::text) marker: (u64, &'a str),
+    /// The first event of the content, and its characters.
+    pub(in crate::text) content: (u64, &'a str),
+    pub(in crate::text) chars: u64,
+}
+
 impl Packed {
+    /// Like [`new`](Self::new), without building the full CRDT first.
+    pub(in crate::text) fn of_created(created: Created<'_>) -> Packed {
+        let Created { author, marker: (marker, marker_text), content: (first, content), chars } = created;
+        let (marker, first) = (Id::new(0, marker), Id::new(0, first));
+        let mut numbers = Vec::with_capacity(64);
+        let mut ends = [0; 4];
+
+        put_piece(&mut numbers, Piece { first, len: chars, deleted: false, follows: false });
+        put_piece(&mut numbers, Piece { first: marker, len: 1, deleted: true, follows: false });
+        ends[Section::Pieces as usize] = numbers.len() as u32;
+
+        put_entry(&mut numbers, (marker, 1, OpKind::Insert { left: None, right: None }, marker_text));
+        put_entry(&mut numbers, (marker.plus(1), 1, OpKind::Delete { target: marker, back: false }, ""));
+        put_entry(&mut numbers, (first, chars, OpKind::Insert { left: None, right: Some(marker) }, content));
+        ends[Section::Ops as usize] = numbers.len() as u32;
+
+        put(&mut numbers, 0);
+        ends[Section::Horizon as usize] = numbers.len() as u32;
+        ends[Section::Expired as usize] = numbers.len() as u32;
+
+        Packed {
+            text: [content, marker_text, content].concat().into(),
+            authors: [author].into(),
+            numbers: numbers.as_slice().into(),
+            ends,
+            bytes: content.len() as u32,
+            chars: chars as u32,
+            core: OnceLock::new(),
+        }
+    }
+
     /// Whether a text is small enough to be packed. Takes bounded time.
     pub(in crate::text) fn can_hold(core: &Core) -> bool {
         core.sequence.total().utf8() <= MAX_SHORT
@@ -91,9 +134,7 @@ impl Packed {
         let (mut numbers, mut ends) = (Vec::with_capacity(128), [0; 4]);
 
         for piece in history::pieces(core) {
-            let flags = if piece.deleted { DELETED } else { 0 } | if piece.follows { FOLLOWS } else { 0 };
-            put_id(&mut numbers, Some(piece.first));
-            put(&mut numbers, piece.len << FLAG_BITS | flags);
+            put_piece(&mut numbers, piece);
         }
         ends[Section::Pieces as usize] = numbers.len() as u32;
 
@@ -259,6 +300,12 @@ impl Packed {
             })
         })
     }
+}
+
+fn put_piece(numbers: &mut Vec<u8>, piece: Piece) {
+    let flags = if piece.deleted { DELETED } else { 0 } | if piece.follows { FOLLOWS } else { 0 };
+    put_id(numbers, Some(piece.first));
+    put(numbers, piece.len << FLAG_BITS | flags);
 }
 
 fn put_entry(numbers: &mut Vec<u8>, (at, len, kind, text): Entry<'_>) {

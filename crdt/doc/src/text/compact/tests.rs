@@ -102,3 +102,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_created_text_is_packed_as_its_full_form_would_be() {
+    let author = crdt_core::ReplicaId::from_u128(1);
+    for (first, content) in [(7, "x"), (7, "héllo"), (300, "a longer text")] {
+        let mut direct = crate::text::Text::default();
+        direct.insert(author, 5, 0, "-", 1);
+        direct.delete(author, 6, 0, 1);
+        direct.insert(author, first, 0, content, content.chars().count());
+        let expected = super::packed::Packed::new(&direct.settled());
+
+        let crate::text::Representation::Draft(draft) = &direct.0 else { panic!("the text is no draft") };
+        let packed = super::packed::Packed::of_created(draft.as_created().unwrap());
+        assert_eq!(format!("{packed:?}"), format!("{expected:?}"));
+    }
+}

@@ -15,11 +15,11 @@ use crate::text::compact::appended::{Appended, Ids};
 use crate::text::core::Core;
 use crate::text::oplog::OpKind;
 use crate::text::oplog::op::Op;
-use crate::text::rope::metrics::{Extent, byte_of_char};
+use crate::text::rope::metrics::{Cutter, Extent};
 use crate::text::rope::view::Pieces;
-use crate::text::sequence::Stretch;
 use crate::text::sequence::chunk::Id;
 
+const INSERT: u8 = 0;
 const DELETE: u8 = 1;
 /// A deletion that runs backwards.
 const BACK: u8 = 2;
@@ -55,16 +55,24 @@ pub(in crate::text) fn encode(
     let turns = linear_order.around(core.events());
     let (mut columns, mut replay) = (Columns { replicas, ..Columns::default() }, Replay::new(core, &turns));
     for (before, span) in turns {
-        for (at, op) in core.ops(span) {
-            columns.push(before + at.seq - span.after - 1, &op, replay.place(&op));
-            replay.apply(at, &op);
+        let Some(replica) = core.replicas.get(span.replica) else { continue };
+        for entry in core.log.within(replica, span.after, span.to) {
+            let kind = match entry.kind {
+                OpKind::Insert { .. } => INSERT,
+                OpKind::Delete { back: false, .. } => DELETE,
+                OpKind::Delete { back: true, .. } => DELETE | BACK,
+            };
+            let flags = match replay.apply(replica, &entry) {
+                Some(place) => {
+                    columns.push_place(kind, place, entry.len as usize);
+                    kind
+                }
+                None => kind | columns.push_ids(&entry.kind.op(entry.len, "", |id| core.dot(id))),
+            };
+            columns.push_events(flags, before + entry.first - span.after - 1, entry.len);
         }
     }
-    let mut deleted = String::new();
-    for stretch in core.sequence.stretches().filter(|stretch| stretch.deleted) {
-        core.log.read(stretch.first, stretch.len, &mut deleted);
-    }
-    (columns.finish(), deleted)
+    (columns.finish(), replay.deleted_text())
 }
 
 /// Like [`encode`], but needs no replay. Returns `None` if an insertion comes before its left neighbour in the
@@ -76,7 +84,8 @@ pub(in crate::text) fn encode_appended(text: &Appended, linear_order: &LinearOrd
             if !matches!(op, Op::Insert { left, .. } if left == last) {
                 return None;
             }
-            columns.push(before + at.seq - span.after - 1, &op, Some(columns.at));
+            columns.push_place(INSERT, columns.at, op.len() as usize);
+            columns.push_events(INSERT, before + at.seq - span.after - 1, op.len());
             last = Some(Dot::new(at.replica, at.seq + op.len() - 1));
         }
     }
@@ -84,33 +93,27 @@ pub(in crate::text) fn encode_appended(text: &Appended, linear_order: &LinearOrd
 }
 
 impl Columns<'_> {
-    /// Adds an operation that has `start` events before it. It is written by its ids if it has no `place`.
-    #[inline]
-    fn push(&mut self, start: u64, op: &Op<'_>, place: Option<usize>) {
-        let (kind, end) = match *op {
-            Op::Insert { len, .. } => (0, place.map(|place| (place, place + len as usize))),
-            Op::Delete { back: false, .. } => (DELETE, place.map(|place| (place, place))),
-            Op::Delete { back: true, len, .. } => {
-                (DELETE | BACK, place.map(|place| (place + len as usize, place)))
-            }
-        };
+    /// Adds the flags and the events of an operation that has `start` events before it.
+    #[inline(always)]
+    fn push_events(&mut self, flags: u8, start: u64, len: u64) {
         let gap = start - self.done;
-        let mut flags = kind | if gap > 0 { GAP } else { 0 };
         if gap > 0 {
             self.gaps.u64(gap);
         }
-        self.lens.u64(op.len() - 1);
-        match end {
-            Some((start, end)) => {
-                self.places.i64(start as i64 - self.at as i64);
-                self.at = end;
-            }
-            None => flags |= self.push_ids(op),
-        }
-        self.flags.push(flags);
-        self.done = start + op.len();
+        self.flags.push(if gap > 0 { flags | GAP } else { flags });
+        self.lens.u64(len - 1);
+        self.done = start + len;
     }
 
+    /// Adds the position of an operation whose leftmost character is at `place`.
+    #[inline]
+    fn push_place(&mut self, kind: u8, place: usize, len: usize) {
+        let start = if kind & BACK != 0 { place + len } else { place };
+        self.places.i64(start as i64 - self.at as i64);
+        self.at = if kind == INSERT { place + len } else { place };
+    }
+
+    /// Adds the ids of an operation that has no position, and returns the flags that say so.
     fn push_ids(&mut self, op: &Op<'_>) -> u8 {
         let ids =
             self.ids.get_or_insert_with(|| Writer::with_table(self.replicas.iter().copied()).in_compact());
@@ -256,7 +259,7 @@ impl Decoder<'_> {
         let (at, len) = self.events.next(flags)?;
         let id = self.core.id(at);
         match flags & !GAP {
-            0 => self.insert_at(id, len),
+            INSERT => self.insert_at(id, len),
             DELETE => self.delete_at(id, len, false),
             kind if kind == DELETE | BACK => self.delete_at(id, len, true),
             kind => self.by_id(at, len, kind),
@@ -336,12 +339,8 @@ impl Decoder<'_> {
 }
 
 /// The deleted text by character; it is stored in the order of the text.
-fn deleted_pieces<'a>(core: &Core, mut deleted: &'a str) -> Vec<(Id, &'a str)> {
+fn deleted_pieces<'a>(core: &Core, deleted: &'a str) -> Vec<(Id, &'a str)> {
+    let mut rest = Cutter::new(deleted);
     let runs = core.sequence.stretches().filter(|stretch| stretch.deleted);
-    let cut = |stretch: Stretch| {
-        let (piece, rest) = deleted.split_at(byte_of_char(deleted, stretch.len));
-        deleted = rest;
-        (stretch.first, piece)
-    };
-    runs.map(cut).collect()
+    runs.map(|stretch| (stretch.first, rest.take(stretch.len))).collect()
 }

@@ -90,16 +90,16 @@ pub(in crate::text) struct LazyText {
     source: Arc<TextSource>,
     decoded: OnceLock<Box<Text>>,
     /// Finds places in a long text; built when first needed.
-    blocks: OnceLock<Box<FlatIndex>>,
+    sections: OnceLock<Box<FlatIndex>>,
 }
 
 impl Pieces for LazyText {
     fn tree(&self) -> &BTree {
-        self.blocks().tree()
+        self.sections().tree()
     }
 
     fn piece(&self, number: usize) -> (&str, usize) {
-        self.blocks().block(&self.visible, number)
+        self.sections().section(&self.visible, number)
     }
 }
 
@@ -118,7 +118,7 @@ impl LazyText {
             history: SmallVec::from_slice(r.raw(end.position() - r.position())?),
             source: Arc::clone(source),
             decoded: OnceLock::new(),
-            blocks: OnceLock::new(),
+            sections: OnceLock::new(),
         })
     }
 
@@ -171,8 +171,8 @@ impl LazyText {
         Some([Compressed::decode(&mut r).ok()?, Compressed::decode(&mut r).ok()?])
     }
 
-    fn blocks(&self) -> &FlatIndex {
-        self.blocks.get_or_init(|| Box::new(FlatIndex::of(&self.visible)))
+    fn sections(&self) -> &FlatIndex {
+        self.sections.get_or_init(|| Box::new(FlatIndex::of(&self.visible)))
     }
 
     /// The text with its history, decoded on the first call. If the history is malformed despite the file's

@@ -4,45 +4,53 @@
 //! that respects this gives the same text. This one lets each author go on for as long as possible.
 
 use crdt_core::util::sort::LeanSort;
-use crdt_core::{Dot, ReplicaId, Span};
+use crdt_core::{Dot, Span};
 
 use crate::text::core::Core;
+use crate::text::oplog::OpKind;
+use crate::text::sequence::chunk::Id;
 
 /// The spans of events in which the operations are to be replayed. Equal texts give equal spans.
 pub(super) fn turns(core: &Core) -> Vec<Span> {
-    let mut authors: Vec<ReplicaId> = core.replicas.iter().map(|(_, author)| author).collect();
-    authors.lean_sort_unstable();
-    let ops_of =
-        |replica: &ReplicaId| core.ops(Span { replica: *replica, after: 0, to: Dot::MAX_SEQ }).peekable();
-    let mut ops: Vec<_> = authors.iter().map(ops_of).collect();
-    // For each author, the first event that is not in a turn yet.
-    let mut next: Vec<u64> =
-        ops.iter_mut().map(|ops| ops.peek().map_or(u64::MAX, |(at, _)| at.seq)).collect();
-    let (mut turns, mut waiting) = (Vec::<Span>::new(), (0..authors.len()).rev().collect::<Vec<_>>());
-    let mut waits = 0;
+    let mut authors: Vec<_> = core.replicas.iter().collect();
+    // A single author waits for nobody.
+    if let [(number, replica)] = authors[..] {
+        return core.log.bounds(number).map(|(after, to)| Span { replica, after, to }).into_iter().collect();
+    }
+    // By the text's number for each author: the operations that are not in a turn yet, and the first of them.
+    let mut ops: Vec<_> = authors.iter().map(|(n, _)| core.log.within(*n, 0, Dot::MAX_SEQ)).collect();
+    let mut next: Vec<_> = ops.iter_mut().map(Iterator::next).collect();
+    authors.lean_sort_unstable_by_key(|(_, author)| *author);
+    let mut waiting: Vec<u32> = authors.iter().rev().map(|(n, _)| *n).collect();
+    let (mut turns, mut waits) = (Vec::<Span>::new(), 0);
     while let Some(author) = waiting.last().copied() {
-        let Some((at, op)) = ops[author].peek().copied() else {
+        let Some(entry) = &next[author as usize] else {
             waiting.pop();
             continue;
         };
-        let owner = |needed: Dot| {
-            let owner = authors.binary_search(&needed.replica).ok()?;
-            (owner != author && next[owner] <= needed.seq).then_some(owner)
+        let needed = match entry.kind {
+            OpKind::Insert { left, right } => [left, right],
+            // The last of a deleted range stands for all of it.
+            OpKind::Delete { .. } => [Some(entry.subject(author).plus(entry.len - 1)), None],
+        };
+        let is_missing = |id: &Id| {
+            let its_next = next.get(id.replica as usize).and_then(Option::as_ref);
+            id.replica != author && its_next.is_some_and(|its_next| its_next.first <= id.seq)
         };
         // Only a forged file has operations that wait for each other.
-        if let Some(owner) =
-            op.references().into_iter().flatten().find_map(owner).filter(|_| waits < authors.len())
+        if let Some(missing) = needed.into_iter().flatten().find(is_missing).filter(|_| waits < authors.len())
         {
-            waiting.push(owner);
+            waiting.push(missing.replica);
             waits += 1;
             continue;
         }
-        match turns.last_mut().filter(|last| last.replica == at.replica) {
-            Some(last) => last.to = op.events(at).to,
-            None => turns.push(op.events(at)),
+        let replica = core.dot(Id::new(author, entry.first)).replica;
+        match turns.last_mut().filter(|last| last.replica == replica) {
+            Some(last) => last.to = entry.last(),
+            None => turns.push(Span { replica, after: entry.first - 1, to: entry.last() }),
         }
-        ops[author].next();
-        (next[author], waits) = (ops[author].peek().map_or(u64::MAX, |(at, _)| at.seq), 0);
+        next[author as usize] = ops[author as usize].next();
+        waits = 0;
     }
     turns
 }

@@ -68,7 +68,7 @@ impl Text {
         }
         let core = text.settled();
         let turns = order::turns(&core);
-        match Appended::can_hold(&text.to_string()).then(|| appended_ids(&core, &turns)).flatten() {
+        match appended_ids(&core, &turns).filter(|_| Appended::can_hold(&text.to_string())) {
             Some(ids) => Standalone::appended(ids),
             None => Standalone::full(&core, turns),
         }

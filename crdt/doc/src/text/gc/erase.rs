@@ -35,7 +35,7 @@ impl Text {
         if count > 0 {
             let (core, pending) = self.edit();
             pending.settle(core);
-            core.log.fill(std::iter::once(inserted.as_str()));
+            core.log.fill(&inserted);
         }
         count
     }

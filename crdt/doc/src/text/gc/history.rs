@@ -95,6 +95,7 @@ impl Core {
     }
 
     /// The last number of the consecutive forgotten characters from a given one on; `None` if that is not forgotten.
+    #[inline(never)]
     pub(in crate::text) fn forgotten_until(&self, id: Id) -> Option<u64> {
         let place = Some(id).filter(|id| self.forgotten.has(*id)).and_then(|id| self.sequence.find(id))?;
         let run = self.sequence.stretch(place)?;

@@ -114,13 +114,17 @@ pub(in crate::text) fn encode_all<'a, I: Iterator<Item = (Dot, Op<'a>)>>(
     w: &mut Writer,
 ) {
     for span in spans {
-        w.u64(ops(*span).count() as u64);
-        let mut end = span.after;
-        for (at, op) in ops(*span) {
-            w.u64(at.seq - end - 1);
-            encode(at, &op, w);
-            end = at.seq + op.len() - 1;
-        }
+        w.counted(|w| {
+            let mut count = 0;
+            let mut end = span.after;
+            ops(*span).for_each(|(at, op)| {
+                w.u64(at.seq - end - 1);
+                encode(at, &op, w);
+                end = at.seq + op.len() - 1;
+                count += 1;
+            });
+            count
+        });
     }
 }
 
@@ -183,11 +187,42 @@ fn decode_insert<'a>(at: Dot, kind: u8, r: &mut Reader<'a>) -> Result<Op<'a>, De
         return Err(r.invalid("non-canonical encoding of a left neighbour"));
     }
     let right = if kind & NO_RIGHT != 0 { None } else { Some(r.dot()?) };
-    let text = r.str()?;
+    let (text, len) = decode_inserted(r)?;
+    Ok(Op::Insert { left, right, text, len })
+}
+
+/// All ASCII characters in order.
+const ASCII: &str = {
+    const BYTES: [u8; 128] = {
+        let mut bytes = [0; 128];
+        let mut code = 0;
+        while code < 128 {
+            bytes[code as usize] = code;
+            code += 1;
+        }
+        bytes
+    };
+    match str::from_utf8(&BYTES) {
+        Ok(all) => all,
+        Err(_) => "",
+    }
+};
+
+/// Reads the text of an insertion, and counts its characters.
+#[inline]
+fn decode_inserted<'a>(r: &mut Reader<'a>) -> Result<(&'a str, u64), DecodeError> {
+    let bytes = r.bytes()?;
+    // A keystroke or a list element is one ASCII character, which needs neither validating nor counting.
+    if let [code] = *bytes
+        && let Some(text) = ASCII.get(usize::from(code)..usize::from(code) + 1)
+    {
+        return Ok((text, 1));
+    }
+    let text = str::from_utf8(bytes).map_err(|_| r.invalid("text is not UTF-8"))?;
     if text.is_empty() {
         return Err(r.invalid("empty insertion"));
     }
-    Ok(Op::Insert { left, right, text, len: text.chars().count() as u64 })
+    Ok((text, text.chars().count() as u64))
 }
 
 /// For each span: the number of operations, then each as `gap since the last operation's end, kind, fields`.

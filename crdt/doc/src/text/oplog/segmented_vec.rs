@@ -1,15 +1,15 @@
-//! [`SegmentedVec`]: a vector of fixed-size blocks. Growing it never copies more than one block, so no keystroke waits for a large reallocation.
+//! [`SegmentedVec`]: a vector of fixed-size segments. Growing it never copies more than one segment, so no keystroke waits for a large reallocation.
 
 use crate::text::rope::btree::push;
 use crate::text::sequence::chunk::small;
 
-/// The number of items in a block.
-const BLOCK: usize = small(512, 3);
+/// The number of items in a segment.
+const SEGMENT: usize = small(512, 3);
 
 #[derive(Clone, Debug)]
 pub(in crate::text) struct SegmentedVec<T> {
     full: Vec<Vec<T>>,
-    /// The block that grows; it is always the last one.
+    /// The segment that grows; it is always the last one.
     open: Vec<T>,
 }
 
@@ -21,24 +21,44 @@ impl<T> Default for SegmentedVec<T> {
 
 impl<T> SegmentedVec<T> {
     pub(in crate::text) fn len(&self) -> usize {
-        self.full.len() * BLOCK + self.open.len()
+        self.full.len() * SEGMENT + self.open.len()
     }
 
     pub(in crate::text) fn get(&self, at: usize) -> Option<&T> {
-        self.full.get(at / BLOCK).or_else(|| self.is_open(at).then_some(&self.open))?.get(at % BLOCK)
+        self.full.get(at / SEGMENT).or_else(|| self.is_open(at).then_some(&self.open))?.get(at % SEGMENT)
     }
 
     pub(in crate::text) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
-        let block = if self.is_open(at) { &mut self.open } else { self.full.get_mut(at / BLOCK)? };
-        block.get_mut(at % BLOCK)
+        let segment = if self.is_open(at) { &mut self.open } else { self.full.get_mut(at / SEGMENT)? };
+        segment.get_mut(at % SEGMENT)
     }
 
     fn is_open(&self, at: usize) -> bool {
-        at / BLOCK == self.full.len()
+        at / SEGMENT == self.full.len()
+    }
+
+    pub(in crate::text) fn last(&self) -> Option<&T> {
+        self.open.last()
     }
 
     pub(in crate::text) fn last_mut(&mut self) -> Option<&mut T> {
         self.open.last_mut()
+    }
+
+    /// The items from a place on.
+    #[inline]
+    pub(in crate::text) fn from(&self, at: usize) -> impl Iterator<Item = &T> {
+        let segment = |n: usize| self.full.get(n).or((n == self.full.len()).then_some(&self.open));
+        let mut number = at / SEGMENT;
+        let mut items =
+            segment(number).and_then(|items| items.get(at % SEGMENT..)).unwrap_or_default().iter();
+        std::iter::from_fn(move || {
+            items.next().or_else(|| {
+                number += 1;
+                items = segment(number)?.iter();
+                items.next()
+            })
+        })
     }
 
     pub(in crate::text) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
@@ -46,8 +66,8 @@ impl<T> SegmentedVec<T> {
     }
 
     pub(in crate::text) fn push(&mut self, item: T) {
-        if self.open.len() == BLOCK {
-            self.full.push(std::mem::replace(&mut self.open, Vec::with_capacity(BLOCK)));
+        if self.open.len() == SEGMENT {
+            self.full.push(std::mem::replace(&mut self.open, Vec::with_capacity(SEGMENT)));
         }
         push(&mut self.open, item);
     }
@@ -83,6 +103,7 @@ mod tests {
             assert!(segmented.iter_mut().map(|n| *n).eq(list.iter().copied()));
             for at in 0..45 {
                 assert_eq!(segmented.get(at), list.get(at));
+                assert!(segmented.from(at).eq(list.iter().skip(at)));
                 assert_eq!(segmented.get_mut(at), list.get_mut(at));
             }
         }

@@ -40,10 +40,10 @@ impl Extent {
             return Extent::by_words(text);
         }
         let (mut chars, mut pairs, mut lines) = (0, 0, 0);
-        // Blocks so short that each sum fits into a byte: then the compiler can vectorize the loop.
-        for block in text.as_bytes().chunks(192) {
+        // Slices so short that each sum fits into a byte: then the compiler can vectorize the loop.
+        for slice in text.as_bytes().chunks(192) {
             let mut sums = [0_u8; 3];
-            for byte in block {
+            for byte in slice {
                 // Counts bytes that start a character, those that start a surrogate pair in UTF-16, and line feeds.
                 sums[0] += u8::from(*byte as i8 >= -0x40);
                 sums[1] += u8::from(*byte >= 0xf0);
@@ -137,6 +137,27 @@ pub(in crate::text) fn byte_of_char(text: &str, chars: usize) -> usize {
     match text.as_bytes().get(..chars) {
         Some(start) if start.is_ascii() => chars,
         _ => text.char_indices().nth(chars).map_or(text.len(), |(byte, _)| byte),
+    }
+}
+
+/// Cuts a text into consecutive pieces, whose lengths are given in characters.
+pub(in crate::text) struct Cutter<'a> {
+    rest: &'a str,
+    is_ascii: bool,
+}
+
+impl<'a> Cutter<'a> {
+    pub(in crate::text) fn new(text: &'a str) -> Self {
+        Cutter { rest: text, is_ascii: text.is_ascii() }
+    }
+
+    /// The next piece, which is shorter if the text ends.
+    #[inline]
+    pub(in crate::text) fn take(&mut self, chars: usize) -> &'a str {
+        let bytes = if self.is_ascii { chars.min(self.rest.len()) } else { byte_of_char(self.rest, chars) };
+        let (piece, rest) = self.rest.split_at(bytes);
+        self.rest = rest;
+        piece
     }
 }
 

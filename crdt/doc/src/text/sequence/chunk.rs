@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use crdt_core::util::sort::LeanSort;
 use smallvec::SmallVec;
 
 use crate::text::rope::metrics::Extent;
@@ -29,20 +28,6 @@ impl Id {
     pub(in crate::text) fn before(self) -> Id {
         Id { seq: self.seq.saturating_sub(1), ..self }
     }
-}
-
-/// Values that belong to characters, grouped by replica and sorted by number.
-pub(in crate::text) fn by_number<T>(all: impl Iterator<Item = (Id, T)>) -> Vec<Vec<(u64, T)>> {
-    let mut by_replica: Vec<Vec<(u64, T)>> = Vec::new();
-    for (id, of) in all {
-        let replica = id.replica as usize;
-        if replica >= by_replica.len() {
-            by_replica.resize_with(replica + 1, Vec::new);
-        }
-        by_replica[replica].push((id.seq, of));
-    }
-    by_replica.iter_mut().for_each(|values| values.lean_sort_unstable_by_key(|(seq, _)| *seq));
-    by_replica
 }
 
 /// The run is deleted.
@@ -112,7 +97,7 @@ impl Run {
     /// How far into the run a character is.
     pub(in crate::text) fn offset(&self, id: Id) -> Option<usize> {
         let offset = id.seq.wrapping_sub(self.first().seq);
-        (self.replica == id.replica && offset < self.len() as u64).then_some(offset as usize)
+        (offset < self.len() as u64 && self.replica == id.replica).then_some(offset as usize)
     }
 
     /// The part from `from` up to `to`.
@@ -186,13 +171,23 @@ impl Chunk {
 
     /// The place of the `n`-th visible character, counting from 0.
     pub(in crate::text) fn visible(&self, n: usize) -> Option<Spot> {
-        let mut before = 0;
-        for (i, run) in self.runs.iter().enumerate() {
-            let visible = run.visible();
-            if before + visible > n {
-                return Some(Spot { run: i, offset: n - before, before });
+        // The search starts at the nearer end.
+        if n < self.chars / 2 {
+            let mut offset = n;
+            for (i, run) in self.runs.iter().enumerate() {
+                if offset < run.visible() {
+                    return Some(Spot { run: i, offset, before: n - offset });
+                }
+                offset -= run.visible();
             }
-            before += visible;
+        } else if n < self.chars {
+            let mut before = self.chars;
+            for (i, run) in self.runs.iter().enumerate().rev() {
+                before -= run.visible();
+                if before <= n {
+                    return Some(Spot { run: i, offset: n - before, before });
+                }
+            }
         }
         None
     }
@@ -222,7 +217,8 @@ impl Chunk {
         {
             before.bits += run.len() as u32;
         } else {
-            self.replace(spot.run..spot.run, &[run]);
+            self.make_room(1);
+            self.runs.insert(spot.run, run);
         }
     }
 
@@ -258,12 +254,16 @@ impl Chunk {
         self.replace(spot.run..spot.run + 1, &all);
     }
 
+    fn make_room(&mut self, more: usize) {
+        if self.runs.capacity() - self.runs.len() < more {
+            self.runs.reserve_exact(more.max(ROOM));
+        }
+    }
+
     /// Replaces runs by others.
     fn replace(&mut self, place: Range<usize>, runs: &[Run]) {
         let (len, more) = (self.runs.len(), runs.len().saturating_sub(place.len()));
-        if self.runs.capacity() - len < more {
-            self.runs.reserve_exact(more.max(ROOM));
-        }
+        self.make_room(more);
         if more > 0 {
             self.runs.extend_from_slice(&runs[..more]);
             self.runs.copy_within(place.end..len, place.end + more);

@@ -18,13 +18,18 @@ pub(in crate::text) struct Redeleted {
 
 impl Redeleted {
     /// The last number of the run that contains a character.
+    #[inline]
     pub(in crate::text) fn until(&self, id: Id) -> Option<u64> {
+        if self.runs.is_empty() {
+            return None;
+        }
         let ((replica, last), first) = self.runs.range((id.replica, id.seq)..).next()?;
         (*replica == id.replica && *first <= id.seq).then_some(*last)
     }
 
     /// Deletes the characters from a given one up to the one before number `end`. Calls `hide` with the first of each
     /// run that is not known to be deleted; that returns how many it hid, and whether they were hidden already.
+    #[inline]
     pub(in crate::text) fn delete(
         &mut self,
         first: Id,

@@ -1,18 +1,21 @@
 //! [`ByReplica`]: the runs of each replica in a set of dots.
 
-use smallvec::SmallVec;
+use alloc::vec::Vec;
+use core::{mem, slice};
 
 use super::Runs;
 use crate::id::ReplicaId;
 use crate::util::sorted::SortedMap;
 
 /// An insertion that would shift more entries than this turns the vector into a tree.
-const MAX_SHIFT: usize = if cfg!(test) { 2 } else { 256 };
+const MAX_SHIFT: usize = if cfg!(test) { 4 } else { 256 };
 
-/// A map in order of replica id. Most sets have only one run, which needs no allocation.
+/// A map in order of replica id.
 #[derive(Clone)]
 pub(super) enum ByReplica {
-    Sorted(SmallVec<[(ReplicaId, Runs); 1]>),
+    /// Most sets are the dots of one edit, and need no allocation.
+    One((ReplicaId, Runs)),
+    Sorted(Vec<(ReplicaId, Runs)>),
     /// For sets that keep gaining writers, such as all that a document has ever removed.
     Tree(SortedMap<ReplicaId, Runs>),
 }
@@ -25,12 +28,13 @@ fn find(entries: &[(ReplicaId, Runs)], replica: ReplicaId) -> Result<usize, usiz
 impl ByReplica {
     #[inline]
     pub(super) const fn new() -> Self {
-        ByReplica::Sorted(SmallVec::new_const())
+        ByReplica::Sorted(Vec::new())
     }
 
     #[inline]
     pub(super) fn len(&self) -> usize {
         match self {
+            ByReplica::One(_) => 1,
             ByReplica::Sorted(entries) => entries.len(),
             ByReplica::Tree(tree) => tree.len(),
         }
@@ -39,6 +43,7 @@ impl ByReplica {
     #[inline]
     pub(super) fn get(&self, replica: ReplicaId) -> Option<&Runs> {
         match self {
+            ByReplica::One((only, runs)) => (*only == replica).then_some(runs),
             ByReplica::Sorted(entries) => find(entries, replica).ok().map(|at| &entries[at].1),
             ByReplica::Tree(tree) => tree.get(&replica),
         }
@@ -47,6 +52,7 @@ impl ByReplica {
     #[inline]
     pub(super) fn get_mut(&mut self, replica: ReplicaId) -> Option<&mut Runs> {
         match self {
+            ByReplica::One((only, runs)) => (*only == replica).then_some(runs),
             ByReplica::Sorted(entries) => find(entries, replica).ok().map(|at| &mut entries[at].1),
             ByReplica::Tree(tree) => tree.get_mut(&replica),
         }
@@ -55,7 +61,21 @@ impl ByReplica {
     /// Adds a replica that has no entry.
     #[inline]
     pub(super) fn insert(&mut self, replica: ReplicaId, runs: Runs) {
+        if self.len() == 0 {
+            *self = ByReplica::One((replica, runs));
+        } else {
+            self.insert_beside_others(replica, runs);
+        }
+    }
+
+    fn insert_beside_others(&mut self, replica: ReplicaId, runs: Runs) {
         match self {
+            ByReplica::One((first, first_runs)) => {
+                let first = (*first, mem::replace(first_runs, Runs::One((0, 0))));
+                let both =
+                    if first.0 < replica { [first, (replica, runs)] } else { [(replica, runs), first] };
+                *self = ByReplica::Sorted(both.into());
+            }
             ByReplica::Sorted(entries) => match entries.partition_point(|entry| entry.0 < replica) {
                 at if entries.len() - at <= MAX_SHIFT => entries.insert(at, (replica, runs)),
                 _ => *self = ByReplica::Tree(entries.drain(..).chain([(replica, runs)]).collect()),
@@ -66,6 +86,7 @@ impl ByReplica {
 
     pub(super) fn remove(&mut self, replica: ReplicaId) {
         match self {
+            ByReplica::One(_) => self.retain(|only, _| only != replica),
             ByReplica::Sorted(entries) => drop(find(entries, replica).map(|at| entries.remove(at))),
             ByReplica::Tree(tree) => drop(tree.remove(&replica)),
         }
@@ -73,7 +94,12 @@ impl ByReplica {
 
     pub(super) fn retain(&mut self, mut keep: impl FnMut(ReplicaId, &mut Runs) -> bool) {
         match self {
-            ByReplica::Sorted(entries) => entries.retain(|(replica, runs)| keep(*replica, runs)),
+            ByReplica::One((replica, runs)) => {
+                if !keep(*replica, runs) {
+                    *self = ByReplica::new();
+                }
+            }
+            ByReplica::Sorted(entries) => entries.retain_mut(|(replica, runs)| keep(*replica, runs)),
             ByReplica::Tree(tree) => tree.retain(|replica, runs| keep(*replica, runs)),
         }
     }
@@ -81,6 +107,7 @@ impl ByReplica {
     #[inline]
     pub(super) fn iter(&self) -> impl Iterator<Item = (ReplicaId, &Runs)> {
         let (mut sorted, mut tree) = match self {
+            ByReplica::One(only) => (slice::from_ref(only).iter(), None),
             ByReplica::Sorted(entries) => (entries.iter(), None),
             ByReplica::Tree(tree) => ([].iter(), Some(tree.iter())),
         };
@@ -92,6 +119,7 @@ impl ByReplica {
 }
 
 impl Default for ByReplica {
+    #[inline]
     fn default() -> Self {
         ByReplica::new()
     }

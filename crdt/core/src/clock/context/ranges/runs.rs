@@ -72,7 +72,11 @@ impl Runs {
     }
 
     /// The run, if there is exactly one.
+    #[inline]
     pub(super) fn only(&self) -> Option<Run> {
+        if let Runs::One(run) = self {
+            return Some(*run);
+        }
         let mut runs = self.iter();
         runs.next().filter(|_| runs.next().is_none())
     }
@@ -89,10 +93,27 @@ impl Runs {
         Iter { current: runs[runs.partition_point(|run| run.1 < seq)..].iter(), later }
     }
 
+    /// The first run that ends at `seq` or later.
+    #[inline]
+    pub(super) fn first_ending_from(&self, seq: u64) -> Option<Run> {
+        match self {
+            Runs::One(run) => Some(*run).filter(|run| run.1 >= seq),
+            _ => self.ending_from(seq).next(),
+        }
+    }
+
     /// Inserts a run, and merges it with those that it touches.
+    #[inline]
     pub(super) fn insert(&mut self, new: Run) {
         match self {
             Runs::One(run) if new.0 <= run.1 && run.0 <= new.1 => *run = (run.0.min(new.0), run.1.max(new.1)),
+            _ => self.insert_apart(new),
+        }
+    }
+
+    /// Inserts a run that does not just lengthen the only one.
+    fn insert_apart(&mut self, new: Run) {
+        match self {
             Runs::One(run) => *self = Runs::Flat([new.min(*run), new.max(*run)].into()),
             Runs::Flat(runs) if runs.iter().nth_back(MAX_SHIFT).is_some_and(|later| new.1 < later.0) => {
                 let mut blocks = Blocks(runs.chunks(MAX_SHIFT / 2).map(<[Run]>::to_vec).collect());
@@ -145,6 +166,9 @@ impl Blocks {
         let at = self.first_ending_from(after).min(self.0.len() - 1);
         let mut emptied = 0;
         for block in &mut self.0[at + 1..] {
+            if block.first().is_some_and(|first| first.0 > to) {
+                break;
+            }
             let touched = block.drain(..block.partition_point(|run| run.0 <= to)).next_back();
             to = touched.map_or(to, |run| to.max(run.1));
             if !block.is_empty() {
@@ -152,7 +176,9 @@ impl Blocks {
             }
             emptied += 1;
         }
-        self.0.drain(at + 1..at + 1 + emptied);
+        if emptied > 0 {
+            self.0.drain(at + 1..at + 1 + emptied);
+        }
         insert(&mut self.0[at], (after, to));
         if self.0[at].len() > MAX_SHIFT {
             let rest = self.0[at].split_off(MAX_SHIFT / 2);
@@ -164,12 +190,15 @@ impl Blocks {
 
 fn insert(runs: &mut Vec<Run>, (after, to): Run) {
     let first = runs.partition_point(|run| run.1 < after);
-    let last = first + runs[first..].partition_point(|run| run.0 <= to);
+    // The runs that this passes are merged below, so each is passed only once.
+    let last = first + runs[first..].iter().take_while(|run| run.0 <= to).count();
     if first == last {
         runs.insert(first, (after, to));
     } else {
         runs[first] = (after.min(runs[first].0), to.max(runs[last - 1].1));
-        runs.drain(first + 1..last);
+        if last > first + 1 {
+            runs.drain(first + 1..last);
+        }
     }
 }
 

@@ -7,16 +7,16 @@ use crdt_core::util::sorted::SortedSet;
 
 use crate::text::Text;
 
-/// A block with more ghosts than this is split.
-const MAX_BLOCK: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 2 } else { 512 };
+/// A chunk with more ghosts than this is split.
+const MAX_CHUNK: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 2 } else { 512 };
 
-/// The ghosts in blocks, so that a change shifts only a few of them. No block is empty.
+/// The ghosts in chunks, so that a change shifts only a few of them. No chunk is empty.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Ghosts(Vec<Block>);
+pub(super) struct Ghosts(Vec<Chunk>);
 
 #[derive(Clone, Debug)]
-struct Block {
-    /// The number of ghosts in earlier blocks.
+struct Chunk {
+    /// The number of ghosts in earlier chunks.
     before: usize,
     ghosts: Vec<Dot>,
 }
@@ -28,14 +28,14 @@ impl Ghosts {
 
     /// The number of ghosts for which `holds` is true, given their index. They must precede all others.
     pub(super) fn count_while(&self, holds: impl Fn(usize, Dot) -> bool) -> usize {
-        let (block, at) = self.last_block_where(holds);
-        self.0.get(block).map_or(0, |block| block.before + at)
+        let (chunk, at) = self.last_chunk_where(holds);
+        self.0.get(chunk).map_or(0, |chunk| chunk.before + at)
     }
 
-    /// The block of the last ghost for which `holds` is true, or else the first, and how many such ghosts it has.
-    fn last_block_where(&self, holds: impl Fn(usize, Dot) -> bool) -> (usize, usize) {
-        let index = self.0.partition_point(|block| holds(block.before, block.ghosts[0])).saturating_sub(1);
-        let Some(Block { before, ghosts }) = self.0.get(index) else { return (0, 0) };
+    /// The chunk of the last ghost for which `holds` is true, or else the first, and how many such ghosts it has.
+    fn last_chunk_where(&self, holds: impl Fn(usize, Dot) -> bool) -> (usize, usize) {
+        let index = self.0.partition_point(|chunk| holds(chunk.before, chunk.ghosts[0])).saturating_sub(1);
+        let Some(Chunk { before, ghosts }) = self.0.get(index) else { return (0, 0) };
         let (mut low, mut high) = (0, ghosts.len());
         while low < high {
             let middle = low.midpoint(high);
@@ -50,19 +50,19 @@ impl Ghosts {
 
     /// The place behind a placeholder, or where it would be.
     fn place_behind(&self, placeholder: Dot, order: &Text) -> (usize, usize) {
-        self.last_block_where(|_, ghost| order.order(ghost, placeholder).is_some_and(Ordering::is_le))
+        self.last_chunk_where(|_, ghost| order.order(ghost, placeholder).is_some_and(Ordering::is_le))
     }
 
     /// Adds a ghost that is not here.
     pub(super) fn insert(&mut self, ghost: Dot, order: &Text) {
         let (index, at) = self.place_behind(ghost, order);
-        let Some(block) = self.0.get_mut(index) else {
-            return self.0.push(Block { before: 0, ghosts: vec![ghost] });
+        let Some(chunk) = self.0.get_mut(index) else {
+            return self.0.push(Chunk { before: 0, ghosts: vec![ghost] });
         };
-        block.ghosts.insert(at, ghost);
-        if block.ghosts.len() > MAX_BLOCK {
-            let ghosts = block.ghosts.split_off(MAX_BLOCK / 2);
-            self.0.insert(index + 1, Block { before: 0, ghosts });
+        chunk.ghosts.insert(at, ghost);
+        if chunk.ghosts.len() > MAX_CHUNK {
+            let ghosts = chunk.ghosts.split_off(MAX_CHUNK / 2);
+            self.0.insert(index + 1, Chunk { before: 0, ghosts });
         }
         self.recount();
     }
@@ -71,15 +71,15 @@ impl Ghosts {
     pub(super) fn remove_all(&mut self, placeholders: &SortedSet<Dot>, order: &Text) {
         // Garbage collection may have dropped some from the order, and a search cannot pass those.
         if placeholders.len() > self.len() || placeholders.iter().any(|dot| order.place_of(*dot).is_none()) {
-            self.0.iter_mut().for_each(|block| block.ghosts.retain(|ghost| !placeholders.contains(ghost)));
+            self.0.iter_mut().for_each(|chunk| chunk.ghosts.retain(|ghost| !placeholders.contains(ghost)));
             return self.recount();
         }
         for placeholder in placeholders {
             let (index, behind) = self.place_behind(*placeholder, order);
-            if let Some((block, at)) = self.0.get_mut(index).zip(behind.checked_sub(1))
-                && block.ghosts[at] == *placeholder
+            if let Some((chunk, at)) = self.0.get_mut(index).zip(behind.checked_sub(1))
+                && chunk.ghosts[at] == *placeholder
             {
-                block.ghosts.remove(at);
+                chunk.ghosts.remove(at);
                 self.recount();
             }
         }
@@ -87,10 +87,10 @@ impl Ghosts {
 
     fn recount(&mut self) {
         let mut before = 0;
-        self.0.retain_mut(|block| {
-            block.before = before;
-            before += block.ghosts.len();
-            !block.ghosts.is_empty()
+        self.0.retain_mut(|chunk| {
+            chunk.before = before;
+            before += chunk.ghosts.len();
+            !chunk.ghosts.is_empty()
         });
     }
 }

@@ -1,4 +1,4 @@
-//! [`Block`]: the unit in which an indexed file is compressed, decoded and copied.
+//! [`FileBlock`]: the unit in which an indexed file is compressed, decoded and copied.
 //!
 //! ```text
 //! block  = bytes(own)  count block*
@@ -24,15 +24,15 @@ const MAX_DEPTH: usize = Reader::MAX_DEPTH + 4;
 
 /// Encoded content, and the blocks to which it refers. A clone shares the bytes.
 #[derive(Clone, Debug)]
-pub(crate) struct Block(Arc<Parts>);
+pub(crate) struct FileBlock(Arc<Parts>);
 
 #[derive(Debug)]
 struct Parts {
     own: Box<[u8]>,
-    nested: Vec<Block>,
+    nested: Vec<FileBlock>,
 }
 
-impl Block {
+impl FileBlock {
     pub(crate) fn encode(&self, w: &mut Writer) {
         w.bytes(&self.0.own);
         w.u64(self.0.nested.len() as u64);
@@ -40,17 +40,18 @@ impl Block {
     }
 
     /// Takes a block from `r`, without looking into it.
-    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Block, DecodeError> {
-        Block::decode_at(0, r)
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<FileBlock, DecodeError> {
+        FileBlock::decode_at(0, r)
     }
 
-    fn decode_at(depth: usize, r: &mut Reader<'_>) -> Result<Block, DecodeError> {
+    fn decode_at(depth: usize, r: &mut Reader<'_>) -> Result<FileBlock, DecodeError> {
         if depth > MAX_DEPTH {
             return Err(r.limit("levels of nested blocks"));
         }
         let own = r.bytes()?.into();
-        let nested = (0..r.count(2)?).map(|_| Block::decode_at(depth + 1, r)).collect::<Result<_, _>>()?;
-        Ok(Block(Arc::new(Parts { own, nested })))
+        let nested =
+            (0..r.count(2)?).map(|_| FileBlock::decode_at(depth + 1, r)).collect::<Result<_, _>>()?;
+        Ok(FileBlock(Arc::new(Parts { own, nested })))
     }
 
     /// Decompresses the body, and calls `read`, which must consume all of the block.
@@ -120,13 +121,13 @@ fn read_table(r: &mut Reader<'_>) -> Result<Vec<ReplicaId>, DecodeError> {
     (0..r.count(16)?).map(|_| read_id(r)).collect()
 }
 
-/// Reads the parts of a [`Block`].
+/// Reads the parts of a [`FileBlock`].
 #[derive(Debug)]
 pub(crate) struct BlockReader<'a> {
     pub(crate) body: Reader<'a>,
     /// The compressed sections after the body.
     pub(crate) rest: Reader<'a>,
-    nested: std::slice::Iter<'a, Block>,
+    nested: std::slice::Iter<'a, FileBlock>,
 }
 
 impl<'a> BlockReader<'a> {
@@ -136,19 +137,19 @@ impl<'a> BlockReader<'a> {
     }
 
     /// The next nested block.
-    pub(crate) fn nested(&mut self) -> Result<Block, DecodeError> {
+    pub(crate) fn nested(&mut self) -> Result<FileBlock, DecodeError> {
         self.nested.next().cloned().ok_or_else(|| self.body.invalid("a nested block is missing"))
     }
 }
 
-/// Builds a [`Block`].
+/// Builds a [`FileBlock`].
 #[derive(Debug)]
 pub(crate) struct BlockWriter {
     pub(crate) body: Writer,
     /// The compressed sections after the body.
     pub(crate) rest: Writer,
     events: Vec<Span>,
-    nested: Vec<Block>,
+    nested: Vec<FileBlock>,
 }
 
 impl BlockWriter {
@@ -162,15 +163,16 @@ impl BlockWriter {
     }
 
     /// Records that the block holds the effects of these events. The body must name their replica.
+    #[inline]
     pub(crate) fn note(&mut self, events: Span) {
         self.events.push(events);
     }
 
-    pub(crate) fn nest(&mut self, block: Block) {
+    pub(crate) fn nest(&mut self, block: FileBlock) {
         self.nested.push(block);
     }
 
-    pub(crate) fn finish(self) -> Block {
+    pub(crate) fn finish(self) -> FileBlock {
         let BlockWriter { body, rest, events, nested } = self;
         let (body, table) = body.into_parts();
         let mut w = Writer::new();
@@ -179,30 +181,43 @@ impl BlockWriter {
         Compressed::numbers(encode_events(events, &table)).encode(&mut w);
         Compressed::new(body).encode(&mut w);
         w.raw(&rest.into_body());
-        Block(Arc::new(Parts { own: w.into_body().into(), nested }))
+        FileBlock(Arc::new(Parts { own: w.into_body().into(), nested }))
     }
 }
 
 fn encode_events(mut events: Vec<Span>, table: &[ReplicaId]) -> Vec<u8> {
-    events.lean_sort();
+    // Comparing replicas is slow, and most blocks have one.
+    events.lean_sort_unstable_by_key(|span| span.after);
+    if table.len() > 1 {
+        events.lean_sort_by_key(|span| span.replica);
+    }
     events.dedup_by(|next, last| {
-        let touches = next.replica == last.replica && next.after <= last.to;
-        last.to = if touches { last.to.max(next.to) } else { last.to };
+        let touches = next.after <= last.to && next.replica == last.replica;
+        if touches {
+            last.to = last.to.max(next.to);
+        }
         touches
     });
-    let (mut w, mut steps) = (Writer::new(), Vec::new());
+    let mut w = Writer::new();
     for replica in table {
         let own = &events[events.partition_point(|span| span.replica < *replica)..];
+        let own = &own[..own.partition_point(|span| span.replica == *replica)];
+        // Each step is a gap, a length, and how often the two repeat.
+        let mut steps: Vec<(u64, u64, u64)> = Vec::new();
         let mut end = 0;
-        steps.clear();
-        for span in own.iter().take_while(|span| span.replica == *replica) {
-            steps.push((span.after - end, span.len()));
+        for span in own {
+            let (gap, len) = (span.after - end, span.len());
+            match steps.last_mut() {
+                Some((last_gap, last_len, repeats)) if (*last_gap, *last_len) == (gap, len) => *repeats += 1,
+                _ => steps.push((gap, len, 0)),
+            }
             end = span.to;
         }
-        w.u64(steps.chunk_by(PartialEq::eq).count() as u64);
-        for equal in steps.chunk_by(PartialEq::eq) {
-            let (gap, len) = equal[0];
-            [gap, len - 1, equal.len() as u64 - 1].into_iter().for_each(|n| w.u64(n));
+        w.u64(steps.len() as u64);
+        for (gap, len, repeats) in steps {
+            w.u64(gap);
+            w.u64(len - 1);
+            w.u64(repeats);
         }
     }
     w.into_body()

@@ -1,0 +1,217 @@
+//! A random session of three replicas, and its transcript: all bytes, values, patches and conflicts that they produce.
+//!
+//! It uses only the public API, so `.ci/compatibility` can also build it against a release.
+
+use std::sync::mpsc::{Receiver, channel};
+
+use super::api::{
+    Change, Delta, Doc, ReplicaId, Replicated, Rule, Subscription, UndoManager, UndoOptions, VersionVector,
+};
+use super::dice::Dice;
+use super::edits::Editor;
+
+const REPLICAS: usize = 3;
+
+/// Runs a session, and calls `log` with each line of its transcript.
+pub(super) fn run(seed: u64, log: &mut dyn FnMut(String)) {
+    let mut dice = Dice::new(seed);
+    let steps = dice.pick(&[30, 100, 250]);
+    let type_changes = dice.pick(&[2, 8, 1000]);
+    let keys = dice.pick(&[1, 1, 2, 12]);
+    let has_trees = dice.one_in(3);
+    let mut replicas = Vec::new();
+    for author in 1..=REPLICAS {
+        replicas.push(Replica::new(Doc::new(ReplicaId::from_u128(author as u128)), &mut dice));
+    }
+    let editor = Editor { dice, type_changes, has_trees, keys };
+    let mut session = Session { replicas, editor, now: 1_000, log };
+    for step in 0..steps {
+        (session.log)(format!("seed {seed} step {step}"));
+        session.step();
+    }
+    session.sync_all();
+    for index in 0..REPLICAS {
+        session.describe(index);
+    }
+}
+
+struct Replica {
+    doc: Doc,
+    undo: Option<UndoManager>,
+    changes: Option<(Subscription, Receiver<Change>)>,
+}
+
+impl Replica {
+    fn new(mut doc: Doc, dice: &mut Dice) -> Self {
+        let undo = (!dice.one_in(3)).then(|| UndoManager::new(&mut doc, UndoOptions::default()));
+        let changes = (!dice.one_in(4)).then(|| {
+            let (sender, receiver) = channel();
+            (doc.subscribe(move |change| sender.send(change.clone()).unwrap()), receiver)
+        });
+        Replica { doc, undo, changes }
+    }
+
+    fn take_changes(&self, editor: &Editor) -> Vec<Change> {
+        let mut changes: Vec<Change> =
+            self.changes.iter().flat_map(|(_, changes)| changes.try_iter()).collect();
+        // Up to 97900dcf, a merge that made a tree appear or disappear did not report its conflict with another type.
+        if editor.has_trees {
+            for change in &mut changes {
+                change.conflicts.retain(|conflict| conflict.rule != Rule::OtherType);
+            }
+            changes.retain(|change| !change.patches.is_empty() || !change.conflicts.is_empty());
+        }
+        changes
+    }
+}
+
+struct Session<'a> {
+    replicas: Vec<Replica>,
+    editor: Editor,
+    now: u64,
+    log: &'a mut dyn FnMut(String),
+}
+
+impl Session<'_> {
+    fn dice(&mut self) -> &mut Dice {
+        &mut self.editor.dice
+    }
+
+    fn step(&mut self) {
+        let here = self.dice().below(REPLICAS);
+        let there = (here + 1 + self.dice().below(REPLICAS - 1)) % REPLICAS;
+        self.now += self.dice().pick(&[0, 1, 1_000]);
+        match self.dice().below(100) {
+            0..=47 => self.edit(here),
+            48..=51 => self.try_edit(here),
+            52..=59 => self.undo_or_redo(here),
+            60..=79 => self.send(here, there),
+            80..=83 => self.send_a_part(here, there),
+            84..=88 => self.send_damaged(here, there),
+            89..=92 => self.reload(here),
+            93 | 94 => self.collect_garbage(),
+            95 => self.start_from_snapshot(here),
+            _ => self.describe(here),
+        }
+        for (index, replica) in self.replicas.iter().enumerate() {
+            for change in replica.take_changes(&self.editor) {
+                (self.log)(format!("{index} hears {change:?}"));
+            }
+        }
+    }
+
+    fn edit(&mut self, index: usize) {
+        let edits = self.dice().pick(&[1, 1, 1, 2, 4, 12]);
+        let doc = &mut self.replicas[index].doc;
+        let before = doc.version().clone();
+        doc.transact(self.now, |tx| {
+            for _ in 0..edits {
+                self.editor.map(tx, 0);
+            }
+        });
+        (self.log)(format!("{index} writes {:?}", doc.delta_since(&before).to_bytes()));
+    }
+
+    fn try_edit(&mut self, index: usize) {
+        let outcome = if self.dice().one_in(2) { Ok(()) } else { Err(()) };
+        let doc = &mut self.replicas[index].doc;
+        let result = doc.try_transact(self.now, |tx| {
+            self.editor.map(tx, 0);
+            outcome
+        });
+        (self.log)(format!("{index} tries {result:?} {}", doc.value()));
+    }
+
+    fn undo_or_redo(&mut self, index: usize) {
+        let is_redo = self.dice().one_in(3);
+        let Replica { doc, undo: Some(undo), .. } = &mut self.replicas[index] else { return };
+        let before = doc.version().clone();
+        let is_done = if is_redo { undo.redo(doc, self.now) } else { undo.undo(doc, self.now) };
+        (self.log)(format!("{index} reverts {is_done} {:?}", doc.delta_since(&before).to_bytes()));
+    }
+
+    fn send(&mut self, from: usize, to: usize) {
+        // A delta may also repeat events that the receiver has.
+        let other = self.dice().below(4 * REPLICAS);
+        let mut since = self.replicas[to].doc.version().clone();
+        if let Some(other) = self.replicas.get(other) {
+            since = since.meet(other.doc.version());
+        }
+        let delta = self.replicas[from].doc.delta_since(&since);
+        self.deliver(&delta, to);
+    }
+
+    fn send_a_part(&mut self, from: usize, to: usize) {
+        let events = 1 + self.dice().below(8) as u64;
+        let since = self.replicas[to].doc.version();
+        let sender = &self.replicas[from].doc;
+        let delta = sender.delta_between(since, &sender.step(since, events));
+        self.deliver(&delta, to);
+    }
+
+    fn deliver(&mut self, delta: &Delta, to: usize) {
+        let doc = &mut self.replicas[to].doc;
+        let result = doc.apply(delta);
+        (self.log)(format!("{to} gets {:?} {result:?} {}", delta.to_bytes(), doc.value()));
+    }
+
+    /// A damaged delta may still be valid, so it goes to a copy.
+    fn send_damaged(&mut self, from: usize, to: usize) {
+        let honest = self.replicas[from].doc.delta_since(self.replicas[to].doc.version());
+        for _ in 0..8 {
+            let mut delta = honest.clone();
+            let at = self.dice().below(delta.body.len());
+            delta.body[at] = delta.body[at].wrapping_add(self.dice().pick(&[1, 2, 255, 254, 128]));
+            let mut copy = self.replicas[to].doc.clone();
+            let result = copy.apply(&delta);
+            (self.log)(format!("{to} gets damaged {:?} {result:?}", delta.to_bytes()));
+            (self.log)(format!("{to} would show {} {:?}", copy.value(), copy.save_without_history()));
+        }
+    }
+
+    fn reload(&mut self, index: usize) {
+        let doc = &self.replicas[index].doc;
+        let bytes = doc.save();
+        let loaded = Doc::load(&bytes, doc.author()).unwrap();
+        (self.log)(format!("{index} reloads {bytes:?}"));
+        self.replicas[index] = Replica::new(loaded, &mut self.editor.dice);
+    }
+
+    /// A new replica takes a snapshot, before or after an older state.
+    fn start_from_snapshot(&mut self, index: usize) {
+        let mut newcomer = Replica::new(Doc::new(ReplicaId::from_u128(99)), &mut self.editor.dice);
+        let older = newcomer.doc.apply(&self.replicas[index].doc.snapshot());
+        self.sync_all();
+        let shallow = Doc::load(&self.replicas[index].doc.save_shallow(), ReplicaId::from_u128(98)).unwrap();
+        let newer = newcomer.doc.apply(&shallow.delta_since(newcomer.doc.version()));
+        (self.log)(format!("a newcomer gets {older:?} {newer:?} {}", newcomer.doc.value()));
+        for change in newcomer.take_changes(&self.editor) {
+            (self.log)(format!("a newcomer hears {change:?}"));
+        }
+    }
+
+    fn sync_all(&mut self) {
+        for step in 0..2 * REPLICAS {
+            self.send(step % REPLICAS, (step + 1) % REPLICAS);
+        }
+    }
+
+    fn collect_garbage(&mut self) {
+        self.sync_all();
+        let stable: VersionVector = self.replicas[0].doc.version().clone();
+        for replica in &mut self.replicas {
+            match self.editor.dice.below(4) {
+                0 => _ = replica.doc.erase_deleted(&stable),
+                _ => replica.doc.forget(&stable),
+            }
+        }
+    }
+
+    fn describe(&mut self, index: usize) {
+        let doc = &self.replicas[index].doc;
+        (self.log)(format!("{index} shows {}", doc.value()));
+        (self.log)(format!("{index} has conflicts {:?}", doc.conflicts()));
+        (self.log)(format!("{index} saves {:?}", doc.save()));
+        (self.log)(format!("{index} saves for older releases {:?}", doc.save_compatible()));
+    }
+}
