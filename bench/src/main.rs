@@ -14,6 +14,7 @@ mod report;
 mod rows;
 mod run;
 mod session;
+mod structures;
 mod text;
 mod types;
 mod workload;
@@ -39,7 +40,7 @@ const EXAMPLES: &str = "Examples:
   crdt-bench text --only branches-random --limit 900   repeat one work that takes some peers long
   crdt-bench text --traces ../traces --only rustcode --only crdt --runs 1   one peer on one trace, quickly
   crdt-bench text --traces ../traces --only rustcode --only crdt --instructions --out /tmp/results
-  crdt-bench types --only list-10k --only map-100k   two works, with all peers
+  crdt-bench structures --only records --only map-set   three works, with all peers
   crdt-bench board --only board-20k --runs 1
   crdt-bench growth --only tree
   crdt-bench all --traces ../traces --out /tmp/results
@@ -58,13 +59,15 @@ struct Cli {
 enum Command {
     /// Text: editing, messages, merging, loading, size, memory
     Text(Options),
+    /// Lists, maps and records: editing, messages, reading, saving, loading
+    Structures(Options),
     /// Sets, maps, counters, small documents, trees
     Types(Options),
     /// A board of 20,000 cards, and boards after up to five years of use
     Board(Options),
     /// Everyday operations of this library in documents of size n and 10 n
     Growth(growth::Options),
-    /// All comparisons with other libraries: text, types and board
+    /// All comparisons with other libraries: text, structures, types and board
     All(Options),
     /// One peer on one piece of work, for internal use
     #[command(hide = true)]
@@ -115,10 +118,11 @@ struct Cell {
 fn main() -> ExitCode {
     let result = match Cli::parse().command {
         Command::Text(options) => run::all(&["text"], &options),
+        Command::Structures(options) => run::all(&["structures"], &options),
         Command::Types(options) => run::all(&["types"], &options),
         Command::Board(options) => run::all(&["board"], &options),
         Command::Growth(options) => growth::run(&options),
-        Command::All(options) => run::all(&["text", "types", "board"], &options),
+        Command::All(options) => run::all(&["text", "structures", "types", "board"], &options),
         Command::Cell(cell) => run::cell(&cell),
     };
     match result {

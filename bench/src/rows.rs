@@ -161,12 +161,7 @@ pub(crate) const TYPES: &[Row] = &[
     row("add", "Adding one", Unit::Ns, Goal::Ratio(1.0)),
     row("remove", "Removing one", Unit::Ns, Goal::Ratio(1.0)),
     row("put", "Putting one, all in one transaction", Unit::Ns, Goal::Ratio(1.0)),
-    row("put-txn", "Putting one, a transaction each", Unit::Ns, Goal::Ratio(1.0)),
     row("read", "Reading the sum", Unit::Ns, Goal::Ratio(1.0)),
-    row("push", "Pushing one, its patch seen", Unit::Us, Goal::Ratio(0.8)),
-    row("insert", "Inserting one at a random place, its patch seen", Unit::Us, Goal::Ratio(0.8)),
-    row("reorder", "Moving one to a random place, its patch seen", Unit::Us, Goal::Ratio(0.8)),
-    row("take", "Removing one at a random place, its patch seen", Unit::Us, Goal::Ratio(0.8)),
     row("merge", "Merging two replicas that diverged by half", Unit::Us, Goal::Ratio(1.0)),
     row("difference", "Difference of one change, made", Unit::Us, Goal::Most(10.0)),
     row("apply-one", "Difference of one change, taken in", Unit::Us, Goal::Ratio(1.0)),
@@ -177,6 +172,20 @@ pub(crate) const TYPES: &[Row] = &[
     row("load", "Loaded", Unit::Ms, Goal::Ratio(1.0)),
     row("size", "Saved size", Unit::Bytes, Goal::Ratio(1.0)),
     row("memory", "Memory after loading", Unit::Bytes, Goal::Ratio(1.0)),
+];
+
+/// The rows of lists, maps and records.
+pub(crate) const STRUCTURES: &[Row] = &[
+    row("edit", "One edit", Unit::Us, Goal::Ratio(1.0)),
+    row("watched", "One edit, its patches seen by a subscriber", Unit::Us, Goal::Ratio(1.0)),
+    row("send", "One edit, encoded as a message", Unit::Us, Goal::Ratio(1.0)),
+    row("apply", "One such message applied", Unit::Us, Goal::Ratio(1.0)),
+    row("message-bytes", "One such message, on average", Unit::Bytes, Goal::None),
+    row("read", "Everything read", Unit::Ms, Goal::Ratio(1.0)),
+    row("save", "Saved for the first time", Unit::Ms, Goal::None),
+    row("load-read", "Loaded, and everything read", Unit::Ms, Goal::Ratio(1.0)),
+    row("size", "Saved size", Unit::Bytes, Goal::None),
+    row("memory", "Memory after editing", Unit::Bytes, Goal::None),
 ];
 
 /// The rows of the boards.

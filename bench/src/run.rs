@@ -16,7 +16,7 @@ use crate::process::{self, Outcome};
 use crate::report::{self, Cell, Family, Measured};
 use crate::rows::{self, Peer, Rank, Row};
 use crate::workload::{GENERATED, Workload};
-use crate::{Options, board, text, types};
+use crate::{Options, board, structures, text, types};
 
 const SHIPPED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../sync-daemon/traces/own.json.gz");
 
@@ -49,6 +49,7 @@ pub(crate) fn all(families: &[&str], options: &Options) -> anyhow::Result<()> {
 fn peers(family: &str) -> anyhow::Result<(Vec<Peer>, &'static [Row])> {
     match family {
         "text" => Ok((text::PEERS.iter().map(|(peer, _)| *peer).collect(), rows::TEXT)),
+        "structures" => Ok((structures::PEERS.iter().map(|(peer, _)| *peer).collect(), rows::STRUCTURES)),
         "types" => Ok((types::PEERS.to_vec(), rows::TYPES)),
         "board" => Ok((board::PEERS.iter().map(|(peer, _)| *peer).collect(), rows::BOARD)),
         _ => bail!("no family {family}"),
@@ -62,6 +63,9 @@ fn works(family: &str, options: &Options) -> anyhow::Result<Vec<String>> {
         works.dedup();
         return Ok(works);
     }
+    if family == "structures" {
+        return Ok(structures::WORKS.map(str::to_owned).into());
+    }
     if family == "board" {
         return Ok(board::WORKS.map(str::to_owned).into());
     }
@@ -74,7 +78,11 @@ fn works(family: &str, options: &Options) -> anyhow::Result<Vec<String>> {
 }
 
 fn takes_part(family: &str, peer: &Peer, work: &str) -> bool {
-    family != "types" || types::ENTRIES.iter().any(|e| e.work == work && e.peer == peer.name)
+    match family {
+        "structures" => structures::takes_part(peer.name, work),
+        "types" => types::ENTRIES.iter().any(|e| e.work == work && e.peer == peer.name),
+        _ => true,
+    }
 }
 
 fn traces(folder: &Path) -> anyhow::Result<Vec<String>> {
@@ -132,7 +140,7 @@ fn measure(family: &str, options: &Options) -> anyhow::Result<Family> {
             jobs.push(Job { family, cell, parts: parts.iter().map(part).collect(), work: kept.clone(), own });
         }
     }
-    let minutes = jobs.len() as f64 * if family == "types" { 10.0 } else { 20.0 } / 60.0;
+    let minutes = jobs.len() as f64 * if matches!(family, "text" | "board") { 20.0 } else { 10.0 } / 60.0;
     println!("{family}: {} peers on {} works; about {minutes:.0} min on two cores", peers.len(), works.len());
     look(&mut jobs, options)?;
     if options.instructions {
@@ -166,6 +174,7 @@ fn measure(family: &str, options: &Options) -> anyhow::Result<Family> {
 /// Saves a workload for the processes, and returns its parts.
 fn prepare(family: &str, work: &str, kept: &Kept) -> anyhow::Result<(&'static str, &'static [&'static str])> {
     match family {
+        "structures" => return Ok(("structures", &["all"])),
         "types" => return Ok(("types", &["all"])),
         "board" => return Ok(("board", board::PARTS)),
         _ => {}
@@ -378,6 +387,7 @@ pub(crate) fn cell(cell: &crate::Cell) -> anyhow::Result<()> {
             let own = Kept::open(cell.own.clone())?;
             measure(&board::Task { work: &cell.work, part: &cell.part, first: cell.first, own })
         }
+        "structures" => structures::run(&cell.peer, &cell.work, cell.first),
         _ => {
             let found = types::ENTRIES.iter().find(|e| e.work == cell.work && e.peer == cell.peer);
             let entry = found.with_context(|| format!("{} has no part in {}", cell.peer, cell.work))?;

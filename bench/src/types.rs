@@ -3,7 +3,6 @@
 mod automerge;
 mod counter;
 mod crdts;
-mod list;
 mod loro;
 mod map;
 mod ours;
@@ -12,8 +11,6 @@ mod set;
 mod small;
 mod tree;
 mod yrs;
-
-use ::loro::{LoroList, LoroMovableList};
 
 use crate::alloc::counted;
 use crate::measure::{batched, ms, report, sampled, timed, us};
@@ -50,18 +47,16 @@ const CRDTS: &str = "crdts";
 const AUTOMERGE: &str = "automerge";
 const YRS: &str = "yrs";
 const LORO: &str = "loro";
-const LORO_LIST: &str = "loro List";
 const PLAIN: &str = "plain BTree";
 
 /// All peers.
-pub(crate) const PEERS: [Peer; 8] = [
+pub(crate) const PEERS: [Peer; 7] = [
     Peer { name: DOC, rank: Rank::Ours },
     Peer { name: REPLICA, rank: Rank::Ours },
     Peer { name: CRDTS, rank: Rank::Rival },
     Peer { name: AUTOMERGE, rank: Rank::Rival },
     Peer { name: YRS, rank: Rank::Rival },
     Peer { name: LORO, rank: Rank::Rival },
-    Peer { name: LORO_LIST, rank: Rank::Rival },
     Peer { name: PLAIN, rank: Rank::Limit },
 ];
 
@@ -97,11 +92,6 @@ pub(crate) const ENTRIES: &[Entry] = &[
     entry("documents-10k", YRS, small::measure::<yrs::Map>),
     entry("documents-10k", LORO, small::measure::<loro::Map>),
     entry("documents-10k", PLAIN, small::measure::<plain::Map>),
-    entry("list-10k", DOC, list::measure::<ours::Items, 10_000>),
-    entry("list-10k", AUTOMERGE, list::measure::<automerge::List, 10_000>),
-    entry("list-10k", YRS, list::measure::<yrs::List, 10_000>),
-    entry("list-10k", LORO, list::measure::<loro::List<LoroMovableList>, 10_000>),
-    entry("list-10k", LORO_LIST, list::measure::<loro::List<LoroList>, 10_000>),
     entry("tree-1k", DOC, tree::measure::<ours::Outline, 1_000>),
     entry("tree-1k", REPLICA, tree::measure::<ours::Tree, 1_000>),
     entry("tree-1k", LORO, tree::measure::<loro::Tree, 1_000>),

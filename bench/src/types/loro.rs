@@ -1,17 +1,11 @@
-//! Loro 1.17: documents with one map, counter, tree or list.
+//! Loro 1.17: documents with one map, counter or tree.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use loro::{
-    ContainerTrait, ExportMode, LoroDoc, LoroList, LoroMovableList, LoroValue, Subscription, TreeID,
-    TreeParentId, ValueOrContainer,
-};
+use loro::{ExportMode, LoroDoc, LoroValue, TreeID, TreeParentId, ValueOrContainer};
 
 use super::Replica;
 use super::counter::CounterPeer;
-use super::list::ListPeer;
 use super::map::MapPeer;
 use super::tree::TreePeer;
 use crate::random::id;
@@ -119,132 +113,6 @@ impl MapPeer for Map {
 
     fn len(&self) -> usize {
         self.0.get_map("m").len()
-    }
-}
-
-/// A document with one list, and its subscriber. Loro has two kinds of lists; in one, elements can be moved.
-pub(super) struct List<L> {
-    doc: LoroDoc,
-    list: L,
-    seen: Arc<AtomicUsize>,
-    watch: Option<Subscription>,
-}
-
-/// The common methods of both kinds.
-pub(super) trait Listed: ContainerTrait {
-    fn of(doc: &LoroDoc) -> Self;
-    fn insert(&self, index: usize, value: i64);
-    fn move_to(&self, from: usize, to: usize);
-    fn delete(&self, index: usize);
-    fn len(&self) -> usize;
-    fn values(&self) -> LoroValue;
-}
-
-impl Listed for LoroMovableList {
-    fn of(doc: &LoroDoc) -> Self {
-        doc.get_movable_list("l")
-    }
-
-    fn insert(&self, index: usize, value: i64) {
-        self.insert(index, value).expect("an index");
-    }
-
-    fn move_to(&self, from: usize, to: usize) {
-        self.mov(from, to).expect("an index");
-    }
-
-    fn delete(&self, index: usize) {
-        self.delete(index, 1).expect("an index");
-    }
-
-    fn len(&self) -> usize {
-        self.len()
-    }
-
-    fn values(&self) -> LoroValue {
-        self.get_value()
-    }
-}
-
-impl Listed for LoroList {
-    fn of(doc: &LoroDoc) -> Self {
-        doc.get_list("l")
-    }
-
-    fn insert(&self, index: usize, value: i64) {
-        self.insert(index, value).expect("an index");
-    }
-
-    // It cannot move elements: they are deleted and written again.
-    fn move_to(&self, from: usize, to: usize) {
-        let value = self.get(from).expect("an index").into_value().expect("a number");
-        self.delete(from, 1).expect("an index");
-        self.insert(to, value).expect("an index");
-    }
-
-    fn delete(&self, index: usize) {
-        self.delete(index, 1).expect("an index");
-    }
-
-    fn len(&self) -> usize {
-        self.len()
-    }
-
-    fn values(&self) -> LoroValue {
-        self.get_value()
-    }
-}
-
-impl<L: Listed> Document for List<L> {
-    fn from_doc(doc: LoroDoc) -> Self {
-        List { list: L::of(&doc), doc, seen: Arc::default(), watch: None }
-    }
-
-    fn doc(&self) -> &LoroDoc {
-        &self.doc
-    }
-}
-
-impl<L: Listed> ListPeer for List<L> {
-    fn watch(&mut self) {
-        let seen = Arc::clone(&self.seen);
-        let see = move |event: loro::event::DiffEvent<'_>| {
-            seen.fetch_add(event.events.len(), Relaxed);
-        };
-        self.watch = Some(self.doc.subscribe(&self.list.id(), Arc::new(see)));
-    }
-
-    fn seen(&self) -> usize {
-        self.seen.load(Relaxed)
-    }
-
-    fn extend(&mut self, values: &[u64]) {
-        values.iter().zip(0..).for_each(|(value, index)| self.list.insert(index, *value as i64));
-        self.doc.commit();
-    }
-
-    fn push(&mut self, value: u64) {
-        self.insert(self.list.len(), value);
-    }
-
-    fn insert(&mut self, index: usize, value: u64) {
-        self.list.insert(index, value as i64);
-        self.doc.commit();
-    }
-
-    fn move_to(&mut self, from: usize, to: usize) {
-        self.list.move_to(from, to);
-        self.doc.commit();
-    }
-
-    fn remove(&mut self, index: usize) {
-        self.list.delete(index);
-        self.doc.commit();
-    }
-
-    fn values(&self) -> Vec<u64> {
-        let LoroValue::List(values) = self.list.values() else { return Vec::new() };
-        values.iter().filter_map(|value| u64::try_from(value.clone().into_i64().ok()?).ok()).collect()
     }
 }
 

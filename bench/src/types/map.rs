@@ -40,9 +40,6 @@ pub(super) fn measure<P: MapPeer>(first_pass: bool) -> anyhow::Result<()> {
     let ((), took) = timed(|| full.put_all(&all));
     report("put", "", ns(took) / N as f64);
     ensure!(full.len() == distinct.len(), "{} keys, not {}", full.len(), distinct.len());
-    let mut single = P::new(1);
-    let ((), took) = timed(|| all.iter().take(N / 10).for_each(|(key, value)| single.put(key, *value)));
-    report("put-txn", "", ns(took) / (N / 10) as f64);
 
     at_rest(&mut full, first_pass, |map| map.get(&all[0].0));
     one_change(&mut full, |map, i| map.put(&entry(i).0, 5_000 + i as u64));

@@ -1,12 +1,11 @@
 //! This library: single values as `Replica`, documents as `Doc`.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use crdt::codec::{Decode, Encode};
 use crdt::counter::PnCounter;
-use crdt::doc::{ListMut, Scalar, Subscription, Value};
+use crdt::doc::{Scalar, Value};
 use crdt::dots::DotStore;
 use crdt::map::OrMap;
 use crdt::register::LwwRegister;
@@ -18,7 +17,6 @@ use crdt::{Delta, Doc, Replicated};
 
 use super::Replica;
 use super::counter::CounterPeer;
-use super::list::ListPeer;
 use super::map::MapPeer;
 use super::set::SetPeer;
 use super::tree::TreePeer;
@@ -182,86 +180,6 @@ impl MapPeer for Document {
             Some(Value::Map(map)) => map.len(),
             _ => 0,
         }
-    }
-}
-
-/// A document with one list, and its subscriber.
-pub(super) struct Items(Document, Arc<AtomicUsize>, Option<Subscription>);
-
-const LIST: &str = "l";
-
-impl Items {
-    fn edit(&mut self, edit: impl FnOnce(&mut ListMut<'_>)) {
-        self.0.0.transact(now(), |tx| edit(&mut tx.list(LIST)));
-    }
-}
-
-impl Replica for Items {
-    fn new(agent: usize) -> Self {
-        Items(Document::new(agent), Arc::default(), None)
-    }
-
-    fn merge(&mut self, other: &mut Self) {
-        self.0.merge(&mut other.0);
-    }
-
-    fn difference(&mut self, other: &mut Self) -> Vec<u8> {
-        self.0.difference(&mut other.0)
-    }
-
-    fn apply(&mut self, bytes: &[u8]) {
-        self.0.apply(bytes);
-    }
-
-    fn save(&mut self) -> Vec<u8> {
-        self.0.save()
-    }
-
-    fn load(bytes: &[u8], agent: usize) -> Self {
-        Items(Document::load(bytes, agent), Arc::default(), None)
-    }
-}
-
-impl ListPeer for Items {
-    fn watch(&mut self) {
-        let seen = Arc::clone(&self.1);
-        self.2 = Some(self.0.0.subscribe(move |change| {
-            seen.fetch_add(change.patches.len(), Relaxed);
-        }));
-    }
-
-    fn seen(&self) -> usize {
-        self.1.load(Relaxed)
-    }
-
-    fn extend(&mut self, values: &[u64]) {
-        self.edit(|list| values.iter().for_each(|value| list.push(scalar(*value))));
-    }
-
-    fn push(&mut self, value: u64) {
-        self.edit(|list| list.push(scalar(value)));
-    }
-
-    fn insert(&mut self, index: usize, value: u64) {
-        self.edit(|list| list.insert(index, scalar(value)));
-    }
-
-    fn move_to(&mut self, from: usize, to: usize) {
-        self.edit(|list| {
-            list.move_to(from, to);
-        });
-    }
-
-    fn remove(&mut self, index: usize) {
-        self.edit(|list| {
-            list.remove(index);
-        });
-    }
-
-    fn values(&self) -> Vec<u64> {
-        let list = self.0.0.get(&format!("/{LIST}"));
-        let values = list.as_ref().and_then(Value::as_list).unwrap_or_default();
-        values.iter().filter_map(|value| value.as_i64()?.try_into().ok()).collect()
     }
 }
 

@@ -1,17 +1,10 @@
-//! yrs 0.28: a document with one map or array.
-
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+//! yrs 0.28: a document with one map.
 
 use yrs::any::Number;
 use yrs::updates::decoder::Decode;
-use yrs::{
-    Any, Array, ArrayRef, ClientID, Doc, Map as _, MapRef, Observable, Options, Out, ReadTxn, StateVector,
-    Transact, TransactionMut, Update,
-};
+use yrs::{Any, ClientID, Doc, Map as _, MapRef, Options, Out, ReadTxn, StateVector, Transact, Update};
 
 use super::Replica;
-use super::list::ListPeer;
 use super::map::MapPeer;
 use crate::random::id;
 
@@ -24,13 +17,6 @@ fn any(value: u64) -> Any {
     Any::from(value as i64)
 }
 
-/// A document with one array, and how many of its changes were seen.
-pub(super) struct List {
-    doc: Doc,
-    array: ArrayRef,
-    seen: Arc<AtomicUsize>,
-}
-
 fn number(value: &Out) -> Option<u64> {
     match value {
         Out::Any(Any::Number(Number::Int(value))) => u64::try_from(*value).ok(),
@@ -39,101 +25,35 @@ fn number(value: &Out) -> Option<u64> {
     }
 }
 
-fn doc(agent: usize) -> Doc {
-    Doc::with_options(Options::with_client_id(ClientID::new(id(agent) >> 11)))
-}
-
-macro_rules! replicates {
-    ($type:ident, $new:expr) => {
-        impl Replica for $type {
-            fn new(agent: usize) -> Self {
-                $new(doc(agent))
-            }
-
-            fn merge(&mut self, other: &mut Self) {
-                let bytes = other.difference(self);
-                self.apply(&bytes);
-            }
-
-            fn difference(&mut self, other: &mut Self) -> Vec<u8> {
-                let known = other.doc.transact().state_vector();
-                self.doc.transact().encode_state_as_update_v1(&known)
-            }
-
-            fn apply(&mut self, bytes: &[u8]) {
-                let update = Update::decode_v1(bytes).expect("an update");
-                self.doc.transact_mut().apply_update(update).expect("an update that fits");
-            }
-
-            fn save(&mut self) -> Vec<u8> {
-                self.doc.transact().encode_state_as_update_v1(&StateVector::default())
-            }
-
-            fn load(bytes: &[u8], agent: usize) -> Self {
-                let mut loaded = Self::new(agent);
-                loaded.apply(bytes);
-                loaded
-            }
-        }
-    };
-}
-
-replicates!(Map, |doc: Doc| Map { map: doc.get_or_insert_map("m"), doc });
-replicates!(List, |doc: Doc| List { array: doc.get_or_insert_array("l"), doc, seen: Arc::default() });
-
-impl List {
-    fn edit(&mut self, edit: impl FnOnce(&ArrayRef, &mut TransactionMut<'_>)) {
-        edit(&self.array, &mut self.doc.transact_mut());
-    }
-}
-
-impl ListPeer for List {
-    fn watch(&mut self) {
-        let seen = Arc::clone(&self.seen);
-        self.array.observe("watch", move |txn, event| {
-            seen.fetch_add(event.delta(txn).len(), Relaxed);
-        });
+impl Replica for Map {
+    fn new(agent: usize) -> Self {
+        let doc = Doc::with_options(Options::with_client_id(ClientID::new(id(agent) >> 11)));
+        Map { map: doc.get_or_insert_map("m"), doc }
     }
 
-    fn seen(&self) -> usize {
-        self.seen.load(Relaxed)
+    fn merge(&mut self, other: &mut Self) {
+        let bytes = other.difference(self);
+        self.apply(&bytes);
     }
 
-    fn extend(&mut self, values: &[u64]) {
-        self.edit(|array, txn| {
-            for value in values {
-                array.push_back(txn, any(*value));
-            }
-        });
+    fn difference(&mut self, other: &mut Self) -> Vec<u8> {
+        let known = other.doc.transact().state_vector();
+        self.doc.transact().encode_state_as_update_v1(&known)
     }
 
-    fn push(&mut self, value: u64) {
-        self.edit(|array, txn| {
-            array.push_back(txn, any(value));
-        });
+    fn apply(&mut self, bytes: &[u8]) {
+        let update = Update::decode_v1(bytes).expect("an update");
+        self.doc.transact_mut().apply_update(update).expect("an update that fits");
     }
 
-    fn insert(&mut self, index: usize, value: u64) {
-        self.edit(|array, txn| {
-            array.insert(txn, index as u32, any(value));
-        });
+    fn save(&mut self) -> Vec<u8> {
+        self.doc.transact().encode_state_as_update_v1(&StateVector::default())
     }
 
-    // It cannot move elements: they are deleted and written again.
-    fn move_to(&mut self, from: usize, to: usize) {
-        self.edit(|array, txn| {
-            let value = array.get(txn, from as u32).as_ref().and_then(number);
-            array.remove(txn, from as u32);
-            array.insert(txn, to as u32, any(value.unwrap_or_default()));
-        });
-    }
-
-    fn remove(&mut self, index: usize) {
-        self.edit(|array, txn| array.remove(txn, index as u32));
-    }
-
-    fn values(&self) -> Vec<u64> {
-        self.array.iter(&self.doc.transact()).filter_map(|value| number(&value)).collect()
+    fn load(bytes: &[u8], agent: usize) -> Self {
+        let mut loaded = Self::new(agent);
+        loaded.apply(bytes);
+        loaded
     }
 }
 
