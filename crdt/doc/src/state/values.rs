@@ -80,14 +80,15 @@ impl View<'_> {
         }
         // The keys that a transaction has removed stay as vacant nodes until it ends. If it removes them in order, each
         // search from the front would pass them all.
-        if let Some((key, last)) = self.last_child()
-            && last.is_visible()
-            && !is_deleted(self.node(), key)
-        {
+        let last =
+            self.last_child().filter(|(key, _)| !self.has_stored_texts() && !is_deleted(self.node(), key));
+        if last.as_ref().is_some_and(|(_, last)| last.is_visible()) {
             return true;
         }
+        // Asking the last child again would double the work at each level of nested maps.
+        let was_asked = |key: &Key| last.as_ref().is_some_and(|(last, _)| *last == key);
         let mut may_show = showing_among(self.node());
-        self.children().any(|(key, child)| may_show(&key, &child) && child.is_visible())
+        self.children().any(|(key, child)| may_show(&key, &child) && !was_asked(&key) && child.is_visible())
     }
 
     /// The content of an element of a list; an empty container if nothing is visible in it.

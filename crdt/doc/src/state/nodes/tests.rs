@@ -105,3 +105,18 @@ fn a_merged_tree_that_meets_a_value_of_another_type_is_reported_as_a_conflict() 
     assert_eq!(here.conflicts().len(), 1);
     assert_eq!(reported.try_recv().unwrap(), here.conflicts());
 }
+
+/// With two visits at each level, this would not end.
+#[test]
+fn deeply_nested_maps_without_content_are_searched_once() {
+    let mut doc = crate::Doc::new(crdt_core::ReplicaId::from_u128(1));
+    doc.transact(1, |tx| {
+        let mut map = tx.map("top");
+        for _ in 0..60 {
+            map = map.into_map("inner");
+        }
+        map.text("text").insert(0, "x");
+        map.text("text").delete(0..1);
+    });
+    assert!(!doc.state().nodes().view(super::NodeIdx::ROOT).is_visible());
+}
