@@ -45,11 +45,12 @@ pub use crdt_doc::blocks::{Outline, Runs, Splice};
 pub use crdt_doc::hosting::{BLOCK_ID_ATTRIBUTES, Passage, diff_lines, match_passages};
 #[doc(inline)]
 pub use crdt_doc::{
-    Attributes, BufferError, Candidate, Change, Conflict, CounterMut, Cursor, Delivery, DeltaBuffer, Doc,
-    Expand, ExtremeMut, FlagMut, HistoryError, ListMut, Loaded, LogMut, MapMut, MarkedRange, OpenTransaction,
-    Origin, Past, Patch, PatchError, Rebase, RebasedChange, RebasedEdit, Ref, Rescue, Rescued, RescuedEdit,
-    RichTextError, Rule, Scalar, Segment, SetMut, Spans, Subscription, TextMut, TextSpan, TreeMut, TreePatch,
-    TreeView, Tx, UndoManager, UndoOptions, Value, diff_text, is_derived_id, patches_to_delta_utf16, schema,
+    Attributes, BufferError, Candidate, Change, Conflict, ContainerId, CounterMut, Cursor, Delivery,
+    DeltaBuffer, Doc, Expand, ExtremeMut, FlagMut, HistoryError, ListMut, Loaded, LogMut, MapMut,
+    MarkedRange, Move, MoveError, OpenTransaction, Origin, Past, Patch, PatchError, Rebase, RebasedChange,
+    RebasedEdit, Ref, Rescue, Rescued, RescuedEdit, RichTextError, Rule, Scalar, Segment, SetMut, Spans,
+    Subscription, TextMut, TextSpan, TreeMut, TreePatch, TreeView, Tx, UndoManager, UndoOptions, Value,
+    diff_text, is_derived_id, patches_to_delta_utf16, schema,
 };
 #[cfg(feature = "serde")]
 #[doc(inline)]

@@ -177,10 +177,23 @@ pub struct Change {
     pub authors: Vec<ReplicaId>,
     /// What changed, in order.
     pub patches: Vec<Patch>,
+    /// The maps, lists and texts that have [moved](crate::MapMut::move_value) to another list or key. The patches remove
+    /// each of them at its old place, and insert it at its new one.
+    pub moves: Vec<Move>,
     /// The conflicts that this change created. Finding them takes time proportional to the change. The
     /// first merge after subscribing also scans the removal log, and the first concurrent edit of one value
     /// builds an index of it.
     pub conflicts: Vec<Conflict>,
+}
+
+/// A map, list or text that a [`Change`] has moved. Both pointers refer to the document after that change.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Move {
+    /// The JSON pointer of the list or the key that it has left; `None` if that list or map is gone.
+    pub from: Option<String>,
+    /// Its JSON pointer now.
+    pub to: String,
 }
 
 /// A conflict between concurrent edits, with its winner and the rule that decided it.
@@ -190,6 +203,8 @@ pub struct Change {
 /// | writes to one register | the written values | [the later write](Rule::Later) |
 /// | marks on the same characters | the marks' values; null for a mark that removes its key | the later mark |
 /// | moves of one list element | the index that each move gives it | the later move |
+/// | [moves](crate::MapMut::move_value) of one container to other lists or keys | the pointer of each list or key | the later move |
+/// | such a move, and deleting the container or its destination | null; the pointer of the destination, if there still is one | the deletion |
 /// | moves of one tree node | the [id](crate::TreeView) of each parent, `"top"`, or null for a removal | the later move |
 /// | removing a node, and editing it or adding a child | null; the written value, the current text, or the child's id | [the removal](Rule::RemovalWins), until the node is moved back |
 /// | removing a list element, and editing it | null; the written value, or the remaining text | the removal |

@@ -5,7 +5,8 @@
 //! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
 //! and `conflicts/deleted_key.rs` covers deleted and replaced keys. `conflicts/other_type.rs` covers values that
 //! another type hides, `conflicts/resets.rs` counters that were reset twice, and `conflicts/initial.rs` superseded
-//! initial content. `conflicts/contested.rs` finds those of one change.
+//! initial content. `conflicts/moves.rs` covers moves to other lists and keys.
+//! `conflicts/contested.rs` finds those of one change.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
 //! merges. A removal leaves only an entry in the removal log. An edit is known to have survived a removal if
@@ -17,6 +18,7 @@ pub(crate) mod contested;
 mod deleted_key;
 mod initial;
 mod marks;
+mod moves;
 mod other_type;
 mod removed_parent;
 mod removers;
@@ -77,6 +79,7 @@ impl ConflictFinder<'_> {
         found.extend(self.removal_conflicts(&contested_dots(self.state.removals())).0);
         found.extend(self.removed_element_conflicts());
         found.extend(self.deleted_key_conflicts());
+        found.extend(self.record_conflicts());
         found.extend(self.type_conflicts());
         found.extend(self.initial_conflicts());
         sort_by_path(&mut found);

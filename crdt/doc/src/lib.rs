@@ -67,6 +67,7 @@ pub use api::doc::transaction::OpenTransaction;
 pub use api::edit::{
     CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, TreeMut, Tx,
 };
+pub use api::moves::MoveError;
 pub use api::rebase::{Rescue, Rescue as Rebase};
 pub use api::reconcile::diff_text;
 #[cfg(feature = "serde")]
@@ -75,7 +76,7 @@ pub use api::schema;
 pub use api::undo::UndoManager;
 pub use api::utf16::patches_to_delta_utf16;
 pub use buffer::{BufferError, Delivery, DeltaBuffer};
-pub use change::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, TreePatch};
+pub use change::{Candidate, Change, Conflict, MarkedRange, Move, Origin, Patch, Rule, TreePatch};
 #[cfg(feature = "serde")]
 pub use convert::{ValueError, ValueErrorKind};
 #[doc(hidden)]
@@ -84,6 +85,7 @@ pub use derived::is_derived_id;
 pub use history::HistoryError;
 pub use observers::subscribers::Subscription;
 pub use patch::PatchError;
+pub use read::container_id::ContainerId;
 pub use read::cursor::Cursor;
 pub use read::refs::{Ref, Segment};
 pub use read::spans::{Attributes, Spans, TextSpan};

@@ -30,7 +30,7 @@ use crate::encoding::delta::{Body, SHALLOW, Source, StateDelta, decode_into, del
 use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
 use crate::graph::{Ancestry, GraphError};
 use crate::observers::Observers;
-use crate::recorder::Subject;
+use crate::recorder::{Subject, settle_links};
 use crate::state::State;
 use crate::state::container::Container;
 use crate::state::marks::{MarkChanges, Marks};
@@ -226,12 +226,16 @@ impl<'a> Merge<'a> {
 
         self.state.nodes_mut().note_written(&mut written);
         for (text, (_, ops)) in texts.iter().zip(&body.texts) {
-            if self.state.nodes().get(*text).moves().is_some() {
+            let nodes = self.state.nodes();
+            if nodes.get(*text).moves().is_some() || nodes.has_moves() && nodes.is_list(*text) {
                 self.note_deleted_placeholders(*text, ops);
             }
         }
         for (text, changes) in mark_changes {
             self.index_marks(text, changes);
+        }
+        if self.state.nodes().has_moves() {
+            settle_links(self.state, self.observers.recorder_mut());
         }
         Ok(())
     }

@@ -236,6 +236,7 @@ impl Observers {
                 origin: Origin::Remote,
                 authors: Vec::new(),
                 patches: Vec::new(),
+                moves: Vec::new(),
                 conflicts: Vec::new(),
             })
         });
@@ -253,6 +254,9 @@ impl Observers {
         let is_within_sequences = recorder.is_within_sequences(state);
         let visibility = if is_within_sequences { None } else { Visibility::of(recorder, state) };
         recorder.add_patches(state, visibility.as_deref(), &mut sets, &mut change.patches);
+        if state.nodes().has_moves() {
+            change.moves = recorder.moves(state);
+        }
         if is_merge || !is_within_sequences {
             self.contested.add_new_conflicts(state, recorder, &mut change.conflicts);
         }
@@ -265,7 +269,10 @@ impl Observers {
         }
         sets.take_back(&mut change.patches);
         self.sets = Some(sets);
-        if change.patches.capacity() <= SPARE_PATCHES && change.conflicts.is_empty() {
+        if change.patches.capacity() <= SPARE_PATCHES
+            && change.conflicts.is_empty()
+            && change.moves.is_empty()
+        {
             change.patches.clear();
             self.spare = Some(change);
         }

@@ -38,7 +38,6 @@ fn push_digits(pointer: &mut String, number: usize) {
 }
 
 /// The keys of a path as [`Doc::get`](crate::Doc::get) takes it: a JSON pointer, or one key without a leading slash.
-#[cfg(feature = "serde")]
 pub(crate) fn keys_of(path: &str) -> Vec<String> {
     segments(path).map_or_else(|| vec![path.to_owned()], Iterator::collect)
 }

@@ -11,6 +11,7 @@
 
 #[cfg(feature = "serde")]
 pub(crate) mod aliases;
+pub(crate) mod container_id;
 pub(crate) mod cursor;
 pub(crate) mod display;
 pub(crate) mod refs;

@@ -5,6 +5,7 @@
 //! [`Rescue::apply`](crate::Rescue::apply) then runs the approved ones as a new transaction.
 
 mod existence;
+mod moves;
 
 use std::fmt;
 use std::ops::Range;
@@ -19,7 +20,7 @@ use crate::state::container::Container;
 use crate::state::gc::can_reference;
 use crate::state::marks::{Index, Mark, MarkEntry, Placed};
 use crate::state::nodes::NodeRef;
-use crate::state::path::{ContainerType, Key, Path};
+use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::tree::{Spot, TreeState};
 use crate::text::{Cursor, Side, Text};
 use crate::undo::inverse::{Existence, Inverse};
@@ -64,7 +65,7 @@ pub enum Rescued {
     Appended(Value),
     /// Creates a list element or a tree node with this content, or this empty container.
     Made(Value),
-    /// Moves the list element or tree node that has this content.
+    /// Moves the list element, container or tree node that has this content.
     Moved(Value),
     /// Removes the list element or tree node that has this content.
     Dropped(Value),
@@ -134,6 +135,7 @@ pub(crate) fn unsent_edits(stale: &State, onto: &State) -> Vec<RescuedEdit> {
     let mut finder = Finder { stale, onto, edits: Vec::new(), deleted: SortedSet::new() };
     if !spans.is_empty() {
         finder.all(&spans);
+        finder.records();
     }
     finder.edits
 }
@@ -208,7 +210,14 @@ impl Finder<'_> {
     /// Whether a path lies inside an unsent list element or tree node, or inside an unsent deletion. The
     /// edit that creates or deletes it includes its content.
     fn is_part_of_another_edit(&self, path: &Path) -> bool {
-        path.items().any(|item| !self.knows().contains(item)) || self.is_inside_deletion(path)
+        let is_in_new_record = self
+            .stale
+            .nodes()
+            .record_on(path)
+            .is_some_and(|(record, _)| self.is_unsent_record(&self.stale.nodes().path(record)));
+        path.items().any(|item| !self.knows().contains(item))
+            || is_in_new_record
+            || self.is_inside_deletion(path)
     }
 
     fn note(&mut self, path: &Path, what: Rescued, redo: Inverse) {
@@ -224,6 +233,7 @@ impl Finder<'_> {
             let Some(container) = child.peek() else { continue };
             let below = path.child(child.key().into_owned());
             if self.is_part_of_another_edit(&below) {
+                self.values_of_absentees(&below, child);
                 continue;
             }
             if let Container::Tree(tree_state) = &*container {
@@ -233,6 +243,18 @@ impl Finder<'_> {
                 self.values(&below, child);
             } else {
                 self.value(&below, &container);
+            }
+        }
+    }
+
+    /// Finds the unsent writes in the records that were moved out of a deleted container, and are still stored in it.
+    fn values_of_absentees(&mut self, path: &Path, written: NodeRef<'_>) {
+        for child in written.children().filter(|child| child.ty().nests() && self.stale.nodes().has_moves()) {
+            let below = path.child(child.key().into_owned());
+            if self.is_part_of_another_edit(&below) {
+                self.values_of_absentees(&below, child);
+            } else {
+                self.values(&below, child);
             }
         }
     }
@@ -312,6 +334,7 @@ impl Finder<'_> {
             | Container::EmptyList(_)
             | Container::EmptyMap(_)
             | Container::Generation(_)
+            | Container::Moves(_)
             | Container::Deleted(_) => {}
         }
     }
@@ -356,7 +379,8 @@ impl Finder<'_> {
             if matches!(child.ty(), ContainerType::Present | ContainerType::Marks) {
                 continue; // removed with its element or its text
             }
-            if self.is_inside_deletion(&below) {
+            // A record that was moved out of a deleted container is still stored in it.
+            if !child.ty().nests() && self.is_inside_deletion(&below) {
                 continue;
             }
             match child.peek() {
@@ -436,6 +460,9 @@ impl Finder<'_> {
             .collect();
         for (element, left) in elements.iter().zip(lefts).rev() {
             let (slot, list) = (slot(stale, *element), path.clone());
+            if stale.has_guest(path, &Name::Item(*element)) {
+                continue;
+            }
             let value = stale.element_value(path, *element);
             if !onto.version().contains(*element) {
                 let Some(mut redo) = Inverse::restore_element(stale, path, *element) else { continue };
@@ -450,6 +477,9 @@ impl Finder<'_> {
         }
         let here: SortedSet<Dot> = elements.into_iter().collect();
         for element in onto.elements(path).into_iter().filter(|element| !here.contains(element)) {
+            if self.has_left(path, &Name::Item(element)) {
+                continue;
+            }
             let slot = slot(onto, element);
             let dropped = gone
                 .iter()

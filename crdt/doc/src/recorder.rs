@@ -10,6 +10,7 @@
 //! | `list_diff.rs`, `set_diff.rs`, `tree_diff.rs`, `marks_diff.rs` | compute the patches of lists and logs, sets, trees, and marks |
 //! | `set_values.rs` | turns the splices of a set into its whole value |
 //! | `visibility.rs`, `before.rs` | adjust the patches where a name now shows a container of another type |
+//! | `moves.rs` | records the containers that move to other lists and keys |
 //! | `deleted_keys.rs` | reports a deleted or replaced key by its whole new value |
 
 mod before;
@@ -17,6 +18,7 @@ mod deleted_keys;
 mod list_diff;
 mod marks_diff;
 mod merges;
+mod moves;
 mod patches;
 mod replacement;
 mod set_diff;
@@ -41,11 +43,13 @@ use crate::undo::inverse::{Inverse, Inverses};
 use crate::value::{Scalar, Value};
 use list_diff::{ListDiff, LogDiff};
 use merges::Merged;
+use moves::Relocations;
 use set_diff::{Set, SetDiff};
 use tree_diff::TreeDiff;
 
 pub(crate) use list_diff::common;
 pub(crate) use merges::Moved;
+pub(crate) use moves::settle_links;
 pub(crate) use visibility::Visibility;
 
 /// A recorder that has held more records than this gives their memory back.
@@ -68,6 +72,7 @@ pub(crate) struct Recorder {
     /// How to undo it, if that is wanted.
     inverses: Option<Inverses>,
     merged: Merged,
+    relocations: Option<Box<Relocations>>,
 }
 
 /// What a change has done at one node.
@@ -124,7 +129,7 @@ impl Recorder {
     pub(crate) fn clear(&mut self) {
         let is_small = self.records.len() <= KEPT_RECORDS && self.texts.len() <= KEPT_RECORDS;
         let is_plain = self.generations.is_empty() && self.inserted.is_empty() && self.marks.is_empty();
-        if !is_small || !is_plain {
+        if !is_small || !is_plain || self.relocations.is_some() {
             *self = Recorder::default();
             return;
         }
@@ -212,7 +217,7 @@ impl Recorder {
 
     /// Records the placeholders of the moved list elements that contain a node.
     pub(crate) fn moved_elements_above(&mut self, state: &State, node: NodeIdx) {
-        for (node, list) in state.nodes().upwards(node) {
+        for (node, list) in state.nodes().upwards_in_record(node) {
             if let Some(element) = state.nodes().key(node).item_name()
                 && let Some(moves) = state.nodes().get(list).moves()
                 && moves.moves(element).is_some()

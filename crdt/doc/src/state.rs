@@ -9,6 +9,7 @@
 //! | `container.rs` | `Container`, an enum of all container types |
 //! | `generation.rs` | the generations of deleted and replaced keys |
 //! | `list.rs` | where the elements of a list were moved |
+//! | `moves.rs` | where containers were moved to other lists and keys |
 //! | `tree.rs` | the positions in a movable tree |
 //! | `marks.rs` | the rich-text marks of a text |
 //! | `removals.rs` | the removal log |
@@ -18,6 +19,7 @@
 //! |---|---|
 //! | `lookup.rs`, `names.rs` | finds what is at a path, and the current names of keys |
 //! | `values.rs`, `pointers.rs` | reads it as plain data, and by JSON pointer |
+//! | `routes.rs` | translates between where a moved container is stored and where it is shown |
 //! | `plain.rs` | finds the plain value from which a text, counter, flag or set continues |
 //! | `initial.rs` | finds the initial content that other content supersedes |
 //! | `authorship.rs` | finds the events that wrote a value |
@@ -32,12 +34,14 @@ pub(crate) mod initial;
 pub(crate) mod list;
 mod lookup;
 pub(crate) mod marks;
+pub(crate) mod moves;
 mod names;
 pub(crate) mod nodes;
 pub(crate) mod path;
 mod plain;
 pub(crate) mod pointers;
 pub(crate) mod removals;
+mod routes;
 pub(crate) mod tree;
 mod values;
 mod write;
@@ -93,11 +97,12 @@ impl State {
     pub(crate) fn restored(
         author: ReplicaId,
         graph: EventGraph,
-        nodes: Nodes,
+        mut nodes: Nodes,
         removals: Removals,
         marks: Indexes,
         damage: Option<Damage>,
     ) -> Self {
+        nodes.load_links();
         // It may have been saved after a garbage collection but before its tombstones expired.
         let expiring = graph.forgotten().clone();
         State { author, graph, nodes, removals, expiring, marks, damage }

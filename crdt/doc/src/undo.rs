@@ -8,6 +8,7 @@
 mod conversions;
 pub(crate) mod ids;
 pub(crate) mod inverse;
+pub(crate) mod moves;
 pub(crate) mod reformat;
 pub(crate) mod removed_fields;
 pub(crate) mod shared;

@@ -3,6 +3,7 @@
 //! [`check`] lets three replicas edit a board of cards, as apps do: each reads a value, changes it and writes it back.
 //! One uses the structs of an old version of the app and is upgraded halfway, one those of the new version, and one
 //! JSON. They undo and redo, and merge after each round. Every value that they write is unique, and names its card.
+//! [`check_moves`] does the same for records that move between lists and keys.
 //!
 //! ```
 //! for seed in 0..10 {
@@ -12,6 +13,7 @@
 //! ```
 
 mod app;
+mod moves;
 mod places;
 
 use std::collections::BTreeSet;
@@ -23,6 +25,8 @@ use crdt_doc::{Conflict, Doc, UndoManager, UndoOptions};
 use crate::sim::Rng;
 use app::{Action, App};
 use places::{Place, Places};
+
+pub use moves::check_moves;
 
 const ROUNDS: usize = 6;
 /// The most steps of one replica between two merges.
@@ -44,6 +48,8 @@ pub enum Law {
     UndoTakesOnlyItsOwn,
     /// Every version of the app can read the document, and all replicas agree after a merge.
     StaysReadable,
+    /// A record that moves is in exactly one place, unless it was deleted.
+    RecordIsInOnePlace,
 }
 
 /// A run that has broken a law. It displays the steps that led there.

@@ -23,6 +23,7 @@ mod initial_content;
 mod intent;
 mod known_bugs;
 mod matching;
+mod moves;
 mod patches;
 mod reconcile;
 mod removal;

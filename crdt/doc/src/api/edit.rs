@@ -13,6 +13,7 @@
 //! | `marks.rs` | the rich-text methods of `TextMut` |
 //! | `anchored.rs` | the edits at exact places among deleted characters that blocks need |
 //! | `existence.rs` | what `delete`, a replacement and the `create_` methods write |
+//! | `moves.rs`, `guests.rs` | what a move to another list or key writes, and how other edits treat the moved records |
 //! | `conversion.rs` | how a text, counter, flag or set continues from a plain value |
 //! | `derived.rs` | how events that several replicas share join a transaction |
 //! | `withdrawal.rs` | how initial content gives way to other content |
@@ -29,9 +30,11 @@ mod conversion;
 mod derived;
 mod existence;
 mod getters;
+mod guests;
 mod list;
 mod map;
 mod marks;
+mod moves;
 mod reset;
 mod revert;
 mod text;
@@ -61,6 +64,7 @@ pub(crate) use list::Spot;
 pub use map::{CounterMut, ExtremeMut, FlagMut, LogMut, MapMut, SetMut};
 pub(crate) use marks::Priority;
 pub use marks::RichTextError;
+pub(crate) use moves::Destination;
 pub use text::TextMut;
 pub use tree::TreeMut;
 
@@ -105,6 +109,7 @@ impl<'a> Tx<'a> {
         let root_map = &mut self.0.0;
         // Every keystroke comes here, and usually goes to the same text as the one before it.
         if !root_map.node().has_generations()
+            && !root_map.nodes().has_moves()
             && let Some(node) = root_map.nodes_mut().typed_root(root)
         {
             return self.0.0.at_node(node).into_text();
@@ -156,12 +161,12 @@ impl<'a> Place<'a> {
     }
 
     #[inline]
-    fn at_node(&mut self, node: NodeIdx) -> Place<'_> {
+    pub(crate) fn at_node(&mut self, node: NodeIdx) -> Place<'_> {
         Place { doc: self.doc, stamp: self.stamp, node }
     }
 
     /// Another place in the same document. The names in `path` are taken as they are.
-    fn at(&mut self, path: &Path) -> Place<'_> {
+    pub(crate) fn at(&mut self, path: &Path) -> Place<'_> {
         let node = self.nodes_mut().node_at(path);
         self.at_node(node)
     }
@@ -184,6 +189,11 @@ impl<'a> Place<'a> {
     fn parent(&mut self) -> Option<Place<'_>> {
         let parent = self.nodes().parent(self.node)?;
         Some(self.at_node(parent))
+    }
+
+    /// The number of the node of this place.
+    pub(crate) fn number(&self) -> NodeIdx {
+        self.node
     }
 
     /// The key of this place in its parent.
@@ -220,11 +230,17 @@ impl<'a> Place<'a> {
     #[inline]
     pub(crate) fn into_child(mut self, key: Key) -> Place<'a> {
         self.assert_room_for_children();
-        self.node = match &key.name {
+        self.node = if self.nodes().has_moves() { self.shown_child(key) } else { self.stored_child(key) };
+        self
+    }
+
+    /// The node that this place stores under a key. A string stands for the current generation of that key.
+    #[inline]
+    fn stored_child(&mut self, key: Key) -> NodeIdx {
+        match &key.name {
             Name::Str(name) if self.node().has_generations() => self.current_child(name, key.ty),
             _ => self.at_key(key).node,
-        };
-        self
+        }
     }
 
     /// The node of a container in the current generation of a key of this map.
@@ -245,9 +261,16 @@ impl<'a> Place<'a> {
         self.at_key(Key::new(Name::in_generation(key, current), ty)).node
     }
 
+    /// The number of containers around this place, which counts towards [`Doc::MAX_DEPTH`].
     #[inline]
     pub(crate) fn depth(&self) -> usize {
-        self.nodes().upwards(self.node).count()
+        let stored = self.nodes().upwards(self.node).count();
+        // A record that has moved up is still stored further down, where `guests.rs` leaves room for its content.
+        if self.nodes().has_moves() && stored < Doc::MAX_DEPTH {
+            self.nodes().shown_depth(self.node)
+        } else {
+            stored
+        }
     }
 
     /// A deeper container could be created, but no replica could decode it.
@@ -265,7 +288,10 @@ impl<'a> Place<'a> {
         let ty = key.ty;
         let mut place = self.child(key);
         for in_front in place.nodes().namesakes(place.node).before(ty).iter() {
-            place.beside(in_front).clear();
+            let mut other = place.beside(in_front);
+            if !other.nodes().has_left(other.node) {
+                other.clear();
+            }
         }
         place
     }
@@ -318,6 +344,9 @@ impl<'a> Place<'a> {
         self.touch_moved();
         let (state, recorder) = self.doc.editing();
         Edit { state, stamp: self.stamp, recorder }.write(self.node, edit);
+        if self.nodes().has_moves() {
+            self.settle_links();
+        }
     }
 
     /// Records the positions of the moved list elements that contain this place. If such an element was
@@ -344,6 +373,7 @@ impl<'a> Place<'a> {
         if !self.view().has_content() {
             return;
         }
+        self.evict_all();
         self.undoable(|place| Inverse::restore(place.state(), &place.path()));
         self.touch_moved(); // the marks of a text may be all that such an element holds
         self.touch_generation();
@@ -361,7 +391,7 @@ impl<'a> Place<'a> {
             return;
         }
         let top = self.path();
-        let below: Vec<Path> = self.state().texts().below(&top).map(|(path, _)| path).collect();
+        let below: Vec<Path> = self.state().texts_within(&top).map(|(path, _)| path).collect();
         for path in below {
             let node = self.nodes_mut().node_at(&path);
             if let Some((recorder, state)) = self.doc.recording()
@@ -373,6 +403,12 @@ impl<'a> Place<'a> {
                     recorder.list(Subject::of(state, node), text.dots());
                 } else if !text.is_empty() {
                     recorder.text(node, text.deletion(0..text.len()));
+                }
+            }
+            if path.is_list() && self.nodes().has_moves() {
+                let order = self.nodes().text(node);
+                for placeholders in Vec::from_iter(order.stretches(0..order.len())) {
+                    self.nodes_mut().note_deleted_placeholders(node, placeholders);
                 }
             }
             let mut text = self.at_node(node).into_text();

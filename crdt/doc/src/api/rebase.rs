@@ -76,7 +76,13 @@ impl Rescue {
             self.edits.into_iter().partition(|edit| edit.has_place() && approve(edit));
         let mut ids = IdMap::for_rebase();
         doc.transact_with_inverses(now_ms, Origin::Local("rescue".into()), |tx| {
-            made.into_iter().for_each(|edit| run(tx, edit.into_inverse(), &mut ids));
+            // Records leave first, because other edits may delete or reuse their old places.
+            for home in made.iter().filter_map(RescuedEdit::moved_record) {
+                tx.place(home).lift();
+            }
+            for edit in made {
+                run(tx, edit.into_inverse(), &mut ids);
+            }
         });
         (doc, left)
     }

@@ -7,6 +7,7 @@
 //! | `write.rs` | `put_value` and `reconcile`, and how they follow a path |
 //! | `update.rs`, `changes.rs` | `update`, and how it separates the user's changes from what reading has added |
 //! | `moved.rs` | how `update` recognizes a record in another list or under another key |
+//! | `relocation.rs` | how the records that a shape calls movable are moved there |
 //! | `pointer.rs` | `delete_value`, `move_element` and `hydrate`, and how to reach the map or list that holds a path |
 //! | `excerpt.rs`, `restore.rs` | a copy of a part of a document with its types and marks, and how it is written back |
 //! | `formatted.rs` | how to reach the text at a path, and to give it runs with marks |
@@ -51,6 +52,8 @@ mod matching;
 mod moved;
 #[cfg(feature = "serde")]
 mod pointer;
+#[cfg(feature = "serde")]
+mod relocation;
 #[cfg(feature = "serde")]
 mod restore;
 #[cfg(feature = "serde")]

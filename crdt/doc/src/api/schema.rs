@@ -194,6 +194,7 @@ macro_rules! field {
 mod chain;
 mod getters;
 mod leaf;
+mod moves;
 mod nested;
 mod plain;
 
@@ -204,6 +205,7 @@ pub use crdt_derive::Plain;
 #[doc = include_str!("schema/derive.md")]
 pub use crdt_derive::Schema;
 pub use leaf::{Counter, DwFlag, Flag, Log, Max, Min, Register, RwSet, Set, Text, Values};
+pub use moves::Id;
 pub use nested::{List, Map, Tree};
 pub use plain::Plain;
 
@@ -333,7 +335,7 @@ impl<'a, F> FieldRef<'a, F> {
     /// });
     /// ```
     pub fn depth(&self) -> usize {
-        self.path.depth()
+        self.state.route(&self.path).map_or(0, |route| route.depth())
     }
 
     /// The content as plain data, including what the type does not know; `None` if nothing is visible.
@@ -401,7 +403,7 @@ impl<'a, F> FieldMut<'a, F> {
 
     /// What is below, unless that is too deep for its fields to be edited.
     fn into_found<T: Field>(self, key: Key) -> Option<T::Mut<'a>> {
-        let deepest = self.place.path().depth() + 1 + T::LEVELS;
+        let deepest = self.place.depth() + 1 + T::LEVELS;
         (deepest <= Doc::MAX_DEPTH).then(|| self.into_child::<T>(key))
     }
 
@@ -432,6 +434,7 @@ impl<'a, F> FieldMut<'a, F> {
             None => {
                 let state = self.place.state();
                 for key in state.keys_below(&Path::default()) {
+                    self.place.evict(&key.name);
                     self.place.child(key).clear();
                 }
             }

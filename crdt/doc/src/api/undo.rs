@@ -2,6 +2,7 @@
 
 mod characters;
 mod marks;
+mod moves;
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ use marks::reformat;
 /// | added to a counter | subtracts as much, unless a reset has taken the addition |
 /// | added a member, or enabled a flag | takes that back, unless others have done the same |
 /// | created or replaced a record | removes or restores it, unless others have written into it |
+/// | moved a record to another list or key | moves it back, unless others have moved it on or its old place is gone |
 /// | appended to a log, or set a max or min register | does nothing |
 ///
 /// In a flag or set where removing wins, what others have removed as well stays removed.
@@ -316,6 +318,7 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
                 }
             });
         }
+        Inverse::Record { home, edit } => moves::edit_record(tx, &home, *edit, ids),
         Inverse::Stand { tree, node, at } => {
             let (node, at) = (ids.element(node), at.map(|at| ids.spot(at)));
             with_place(tx, &tree, ids, |place| TreeMut(place).stand(node, at));
@@ -336,8 +339,7 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             let mut new = None;
             with_list(tx, &list, ids, |mut list| {
                 if list.has(element) {
-                    new = Some(list.0.state().next_event(1));
-                    list.move_element(element, Spot::Again { slot, left });
+                    new = Some(list.move_element(element, Spot::Again { slot, left }));
                 }
             });
             // Older inverses may name the old placeholder as their left neighbour.

@@ -54,6 +54,9 @@ impl Contested {
         if let Some(gone) = gone {
             finder.add_new_removed_parent_conflicts(recorder, gone, found);
             finder.add_new_deleted_key_conflicts(recorder, found);
+            if state.nodes().has_moves() {
+                finder.add_new_record_conflicts(recorder, found);
+            }
         }
         finder.add_new_type_conflicts(recorder, found);
         if is_merge {

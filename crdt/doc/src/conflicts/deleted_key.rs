@@ -28,7 +28,8 @@ impl ConflictFinder<'_> {
             if is_deleted {
                 deleted.insert((path.clone(), key.name.clone()));
             }
-            !is_deleted
+            // A moved record can be stored in a deleted generation, and have deleted keys of its own.
+            !is_deleted || self.state.nodes().has_moves()
         });
         self.losses(deleted).into_iter().map(|(conflict, _)| conflict).collect()
     }
@@ -89,7 +90,7 @@ impl ConflictFinder<'_> {
     /// The value of a generation and the event that wrote it, if it is a plain value or a replacement that no
     /// later one has seen. A map or list is given as JSON.
     fn whole_value(&self, map: &Path, name: &Name) -> Option<(Dot, Candidate)> {
-        let shown = map.child(self.state.first_visible(map, name)?);
+        let shown = self.state.stored_path(map, self.state.first_visible(map, name)?);
         let generation = name.generation();
         let started = generation.replacement().map(|(stamp, _)| stamp);
         let (event, stamp) = match self.state.container(shown.keys()) {

@@ -79,7 +79,7 @@ impl ConflictFinder<'_> {
     fn initial_conflict(&self, initial: &InitialContent<'_>, map: &Path, key: &str) -> Option<Conflict> {
         let withdrawals = initial.withdrawals(map, key);
         let shown = withdrawals.first()?;
-        let path = map.child(self.state.shown(map, &Name::from(key))?);
+        let path = self.state.shown_path(map, &Name::from(key))?;
         let value = as_scalar(self.state.entry_value(map, key)?);
         let author = self.last_event(&path).unwrap_or(shown.event).replica;
         Some(Conflict {

@@ -35,7 +35,7 @@ impl ConflictFinder<'_> {
         let nodes = self.state.nodes();
         let mut shared = Vec::new();
         for changed in recorder.changed() {
-            for (node, _) in nodes.upwards(changed) {
+            for (node, _) in nodes.upwards_in_record(changed) {
                 let namesakes = nodes.namesakes(node);
                 let is_shared =
                     namesakes.has_several() && namesakes.iter().filter(|ty| is_value(*ty)).count() > 1;
@@ -77,8 +77,10 @@ impl ConflictFinder<'_> {
 
     fn type_conflict(&self, parent: &Path, name: &Name) -> Option<Conflict> {
         let keys = self.state.keys_named(parent, name).filter(|key| is_value(key.ty));
-        let paths: Vec<Path> =
-            keys.map(|key| parent.child(key)).filter(|path| self.state.is_visible(path)).collect();
+        let paths: Vec<Path> = keys
+            .map(|key| self.state.stored_path(parent, key))
+            .filter(|path| self.state.is_visible(path))
+            .collect();
         let (shown, hidden) = paths.split_first()?;
         let hidden = hidden.iter().filter(|path| !self.is_placeholder(path, shown));
         let mut losers: Vec<Candidate> = hidden.filter_map(|path| self.candidate(path)).collect();

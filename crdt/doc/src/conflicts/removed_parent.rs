@@ -82,7 +82,7 @@ impl ConflictFinder<'_> {
             trees.insert(*tree, SortedSet::new());
         }
         for written in recorder.written() {
-            for (data, tree) in nodes.upwards(written).filter(|(_, parent)| is_tree(*parent)) {
+            for (data, tree) in nodes.upwards_in_record(written).filter(|(_, parent)| is_tree(*parent)) {
                 trees.entry(tree).or_default().extend(nodes.key(data).item_name());
             }
         }
@@ -177,7 +177,8 @@ impl ConflictFinder<'_> {
             }
         };
         for written in recorder.written() {
-            for (node, list) in nodes.upwards(written).filter(|(_, parent)| nodes.is_list(*parent)) {
+            for (node, list) in nodes.upwards_in_record(written).filter(|(_, parent)| nodes.is_list(*parent))
+            {
                 if let Some(element) = nodes.key(node).item_name() {
                     add_if_gone(list, element);
                 }
@@ -205,21 +206,26 @@ impl ConflictFinder<'_> {
     pub(super) fn left_in(&self, parent: &Path, name: &Name) -> Vec<(Dot, Scalar)> {
         let mut left = Vec::new();
         for key in self.state.keys_named(parent, name) {
-            let place = parent.child(key);
-            if let Some(container) = self.state.node_at(place.keys()) {
-                container
-                    .for_each_dot(&mut |dot| left.extend(self.written_by(dot).map(|value| (dot, value))));
+            left.append(&mut self.left_at(&parent.child(key)));
+        }
+        left
+    }
+
+    /// What is left in one container that was deleted.
+    pub(super) fn left_at(&self, place: &Path) -> Vec<(Dot, Scalar)> {
+        let mut left = Vec::new();
+        self.state.for_each_dot_within(place, &mut |dot| {
+            left.extend(self.written_by(dot).map(|value| (dot, value)))
+        });
+        for (path, text) in self.state.texts_within(place) {
+            if path.is_list() {
+                continue;
             }
-            for (path, text) in self.state.texts().below(&place) {
-                if path.is_list() {
-                    continue;
-                }
-                let mut last: SortedMap<ReplicaId, Dot> = SortedMap::new();
-                for dot in text.dots() {
-                    last.entry(dot.replica).and_modify(|last| *last = dot.max(*last)).or_insert(dot);
-                }
-                left.extend(last.into_values().map(|dot| (dot, Scalar::from(text.to_string()))));
+            let mut last: SortedMap<ReplicaId, Dot> = SortedMap::new();
+            for dot in text.dots() {
+                last.entry(dot.replica).and_modify(|last| *last = dot.max(*last)).or_insert(dot);
             }
+            left.extend(last.into_values().map(|dot| (dot, Scalar::from(text.to_string()))));
         }
         left
     }

@@ -159,6 +159,7 @@ fn each_stamp(children: NodeRef<'_>, f: &mut dyn FnMut(Dot, Hlc)) {
             Container::Register(register) => register.each_stamp(f),
             Container::Present(register) => register.each_stamp(f),
             Container::List(list) => list.each_stamp(f),
+            Container::Moves(moves) => moves.each_stamp(f),
             Container::Tree(tree) => tree.each_stamp(f),
             Container::Marks(marks) => marks.iter().for_each(|(dot, mark)| f(dot, mark.stamp)),
             Container::Log(log) => log.stamped().for_each(|(stamp, dot, _)| f(dot, stamp)),

@@ -91,7 +91,7 @@ struct Side<'a> {
 
 impl<'a> Side<'a> {
     fn of(state: &'a State, map: &Path, key: &str) -> Option<Self> {
-        let (path, mut edits) = (map.child(state.shown(map, &Name::from(key))?), VersionVector::new());
+        let (path, mut edits) = (state.shown_path(map, &Name::from(key))?, VersionVector::new());
         let mut note =
             |event: Dot| _ = !is_derived_id(event.replica) && edits.advance(event.replica, event.seq);
         state.for_each_event(&path, &mut note);

@@ -35,7 +35,7 @@ impl Lines<'_> {
     fn below(&mut self, f: &mut Formatter<'_>, path: &Path, depth: usize) -> fmt::Result {
         for key in self.state.keys_below(path) {
             let Some(name) = key.name.as_str() else { continue };
-            let place = path.child(key.clone());
+            let place = self.state.stored_path(path, key.clone());
             if self.state.is_visible(&place) {
                 self.line(f, depth, name)?;
                 self.place(f, &place, key.ty, depth)?;
@@ -77,9 +77,9 @@ impl Lines<'_> {
         self.line(f, depth, &index.to_string())?;
         let name = Name::Item(element);
         let shown = Key::all_named(&name)
-            .find(|key| key.ty != ContainerType::Present && self.state.is_visible(&list.child(key.clone())));
+            .find(|key| key.ty != ContainerType::Present && self.state.view_at(list).child(key).is_visible());
         match shown {
-            Some(key) => self.place(f, &list.child(key.clone()), key.ty, depth),
+            Some(key) => self.place(f, &self.state.stored_path(list, key.clone()), key.ty, depth),
             None => write!(f, " {}", self.state.element_value(list, element)),
         }
     }

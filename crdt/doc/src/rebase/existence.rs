@@ -17,6 +17,11 @@ impl Finder<'_> {
             let [ours, theirs] = [self.stale, self.onto].map(|state| state.current_name(map, key));
             let register = map.child(Key::clone(&register));
             self.deleted.insert(register.clone());
+            // The edit that moves a record covers the keys that it enters and leaves.
+            let is_vacated = self.has_left(map, &theirs) && self.stale.shown(map, &ours).is_none();
+            if is_vacated || self.stale.has_guest(map, &ours) {
+                continue;
+            }
             let what = match (self.stale.entry_value(map, key), self.onto.entry_value(map, key)) {
                 (Some(value), now) => Rescued::Put { value, now },
                 // If others deleted the key too, what it holds now is a new value of theirs.
@@ -36,9 +41,15 @@ impl Finder<'_> {
             self.stale.has_tombstone(&list, element)
                 && self.onto.place_of(&list, element).is_some_and(|(_, here)| here)
         };
-        !self.deleted.is_empty()
-            && path.generation_registers().any(|register| self.deleted.contains(&register))
-            || path.elements_above().any(is_deleted)
+        // A record that is away does not go with the containers that store it.
+        let start = match self.stale.nodes().record_on(path) {
+            Some((record, _)) if self.stale.nodes().is_deleted_record(record) => return true,
+            Some((_, depth)) => depth,
+            None => 0,
+        };
+        let mut registers = path.generation_registers().filter(|register| register.depth() > start);
+        !self.deleted.is_empty() && registers.any(|register| self.deleted.contains(&register))
+            || path.elements_above().filter(|(list, _)| list.depth() >= start).any(is_deleted)
     }
 
     /// If `written` is the placeholder of an empty container, adds the edit that creates it and returns `true`.

@@ -35,7 +35,7 @@ impl<'a> Before<'a> {
         self.ways.get_or_init(|| {
             let mut ways = SortedSet::new();
             for changed in self.changed() {
-                for (node, parent) in self.nodes.upwards(changed) {
+                for (node, parent) in self.nodes.upwards_in_record(changed) {
                     if !ways.insert((parent, node)) {
                         break;
                     }
@@ -55,7 +55,7 @@ impl<'a> Before<'a> {
     pub(super) fn is_in_cleared_map(&self, node: NodeIdx) -> bool {
         let is_cleared =
             |map: NodeIdx| self.nodes.key(map).ty == ContainerType::Map && self.recorder.has_touched(map);
-        self.has_cleared_maps && self.nodes.upwards(node).any(|(_, parent)| is_cleared(parent))
+        self.has_cleared_maps && self.nodes.upwards_in_record(node).any(|(_, parent)| is_cleared(parent))
     }
 
     /// Whether the placeholder of a container showed it as empty, so that its own patches apply.
@@ -157,8 +157,9 @@ impl Recorder {
     /// change, just before the container is cleared.
     pub(super) fn had_values(&self, node: NodeRef<'_>, nodes: &Nodes) -> bool {
         if node.ty() == ContainerType::Map {
+            let has_left = |child| nodes.number_of(child).is_some_and(|child| nodes.has_left(child));
             let mut current = node.children().filter(|child| self.was_current(nodes, node, &child.key()));
-            return current.any(|child| self.had_values(child, nodes));
+            return current.any(|child| !has_left(child) && self.had_values(child, nodes));
         }
         let record = nodes.number_of(node).and_then(|node| self.records.get(&node));
         record.and_then(|record| record.was_shown(node.ty())).unwrap_or_else(|| match node.container() {

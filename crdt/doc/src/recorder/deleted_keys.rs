@@ -5,7 +5,7 @@ use crdt_core::util::sorted::{SortedMap, SortedSet};
 use super::set_values::SetValues;
 use super::{Recorder, Subject};
 use crate::change::Patch;
-use crate::pointer::point;
+use crate::pointer::{point, point_at};
 use crate::state::State;
 use crate::state::generation::Generation;
 use crate::state::nodes::{NodeRef, Nodes};
@@ -53,7 +53,7 @@ impl Recorder {
         // Finding out that a map is empty takes a pass over its deleted keys, so it is done once.
         let mut is_visible =
             |map: &Path| *visible.entry(map.clone()).or_insert_with(|| state.is_visible(map));
-        let ended = self.ended_generations(state);
+        let ended = self.ended_generations(state).chain(self.relinked_names(state));
         whole.extend(ended.filter_map(|(map, name)| shown_place(state, (map, name), &mut is_visible)));
         if whole.is_empty() {
             return;
@@ -79,7 +79,11 @@ fn shown_place(
     (mut map, mut name): (Path, Name),
     is_visible: &mut dyn FnMut(&Path) -> bool,
 ) -> Option<(String, (Path, Name))> {
-    state.pointer(&map)?;
+    let mut pointer = state.pointer(&map)?;
+    if let Name::Item(element) = name {
+        point_at(&mut pointer, state.index(&map, element)?);
+        return state.is_in_view(&map).then_some((pointer, (map, name)));
+    }
     while !is_visible(&map) {
         let (above, key) = map.parent().map(|(above, key)| (Path::from(above), key.clone()))?;
         if key.item_name().is_some() {

@@ -63,7 +63,7 @@ impl Recorder {
         if let Some(visibility) = visibility {
             builder.add_whole_values(visibility);
         }
-        if !self.generations.is_empty() {
+        if !self.generations.is_empty() || state.nodes().has_moves() {
             self.report_deleted_keys(state, patches, sets);
         }
     }
@@ -88,6 +88,10 @@ impl<'a> Builder<'a> {
             nodes.extend(visibility.reset.iter().filter(|node| !records.contains_key(node)));
         }
         self.state.nodes().sort_by_path(&mut nodes);
+        if self.state.nodes().has_moves() {
+            // The path of a moved record says nothing about the containers that show it.
+            nodes.lean_sort_by_key(|node| self.state.nodes().shown_depth(*node));
+        }
         nodes.into_iter().map(|node| (node, records.get(&node).unwrap_or(&UNCHANGED))).collect()
     }
 
@@ -109,7 +113,7 @@ impl<'a> Builder<'a> {
 
     fn is_in_new_item(&self, node: NodeIdx) -> bool {
         let nodes = self.state.nodes();
-        let mut items = nodes.upwards(node).filter_map(|(above, _)| nodes.key(above).item_name());
+        let mut items = nodes.shown_upwards(node).filter_map(|above| nodes.shown_item(above));
         items.any(|item| self.came.contains(&item))
     }
 

@@ -88,6 +88,9 @@ impl Recorder {
         for path in &texts {
             replacement.record_text(path);
         }
+        if replacement.snapshot.nodes().has_moves() {
+            replacement.recorder.relink_roots(old, replacement.snapshot);
+        }
         replacement.recorder
     }
 

@@ -52,7 +52,7 @@ impl Visibility {
 
     /// Whether the patches of a container are left out.
     pub(super) fn is_muted(&self, nodes: &Nodes, node: NodeIdx) -> bool {
-        !self.muted.is_empty() && nodes.upwards(node).any(|(above, _)| self.muted.contains(&above))
+        !self.muted.is_empty() && nodes.shown_upwards(node).any(|above| self.muted.contains(&above))
     }
 }
 
@@ -71,6 +71,10 @@ impl Finder<'_> {
     }
 
     fn check_container(&mut self, node: NodeIdx) {
+        // A record that is away is shown whatever it holds.
+        if self.nodes.has_left(node) {
+            return;
+        }
         let ty = self.nodes.key(node).ty;
         if ty == ContainerType::Present {
             return self.check_marker(node);
@@ -89,7 +93,7 @@ impl Finder<'_> {
         if !is_visible {
             self.check_node_data(node);
         }
-        for (above, parent) in self.nodes.upwards(node) {
+        for (above, parent) in self.nodes.upwards_in_record(node) {
             self.check_name(above, parent);
         }
     }
@@ -118,7 +122,7 @@ impl Finder<'_> {
     /// Reports the data of a tree node if it has become empty. Unlike other empty maps, it is still shown.
     fn check_node_data(&mut self, emptied: NodeIdx) {
         let is_item = |(node, _): &(NodeIdx, NodeIdx)| self.nodes.key(*node).item_name().is_some();
-        let Some((data, tree)) = self.nodes.upwards(emptied).find(is_item) else { return };
+        let Some((data, tree)) = self.nodes.upwards_in_record(emptied).find(is_item) else { return };
         if self.nodes.key(tree).ty != ContainerType::Tree {
             return;
         }

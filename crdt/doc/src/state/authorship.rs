@@ -9,10 +9,8 @@ use crate::derived::Purpose;
 impl State {
     /// Calls `f` with the event of each value and character at a path and below it.
     pub(crate) fn for_each_event(&self, path: &Path, f: &mut dyn FnMut(Dot)) {
-        if let Some(node) = self.node_at(path.keys()) {
-            node.for_each_dot(f);
-        }
-        for (_, text) in self.texts().below(path).filter(|(text, _)| !text.is_list()) {
+        self.for_each_dot_within(path, f);
+        for (_, text) in self.texts_within(path).filter(|(text, _)| !text.is_list()) {
             text.dots().for_each(&mut *f);
         }
     }
@@ -28,7 +26,7 @@ impl State {
     pub(crate) fn any_event_under(&self, parent: &Path, name: &Name, is: &dyn Fn(Dot) -> bool) -> bool {
         let mut found = false;
         for key in self.keys_named(parent, name) {
-            self.for_each_event(&parent.child(key), &mut |event| found |= is(event));
+            self.for_each_event(&self.stored_path(parent, key), &mut |event| found |= is(event));
         }
         found
     }

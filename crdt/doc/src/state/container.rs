@@ -21,6 +21,7 @@ use crdt_core::{Dot, VersionVector};
 use super::generation::Generation;
 use super::list::List;
 use super::marks::Marks;
+use super::moves::Moves;
 use super::path::ContainerType;
 use super::tree::TreeState;
 use crate::value::{Scalar, Value};
@@ -154,6 +155,7 @@ containers! {
     EmptyMap(EwFlag);
     Generation(Box<MaxRegister<Generation>>) = |r: &mut Reader<'_>| MaxRegister::decode(r).map(Box::new);
     Deleted(EwFlag);
+    Moves(Box<Moves>) = |r: &mut Reader<'_>| Moves::decode(r).map(Box::new);
 }
 
 // Each node has room for a container, so anything larger than a register is boxed.
@@ -200,7 +202,7 @@ impl Container {
     /// Whether a container without children has visible content. One that holds only tombstones has none.
     pub(crate) fn shows(&self) -> bool {
         match self {
-            Container::Generation(_) | Container::Deleted(_) => false,
+            Container::Generation(_) | Container::Deleted(_) | Container::Moves(_) => false,
             Container::DwFlag(flag) => flag.is_enabled(),
             Container::RwSet(set) => !set.is_empty(),
             container => !container.is_bottom(),
@@ -293,6 +295,14 @@ impl Container {
         }
     }
 
+    /// The container as the moves of a document, if it is that.
+    pub(crate) fn moves(&self) -> Option<&Moves> {
+        match self {
+            Container::Moves(moves) => Some(moves),
+            _ => None,
+        }
+    }
+
     /// The content as plain data; `None` if nothing is visible or the container has children.
     pub(crate) fn leaf(&self) -> Option<Value> {
         let plain = |scalar: &Scalar| Value::Scalar(scalar.clone());
@@ -305,7 +315,8 @@ impl Container {
             | Container::Tree(_)
             | Container::Marks(_)
             | Container::Generation(_)
-            | Container::Deleted(_) => None,
+            | Container::Deleted(_)
+            | Container::Moves(_) => None,
             _ if !self.shows() => None,
             Container::Set(set) => Some(Value::List(set.iter().map(plain).collect())),
             Container::Counter(counter) => Some(Value::from(counter.get())),

@@ -65,6 +65,7 @@ impl State {
         // This visits all nodes, and opens all blocks.
         if !stable.is_empty() {
             self.nodes.expire(NodeIdx::ROOT, &stable, &mut cx);
+            self.nodes.settle_links(&mut |_, _, _| {});
         }
         let mut expired = cx.removed();
         let deleted =

@@ -43,6 +43,9 @@ impl Generation {
     /// The generation of a key that was never deleted or replaced.
     pub(crate) const FIRST: Generation = Generation::new(Id { replacement: None, deletions: 0 });
 
+    /// A generation that no key reaches, so that nothing in it is shown.
+    pub(crate) const UNREACHED: Generation = Generation::new(Id { replacement: None, deletions: u64::MAX });
+
     const fn new(id: Id) -> Generation {
         Generation { id, origin: id }
     }

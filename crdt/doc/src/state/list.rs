@@ -19,7 +19,8 @@ use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotStore};
 use crdt_core::map::OrMap;
 use crdt_core::register::LwwRegister;
-use crdt_core::{Dot, Hlc, Span};
+use crdt_core::util::sorted::SortedSet;
+use crdt_core::{Dot, Hlc, ReplicaId, Span};
 use smallvec::SmallVec;
 
 use crate::text::Text;
@@ -36,6 +37,10 @@ pub(crate) struct List {
     /// Maps placeholders to moved elements. Whoever changes a slot, or whether a moved element has content, must
     /// [settle](Self::settle) that element.
     index: MoveIndex,
+    /// The [records](super::moves) from elsewhere that the list shows, each with its placeholder.
+    guests: SortedSet<(Dot, Dot)>,
+    /// The elements that are stored here and shown elsewhere. Like `guests`, it is derived from the document's moves.
+    away: SortedSet<Dot>,
 }
 
 impl PartialEq for List {
@@ -52,13 +57,21 @@ impl List {
 
     /// The placeholder where an element is.
     pub(crate) fn slot(&self, element: Dot) -> Dot {
+        match self.guests.range((element, Dot::new(ReplicaId::MIN, 0))..).next() {
+            Some((guest, placeholder)) if *guest == element => *placeholder,
+            _ => self.own_slot(element),
+        }
+    }
+
+    /// The placeholder that an element has while it is not away.
+    pub(crate) fn own_slot(&self, element: Dot) -> Dot {
         self.slots.get(&element).and_then(LwwRegister::get).copied().unwrap_or(element)
     }
 
     /// All placeholders of an element that may still be visible: its slot, and those of concurrent moves that lost.
     pub(crate) fn all_slots(&self, element: Dot) -> Vec<Dot> {
         let lost = self.slots.get(&element).into_iter().flat_map(LwwRegister::losers);
-        lost.map(|(_, slot)| *slot).chain([self.slot(element)]).collect()
+        lost.map(|(_, slot)| *slot).chain([self.own_slot(element)]).collect()
     }
 
     /// The number of elements.
@@ -152,9 +165,34 @@ impl List {
             self.index.set(*slot, element, None);
         }
         for slot in &now {
-            let stands = exists && now.last() == Some(slot);
+            let stands = exists && now.last() == Some(slot) && !self.away.contains(&element);
             self.index.set(*slot, element, Some(stands));
         }
+    }
+
+    /// Hides an element that is shown elsewhere, or shows it again. The caller must [settle](Self::settle) it.
+    pub(super) fn set_away(&mut self, element: Dot, is_away: bool) {
+        if is_away {
+            self.away.insert(element);
+        } else {
+            self.away.remove(&element);
+        }
+        self.index.set(element, element, is_away.then_some(false));
+    }
+
+    /// Adds a record from elsewhere, or removes it. The caller must [settle](Self::settle_guest) it.
+    pub(super) fn set_guest(&mut self, element: Dot, placeholder: Dot, is_here: bool) {
+        if is_here {
+            self.guests.insert((element, placeholder));
+        } else {
+            self.guests.remove(&(element, placeholder));
+        }
+    }
+
+    /// Updates the move index for a placeholder that a record from elsewhere has, has had or may take.
+    pub(super) fn settle_guest(&mut self, element: Dot, placeholder: Dot, is_reserved: bool) {
+        let stands = self.guests.contains(&(element, placeholder));
+        self.index.set(placeholder, element, (stands || is_reserved).then_some(stands));
     }
 }
 
@@ -172,11 +210,15 @@ impl DotStore for List {
     }
 
     fn part(&self, wanted: &DotRanges) -> Self {
-        List { slots: self.slots.part(wanted), index: MoveIndex::default() }
+        List { slots: self.slots.part(wanted), ..List::default() }
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
-        self.index = MoveIndex::default();
+        for (element, register) in self.slots.iter() {
+            for (.., slot) in register.candidates() {
+                self.index.set(*slot, *element, None);
+            }
+        }
         self.slots.end(cx)
     }
 }
@@ -189,7 +231,7 @@ impl Encode for List {
 
 impl Decode for List {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(List { slots: OrMap::decode(r)?, index: MoveIndex::default() })
+        Ok(List { slots: OrMap::decode(r)?, ..List::default() })
     }
 }
 

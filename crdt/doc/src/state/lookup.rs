@@ -49,7 +49,7 @@ impl State {
     }
 
     pub(crate) fn list(&self, path: &Path) -> Option<&List> {
-        self.container(path.keys())?.list()
+        self.children(path)?.moves()
     }
 
     /// The elements of the list at a path, in order.

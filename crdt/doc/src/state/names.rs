@@ -40,7 +40,7 @@ impl State {
 
     /// The path of a child. A string stands for the current generation of that key.
     pub(crate) fn child_path(&self, parent: &Path, key: Key) -> Path {
-        parent.child(self.current_key(parent, key))
+        self.stored_path(parent, self.current_key(parent, key))
     }
 
     /// A key of a child of `parent`, with a string replaced by the name of its current generation.
@@ -56,8 +56,9 @@ impl State {
 
     /// The path that an earlier one has now. It differs if a key on the way was deleted and restored.
     pub(crate) fn current_path(&self, path: &Path) -> Path {
-        let (mut now, mut children) = (Path::default(), Some(self.root()));
-        for mut key in path.keys().iter().cloned() {
+        let (record, inside) = self.split_at_record(path);
+        let (mut now, mut children) = (Path::from(record), self.node_at(record));
+        for mut key in inside.iter().cloned() {
             if let Some(name) = key.name.as_str().filter(|_| key.ty != ContainerType::Generation) {
                 let (current, then) = (Generation::current(children, name), key.name.generation());
                 if current != then && current.continues(then) {
@@ -77,8 +78,9 @@ impl State {
 
     /// The first name on a path that belongs to a deleted generation of its key, with the path of its map.
     pub(crate) fn deleted_on(&self, path: &Path) -> Option<(Path, Name)> {
-        let mut children = Some(self.root());
-        for (depth, key) in path.keys().iter().enumerate() {
+        let (record, _) = self.split_at_record(path);
+        let mut children = self.node_at(record);
+        for (depth, key) in path.keys().iter().enumerate().skip(record.len()) {
             if is_deleted(children, key) {
                 return Some((Path::from(&path.keys()[..depth]), key.name.clone()));
             }
@@ -91,7 +93,7 @@ impl State {
     pub(crate) fn deleted_above(&self, node: NodeIdx) -> Option<(Path, Name)> {
         let is_dead =
             |(node, map): &(NodeIdx, NodeIdx)| is_deleted(Some(self.nodes.get(*map)), self.nodes.key(*node));
-        let (outermost, map) = self.nodes.upwards(node).filter(is_dead).last()?;
+        let (outermost, map) = self.nodes.upwards_in_record(node).filter(is_dead).last()?;
         Some((self.nodes.path(map), self.nodes.key(outermost).name.clone()))
     }
 }

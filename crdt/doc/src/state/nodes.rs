@@ -16,11 +16,13 @@
 //! | `elements.rs` | a run of plain list elements |
 //! | `closed.rs`, `stored_texts.rs` | the parts of a file that no edit has touched |
 //! | `events.rs` | the index from events to nodes |
+//! | `links.rs` | where the containers that were moved to other lists and keys are shown |
 //! | `saved.rs` | the blocks that the next save can copy |
 //!
 //! | file | does |
 //! |---|---|
 //! | `node_ref.rs`, `view.rs`, `texts.rs` | read a node; read it together with the stored texts; list the texts |
+//! | `guests.rs` | read the children of a node that containers were moved into or out of |
 //! | `names.rs` | find or create the node for a key, and free vacant nodes |
 //! | `edit.rs`, `typing.rs` | change containers; change texts |
 //! | `search.rs`, `part.rs` | find what some events wrote; collect that for a delta |
@@ -33,8 +35,10 @@ mod edit;
 mod elements;
 mod encoding;
 mod events;
+mod guests;
 mod indexed;
 mod join;
+mod links;
 mod names;
 mod node;
 mod node_ref;
@@ -55,6 +59,7 @@ use super::path::{Key, Path, Types};
 use crate::file_block::BlockReader;
 use crate::text::Text;
 use events::{EventIndex, LoadedNodes};
+use links::Links;
 use stored_texts::StoredTexts;
 use typing::OpenTexts;
 
@@ -62,6 +67,7 @@ pub(crate) use closed::{File, Origin};
 pub(crate) use elements::Elements;
 pub(crate) use encoding::Fragment;
 pub(crate) use join::{Join, WrittenNodes};
+pub(crate) use links::{Location, Slot};
 pub(crate) use node::NodeIdx;
 pub(crate) use node_ref::{Bounds, NodeRef};
 pub(crate) use part::Part;
@@ -82,6 +88,7 @@ pub(crate) struct Nodes {
     loaded_version: VersionVector,
     stored_texts: Option<Box<StoredTexts>>,
     open_texts: OpenTexts,
+    links: Option<Box<Links>>,
     /// The nodes that were created or emptied since the last [sweep](Self::sweep).
     maybe_vacant: Vec<NodeIdx>,
 }
@@ -102,6 +109,7 @@ impl Nodes {
             loaded_version: VersionVector::new(),
             stored_texts: None,
             open_texts: OpenTexts::default(),
+            links: None,
             maybe_vacant: Vec::new(),
         }
     }

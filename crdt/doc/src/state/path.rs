@@ -54,6 +54,8 @@ container_types! {
     Generation
     /// The tombstone of a deleted list element, which keeps a concurrent move from bringing it back.
     Deleted
+    /// Where containers were moved to other lists and keys. Only the root has one.
+    Moves
 }
 
 impl ContainerType {
@@ -87,6 +89,15 @@ impl ContainerType {
         }
     }
 
+    /// Whether a container of another type with the same name is a part of one of this type.
+    pub(crate) fn includes(self, other: ContainerType) -> bool {
+        match other {
+            ContainerType::Present => true,
+            ContainerType::Marks => self == ContainerType::Text,
+            _ => other == self || Some(other) == self.placeholder(),
+        }
+    }
+
     /// Whether every edit replaces the value as a whole.
     pub(crate) fn is_plain(self) -> bool {
         use ContainerType::{DwFlag, Flag, Max, Min, Register, Values};
@@ -106,8 +117,8 @@ impl ContainerType {
     /// Whether changes of such a container produce no `Patch::Value`, because it is internal or has its own kind of
     /// patch.
     pub(crate) fn is_hidden(self) -> bool {
-        use ContainerType::{Deleted, Generation, List, Log, Marks, Present, Tree};
-        matches!(self, Present | List | Tree | Marks | Log | Generation | Deleted)
+        use ContainerType::{Deleted, Generation, List, Log, Marks, Moves, Present, Tree};
+        matches!(self, Present | List | Tree | Marks | Log | Generation | Deleted | Moves)
     }
 }
 
@@ -189,6 +200,14 @@ impl Name {
             Name::Str(key) => Some(key),
             Name::Renewed(renewed) => Some(&renewed.0),
             Name::Item(_) => None,
+        }
+    }
+
+    /// The name that stands for all generations of a key.
+    pub(crate) fn without_generation(&self) -> Name {
+        match self {
+            Name::Renewed(renewed) => Name::Str(renewed.0.clone()),
+            name => name.clone(),
         }
     }
 
@@ -322,6 +341,16 @@ impl Key {
         Key { name: Name::Renewed(Arc::new((key.into(), Generation::FIRST))), ty: ContainerType::Generation }
     }
 
+    /// The key of the [moves](super::moves) in the root.
+    pub(crate) fn moves() -> Self {
+        Key::unnamed(ContainerType::Moves)
+    }
+
+    /// The key of the map or the list of the *annex*: two hidden children of the root that serve as the homes of records.
+    pub(crate) fn annex(ty: ContainerType) -> Self {
+        Key::new(Name::in_generation("", Generation::UNREACHED), ty)
+    }
+
     /// The keys of all types with this name, in order of precedence.
     pub(crate) fn all_named(name: &Name) -> impl Iterator<Item = Key> + '_ {
         name.types().iter().map(move |ty| Key { name: name.clone(), ty: *ty })
@@ -366,6 +395,7 @@ impl Key {
                 item && (self.ty <= ContainerType::Marks || self.ty == ContainerType::Deleted)
             }
             Some(ContainerType::Tree) => item && self.ty == ContainerType::Map,
+            _ if self.ty == ContainerType::Moves => above.is_none() && *self == Key::moves(),
             _ => !item && !matches!(self.ty, ContainerType::Present | ContainerType::Deleted),
         }
     }
@@ -484,6 +514,13 @@ impl Path {
     /// Whether it leads to a list.
     pub(crate) fn is_list(&self) -> bool {
         self.0.last().is_some_and(|key| key.ty == ContainerType::List)
+    }
+
+    /// Whether it leads to a map, list or text that is under a key or in a list.
+    pub(crate) fn is_movable(&self) -> bool {
+        let Some((above, key)) = self.parent() else { return false };
+        let is_tree_node = above.last().is_some_and(|parent| parent.ty == ContainerType::Tree);
+        matches!(key.ty, ContainerType::Map | ContainerType::List | ContainerType::Text) && !is_tree_node
     }
 
     /// Whether it leads to a flag.

@@ -6,7 +6,7 @@ use super::State;
 use super::container::Container;
 use super::generation::is_deleted;
 use super::marks::Index;
-use super::nodes::{NodeIdx, View};
+use super::nodes::{NodeIdx, Slot, View};
 use super::path::{ContainerType, Key, Name, Path};
 use crate::pointer::{point, point_at, segments};
 use crate::text::Text;
@@ -73,7 +73,7 @@ impl State {
             Found::Below(_) => return None,
         };
         let name = self.name_below(&above, &segments(&format!("/{name}"))?.next()?)?;
-        Some(above.child(Key { name, ty: ContainerType::Text }))
+        Some(self.stored_path(&above, Key { name, ty: ContainerType::Text }))
     }
 
     /// The path that a map at a JSON pointer has, or would have if it were written to.
@@ -101,9 +101,7 @@ impl State {
     /// Resolves a JSON pointer or root key to a container, or to a part of a plain value.
     pub(crate) fn resolve(&self, pointer: &str) -> Option<Found> {
         if !pointer.is_empty() && !pointer.starts_with('/') {
-            return self
-                .shown(&Path::default(), &Name::from(pointer))
-                .map(|root| Found::At(Path::from(root)));
+            return self.shown_path(&Path::default(), &Name::from(pointer)).map(Found::At);
         }
         let mut path = Path::default();
         let mut rest = segments(pointer)?;
@@ -122,7 +120,7 @@ impl State {
             }
             let name = self.name_below(&path, &segment)?;
             let key = self.shown(&path, &name)?;
-            path.push(key.clone());
+            self.descend(&mut path, key.clone());
             if !key.ty.nests() {
                 let Some(key) = rest.next() else { break };
                 if let Some(log) = self.container(path.keys()).and_then(Container::log) {
@@ -151,9 +149,12 @@ impl State {
         if self.deleted_on(path).is_some() {
             return None;
         }
-        let mut pointer = String::new();
-        let mut above = Path::default();
-        for key in path.keys() {
+        let (mut pointer, start) = match self.nodes.record_on(path) {
+            Some((record, depth)) => (self.pointer_of_guest(record)?, depth),
+            None => (String::new(), 0),
+        };
+        let mut above = Path::from(&path.keys()[..start]);
+        for key in &path.keys()[start..] {
             match &key.name {
                 Name::Str(name) => point(&mut pointer, name),
                 Name::Renewed(renewed) => point(&mut pointer, &renewed.0),
@@ -164,6 +165,21 @@ impl State {
                 Name::Item(element) => point_at(&mut pointer, self.index(&above, *element)?),
             }
             above.push(key.clone());
+        }
+        Some(pointer)
+    }
+
+    /// The JSON pointer of a record that is away.
+    fn pointer_of_guest(&self, record: NodeIdx) -> Option<String> {
+        // It has no place for the moment, but it exists and can be edited.
+        if self.nodes.is_lifted(record) {
+            return Some(String::new());
+        }
+        let Slot { parent, name } = self.nodes.shown_in(record)?;
+        let mut pointer = self.pointer(&self.nodes.path(parent))?;
+        match name {
+            Name::Item(element) => point_at(&mut pointer, self.nodes.view(parent).index_of(element)?),
+            key => point(&mut pointer, key.as_str()?),
         }
         Some(pointer)
     }
@@ -179,6 +195,9 @@ impl State {
 
     fn point_to(&self, node: NodeIdx, pointer: &mut String) -> Option<()> {
         let Some(parent) = self.nodes.parent(node) else { return Some(()) };
+        if self.nodes.has_left(node) {
+            return self.point_to_guest(node, pointer);
+        }
         if parent != NodeIdx::ROOT {
             self.point_to(parent, pointer)?;
         }
@@ -196,6 +215,16 @@ impl State {
             }
             Name::Item(element) => point_at(pointer, View::of(above).index_of(*element)?),
         }
+        Some(())
+    }
+
+    #[inline(never)]
+    fn point_to_guest(&self, node: NodeIdx, pointer: &mut String) -> Option<()> {
+        // The marker and the placeholder of a record show nothing while that is away.
+        if !self.nodes.is_away(node) || !self.is_in_view(&self.nodes.path(node)) {
+            return None;
+        }
+        *pointer = self.pointer_of_guest(node)?;
         Some(())
     }
 

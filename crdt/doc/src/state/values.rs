@@ -21,11 +21,16 @@ impl View<'_> {
     #[inline]
     pub(crate) fn value(&self) -> Option<Value> {
         match self.ty() {
-            ContainerType::Text => {
-                self.text().filter(|text| !text.is_empty()).map(|text| string_of(text).into())
+            ContainerType::Text => match self.text().filter(|text| !text.is_empty()) {
+                Some(text) => Some(string_of(text).into()),
+                None => self.is_away().then(|| "".into()),
+            },
+            ContainerType::List => {
+                Some(self.element_values()).filter(|all| !all.is_empty() || self.is_away()).map(Value::List)
             }
-            ContainerType::List => Some(self.element_values()).filter(|all| !all.is_empty()).map(Value::List),
-            ContainerType::Map => Some(self.entries()).filter(|all| !all.is_empty()).map(Value::Map),
+            ContainerType::Map => {
+                Some(self.entries()).filter(|all| !all.is_empty() || self.is_away()).map(Value::Map)
+            }
             ContainerType::Tree => self.rows(),
             _ => self.node()?.leaf(),
         }
@@ -58,8 +63,13 @@ impl View<'_> {
         Value::entries_of(entries)
     }
 
-    /// Whether the container has visible content.
+    /// Whether the container has a value.
+    #[inline]
     pub(crate) fn is_visible(&self) -> bool {
+        self.is_away() || self.has_visible_content()
+    }
+
+    pub(crate) fn has_visible_content(&self) -> bool {
         match self.ty() {
             ContainerType::Text => self.text().is_some_and(|text| !text.is_empty()),
             ContainerType::List => self.list_len() > 0,
@@ -190,6 +200,11 @@ impl State {
         self.view_at(path).shown(name)
     }
 
+    /// The path of the container that is [shown](Self::shown) for a name.
+    pub(crate) fn shown_path(&self, parent: &Path, name: &Name) -> Option<Path> {
+        Some(self.stored_path(parent, self.shown(parent, name)?))
+    }
+
     /// Whether the container at a path has visible content, or is kept while it is empty.
     pub(crate) fn exists(&self, path: &Path) -> bool {
         self.is_visible(path) || self.placeholder_of(path).is_some()
@@ -206,7 +221,7 @@ impl State {
     /// Whether a path leads to a text under a key that is shown even while it is empty.
     pub(crate) fn is_kept_text(&self, path: &Path) -> bool {
         let Some((map, key)) = path.parent().filter(|(_, key)| key.is_text()) else { return false };
-        self.node_at(map).is_some_and(|map| has_empty_string(map, &key.name)) && self.texts().contains(path)
+        self.node_at(map).is_some_and(|map| map.has_empty_string(&key.name)) && self.texts().contains(path)
     }
 
     /// Like [`shown`](Self::shown), but for an empty container under a key it returns the placeholder.
@@ -217,7 +232,7 @@ impl State {
     /// Whether no container on the path is hidden by one of another type with the same name.
     pub(crate) fn is_in_view(&self, path: &Path) -> bool {
         let mut above = self.view_at(&Path::default());
-        for key in path.keys() {
+        for key in self.route(path).as_deref().unwrap_or(path).keys() {
             let mut in_front = above.named(&key.name).take_while(|other| other.ty() < key.ty);
             if key.ty != ContainerType::FIRST && in_front.any(|other| other.is_visible()) {
                 return false;
@@ -247,7 +262,7 @@ impl View<'_> {
             name => self.first_visible(name),
         }?;
         let is_kept_text = || {
-            self.node().is_some_and(|map| has_empty_string(map, &key.name))
+            self.node().is_some_and(|map| map.has_empty_string(&key.name))
                 && self.child(&Key::new(key.name.clone(), ContainerType::Text)).text().is_some()
         };
         let ty = match key.ty {
@@ -258,13 +273,6 @@ impl View<'_> {
         };
         Some(Key { ty, ..key })
     }
-}
-
-/// Whether a name is a key of a map whose register holds the empty string, which is the placeholder of a text.
-fn has_empty_string(map: NodeRef<'_>, name: &Name) -> bool {
-    let register = name.as_str().and_then(|_| map.get(&Key::new(name.clone(), ContainerType::Register)));
-    let Some(Container::Register(register)) = register else { return false };
-    matches!(register.get(), Some(Scalar::Str(string)) if string.is_empty())
 }
 
 /// For a pass over the children of a map in their order: whether a child is in the current or the greatest generation of

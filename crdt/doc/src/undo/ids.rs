@@ -23,6 +23,8 @@ pub(crate) struct IdMap {
     elements: IdRuns,
     /// The text or list that holds the copies from an event on, up to the next entry.
     containers: SortedMap<Dot, Path>,
+    /// The moved records that a rebase has created again: the old and the new home of each.
+    homes: Vec<(Path, Path)>,
     /// The copies that an undo or a redo has deleted again.
     deleted_by_undo: DotRanges,
     /// The list elements that were restored under their own ids, and so can be deleted several times.
@@ -59,8 +61,10 @@ impl IdMap {
     }
 
     pub(crate) fn path(&self, path: &Path) -> Path {
-        let mut now = Path::default();
-        for key in path.keys() {
+        let homes = self.homes.iter().filter(|(old, _)| path.keys().starts_with(old.keys()));
+        let innermost = homes.max_by_key(|(old, _)| old.depth());
+        let (start, mut now) = innermost.map(|(old, new)| (old.depth(), new.clone())).unwrap_or_default();
+        for key in &path.keys()[start..] {
             let name = match &key.name {
                 Name::Item(element) => Name::Item(self.elements.now(*element)),
                 name => name.clone(),
@@ -68,6 +72,10 @@ impl IdMap {
             now.push(Key { name, ty: key.ty });
         }
         now
+    }
+
+    pub(crate) fn note_home(&mut self, old: Path, new: Path) {
+        self.homes.push((old, new));
     }
 
     pub(crate) fn element(&self, element: Dot) -> Dot {

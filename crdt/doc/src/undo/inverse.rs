@@ -6,6 +6,7 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc, Span};
 use smol_str::SmolStr;
 
+use super::moves::RecordEdit;
 use super::reformat::Reformat;
 use crate::state::State;
 use crate::state::authorship::is_foreign;
@@ -61,6 +62,8 @@ pub(crate) enum Inverse {
     RestoreElement { list: Path, element: Dot, slot: Dot, left: Option<Dot>, holds: ElementContent },
     /// Moves an element back to its old place.
     MoveBack { list: Path, element: Dot, slot: Dot, left: Option<Dot> },
+    /// Moves, restores or deletes a container that has been in another list or under another key.
+    Record { home: Path, edit: Box<RecordEdit> },
     /// Puts a node of a tree at its old place, or in the trash.
     Stand { tree: Path, node: Dot, at: Option<NodeSpot> },
     /// Creates a node again at its old place; it counts as the same from then on. Its content follows.
@@ -157,7 +160,7 @@ impl Inverse {
     /// The inverse that puts the value of `name` in the map at `map` back under its key.
     pub(crate) fn restore_key(state: &State, map: &Path, name: &Name) -> Option<Inverse> {
         let mut content = Vec::new();
-        Key::all_named(name).for_each(|key| restore_into(state, &map.child(key), &mut content));
+        state.keys_named(map, name).for_each(|key| restore_into(state, &map.child(key), &mut content));
         let path = map.child(Key::generation_of(name.as_str()?));
         let is_own = !state.any_event_under(map, name, &|event| is_foreign(event, &[state.author()]));
         Some(Inverse::RestoreKey { path, generation: name.generation(), is_own, content })
@@ -187,6 +190,7 @@ impl Inverse {
             RemoveElement { list, element } | RestoreElement { list, element, .. } => {
                 Some((list, Some(*element)))
             }
+            Record { home, .. } => Some((home, None)),
             MoveBack { list, .. } => Some((list, None)),
             Stand { tree, node, .. } | RestoreNode { tree, node, .. } => Some((tree, Some(*node))),
             All(_) => None,
@@ -242,6 +246,11 @@ impl Inverse {
         let mut all = Vec::new();
         restore_into(state, path, &mut all);
         (!all.is_empty()).then_some(Inverse::All(all))
+    }
+
+    /// The inverses that write the content of a moved record again.
+    pub(crate) fn content_of(state: &State, home: &Path) -> Vec<Inverse> {
+        Vec::from_iter(Inverse::restore(state, home))
     }
 
     /// The inverse that writes the current value of a leaf container again.
@@ -362,6 +371,7 @@ fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
         }
         Container::Empty
         | Container::Deleted(_)
+        | Container::Moves(_)
         | Container::List(_)
         | Container::Map(_)
         | Container::Present(_)
@@ -373,6 +383,10 @@ fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
 
 fn restore_element_into(state: &State, list: &Path, element: Dot, all: &mut Vec<Inverse>) {
     let name = Name::Item(element);
+    // A record from elsewhere has an inverse of its own.
+    if state.has_guest(list, &name) {
+        return;
+    }
     let slot = state.list(list).map_or(element, |list| list.slot(element));
     let (left, holds) = (state.left_of(list, slot), held(state, list, element));
     let plain = matches!(holds, ElementContent::Plain(_));

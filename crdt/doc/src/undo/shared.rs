@@ -6,6 +6,7 @@ use crdt_core::util::sorted::SortedSet;
 
 use super::ids::IdMap;
 use super::inverse::{Existence, Inverse};
+use super::moves::Departures;
 use crate::state::State;
 use crate::state::authorship::is_foreign;
 use crate::state::path::{ContainerType, Key, Name, Path};
@@ -30,6 +31,9 @@ impl SharedRecords {
             Direction::Redo => is_foreign(event, ids.authors()),
         };
         let mut shared = SharedRecords::default();
+        if state.nodes().has_moves() {
+            shared.add_moved(step, direction, state, ids);
+        }
         for_each_removal(step, &mut |inverse| {
             // A tree node keeps its content in the trash, so only the undo of its creation takes something away.
             let is_deliberate = matches!(inverse, Inverse::Stand { node, .. }
@@ -57,6 +61,21 @@ impl SharedRecords {
         }
     }
 
+    /// Adds the records that others have moved elsewhere, and those that they have moved something into or out of.
+    fn add_moved(&mut self, step: &[Inverse], direction: Direction, state: &State, ids: &IdMap) {
+        let departures = Departures::of(step, state, ids);
+        for_each_removal(step, &mut |inverse| {
+            let Some(path) = target(inverse, state, ids) else { return };
+            let Some((parent, key)) = path.parent() else { return };
+            let parent = Path::from(parent);
+            let name =
+                key.name.as_str().map_or_else(|| key.name.clone(), |key| state.current_name(&parent, key));
+            if departures.would_strand(state, &parent, &name, direction) {
+                self.0.insert((parent, name.without_generation()));
+            }
+        });
+    }
+
     /// Drops the parts of an inverse that edit one of the records.
     pub(crate) fn spare(&self, inverse: Inverse, state: &State, ids: &IdMap) -> Option<Inverse> {
         if self.0.is_empty() {
@@ -66,6 +85,10 @@ impl SharedRecords {
             return Some(Inverse::All(
                 all.into_iter().filter_map(|part| self.spare(part, state, ids)).collect(),
             ));
+        }
+        // Each of these checks for itself where its record is.
+        if let Inverse::Record { .. } = inverse {
+            return Some(inverse);
         }
         let path = target(&inverse, state, ids)?;
         let is_shared = |(depth, key): (usize, &Key)| {

@@ -69,7 +69,7 @@ impl Existence {
 
 impl Place<'_> {
     /// The name that a key of this map has now.
-    fn current_name(&self, key: &str) -> Name {
+    pub(super) fn current_name(&self, key: &str) -> Name {
         Name::in_generation(key, Generation::current(Some(self.node()), key))
     }
 
@@ -120,7 +120,8 @@ impl Place<'_> {
         }
         let name = self.current_name(key);
         let has_tombstones = !self.node().types_of(&name).is_empty();
-        if has_tombstones || self.view().first_visible(&name).is_some() {
+        let is_home = self.nodes().away_from(self.node, &name).next().is_some();
+        if has_tombstones || is_home || self.view().first_visible(&name).is_some() {
             return self.renew(key, self.replacing(key));
         }
         // There is nothing to restore, so an undo stays in the new generation, where others may have edited.
@@ -132,7 +133,10 @@ impl Place<'_> {
     /// Whether a key of this map has neither content nor generations.
     pub(crate) fn is_unused(&self, key: &str) -> bool {
         let mut renewed = self.node().children_in(Bounds::Renewed(key));
-        !renewed.any(|child| child.has_dots()) && self.view().named(&Name::from(key)).next().is_none()
+        let first = Name::from(key);
+        !renewed.any(|child| child.has_dots())
+            && self.view().named(&first).next().is_none()
+            && self.nodes().away_from(self.node, &first).next().is_none()
     }
 
     /// Like [`replace_key`](Self::replace_key), for an [unused](Self::is_unused) key. Returns its new name.
@@ -253,6 +257,9 @@ impl Place<'_> {
     /// overwritten or removed. This resolves their conflict.
     #[inline]
     pub(super) fn drop_losers(&mut self, key: &str) {
+        if self.nodes().has_moves() {
+            self.delete_guest(&self.current_name(key));
+        }
         if self.node().has_generations()
             && Generation::greatest(Some(self.node()), key).replacement().is_some()
         {
@@ -276,6 +283,7 @@ impl Place<'_> {
 
     fn start_generation(&mut self, key: &str, generation: Generation, is_undoable: bool) {
         let name = self.current_name(key);
+        self.evict(&name);
         let mut names = self.state().generation_names(&self.path(), key);
         // The generation is written first, so that no part of a split delta shows a half-removed value.
         self.child(Key::generation_of(key)).set_generation(generation);
@@ -324,6 +332,13 @@ impl Place<'_> {
     /// under the key are dropped. Returns the place of the container.
     pub(super) fn create_key(&mut self, key: &str, ty: ContainerType) -> Place<'_> {
         let container = self.child(Key::new(key, ty)).node;
+        // A record that is away needs no placeholder to stay.
+        if self.nodes().is_away(container) {
+            return self.at_node(container);
+        }
+        if self.nodes().has_moves() && self.delete_guest(&self.current_name(key)) {
+            return self.create_key(key, ty);
+        }
         if !self.nodes().namesakes(container).has_several() {
             self.at_node(container).keep();
             return self.at_node(container);
@@ -340,7 +355,7 @@ impl Place<'_> {
     }
 
     /// Keeps the text, list or map at this place while it is empty.
-    fn keep(&mut self) {
+    pub(super) fn keep(&mut self) {
         match self.key().ty.placeholder() {
             Some(ContainerType::Register) | None => self.keep_text(),
             Some(placeholder) => self.beside(placeholder).set_marker(),

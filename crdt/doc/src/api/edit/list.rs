@@ -5,7 +5,7 @@ use std::iter::once;
 use crdt_core::dots::Cx;
 use crdt_core::{Dot, Hlc, Span};
 
-use super::{MapMut, Place, TextMut};
+use super::{Destination, MapMut, Place, TextMut};
 use crate::recorder::Subject;
 use crate::state::container::Container;
 use crate::state::nodes::{NodeIdx, Nodes, View};
@@ -150,8 +150,13 @@ impl ListMut<'_> {
     /// ```
     pub fn put(&mut self, index: usize, value: impl Into<Scalar>) -> bool {
         let element = self.element(index);
-        if let Some(element) = element {
-            self.0.child_replacing(Key::item(element, ContainerType::Register)).put(value.into());
+        match element {
+            // A record from elsewhere has no element here that could take the value.
+            Some(element) if self.0.delete_guest(&Name::Item(element)) => self.insert(index, value),
+            Some(element) => {
+                self.0.child_replacing(Key::item(element, ContainerType::Register)).put(value.into())
+            }
+            None => {}
         }
         element.is_some()
     }
@@ -222,6 +227,13 @@ impl ListMut<'_> {
     /// Moves the element at `from` to the index `to`; past the end, to the end. Returns whether there was one.
     pub fn move_to(&mut self, from: usize, to: usize) -> bool {
         let Some(element) = self.element(from) else { return false };
+        if let Some(guest) = self.0.nodes().guest(self.0.node, &Name::Item(element)) {
+            if from != to {
+                self.0.at_node(guest).lift();
+                self.0.put_record(guest, Destination::Index(to));
+            }
+            return true;
+        }
         // Counted without the element itself, which is still at its old place.
         let before = if to < from { to } else { to.saturating_add(1) };
         let pos = self.position(before);
@@ -239,7 +251,7 @@ impl ListMut<'_> {
 
     /// The position in the order of the element at an index. It may be past the end.
     #[inline]
-    fn position(&self, index: usize) -> usize {
+    pub(super) fn position(&self, index: usize) -> usize {
         if self.0.node().moves().is_some() { self.list_view().position_at(index) } else { index }
     }
 
@@ -320,6 +332,9 @@ impl ListMut<'_> {
     /// To other replicas this is a move. Concurrent edits of the element therefore show again, and an element that
     /// several replicas bring back appears once.
     pub(crate) fn revive(&mut self, element: Dot, spot: Spot, holds: ElementContent) -> Dot {
+        if let ElementContent::Container(kind) = holds {
+            self.0.at_key(Key::item(element, kind)).forget_moves();
+        }
         let slots = self.list_view().slots_of(element);
         self.0.touch_list(slots.iter().copied());
         slots.into_iter().for_each(|slot| self.delete_placeholder(slot));
@@ -338,6 +353,9 @@ impl ListMut<'_> {
     }
 
     pub(crate) fn insert_container(&mut self, index: usize, kind: ContainerType) -> Dot {
+        if let Some(element) = self.0.insert_stored_apart(index, kind) {
+            return element;
+        }
         self.insert_at(Spot::At(self.position(index)), ElementContent::Container(kind))
     }
 
@@ -348,6 +366,9 @@ impl ListMut<'_> {
 
     /// Removes an element, and leaves a tombstone.
     pub(super) fn delete_element(&mut self, element: Dot) {
+        if self.0.evict(&Name::Item(element)) {
+            return;
+        }
         self.0.undoable(|place| {
             let list = place.path();
             let tombstone = list.child(Key::item(element, ContainerType::Deleted));
@@ -360,12 +381,15 @@ impl ListMut<'_> {
     }
 
     pub(crate) fn remove_element(&mut self, element: Dot) {
+        if self.0.evict(&Name::Item(element)) {
+            return;
+        }
         self.0.undoable(|place| Inverse::restore_element(place.state(), &place.path(), element));
         self.delete_placeholders(element);
         self.clear_element(element);
     }
 
-    fn delete_placeholders(&mut self, element: Dot) {
+    pub(super) fn delete_placeholders(&mut self, element: Dot) {
         let slots = self.list_view().slots_of(element);
         self.0.touch_list(slots.iter().copied());
         for slot in slots {
@@ -381,7 +405,13 @@ impl ListMut<'_> {
         self.0.write(|nodes, list, cx| nodes.clear_element(list, element, cx));
     }
 
-    pub(crate) fn move_element(&mut self, element: Dot, spot: Spot) {
+    /// Returns the element's new placeholder.
+    pub(crate) fn move_element(&mut self, element: Dot, spot: Spot) -> Dot {
+        if let Some(guest) = self.0.nodes().guest(self.0.node, &Name::Item(element)) {
+            self.0.at_node(guest).lift();
+            self.0.put_record(guest, Destination::Spot(spot));
+            return self.list_view().moves().map_or(element, |moves| moves.slot(element));
+        }
         let old = self.0.node().moves().map_or(element, |moves| moves.slot(element));
         let slots = self.list_view().slots_of(element);
         let new = self.0.state().next_event(1);
@@ -393,6 +423,7 @@ impl ListMut<'_> {
         let slot = self.order().put_placeholder(spot);
         slots.into_iter().for_each(|old| self.delete_placeholder(old));
         self.set_slot(element, slot);
+        slot
     }
 
     fn set_slot(&mut self, element: Dot, slot: Dot) {

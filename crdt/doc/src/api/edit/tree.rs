@@ -111,7 +111,9 @@ impl TreeMut<'_> {
         let gone = self.tree().map(Tree::all_trash).unwrap_or_default();
         self.0.note_nodes(gone.iter().copied());
         for node in &gone {
-            self.0.child(Key::item(*node, ContainerType::Map)).clear_texts();
+            let mut data = self.0.child(Key::item(*node, ContainerType::Map));
+            data.evict_all();
+            data.clear_texts();
         }
         self.0.write(|nodes, tree, cx| nodes.purge(tree, &gone, cx));
     }

@@ -10,7 +10,7 @@ impl Tx<'_> {
             Edit::Retract => place.retract(*event),
             Edit::HideElement => ListMut(place).delete_placeholder(*event),
             Edit::ShowElement => {
-                ListMut(place).move_element(*event, Spot::Again { slot: *event, left: None })
+                ListMut(place).move_element(*event, Spot::Again { slot: *event, left: None });
             }
         }
     }

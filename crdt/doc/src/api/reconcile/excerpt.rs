@@ -40,7 +40,7 @@ impl Excerpt {
                 ContainerType::List => Name::Item(state.element(&path, key.parse().ok()?)?),
                 _ => return None,
             };
-            path.push(state.shown(&path, &name)?);
+            path = state.shown_path(&path, &name)?;
         }
         Some(Excerpt(Part::at(state, &path)))
     }
@@ -78,7 +78,7 @@ pub(super) type Formats = SortedMap<String, SortedMap<usize, Option<(Scalar, Exp
 impl Part {
     /// What a map or list shows under a name.
     pub(super) fn named(state: &State, parent: &Path, name: &Name) -> Option<Part> {
-        Some(Part::at(state, &parent.child(state.shown(parent, name)?)))
+        Some(Part::at(state, &state.shown_path(parent, name)?))
     }
 
     fn at(state: &State, path: &Path) -> Part {

@@ -60,7 +60,7 @@ pub(super) fn can_hold(state: &State, list: &Path, element: Dot, old: &Value, ne
         (ContainerType::Register, Node::Scalar(_, kind)) => *kind != ScalarKind::Text,
         (ContainerType::Text, Node::Scalar(Scalar::Str(_), _)) | (ContainerType::Map, Node::Map(..)) => true,
         (ContainerType::List, Node::List(..)) => {
-            keeps_positions(state, &list.child(key), old.as_list().unwrap_or_default(), new)
+            keeps_positions(state, &state.stored_path(list, key), old.as_list().unwrap_or_default(), new)
         }
         _ => false,
     }

@@ -173,7 +173,7 @@ fn empty(map: &mut MapMut<'_>, key: &str, old: &Value) {
     }
     // The container keeps the tombstones of its content. Its marker goes, and so does whatever it has hidden.
     let name = map.0.state().current_name(&map.0.path(), key);
-    for other in Key::all_named(&name).filter(|other| Some(other.ty) != ty) {
+    for other in map.0.view().keys_named(&name).filter(|other| Some(other.ty) != ty) {
         map.0.child(other).clear();
     }
 }

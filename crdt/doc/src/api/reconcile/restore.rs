@@ -52,7 +52,7 @@ impl MapMut<'_> {
     pub fn restore(&mut self, path: &str, excerpt: &Excerpt) -> Result<(), ValueError> {
         self.0.state().check()?;
         let (keys, then) = (keys_of(path), &excerpt.0);
-        let depth = self.0.path().depth() + keys.len();
+        let depth = self.0.depth() + keys.len();
         let fits = |is_element| depth + then.height(is_element) <= Doc::MAX_DEPTH;
         let mut is_written = false;
         match then {

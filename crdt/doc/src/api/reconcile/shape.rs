@@ -4,7 +4,7 @@ use super::identity::Identity;
 use crate::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use crate::convert::{ValueError, ValueErrorKind};
 use crate::pointer::keys_of;
-use crate::value::{Scalar, Value};
+use crate::value::{ID_FIELDS, Scalar, Value};
 
 /// Says how the parts of a value are stored and merged, for [`update_with`](crate::MapMut::update_with),
 /// [`reconcile_with`](crate::MapMut::reconcile_with) and
@@ -60,6 +60,7 @@ enum Rule {
     Exact,
     Tag(String),
     Atomic,
+    Movable,
 }
 
 impl Shape {
@@ -126,6 +127,19 @@ impl Shape {
         self.rule(pattern, Rule::Atomic)
     }
 
+    /// Lets these records [move](crate::MapMut::move_value): one that disappears from such a place and appears in
+    /// another stays the same record, and keeps the concurrent edits of others. Without this rule it is deleted and copied.
+    ///
+    /// A record is recognized by its id. One without an id is recognized by its content or its key, unless the pattern
+    /// has `**`. Select only list elements, map entries and optional fields, because a merge may leave the place empty.
+    ///
+    /// The first write with this rule [enables moves](crate::MapMut::enable_moves), so programs that predate it
+    /// refuse the document.
+    #[must_use]
+    pub fn movable(self, pattern: &str) -> Self {
+        self.rule(pattern, Rule::Movable)
+    }
+
     /// The rules for the part at a path, with patterns that start there. With it, one shape can describe a whole
     /// document while you write only parts of it.
     ///
@@ -188,6 +202,37 @@ impl Shape {
         own.try_for_each(|selection| {
             selection.rule.obstacle(Holder::List).map_or(Ok(()), |reason| selection.refuse(node, reason))
         })
+    }
+}
+
+/// The rules about moves.
+impl Shape {
+    pub(super) fn has_movables(&self) -> bool {
+        self.rules.iter().any(|selection| matches!(selection.rule, Rule::Movable))
+    }
+
+    /// Whether the part at some keys may move.
+    pub(super) fn is_movable(&self, keys: &[String], has_id: bool) -> bool {
+        for selection in self.rules.iter().filter(|selection| matches!(selection.rule, Rule::Movable)) {
+            let rests = keys.iter().fold(vec![&selection.pattern[..]], |patterns, key| below(&patterns, key));
+            let is_selected = rests.iter().any(|rest| rest.iter().all(|key| key == "**"));
+            if is_selected && (has_id || selection.is_strict) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// The fields that may hold the id of a record, best first.
+    pub(super) fn id_fields(&self) -> Vec<&str> {
+        let mut fields = Vec::new();
+        for selection in &self.rules {
+            if let Rule::Key(field) = &selection.rule {
+                fields.push(field.as_str());
+            }
+        }
+        fields.extend(ID_FIELDS);
+        fields
     }
 }
 
@@ -266,6 +311,7 @@ impl Selection {
                 }
                 node.refuse_digits()?;
             }
+            (Rule::Movable, _) => {}
             (Rule::Atomic, _) => {
                 node.refuse_digits()?;
                 make_atomic(node);
@@ -319,7 +365,7 @@ impl Rule {
             Rule::Bytes => "bytes need a list of integers from 0 to 255",
             Rule::Key(_) => "a key needs a list",
             Rule::Tag(_) => "a tag needs a struct or a map that has this field",
-            Rule::Exact | Rule::Atomic => "it needs a struct or a map",
+            Rule::Exact | Rule::Atomic | Rule::Movable => "it needs a struct or a map",
         }
     }
 }

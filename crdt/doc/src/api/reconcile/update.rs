@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::carried::{Carried, Containers};
-use super::{Excerpt, Shape, changes, write};
+use super::{Excerpt, Shape, changes, relocation, write};
 use crate::api::edit::MapMut;
 use crate::convert::ValueError;
 use crate::convert::node::Node;
@@ -130,7 +130,7 @@ impl Update<'_> {
             earlier.into_iter().for_each(|earlier| _ = map.0.swap_inverses(earlier));
             result?;
         }
-        write::reconcile_node(map, &keys, node, self.shape)?;
+        relocation::reconcile(map, &keys, (self.stored.as_ref(), node), self.shape)?;
         carried.into_iter().try_for_each(|field| field.write(map, self.shape))
     }
 

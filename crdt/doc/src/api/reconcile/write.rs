@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{Shape, list, map};
+use super::{Shape, list, map, relocation};
 use crate::api::doc::Doc;
 use crate::api::edit::{ListMut, MapMut, TreeMut};
 use crate::convert::node::{Absent, ListKind, MapKind, Node};
@@ -155,7 +155,11 @@ fn write(
 ) -> Result<(), ValueError> {
     let keys = keys_of(path);
     let shaped = node.and_then(|mut node| shape.apply(&mut node).map(|()| node));
-    Write { node: shaped.map_err(|error| error.under_all(&keys))?, shape, mode }.in_map(map, &keys)
+    let node = shaped.map_err(|error| error.under_all(&keys))?;
+    if mode == Mode::Reconcile && shape.has_movables() {
+        return relocation::reconcile(map, &keys, (map.find(path).as_ref(), node), shape);
+    }
+    Write { node, shape, mode }.in_map(map, &keys)
 }
 
 /// Reconciles a node to which `shape` has been applied.
@@ -178,7 +182,11 @@ struct Write<'a> {
 impl Write<'_> {
     fn in_map(self, map: &mut MapMut<'_>, keys: &[String]) -> Result<(), ValueError> {
         map.0.state().check()?;
+        let last_event = self.shape.has_movables().then(|| map.0.state().next_event(0));
         let result = self.in_intact_map(map, keys);
+        if last_event.is_some_and(|last| last != map.0.state().next_event(0)) {
+            map.enable_moves();
+        }
         map.0.state().check()?;
         result
     }
@@ -199,7 +207,7 @@ impl Write<'_> {
     fn whole_map(self, map: &mut MapMut<'_>) -> Result<(), ValueError> {
         let Node::Map(entries, absent, _) = &self.node else { return Err(ValueErrorKind::NotAMap.into()) };
         let (state, path) = (map.0.state(), map.0.path());
-        self.node.check_depth(path.depth())?;
+        self.node.check_depth(map.0.depth())?;
         let old = if path.depth() == 0 { Some(state.value()) } else { state.value_of(&path) };
         let is_replaced = old.as_ref().is_some_and(|old| !self.node.matches(old) && self.node.replaces(old));
         let old = if let Some(Value::Map(old)) = old { old } else { BTreeMap::new() };
@@ -269,7 +277,7 @@ impl Write<'_> {
     /// Writes the element at `index`, or appends one if `index` is the length of the list.
     fn element(self, list: &mut ListMut<'_>, index: usize) -> Result<(), ValueError> {
         let new = &self.node;
-        new.check_depth(list.0.path().depth() + 1)?;
+        new.check_depth(list.0.depth() + 1)?;
         self.shape.check_element(new)?;
         if let Some(element) = list.element(index).filter(|_| self.mode != Mode::Insert) {
             let (old, ty) =
@@ -298,7 +306,7 @@ impl Write<'_> {
         let (state, path) = (tree.0.state(), tree.0.path());
         let len = TreeView::new(state, path.clone()).map_or(0, |view| view.walk().count());
         // A tree at the deepest level has no room for the data of its nodes.
-        let node = state.row(&path, row).filter(|_| path.depth() < Doc::MAX_DEPTH);
+        let node = state.row(&path, row).filter(|_| tree.0.depth() < Doc::MAX_DEPTH);
         match node.and_then(|node| tree.data(node)) {
             Some(mut data) => self.in_map(&mut data, rest).map_err(|error| error.under_all(&keys[..2])),
             None => Err(ValueError::from(ValueErrorKind::NoSuchElement { len }).under(row)),

@@ -180,8 +180,9 @@ impl<'a, T: Field> FieldRef<'a, Map<T>> {
     pub fn keys(&self) -> impl Iterator<Item = String> + use<'a, T> {
         let keys = self.state.keys_below(&self.path).into_iter();
         let keys = keys.filter(|key| [Some(T::KIND.0), T::KIND.0.placeholder()].contains(&Some(key.ty)));
-        let keys =
-            keys.filter(|key| self.state.exists(&self.path.child(Key { ty: T::KIND.0, ..key.clone() })));
+        let keys = keys.filter(|key| {
+            self.state.exists(&self.state.stored_path(&self.path, Key { ty: T::KIND.0, ..key.clone() }))
+        });
         let mut names: Vec<String> = keys.filter_map(|key| Some(key.name.as_str()?.to_owned())).collect();
         names.sort_unstable(); // keys that were deleted and created again come last
         names.dedup();
@@ -213,7 +214,7 @@ impl<T: Field> FieldMut<'_, Map<T>> {
     /// type with this name.
     pub fn remove(&mut self, key: &str) {
         // Nothing can be deeper.
-        if self.place.path().depth() < Doc::MAX_DEPTH {
+        if self.place.depth() < Doc::MAX_DEPTH {
             self.place.remove_container(key, T::KIND.0);
         }
     }
@@ -221,7 +222,7 @@ impl<T: Field> FieldMut<'_, Map<T>> {
     /// Deletes a key, with all concurrent edits inside its value and with any field of another type under it. See
     /// [`MapMut::delete`](crate::MapMut::delete).
     pub fn delete(&mut self, key: &str) {
-        if self.place.path().depth() < Doc::MAX_DEPTH {
+        if self.place.depth() < Doc::MAX_DEPTH {
             self.place.delete_key(key);
         }
     }

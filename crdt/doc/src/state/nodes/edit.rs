@@ -47,6 +47,9 @@ impl Nodes {
         if !has_dots {
             self.maybe_vacant.push(node);
         }
+        if self.has_moves() {
+            self.wake_watchers(node, has_dots != had_dots);
+        }
         // The anchors of marks decide which expired characters of their text are saved.
         if self.key(node).ty == ContainerType::Marks && self.namesakes(node).contains(ContainerType::Text) {
             let text = self.beside(node, ContainerType::Text);
@@ -88,7 +91,10 @@ impl Nodes {
             return self.insert_element_beside_others(list, write, value);
         }
         match self.table.insert_element(list, gap, write, value) {
-            Some(node) => self.table.note_dots(node, true),
+            Some(node) => {
+                self.table.note_dots(node, true);
+                self.wake_watchers(node, true);
+            }
             None => self.table.settle_move(list, write.element, &[]),
         }
         self.table.note_element_change(list, write);
@@ -116,6 +122,7 @@ impl Nodes {
         let result = change(self);
         for (element, before) in elements.iter().zip(before) {
             self.table.settle_move(list, *element, &before);
+            self.wake_watchers_in_list(list, (*element).into());
         }
         result
     }
@@ -133,6 +140,7 @@ impl Nodes {
 
     /// Records that placeholders were deleted in the order of a list.
     pub(crate) fn note_deleted_placeholders(&mut self, list: NodeIdx, placeholders: Span) {
+        self.wake_watchers_in_list(list, placeholders);
         if self.get(list).moves().is_some()
             && let Container::List(moves) = self.table.container_mut(list)
         {
@@ -197,7 +205,7 @@ impl Nodes {
             ContainerType::Generation => false,
             ContainerType::Map => {
                 let mut any = false;
-                for child in self.adopt_children(node) {
+                for child in self.children_to_end(node) {
                     any |= self.end_content(child, cx);
                 }
                 any
@@ -219,13 +227,23 @@ impl Nodes {
             return true;
         }
         // The moves of a list go first, so that they are not updated for each of its elements.
-        if self.table.node(node).own_container().is_some_and(|own| !own.is_bottom()) {
+        let mut any = self.table.node(node).own_container().is_some_and(|own| !own.is_bottom());
+        if any {
             self.change(node, |container| container.end(cx));
         }
-        for child in self.adopt_children(node) {
-            self.end(child, cx);
+        for child in self.children_to_end(node) {
+            any |= self.end(child, cx);
         }
-        true
+        any
+    }
+
+    /// The children that go with a node. Those that were moved elsewhere are still stored in it, and stay.
+    fn children_to_end(&mut self, node: NodeIdx) -> SmallVec<[NodeIdx; 8]> {
+        let mut children = self.adopt_children(node);
+        if self.has_moves() {
+            children.retain(|child| !self.has_left(*child));
+        }
+        children
     }
 
     fn remove_run(&mut self, node: NodeIdx) {
@@ -240,6 +258,7 @@ impl Nodes {
         self.table.note_dots(node, false);
         self.table.remove(node);
         self.maybe_vacant.push(list);
+        self.wake_watchers(list, !self.table.node(list).has_dots());
     }
 
     /// The children of a node, of which none is a closed block any more.
@@ -259,6 +278,8 @@ impl Nodes {
             for child in self.adopt_children(node) {
                 self.expire(child, stable, cx);
             }
+        } else if ty == ContainerType::Moves {
+            self.expire_entries(stable, cx);
         } else if ty == ContainerType::Deleted {
             if self.is_needless_tombstone(node, stable) {
                 self.end(node, cx);

@@ -232,6 +232,11 @@ impl Table {
     /// events has all of them.
     #[inline]
     pub(crate) fn for_each_placeholder(&self, mut f: impl FnMut(Dot)) {
+        if self.decoded_types.contains(ContainerType::Moves)
+            && let Some(Container::Moves(moves)) = self.root().get(&Key::moves())
+        {
+            moves.for_each_placeholder(&mut f);
+        }
         if !self.decoded_types.contains(ContainerType::List)
             && !self.decoded_types.contains(ContainerType::Tree)
         {

@@ -254,6 +254,9 @@ impl<'f> Join<'f> {
             written.push(event, node);
             return;
         }
+        if nodes.key(node).ty == ContainerType::Moves {
+            nodes.note_joined_entries(incoming.moves(), &self.ended());
+        }
         let (ours, theirs) = self.contexts(version);
         let mut changes = Changes::default();
         let mut join = |nodes: &mut Nodes| {

@@ -35,7 +35,11 @@ impl Nodes {
     pub(crate) fn all_namesakes(&self, node: NodeIdx) -> impl Iterator<Item = NodeIdx> {
         let Node { key, parent, .. } = self.table.node(node);
         let named = self.named(*parent, self.start_of_name(*parent, &key.name), &key.name);
-        named.filter(|other| self.key(*other).ty < ContainerType::Generation)
+        // A record that is away has nothing to do with the other containers that are stored under its name.
+        let has_left = self.has_left(node);
+        named.filter(move |other| {
+            self.key(*other).ty < ContainerType::Generation && self.has_left(*other) == has_left
+        })
     }
 
     /// Like [`beside`](Self::beside), but creates nothing.
@@ -213,6 +217,9 @@ impl Nodes {
     fn free_vacant(&mut self) {
         while let Some(mut node) = self.maybe_vacant.pop() {
             while node != NodeIdx::ROOT && self.table.node(node).is_vacant() {
+                if self.links.as_ref().is_some_and(|links| links.holds(node)) {
+                    break;
+                }
                 node = self.free(node);
             }
         }

@@ -308,6 +308,13 @@ impl<'a> NodeRef<'a> {
         self.child(key).is_some_and(NodeRef::has_dots)
     }
 
+    /// Whether a name is a key whose register holds the empty string, which is the placeholder of a text.
+    pub(crate) fn has_empty_string(self, name: &Name) -> bool {
+        let register = name.as_str().and_then(|_| self.get(&Key::new(name.clone(), ContainerType::Register)));
+        let Some(Container::Register(register)) = register else { return false };
+        matches!(register.get(), Some(Scalar::Str(string)) if string.is_empty())
+    }
+
     /// The marks of the text at a path below this container.
     pub(crate) fn marks_at(self, text: &Path) -> Option<&'a Marks> {
         let (above, key) = text.parent()?;

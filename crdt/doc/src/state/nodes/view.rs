@@ -1,12 +1,14 @@
 //! [`View`]: everything that is at one path of a document.
 //!
 //! Usually that is a node. In a document from an indexed file, the texts that no edit has named are still stored apart,
-//! and a map that holds only such texts has no node yet. A view hides this difference from readers.
+//! and a map that holds only such texts has no node yet. A view hides this difference from readers. It also shows
+//! [moved records](super::links) where they are, and not where they are stored.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::Nodes;
+use super::guests::{ShownChildren, shows_stored};
 use super::node::NodeIdx;
 use super::node_ref::{Bounds, NodeRef};
 use super::stored_texts::{Position, StoredTexts};
@@ -20,6 +22,8 @@ pub(crate) struct View<'a> {
     ty: ContainerType,
     node: Option<NodeRef<'a>>,
     stored: Option<Stored<'a>>,
+    /// The nodes of the document, if that has moves.
+    linked: Option<&'a Nodes>,
 }
 
 /// The stored texts at a path and below it, of which there is at least one.
@@ -90,12 +94,18 @@ impl Nodes {
         let node = self.root().descendant(path.keys());
         let may_have_texts = ty.holds_texts() && node.is_none_or(may_have_stored_texts);
         let texts = self.stored_texts.as_deref().filter(|_| may_have_texts);
-        View { ty, node, stored: texts.and_then(|texts| Stored::at(texts, path.keys())) }
+        let stored = texts.and_then(|texts| Stored::at(texts, path.keys()));
+        View { ty, node, stored, linked: self.if_linked() }
+    }
+
+    #[inline]
+    fn if_linked(&self) -> Option<&Nodes> {
+        self.has_moves().then_some(self)
     }
 
     #[inline]
     pub(crate) fn view(&self, node: NodeIdx) -> View<'_> {
-        let view = View::of(self.get(node));
+        let view = View { linked: self.if_linked(), ..View::of(self.get(node)) };
         match self.stored_texts.as_deref() {
             Some(texts) if view.node.is_some_and(may_have_stored_texts) => {
                 View { stored: Stored::at(texts, self.path(node).keys()), ..view }
@@ -112,10 +122,40 @@ fn may_have_stored_texts(node: NodeRef<'_>) -> bool {
 }
 
 impl<'a> View<'a> {
-    /// A view of a node without any stored texts.
+    /// A view of a node without any stored texts, and without the content of moved records.
     #[inline]
     pub(crate) fn of(node: NodeRef<'a>) -> Self {
-        View { ty: node.ty(), node: Some(node), stored: None }
+        View { ty: node.ty(), node: Some(node), stored: None, linked: None }
+    }
+
+    /// A view of a child without any stored texts.
+    #[inline]
+    fn of_child(&self, child: NodeRef<'a>) -> Self {
+        View { linked: self.linked, ..View::of(child) }
+    }
+
+    /// The nodes of the document and the number of this one, if the document has moves.
+    #[inline]
+    fn numbered(&self) -> Option<(&'a Nodes, NodeIdx)> {
+        let nodes = self.linked?;
+        Some((nodes, nodes.number_of(self.node?)?))
+    }
+
+    /// Like [`numbered`](Self::numbered), if records were moved into this container or out of it.
+    #[inline]
+    fn with_links(&self) -> Option<(&'a Nodes, NodeIdx)> {
+        self.numbered().filter(|(nodes, node)| nodes.has_links_in(*node))
+    }
+
+    #[inline]
+    pub(crate) fn has_links(&self) -> bool {
+        self.with_links().is_some()
+    }
+
+    /// Whether it is a record that is not at its home. Such a record is shown even while it is empty.
+    #[inline]
+    pub(crate) fn is_away(&self) -> bool {
+        self.numbered().is_some_and(|(nodes, node)| nodes.is_away(node))
     }
 
     #[inline]
@@ -170,9 +210,9 @@ impl<'a> View<'a> {
 
     /// The last child that has a node of its own, without any stored texts.
     pub(crate) fn last_child(&self) -> Option<(&'a Key, View<'a>)> {
-        let parent = self.node?;
+        let parent = self.node.filter(|_| !self.has_links())?;
         let last = parent.table.get(parent.node.branch()?.children.last()?);
-        last.node.last_key().is_none().then(|| (&last.node.key, View::of(last)))
+        last.node.last_key().is_none().then(|| (&last.node.key, self.of_child(last)))
     }
 
     /// Whether a pass over the children would visit roughly more than `most` containers or stored texts.
@@ -193,10 +233,19 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn child(&self, key: &Key) -> View<'a> {
+        if let Some((nodes, parent)) = self.with_links() {
+            if let Some(guest) = nodes.guest(parent, &key.name).filter(|guest| nodes.key(*guest).ty == key.ty)
+            {
+                return nodes.view(guest);
+            }
+            if !shows_stored(nodes, parent, key) {
+                return View { ty: key.ty, node: None, stored: None, linked: None };
+            }
+        }
         let node = self.node.and_then(|node| node.child(key));
         let stored = self.stored.filter(|_| key.ty.holds_texts());
         let stored = stored.and_then(|stored| stored.child_from(stored.start, |other| other < key));
-        View { ty: key.ty, node, stored: stored.filter(|child| child.key() == key) }
+        View { ty: key.ty, node, stored: stored.filter(|child| child.key() == key), linked: self.linked }
     }
 
     /// The children with one name that have content, in order of precedence.
@@ -215,6 +264,7 @@ impl<'a> View<'a> {
     ) -> impl Iterator<Item = (Cow<'a, Key>, View<'a>)> + use<'a, 'k> {
         let mut nodes = self.node.map(|node| node.children_in(bounds).peekable());
         let mut stored = self.stored.map(|stored| stored.children_in(bounds).peekable());
+        let linked = self.linked;
         let next = move || {
             let next_node = nodes.as_mut().and_then(|nodes| nodes.peek().copied());
             let next_stored = stored.as_mut().and_then(|stored| stored.peek().copied());
@@ -229,24 +279,40 @@ impl<'a> View<'a> {
             let node = nodes.as_mut().filter(|_| order.is_le()).and_then(Iterator::next);
             let stored = stored.as_mut().filter(|_| order.is_ge()).and_then(Iterator::next);
             let ty = key.ty;
-            Some((key, View { ty, node, stored }))
+            Some((key, View { ty, node, stored, linked }))
         };
-        std::iter::from_fn(next).filter(|(_, child)| child.has_content())
+        let mut own = std::iter::from_fn(next).filter(|(_, child)| child.has_content());
+        let mut shown = self.with_links().map(|(nodes, parent)| ShownChildren::new(nodes, parent, bounds));
+        std::iter::from_fn(move || match &mut shown {
+            Some(shown) => shown.next(&mut own),
+            None => own.next(),
+        })
     }
 
     /// Calls `f` with all children in order, and keeps no block of containers that it decodes. A run of list elements is
-    /// passed once, with its first key, and some children may be vacant.
+    /// passed once, with its first key, unless the list [has links](Self::has_links). Some children may be vacant.
     #[inline]
     pub(crate) fn for_each_child(&self, f: &mut dyn FnMut(&Key, &View<'_>)) {
+        if self.has_links() {
+            return self.for_each_shown_child(f);
+        }
         match (self.node, self.stored) {
-            (Some(node), None) => node.for_each_node(&mut |child| f(&child.node.key, &View::of(child))),
+            (Some(node), None) => node.for_each_node(&mut |child| f(&child.node.key, &self.of_child(child))),
             (_, Some(stored)) => self.for_each_child_with(stored, f),
             (None, None) => {}
         }
     }
 
+    #[inline(never)]
+    fn for_each_shown_child(&self, f: &mut dyn FnMut(&Key, &View<'_>)) {
+        for (key, child) in self.children() {
+            f(&key, &child);
+        }
+    }
+
     fn for_each_child_with(&self, stored: Stored<'a>, f: &mut dyn FnMut(&Key, &View<'_>)) {
-        let only_stored = |stored: Stored<'a>| View { ty: stored.key().ty, node: None, stored: Some(stored) };
+        let only_stored =
+            |stored: Stored<'a>| View { ty: stored.key().ty, node: None, stored: Some(stored), linked: None };
         let mut all_stored = stored.children_in(Bounds::ALL).peekable();
         if let Some(node) = self.node {
             node.for_each_node(&mut |child| {
@@ -255,7 +321,7 @@ impl<'a> View<'a> {
                     f(earlier.key(), &only_stored(earlier));
                 }
                 let stored = all_stored.next_if(|stored| stored.key() == key);
-                f(key, &View { stored, ..View::of(child) });
+                f(key, &View { stored, ..self.of_child(child) });
             });
         }
         for later in all_stored {

@@ -16,7 +16,8 @@ impl View<'_> {
     pub(super) fn element_values(&self) -> Vec<Value> {
         let Some(order) = self.text().filter(|order| !order.is_empty()) else { return Vec::new() };
         let is_mostly_removed = self.has_more_than(MOSTLY_REMOVED * order.len());
-        let contents = if is_mostly_removed { None } else { Contents::of(self, order.len()) };
+        let contents =
+            if is_mostly_removed || self.has_links() { None } else { Contents::of(self, order.len()) };
         let Some(Contents { values, ids, .. }) = contents else {
             return self.elements().into_iter().map(|element| self.element_value(element)).collect();
         };

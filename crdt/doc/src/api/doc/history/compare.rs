@@ -55,7 +55,7 @@ impl<'a> Place<'a> {
     }
 
     fn child(&self, name: &Name, value: &'a Value) -> Place<'a> {
-        let path = self.path.as_ref().and_then(|path| Some(path.child(self.state.shown(path, name)?)));
+        let path = self.path.as_ref().and_then(|path| self.state.shown_path(path, name));
         Place { path, value, ..*self }
     }
 

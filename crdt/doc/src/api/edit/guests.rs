@@ -1,0 +1,124 @@
+//! How ordinary edits treat the records that were moved into a map or list, or out of it.
+
+use crdt_core::Dot;
+
+use super::{Destination, Place};
+use crate::derived::hash;
+use crate::state::generation::Generation;
+use crate::state::nodes::NodeIdx;
+use crate::state::path::{ContainerType, Key, Name};
+use crate::undo::inverse::Inverse;
+
+/// A record that moves up is still stored where it was created, and so is all that is then created in it. An outline
+/// of two levels could thus reach the limit on nesting. From this depth on, new elements are stored in the annex.
+const ANNEX_ELEMENTS_FROM: usize = 12;
+
+/// The same for any empty map or list. It is higher because a handle alone creates these.
+const ANNEX_ALL_FROM: usize = 48;
+
+impl Place<'_> {
+    /// The node to which the edits of a child go, in a document with moves.
+    #[inline(never)]
+    pub(super) fn shown_child(&mut self, key: Key) -> NodeIdx {
+        if let Name::Str(name) = &key.name {
+            self.reclaim_key(name, key.ty);
+        }
+        let child = self.stored_child(key);
+        let nodes = self.nodes();
+        let Key { name, ty } = nodes.key(child);
+        if let Some(guest) = nodes.guest(self.node, name) {
+            return if nodes.key(guest).ty == *ty { guest } else { child };
+        }
+        let can_move =
+            matches!(ty, ContainerType::Map | ContainerType::List) && !self.is(ContainerType::Tree);
+        if nodes.is_record(child) && !nodes.is_away(child) && !nodes.is_live_record(child) {
+            self.at_node(child).forget_moves();
+        } else if can_move && self.is_stored_beyond(ANNEX_ALL_FROM) && !nodes.view(child).has_content() {
+            return self.store_apart(child);
+        }
+        child
+    }
+
+    /// Starts a new generation of a key of this map, if the current one belongs to a record that is elsewhere.
+    fn reclaim_key(&mut self, key: &str, ty: ContainerType) {
+        let nodes = self.nodes();
+        let name = self.current_name(key);
+        let is_vacant_slot = nodes.is_reserved(self.node, &name) && nodes.guest(self.node, &name).is_none();
+        if is_vacant_slot || nodes.record_stored_at(self.node, &name, ty).is_some() {
+            // All replicas choose the same one, so what they create there merges, as under a new key.
+            self.renew(key, Generation::greatest(Some(self.node()), key).deleted());
+        }
+    }
+
+    /// Deletes the guest that has a name in this map or list, and returns whether there was one.
+    pub(super) fn delete_guest(&mut self, name: &Name) -> bool {
+        let Some(guest) = self.nodes().guest(self.node, name) else { return false };
+        self.at_node(guest).delete_record();
+        true
+    }
+
+    /// Deletes the guests at and below a name that is about to be deleted. Returns whether the name itself had one.
+    pub(crate) fn evict(&mut self, name: &Name) -> bool {
+        if !self.nodes().has_moves() {
+            return false;
+        }
+        let had_guest = self.delete_guest(name);
+        for key in self.view().keys_named(name).filter(|key| key.ty.nests()) {
+            self.at_key(key).evict_all();
+        }
+        had_guest
+    }
+
+    /// Deletes the guests below this place, which is about to be cleared.
+    pub(super) fn evict_all(&mut self) {
+        let (guests, _) = self.nodes().guests_and_absentees(self.node);
+        for guest in guests {
+            self.at_node(guest).delete_record();
+        }
+    }
+
+    /// Whether this place is stored at least at some depth, and is shown higher up.
+    fn is_stored_beyond(&self, depth: usize) -> bool {
+        let nodes = self.nodes();
+        let stored = nodes.upwards(self.node).count();
+        stored >= depth && stored > nodes.shown_depth(self.node)
+    }
+
+    /// Inserts an empty container into this list and stores it in the annex, if the list itself is stored too deeply.
+    #[inline]
+    pub(super) fn insert_stored_apart(&mut self, index: usize, ty: ContainerType) -> Option<Dot> {
+        if !self.nodes().has_moves() || !ty.nests() || !self.is_stored_beyond(ANNEX_ELEMENTS_FROM) {
+            return None;
+        }
+        let record = self.create_in_annex(ty);
+        let element = self.nodes().key(record).item_name()?;
+        self.put_record_unrecorded(record, Destination::Index(index));
+        self.undoable(|list| Some(Inverse::RemoveElement { list: list.path(), element }));
+        Some(element)
+    }
+
+    /// Shows a container of the annex in place of an empty child, and returns its node.
+    fn store_apart(&mut self, child: NodeIdx) -> NodeIdx {
+        let Key { name, ty } = self.nodes().key(child).clone();
+        let slot = self.nodes().slot_of(child, self.nodes().location(child)).map_or(name, |slot| slot.name);
+        // Replicas that create the same child choose the same home for it, so their edits merge.
+        let home = format!("{:016x}", hash(&self.nodes().path(child).to_bytes()));
+        let record = self.lift_in_annex(Key::new(home.as_str(), ty));
+        self.put_record_unrecorded(record, Destination::Ready(slot));
+        record
+    }
+
+    /// Creates a lifted record in the annex.
+    pub(crate) fn create_in_annex(&mut self, ty: ContainerType) -> NodeIdx {
+        self.enable_moves();
+        // The event that records it serves as its id.
+        self.lift_in_annex(Key::item(self.state().next_event(1), ty))
+    }
+
+    fn lift_in_annex(&mut self, key: Key) -> NodeIdx {
+        let ty = if key.item_name().is_some() { ContainerType::List } else { ContainerType::Map };
+        let record = self.at_node(NodeIdx::ROOT).at_key(Key::annex(ty)).at_key(key).node;
+        self.at_node(record).lift_from_nowhere();
+        record
+    }
+}

@@ -1,0 +1,290 @@
+//! [`Search`]: finds the movable records that a new value has in another place than the old one.
+//!
+//! It goes through both values as reconciling would, and collects what that would delete and what it would create. A
+//! record that is among both has moved.
+
+use std::ptr;
+
+use crdt_core::util::sorted::SortedMap;
+
+use super::super::Shape;
+use super::super::identity::{Identity, hash};
+use super::super::matching::{self, Sources};
+use crate::convert::node::{ListKind, MapKind, Node};
+use crate::value::Value;
+
+/// Parts of the two values are known by their addresses.
+fn address<T>(part: &T) -> usize {
+    ptr::from_ref(part).addr()
+}
+
+/// The moves between two values, which are numbered.
+#[derive(Default)]
+pub(super) struct Found<'a> {
+    /// The keys of each moved record in the old value.
+    sources: Vec<Vec<String>>,
+    /// The number of each move, by the record in the old value and by that in the new one.
+    moves: SortedMap<usize, usize>,
+    /// For each new list that continues an old one, an index into `matchings`.
+    lists: SortedMap<usize, usize>,
+    matchings: Vec<(&'a [Value], Sources)>,
+}
+
+impl<'a> Found<'a> {
+    pub(super) fn sources(&self) -> &[Vec<String>] {
+        &self.sources
+    }
+
+    pub(super) fn move_from(&self, old: &Value) -> Option<usize> {
+        self.moves.get(&address(old)).copied()
+    }
+
+    pub(super) fn move_to(&self, new: &Node) -> Option<usize> {
+        self.moves.get(&address(new)).copied()
+    }
+
+    /// The old elements of a list, and which of them each new one continues.
+    pub(super) fn matching_of(&self, list: &Node) -> Option<(&'a [Value], &Sources)> {
+        let (old, sources) = &self.matchings[*self.lists.get(&address(list))?];
+        Some((old, sources))
+    }
+}
+
+/// A part of the old or the new value.
+struct Part<'a, T> {
+    value: &'a T,
+    keys: Vec<String>,
+    /// Whether its parent is a list or map that stays readable without it, unlike a tuple or a variant.
+    is_loose: bool,
+    is_entry: bool,
+}
+
+impl<'a, T> Part<'a, T> {
+    fn root(value: &'a T) -> Self {
+        Part { value, keys: Vec::new(), is_loose: false, is_entry: false }
+    }
+
+    fn element(&self, index: usize, value: &'a T, is_loose: bool) -> Self {
+        Part { is_entry: false, ..self.entry(&index.to_string(), value, is_loose) }
+    }
+
+    fn entry(&self, key: &str, value: &'a T, is_loose: bool) -> Self {
+        let mut keys = self.keys.clone();
+        keys.push(key.to_owned());
+        Part { value, keys, is_loose, is_entry: true }
+    }
+}
+
+pub(super) struct Search<'a> {
+    shape: &'a Shape,
+    identity: Identity<'a>,
+    id_fields: Vec<&'a str>,
+    found: Found<'a>,
+    /// All parts that reconciling would delete, and their indices by fingerprint.
+    gone: Vec<Part<'a, Value>>,
+    by_fingerprint: SortedMap<u64, Vec<usize>>,
+    /// The parts that reconciling would create, and for which no source has been found yet.
+    added: Vec<Part<'a, Node>>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn run(old: &'a Value, new: &'a Node, shape: &'a Shape) -> Found<'a> {
+        let mut search = Search {
+            shape,
+            identity: Identity::new(std::slice::from_ref(new)),
+            id_fields: shape.id_fields(),
+            found: Found::default(),
+            gone: Vec::new(),
+            by_fingerprint: SortedMap::new(),
+            added: Vec::new(),
+        };
+        search.compare(Part::root(old), Part::root(new));
+        search.match_records();
+        search.found
+    }
+
+    /// Compares two parts that are in the same place.
+    fn compare(&mut self, old: Part<'a, Value>, new: Part<'a, Node>) {
+        if new.value.matches(old.value) {
+            return;
+        }
+        if new.value.replaces(old.value) || self.is_other_record(&old, &new) {
+            self.add_gone(old);
+            self.added.push(new);
+            return;
+        }
+        let is_loose = holds_loosely(new.value);
+        match (old.value, new.value) {
+            (Value::Map(before), Node::Map(after, absent, _)) => {
+                for (key, value) in before {
+                    match after.get(key) {
+                        Some(node) => {
+                            self.compare(old.entry(key, value, is_loose), new.entry(key, node, is_loose))
+                        }
+                        None if absent.deletes(key) => self.add_gone(old.entry(key, value, is_loose)),
+                        None => {}
+                    }
+                }
+                for (key, node) in after.iter().filter(|(key, _)| !before.contains_key(*key)) {
+                    self.added.push(new.entry(key, node, is_loose));
+                }
+            }
+            (Value::List(before), Node::List(after, kind)) if !is_opaque(new.value) => {
+                let sources = matching::sources(before, after, kind);
+                let mut is_gone = vec![true; before.len()];
+                for (index, node) in after.iter().enumerate() {
+                    let Some(from) = sources[index] else {
+                        self.added.push(new.element(index, node, is_loose));
+                        continue;
+                    };
+                    is_gone[from] = false;
+                    if !node.matches(&before[from]) {
+                        self.compare(
+                            old.element(from, &before[from], is_loose),
+                            new.element(index, node, is_loose),
+                        );
+                    }
+                }
+                for from in (0..before.len()).filter(|from| is_gone[*from]) {
+                    self.add_gone(old.element(from, &before[from], is_loose));
+                }
+                if is_loose {
+                    self.found.lists.insert(address(new.value), self.found.matchings.len());
+                    self.found.matchings.push((before, sources));
+                }
+            }
+            (Value::List(_), Node::List(..)) => {}
+            _ => {
+                self.add_gone(old);
+                self.added.push(new);
+            }
+        }
+    }
+
+    fn is_other_record(&self, old: &Part<'_, Value>, new: &Part<'_, Node>) -> bool {
+        let old_id = self.id_of(old.value).filter(|_| old.is_loose && self.shape.is_movable(&old.keys, true));
+        old_id.is_some() && old_id != self.id_of(&new.value.to_value())
+    }
+
+    fn id_of(&self, record: &Value) -> Option<u64> {
+        self.id_fields.iter().find_map(|field| self.identity.id(record, field))
+    }
+
+    /// What a record is recognized by, best first: its id, or else its content or its key.
+    fn fingerprints<T>(&self, part: &Part<'_, T>, value: &Value) -> Vec<u64> {
+        let id = self.id_of(value);
+        let may_be_container = value.as_scalar().is_none() || value.as_str().is_some();
+        if !part.is_loose || !may_be_container || !self.shape.is_movable(&part.keys, id.is_some()) {
+            return Vec::new();
+        }
+        let key = part.keys.last().filter(|_| part.is_entry && value.as_map().is_some());
+        match id {
+            Some(id) => vec![hash(("id", id))],
+            None => [self.identity.hash(value)].into_iter().chain(key.map(hash)).collect(),
+        }
+    }
+
+    /// Offers a deleted part, and all inside it, as sources. Outer ones come first.
+    fn add_gone(&mut self, part: Part<'a, Value>) {
+        let children: Vec<_> = match part.value {
+            Value::Scalar(_) => Vec::new(),
+            Value::List(items) => {
+                items.iter().enumerate().map(|(index, item)| part.element(index, item, true)).collect()
+            }
+            Value::Map(entries) => entries.iter().map(|(key, entry)| part.entry(key, entry, true)).collect(),
+        };
+        for fingerprint in self.fingerprints(&part, part.value) {
+            self.by_fingerprint.entry(fingerprint).or_default().push(self.gone.len());
+        }
+        self.gone.push(part);
+        for child in children {
+            self.add_gone(child);
+        }
+    }
+
+    /// Finds the sources of the added parts, from the outside in.
+    fn match_records(&mut self) {
+        let mut next = 0;
+        while let Some(Part { value, keys, is_loose, is_entry }) = self.added.get_mut(next) {
+            let new =
+                Part { value: *value, keys: std::mem::take(keys), is_loose: *is_loose, is_entry: *is_entry };
+            next += 1;
+            if self.by_fingerprint.is_empty() {
+                return;
+            }
+            match self.source_of(&new) {
+                Some(source) => self.add_move(source, new),
+                None => self.add_children(&new),
+            }
+        }
+    }
+
+    fn source_of(&self, new: &Part<'a, Node>) -> Option<usize> {
+        for fingerprint in self.fingerprints(new, &new.value.to_value()) {
+            for index in self.by_fingerprint.get(&fingerprint).into_iter().flatten() {
+                let old = &self.gone[*index];
+                if old.is_loose
+                    && self.found.move_from(old.value).is_none()
+                    && is_same_type(old.value, new.value)
+                {
+                    return Some(*index);
+                }
+            }
+        }
+        None
+    }
+
+    fn add_move(&mut self, source: usize, new: Part<'a, Node>) {
+        let old = Part { keys: self.gone[source].keys.clone(), ..self.gone[source] };
+        let number = self.found.sources.len();
+        self.found.sources.push(old.keys.clone());
+        self.found.moves.insert(address(old.value), number);
+        self.found.moves.insert(address(new.value), number);
+
+        // The content of the record goes with it. The comparison offers again what the record has lost.
+        for inner in self.gone[source..].iter_mut().take_while(|inner| inner.keys.starts_with(&old.keys)) {
+            inner.is_loose = false;
+        }
+        self.compare(old, new);
+    }
+
+    fn add_children(&mut self, new: &Part<'a, Node>) {
+        let is_loose = holds_loosely(new.value);
+        match new.value {
+            _ if is_opaque(new.value) => {}
+            Node::Scalar(..) => {}
+            Node::List(items, _) => {
+                self.added
+                    .extend(items.iter().enumerate().map(|(index, item)| new.element(index, item, is_loose)));
+            }
+            Node::Map(entries, ..) => {
+                self.added.extend(entries.iter().map(|(key, entry)| new.entry(key, entry, is_loose)));
+            }
+        }
+    }
+}
+
+/// Whether a value is stored as a whole or in another order, so that nothing can move into it.
+fn is_opaque(node: &Node) -> bool {
+    matches!(
+        node,
+        Node::List(_, ListKind::Unordered(_) | ListKind::Set | ListKind::Atomic)
+            | Node::Map(_, _, MapKind::Atomic)
+    )
+}
+
+fn holds_loosely(node: &Node) -> bool {
+    !matches!(node, Node::List(_, ListKind::Tuple) | Node::Map(_, _, MapKind::Variant))
+}
+
+/// A column and a card may have the same id, so most fields of the one with fewer have to be in the other.
+fn is_same_type(old: &Value, new: &Node) -> bool {
+    match (old, new) {
+        _ if new.matches(old) => true,
+        (Value::Map(before), Node::Map(after, ..)) if !new.replaces(old) => {
+            let shared = after.keys().filter(|key| before.contains_key(*key)).count();
+            4 * shared >= 3 * before.len().min(after.len())
+        }
+        _ => false,
+    }
+}

@@ -1,0 +1,107 @@
+//! Runs the inverses of moves to other lists and keys.
+
+use super::run;
+use crate::api::edit::{Destination, Place, Spot, Tx};
+use crate::state::nodes::{Location, NodeIdx, Slot};
+use crate::state::path::{Name, Path};
+use crate::undo::ids::IdMap;
+use crate::undo::inverse::{Inverse, Inverses};
+use crate::undo::moves::{RecordEdit, Site};
+use crate::value::{Scalar, Value};
+
+pub(super) fn edit_record(tx: &mut Tx<'_>, home: &Path, edit: RecordEdit, ids: &mut IdMap) {
+    let mut place = tx.place(&ids.path(home));
+    let record = place.number();
+    let is_shown = place.state().shows(&place.path());
+    let is_lifted = place.state().nodes().is_lifted(record);
+    match edit {
+        RecordEdit::Lift(site) if is_shown && site.holds(place.state(), record, ids) => {
+            place.lift();
+        }
+        RecordEdit::Put(site) if is_lifted => {
+            let mut parent = tx.place(&ids.path(&site.parent));
+            if has_room(&parent, record, &site, ids) {
+                put(&mut parent, record, &site, ids);
+                parent.undoable(|parent| RecordEdit::lift(parent.state(), record));
+            } else {
+                parent.at_node(record).release();
+            }
+        }
+        RecordEdit::Restore(site, content) if !is_shown => restore(tx, (home, record), &site, content, ids),
+        RecordEdit::Delete if is_shown => place.delete_record(),
+        _ => {}
+    }
+}
+
+fn restore(
+    tx: &mut Tx<'_>,
+    (home, mut record): (&Path, NodeIdx),
+    site: &Site,
+    content: Vec<Inverse>,
+    ids: &mut IdMap,
+) {
+    let mut parent = tx.place(&ids.path(&site.parent));
+    if !has_room(&parent, record, site, ids) {
+        return;
+    }
+    if ids.is_rebase() {
+        // The home of the record has the ids of events that this document will never get.
+        record = parent.create_in_annex(parent.state().nodes().key(record).ty);
+        ids.note_home(home.clone(), parent.state().nodes().path(record));
+    } else {
+        parent.at_node(record).lift_from_nowhere();
+    }
+    put(&mut parent, record, site, ids);
+
+    // A redo deletes the record as a whole, with all that it has by then.
+    let earlier = parent.swap_inverses(Inverses::default());
+    for inverse in content {
+        run(tx, inverse, ids);
+    }
+    let mut restored = tx.place(&ids.path(home));
+    if let Some(earlier) = earlier {
+        restored.swap_inverses(earlier);
+    }
+    restored.undoable(|record| Some(RecordEdit::Delete.of(record.path())));
+    restored.detach();
+    restored.release();
+}
+
+/// Whether a record can go back to a list or key without hiding or replacing anything.
+fn has_room(parent: &Place<'_>, record: NodeIdx, site: &Site, ids: &IdMap) -> bool {
+    let value = site.name.as_str().and_then(|key| parent.view().entry_value(key));
+    // The user has approved of a rebased move, which may replace a value like any other.
+    let is_free = ids.is_rebase() || matches!(value, None | Some(Value::Scalar(Scalar::Null)));
+    is_free && parent.check_move(record).is_ok()
+}
+
+/// Puts a lifted record at a site. It takes its old slot if it still has that, because earlier steps refer to it.
+fn put(parent: &mut Place<'_>, record: NodeIdx, site: &Site, ids: &mut IdMap) {
+    let nodes = parent.state().nodes();
+    let name = match &site.name {
+        Name::Item(placeholder) => Name::Item(ids.character(*placeholder)),
+        key => key.clone(),
+    };
+    let old = Slot { parent: parent.number(), name };
+    let own = if nodes.slot_of(record, &Location::Home).as_ref() == Some(&old) {
+        Some(nodes.home_of(record))
+    } else {
+        nodes.reserved_slots(record).into_iter().find(|slot| *slot == old)
+    };
+    let destination = match (own.filter(|slot| nodes.is_usable(record, slot)), &old.name) {
+        (Some(slot), _) => Destination::Ready(slot.name),
+        (None, Name::Item(slot)) => {
+            Destination::Spot(Spot::Again { slot: *slot, left: site.left.map(|left| ids.character(left)) })
+        }
+        (None, key) => Destination::Key(key.as_str().unwrap_or_default()),
+    };
+    parent.put_record_unrecorded(record, destination);
+
+    // Older inverses may name the old placeholder as their left neighbour.
+    if let Location::Slot(Slot { name: Name::Item(new), .. }) = parent.state().nodes().location(record)
+        && let Name::Item(old) = old.name
+        && old != *new
+    {
+        ids.note_characters(old, 1, *new);
+    }
+}

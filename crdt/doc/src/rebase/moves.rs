@@ -1,0 +1,95 @@
+//! Finds the unsent moves to other lists and keys, and the unsent deletions of moved records.
+
+use crdt_core::dots::is_within;
+use crdt_core::util::sort::LeanSort;
+
+use super::{Finder, Rescued, RescuedEdit, has_place};
+use crate::state::State;
+use crate::state::nodes::NodeIdx;
+use crate::state::path::{Name, Path};
+use crate::undo::inverse::Inverse;
+use crate::undo::moves::{RecordEdit, Site};
+use crate::value::Scalar;
+
+impl Finder<'_> {
+    /// These edits come last, when the containers that they lead into have been created.
+    pub(super) fn records(&mut self) {
+        let nodes = self.stale.nodes();
+        let mut records = nodes.records();
+        records.retain(|record| nodes.entry_of(*record).is_some_and(|entry| !is_within(entry, self.knows())));
+        // Outer records go first, and those in one list from left to right, so that each finds its neighbour.
+        let index = |record| nodes.view(nodes.shown_in(record)?.parent).index_of(nodes.shown_item(record)?);
+        records.lean_sort_by_key(|record| (nodes.shown_depth(*record), index(*record)));
+        for record in records {
+            let home = nodes.path(record);
+            if !nodes.is_deleted_record(record) {
+                self.edits.extend(self.unsent_move(record, home));
+            } else if let Some(value) = self.onto.value_of(&home).filter(|_| self.onto.shows(&home)) {
+                self.note(&home, Rescued::Dropped(value), RecordEdit::Delete.of(home.clone()));
+            }
+        }
+    }
+
+    fn unsent_move(&self, record: NodeIdx, home: Path) -> Option<RescuedEdit> {
+        let (stale, onto) = (self.stale, self.onto);
+        let (placements, _) = stale.nodes().entry_of(record)?;
+        let is_away =
+            |state: &State| state.nodes().number_at(&home).is_some_and(|node| state.nodes().is_away(node));
+        if is_within(placements, self.knows()) || !is_away(stale) && !is_away(onto) {
+            return None;
+        }
+        let mut site = Site::of(stale, record)?;
+        // Others may have deleted the neighbour, whose tombstone may be gone.
+        while let Some(left) =
+            site.left.filter(|left| self.knows().contains(*left) && !has_place(onto, &site.parent, *left))
+        {
+            site.left = stale.left_of(&site.parent, left);
+        }
+        let pointer = stale.pointer(&home)?;
+        let value = stale.get(&pointer).unwrap_or(Scalar::Null.into());
+        let has_destination =
+            onto.pointer(&site.parent).is_some() || self.is_part_of_another_edit(&site.parent);
+        if self.is_unsent_record(&home) {
+            let redo = RecordEdit::Restore(site, Inverse::content_of(stale, &home)).of(home);
+            return Some(RescuedEdit {
+                pointer,
+                what: Rescued::Made(value),
+                has_place: has_destination,
+                redo,
+            });
+        }
+        let has_place = has_destination && onto.shows(&home);
+        Some(RescuedEdit {
+            pointer,
+            what: Rescued::Moved(value),
+            has_place,
+            redo: RecordEdit::Put(site).of(home),
+        })
+    }
+
+    /// Whether the target document has never had the container at a path.
+    pub(super) fn is_unsent_record(&self, home: &Path) -> bool {
+        let mut is_known = self.onto.shows(home);
+        self.stale.for_each_event(home, &mut |event| is_known |= self.knows().contains(event));
+        !is_known
+    }
+
+    /// Whether the stale document has moved or deleted what the target shows under a name, as a record.
+    pub(super) fn has_left(&self, parent: &Path, name: &Name) -> bool {
+        let home = self.onto.shown_path(parent, name);
+        home.and_then(|home| self.stale.nodes().number_at(&home)).is_some_and(|node| {
+            let nodes = self.stale.nodes();
+            nodes.is_away(node) || nodes.is_live_record(node)
+        })
+    }
+}
+
+impl RescuedEdit {
+    /// The home of the record that the edit moves to another list or key.
+    pub(crate) fn moved_record(&self) -> Option<&Path> {
+        match &self.redo {
+            Inverse::Record { home, edit } if matches!(**edit, RecordEdit::Put(_)) => Some(home),
+            _ => None,
+        }
+    }
+}
