@@ -372,6 +372,9 @@ fn restore_element(
             placeholder = Some(list.revive(current, spot, holds));
         }
     });
+    if copy.is_some() {
+        ids.keep_homes_in(tx.doc().state(), list, element);
+    }
     if let Some((copy, list)) = copy {
         ids.note_container(copy, &list);
         ids.note_element(current, copy);

@@ -26,7 +26,7 @@ impl State {
     pub(crate) fn any_event_under(&self, parent: &Path, name: &Name, is: &dyn Fn(Dot) -> bool) -> bool {
         let mut found = false;
         for key in self.keys_named(parent, name) {
-            self.for_each_event(&self.stored_path(parent, key), &mut |event| found |= is(event));
+            self.for_each_event(&parent.child(key), &mut |event| found |= is(event));
         }
         found
     }

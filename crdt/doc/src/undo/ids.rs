@@ -11,7 +11,7 @@ use crdt_core::{Dot, ReplicaId, Span};
 use super::inverse::{Inverse, Inverses};
 use crate::state::State;
 use crate::state::authorship::is_foreign;
-use crate::state::path::{Key, Name, Path};
+use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::tree::Spot as NodeSpot;
 use crate::text::{Cursor, Text};
 
@@ -23,7 +23,7 @@ pub(crate) struct IdMap {
     elements: IdRuns,
     /// The text or list that holds the copies from an event on, up to the next entry.
     containers: SortedMap<Dot, Path>,
-    /// The moved records that a rebase has created again: the old and the new home of each.
+    /// The old and the new home of each moved record that does not follow the elements which store it.
     homes: Vec<(Path, Path)>,
     /// The copies that an undo or a redo has deleted again.
     deleted_by_undo: DotRanges,
@@ -76,6 +76,17 @@ impl IdMap {
 
     pub(crate) fn note_home(&mut self, old: Path, new: Path) {
         self.homes.push((old, new));
+    }
+
+    /// Records that the moved records which are stored in an element stay there, although that is restored as a copy.
+    pub(crate) fn keep_homes_in(&mut self, state: &State, list: &Path, element: Dot) {
+        let nodes = state.nodes();
+        for ty in [ContainerType::Map, ContainerType::List] {
+            let Some(original) = nodes.number_at(&list.child(Key::item(element, ty))) else { continue };
+            for record in nodes.guests_and_absentees(original).1 {
+                self.note_home(nodes.path(record), nodes.path(record));
+            }
+        }
     }
 
     pub(crate) fn element(&self, element: Dot) -> Dot {

@@ -70,7 +70,16 @@ impl SharedRecords {
             let parent = Path::from(parent);
             let name =
                 key.name.as_str().map_or_else(|| key.name.clone(), |key| state.current_name(&parent, key));
-            if departures.would_strand(state, &parent, &name, direction) {
+            // A new element that is stored elsewhere stays like any other if others have written into it.
+            if let Inverse::RemoveElement { .. } = inverse
+                && state.has_guest(&parent, &name)
+                && let Some(home) = state.shown_path(&parent, &name)
+                && let Some((stored_in, key)) = home.parent()
+                && state.is_shared(&home, ids.authors())
+            {
+                self.0.insert((stored_in.into(), key.name.without_generation()));
+                self.0.insert((parent, name));
+            } else if departures.would_strand(state, &parent, &name, direction) {
                 self.0.insert((parent, name.without_generation()));
             }
         });

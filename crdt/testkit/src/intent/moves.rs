@@ -103,10 +103,6 @@ impl Run {
         }
     }
 
-    fn below(&mut self, limit: usize) -> usize {
-        self.rng.below(limit as u64) as usize
-    }
-
     fn play(&mut self) -> Checked {
         let mut outline = Item::new(0);
         for id in 1..=FIRST_ITEMS {
@@ -122,7 +118,7 @@ impl Run {
         }
 
         for _ in 0..STEPS {
-            let user = self.below(3);
+            let user = self.rng.below(3);
             self.step(user)?;
         }
         for (user, other) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
@@ -134,7 +130,7 @@ impl Run {
     fn step(&mut self, user: usize) -> Checked {
         self.now_ms += 1_000;
         let before = self.read(user)?;
-        let action = self.below(10);
+        let action = self.rng.below(10);
         let (doc, undo) = &mut self.users[user];
         match action {
             0..=2 => return self.merge(user, (user + 1 + action % 2) % 3),
@@ -152,7 +148,7 @@ impl Run {
     /// Makes one or two changes in one `update`.
     fn edit(&mut self, user: usize, mut outline: Item) -> Checked {
         let mut changes = Vec::new();
-        for _ in 0..=self.below(2) {
+        for _ in 0..=self.rng.below(2) {
             changes.extend(self.change(user, &mut outline));
         }
         self.steps.push(format!("user {user} {}", changes.join(" and ")));
@@ -167,7 +163,7 @@ impl Run {
 
     fn change(&mut self, user: usize, outline: &mut Item) -> Option<String> {
         let id = self.pick(outline);
-        match self.below(8) {
+        match self.rng.below(8) {
             0 if self.deletes => {
                 self.note_nesting(outline);
                 outline.take(id)?;
@@ -196,17 +192,17 @@ impl Run {
 
     fn pick(&mut self, outline: &Item) -> u32 {
         let all = outline.all();
-        all[self.below(all.len())].id
+        all[self.rng.below(all.len())].id
     }
 
     fn put_anywhere(&mut self, outline: &mut Item, item: Item) -> String {
         let id = self.pick(outline);
         let Some(parent) = outline.find(id) else { unreachable!("the id is from this outline") };
-        if self.below(3) == 0 {
+        if self.rng.below(3) == 0 {
             parent.named.insert(item.id.to_string(), item);
             return format!("under a key of {id}");
         }
-        let index = self.below(parent.listed.len() + 1);
+        let index = self.rng.below(parent.listed.len() + 1);
         parent.listed.insert(index, item);
         format!("at {index} in {id}")
     }

@@ -28,7 +28,7 @@ fn parts<'a>(value: &'a Value, pointer: String, all: &mut Vec<(String, &'a Value
 
 /// A key of some map, or an index of some list.
 fn any_place(all: &[(String, &Value)], dice: &mut Dice) -> String {
-    let parents: Vec<_> = all.iter().filter(|(_, value)| value.as_scalar().is_none()).collect();
+    let parents: Vec<_> = all.iter().filter(|(_, value)| !matches!(value, Value::Scalar(_))).collect();
     match parents[dice.below(parents.len())] {
         (pointer, Value::List(items)) => format!("{pointer}/{}", dice.below(items.len() + 1)),
         (pointer, _) => format!("{pointer}/{}", KEYS[dice.below(3)]),

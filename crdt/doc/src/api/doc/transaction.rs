@@ -12,6 +12,7 @@ use super::Doc;
 use crate::api::edit::Tx;
 use crate::backup::Backup;
 use crate::change::Origin;
+use crate::state::path::Path;
 use crate::undo::inverse::{Inverses, InversesEnd};
 
 /// What is needed to commit or roll back a running transaction.
@@ -169,7 +170,11 @@ impl Doc {
         edit: impl FnOnce(&mut Tx<'_>),
     ) -> Inverses {
         self.observers.begin_undo();
-        let result = self.run(now_ms, edit);
+        let result = self.run(now_ms, |tx| {
+            edit(tx);
+            // An inverse that lifts a record does not know whether the one that puts it back will run.
+            tx.place(&Path::default()).release_all();
+        });
         let inverses = self.observers.end_undo(&mut self.state, origin);
         result.unwrap_or_else(|panic| resume_unwind(panic));
         inverses

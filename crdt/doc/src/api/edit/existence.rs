@@ -402,7 +402,12 @@ impl Place<'_> {
     /// Writes the placeholder of an empty list or map at this place, unless it is there.
     pub(super) fn set_marker(&mut self) {
         if self.container().is_none() {
-            self.undoable(|place| Some(Inverse::Put { path: place.path(), value: None }));
+            self.undoable(|place| {
+                // Records may be elsewhere by the time of the undo, and their list or map has to stay without them.
+                let nodes = place.nodes();
+                let stays = nodes.has_moves() && nodes.all_namesakes(place.node).any(|node| nodes.view(node).is_visible());
+                (!stays).then(|| Inverse::Put { path: place.path(), value: None })
+            });
             self.mutate(Container::mark);
         }
     }

@@ -49,6 +49,15 @@ impl Place<'_> {
         settle_links(state, recorder);
     }
 
+    /// Lets the records that are still lifted go back. Returns whether there were any.
+    pub(crate) fn release_all(&mut self) -> bool {
+        let lifted = self.nodes().lifted_records();
+        for record in &lifted {
+            self.at_node(*record).release();
+        }
+        !lifted.is_empty()
+    }
+
     /// Writes down where the records are whose moves were reverted, so that breaking their cycle does not move them.
     fn pin_reverted(&mut self) {
         for record in self.nodes().reverted_records() {
@@ -85,6 +94,7 @@ impl Place<'_> {
 
     /// Keeps the map or list that shows this container, even if that is the last one to leave.
     pub(crate) fn keep_parent(&mut self) {
+        self.enable_moves();
         let Some(Slot { parent, .. }) = self.nodes().shown_in(self.node) else { return };
         let is_under_key = parent != NodeIdx::ROOT && self.nodes().key(parent).item_name().is_none();
         if is_under_key && !self.nodes().is_away(parent) {

@@ -46,11 +46,8 @@ pub(super) fn reconcile(
     let result = Writer { found: &found, records }.write(map, &mut keys.to_vec(), &new, shape);
 
     // Plain data shows a set or a tree as a list, which cannot take a record. It gets a copy.
-    lifted.retain(|record| map.0.state().nodes().is_lifted(*record));
-    for record in &lifted {
-        map.0.at_node(*record).release();
-    }
-    if lifted.is_empty() || result.is_err() {
+    let needs_copies = map.0.release_all();
+    if !needs_copies || result.is_err() {
         return result;
     }
     Writer { found: &Found::default(), records: Vec::new() }.write(map, &mut keys.to_vec(), &new, shape)

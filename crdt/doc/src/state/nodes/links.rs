@@ -1,7 +1,7 @@
 //! [`Links`]: where each [moved record](crate::state::moves) is shown. It is derived from the replicated state.
 //!
-//! A record is shown in the first usable one of these places: the slot of its latest move, those of concurrent moves,
-//! the slots that these moves have left, and its home. At its home it is an ordinary container. Anywhere else it is
+//! A record is shown in the first usable one of these places: where its latest move leads, where that move started,
+//! the same two for each concurrent move, and its home. At its home it is an ordinary container. Anywhere else it is
 //! *away*, and a *guest* of the map or list that shows it.
 //!
 //! | file | does |
@@ -47,7 +47,7 @@ pub(crate) enum Location {
 #[derive(Clone, Debug)]
 struct Choice {
     slot: Slot,
-    /// Whether it is the destination of the move, and then the move's stamp and event. Greater ones come first.
+    /// Whether it is the destination of the move, and then the move's stamp and event. The greatest in a cycle yields.
     rank: (bool, Hlc, Dot),
 }
 
@@ -67,8 +67,6 @@ struct Record {
     shown: Location,
     /// The number of containers around it, as far as the limit on nesting.
     depth: usize,
-    /// Whether an open transaction has taken it out of its place, in order to put it somewhere else.
-    is_lifted: bool,
     /// The names on which its location depends.
     watched: Vec<Slot>,
 }
@@ -87,6 +85,8 @@ pub(super) struct Links {
     watchers: NameIndex,
     /// The records of which a move is ignored, because it would close a cycle.
     reverted: SortedSet<NodeIdx>,
+    /// The records that the open transaction has taken out of their places, in order to put them somewhere else.
+    lifted: SortedSet<NodeIdx>,
     /// No record that is shown has ever been deeper than this.
     greatest_depth: usize,
     /// The homes whose entries have changed since the records were last resolved.

@@ -41,7 +41,11 @@ impl Nodes {
     }
 
     pub(crate) fn is_lifted(&self, node: NodeIdx) -> bool {
-        self.record(node).is_some_and(|record| record.is_lifted)
+        self.links.as_ref().is_some_and(|links| links.lifted.contains(&node))
+    }
+
+    pub(crate) fn lifted_records(&self) -> Vec<NodeIdx> {
+        self.links.iter().flat_map(|links| links.lifted.iter().copied()).collect()
     }
 
     /// Where any container is shown.

@@ -147,8 +147,8 @@ impl Links {
     pub(super) fn resolved_depth(&self, table: &Table, mut node: NodeIdx) -> usize {
         for depth in 0..TOO_DEEP {
             // The guests of a lifted record stay in it, whatever happens to the place that it has left.
-            if let Some(lifted) = self.records.get(&node).filter(|record| record.is_lifted) {
-                return TOO_DEEP.min(depth + lifted.depth);
+            if self.lifted.contains(&node) {
+                return TOO_DEEP.min(depth + self.records[&node].depth);
             }
             match self.resolved_parent(table, node) {
                 Some(parent) => node = parent,
@@ -164,6 +164,6 @@ impl Links {
         let record = &self.records[&node];
         // Readers recurse, so concurrent or forged moves must not nest records without limit.
         let is_too_deep = record.depth == TOO_DEEP && record.resolved != Location::Home;
-        if record.is_lifted || is_too_deep { Location::Nowhere } else { record.resolved.clone() }
+        if self.lifted.contains(&node) || is_too_deep { Location::Nowhere } else { record.resolved.clone() }
     }
 }

@@ -8,7 +8,7 @@ use super::{Choice, Links, Location, Record, Slot};
 use crate::derived::hash;
 use crate::state::container::Container;
 use crate::state::list::List;
-use crate::state::moves::{Address, Entry, Moves};
+use crate::state::moves::{Address, Entry, Moves, Placement};
 use crate::state::nodes::{NodeIdx, Nodes};
 use crate::state::path::{ContainerType, Key, Name};
 
@@ -131,7 +131,11 @@ impl Nodes {
     pub(crate) fn set_lifted(&mut self, record: NodeIdx, is_lifted: bool) {
         self.read_changed_entries();
         let links = self.links_mut();
-        links.record_mut(record).is_lifted = is_lifted;
+        if is_lifted {
+ links.lifted.insert(record);
+} else {
+links.lifted.remove(&record);
+}
         links.dirty.insert(record);
     }
 }
@@ -170,12 +174,10 @@ impl Nodes {
         }
 
         let mut choices = Vec::new();
-        for is_destination in [true, false] {
-            for (event, stamp, placement) in placements.candidates() {
-                let address = if is_destination { Some(&placement.to) } else { placement.before.as_ref() };
-                if let Some(slot) = address.and_then(|address| self.slot_at(address)) {
-                    choices.push(Choice { slot, rank: (is_destination, stamp, event) });
-                }
+        for (event, stamp, Placement { to, before }) in placements.candidates() {
+            for (address, is_destination) in [(to, true), (before.as_ref().unwrap_or(home), false)] {
+                let rank = (is_destination, stamp, event);
+                choices.extend(self.slot_at(address).map(|slot| Choice { slot, rank }));
             }
         }
         let old_choices = std::mem::take(&mut self.links_mut().record_mut(node).choices);
@@ -200,7 +202,7 @@ impl Nodes {
     }
 
     /// The slot at an address. Its map or list gets a node if it has none.
-    pub(crate) fn slot_at(&mut self, Address(path): &Address) -> Option<Slot> {
+    fn slot_at(&mut self, Address(path): &Address) -> Option<Slot> {
         let (above, key) = path.parent()?;
         Some(Slot { parent: self.node_at(&above.into()), name: key.name.clone() })
     }
@@ -220,7 +222,6 @@ impl Nodes {
             resolved: Location::Home,
             shown: Location::Home,
             depth: links.resolved_depth(&self.table, node),
-            is_lifted: false,
             watched: Vec::new(),
         };
         links.records.insert(node, Box::new(record));
@@ -230,7 +231,7 @@ impl Nodes {
     fn drop_if_unrecorded(&mut self, node: NodeIdx) {
         let links = self.links_mut();
         let record = &links.records[&node];
-        if record.choices.is_empty() && record.liveness.is_empty() && !record.is_lifted {
+        if record.choices.is_empty() && record.liveness.is_empty() && !links.lifted.contains(&node) {
             links.unwatch(node);
             links.records.remove(&node);
             self.maybe_vacant.push(node);
