@@ -73,6 +73,7 @@ pages! {
     types: "docs/types.md",
     upgrading: "docs/upgrading.md",
     json: "docs/json.md",
+    moves: "docs/moves.md",
     values: "docs/values.md",
     vault_format: "docs/vault-format.md",
     vaults: "docs/vaults.md",

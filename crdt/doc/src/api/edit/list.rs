@@ -163,20 +163,20 @@ impl ListMut<'_> {
 
     /// The map that the element at `index` holds; `None` if there is no such element.
     pub fn map(&mut self, index: usize) -> Option<MapMut<'_>> {
-        let element = self.element(index)?;
+        let element = self.element_for(index, ContainerType::Map)?;
         Some(MapMut(self.item(element, ContainerType::Map)))
     }
 
     /// The text that the element at `index` holds; `None` if there is no such element. If the element is a plain
     /// string, this call turns it into the text.
     pub fn text(&mut self, index: usize) -> Option<TextMut<'_>> {
-        let element = self.element(index)?;
+        let element = self.element_for(index, ContainerType::Text)?;
         Some(self.item(element, ContainerType::Text).into_edited_text())
     }
 
     /// The list that the element at `index` holds; `None` if there is no such element.
     pub fn list(&mut self, index: usize) -> Option<ListMut<'_>> {
-        let element = self.element(index)?;
+        let element = self.element_for(index, ContainerType::List)?;
         Some(ListMut(self.item(element, ContainerType::List)))
     }
 
@@ -257,6 +257,13 @@ impl ListMut<'_> {
 
     pub(crate) fn element(&self, index: usize) -> Option<Dot> {
         self.list_view().element_at(index)
+    }
+
+    /// The element at an index, if it can hold a container of a type. A record from elsewhere has only its own type.
+    pub(crate) fn element_for(&self, index: usize, ty: ContainerType) -> Option<Dot> {
+        let element = self.element(index)?;
+        let guest = self.0.nodes().guest(self.0.node, &Name::Item(element));
+        guest.is_none_or(|guest| self.0.nodes().key(guest).ty == ty).then_some(element)
     }
 
     fn item(&mut self, element: Dot, ty: ContainerType) -> Place<'_> {

@@ -91,12 +91,12 @@ impl Carried {
         }
     }
 
+    /// The keys that lead to the field.
+    pub(super) fn keys(&self) -> &[String] {
+        &self.keys
+    }
+
     pub(super) fn write(self, map: &mut MapMut<'_>, shape: &Shape) -> Result<(), ValueError> {
-        // A record that has really moved still has its containers.
-        let record = self.keys.split_last().and_then(|(_, record)| map.container_at(record));
-        if record.is_some_and(|record| map.0.state().view_at(&record).is_away()) {
-            return Ok(());
-        }
         let path: String =
             self.keys.iter().map(|key| format!("/{}", key.replace('~', "~0").replace('/', "~1"))).collect();
         // The members of a set are stored in another order, so the path may lead elsewhere.

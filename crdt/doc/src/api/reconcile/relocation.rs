@@ -6,6 +6,7 @@
 mod search;
 
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::SortedSet;
 
 use super::{Shape, write};
 use crate::api::edit::{Destination, MapMut};
@@ -16,13 +17,13 @@ use crate::state::path::ContainerType;
 use crate::value::Value;
 use search::{Found, Search};
 
-/// Like [`write::reconcile_node`], with moves. `old` is the value at `keys`.
+/// Like [`write::reconcile_node`], with moves. `old` is the value at `keys`. Returns the new keys of the moved records.
 pub(super) fn reconcile(
     map: &mut MapMut<'_>,
     keys: &[String],
     (old, new): (Option<&Value>, Node),
     shape: &Shape,
-) -> Result<(), ValueError> {
+) -> Result<SortedSet<Vec<String>>, ValueError> {
     let found =
         old.filter(|_| shape.has_movables()).map(|old| Search::run(old, &new, shape)).unwrap_or_default();
     let mut records = Vec::new();
@@ -32,7 +33,8 @@ pub(super) fn reconcile(
         records.push(path.map(|path| map.0.at(&path).number()));
     }
     if records.iter().all(Option::is_none) {
-        return write::reconcile_node(map, keys, new, shape);
+        write::reconcile_node(map, keys, new, shape)?;
+        return Ok(SortedSet::new());
     }
     new.check_depth(map.0.depth() + keys.len()).map_err(|error| error.under_all(keys))?;
 
@@ -43,20 +45,25 @@ pub(super) fn reconcile(
         map.0.at_node(*record).keep_parent();
         map.0.at_node(*record).lift();
     }
-    let result = Writer { found: &found, records }.write(map, &mut keys.to_vec(), &new, shape);
+    let mut writer = Writer { found: &found, records, arrived: SortedSet::new() };
+    let result = writer.write(map, &mut keys.to_vec(), &new, shape);
 
     // Plain data shows a set or a tree as a list, which cannot take a record. It gets a copy.
     let needs_copies = map.0.release_all();
-    if !needs_copies || result.is_err() {
-        return result;
+    result?;
+    if needs_copies {
+        let mut copier = Writer { found: &Found::default(), records: Vec::new(), arrived: SortedSet::new() };
+        copier.write(map, &mut keys.to_vec(), &new, shape)?;
     }
-    Writer { found: &Found::default(), records: Vec::new() }.write(map, &mut keys.to_vec(), &new, shape)
+    Ok(writer.arrived)
 }
 
 struct Writer<'a> {
     found: &'a Found<'a>,
     /// The record of each move that was found, unless it cannot move.
     records: Vec<Option<NodeIdx>>,
+    /// The keys of the records that have been put into their places.
+    arrived: SortedSet<Vec<String>>,
 }
 
 /// A record that is to be put at some keys, with its new value.
@@ -64,7 +71,7 @@ type Arrival<'n> = (Vec<String>, NodeIdx, &'n Node);
 
 impl Writer<'_> {
     fn write(
-        &self,
+        &mut self,
         map: &mut MapMut<'_>,
         keys: &mut Vec<String>,
         new: &Node,
@@ -85,6 +92,7 @@ impl Writer<'_> {
             };
             parent.put_record(record, destination);
             self.write(map, &mut keys, new, &Shape::new())?;
+            self.arrived.insert(keys);
         }
         Ok(())
     }

@@ -122,7 +122,7 @@ impl Update<'_> {
     ) -> Result<(), ValueError> {
         let keys = keys_of(self.path);
         let changed = self.changed(map, &keys, before, after).map_err(|error| error.under_all(&keys))?;
-        let Some((node, carried)) = changed else { return Ok(()) };
+        let Some((node, mut carried)) = changed else { return Ok(()) };
         // An undo must not bring such a name back, because it would then count as an edit and hide the alias.
         if let Some(stored) = self.stored.as_ref().filter(|_| self.reads_alias) {
             let earlier = map.0.swap_inverses(Inverses::default());
@@ -130,7 +130,10 @@ impl Update<'_> {
             earlier.into_iter().for_each(|earlier| _ = map.0.swap_inverses(earlier));
             result?;
         }
-        relocation::reconcile(map, &keys, (self.stored.as_ref(), node), self.shape)?;
+        let moved = relocation::reconcile(map, &keys, (self.stored.as_ref(), node), self.shape)?;
+        // A record that has really moved still has its containers.
+        let has_moved = |keys: &[String]| (0..keys.len()).any(|len| moved.contains(&keys[..len]));
+        carried.retain(|field| !has_moved(field.keys()));
         carried.into_iter().try_for_each(|field| field.write(map, self.shape))
     }
 

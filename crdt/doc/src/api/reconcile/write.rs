@@ -157,7 +157,7 @@ fn write(
     let shaped = node.and_then(|mut node| shape.apply(&mut node).map(|()| node));
     let node = shaped.map_err(|error| error.under_all(&keys))?;
     if mode == Mode::Reconcile && shape.has_movables() {
-        return relocation::reconcile(map, &keys, (map.find(path).as_ref(), node), shape);
+        return relocation::reconcile(map, &keys, (map.find(path).as_ref(), node), shape).map(drop);
     }
     Write { node, shape, mode }.in_map(map, &keys)
 }

@@ -15,8 +15,8 @@ impl<'a, F: Schema> FieldMut<'a, F> {
 
 impl<'a, T: Element> FieldMut<'a, List<T>> {
     /// Like `at`, but consumes this handle, so that the result can outlive it.
-    pub fn into_at(self, index: usize) -> Option<T::Mut<'a>> {
-        let element = self.place.state().element(&self.place.path(), index)?;
+    pub fn into_at(mut self, index: usize) -> Option<T::Mut<'a>> {
+        let element = self.list().element_for(index, T::KIND.0)?;
         self.into_found::<T>(Key::item(element, T::KIND.0))
     }
 }

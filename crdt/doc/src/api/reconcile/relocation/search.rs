@@ -162,17 +162,21 @@ impl<'a> Search<'a> {
     }
 
     fn is_other_record(&self, old: &Part<'_, Value>, new: &Part<'_, Node>) -> bool {
-        let old_id = self.id_of(old.value).filter(|_| old.is_loose && self.shape.is_movable(&old.keys, true));
-        old_id.is_some() && old_id != self.id_of(&new.value.to_value())
+        let old_id = self.id_of(old, old.value).filter(|_| old.is_loose && self.shape.is_movable(&old.keys, true));
+        old_id.is_some() && old_id != self.id_of(new, &new.value.to_value())
     }
 
-    fn id_of(&self, record: &Value) -> Option<u64> {
-        self.id_fields.iter().find_map(|field| self.identity.id(record, field))
+    fn id_of<T>(&self, part: &Part<'_, T>, record: &Value) -> Option<u64> {
+        // A map with one record looks like an enum variant around that, so only a precise pattern selects variants.
+        let may_be_variant = !part.is_entry || self.shape.is_movable(&part.keys, false);
+        let entries = record.as_map()?;
+        let mut fields = self.id_fields.iter().filter(|field| may_be_variant || entries.contains_key(**field));
+        fields.find_map(|field| self.identity.id(record, field))
     }
 
     /// What a record is recognized by, best first: its id, or else its content or its key.
     fn fingerprints<T>(&self, part: &Part<'_, T>, value: &Value) -> Vec<u64> {
-        let id = self.id_of(value);
+        let id = self.id_of(part, value);
         let may_be_container = value.as_scalar().is_none() || value.as_str().is_some();
         if !part.is_loose || !may_be_container || !self.shape.is_movable(&part.keys, id.is_some()) {
             return Vec::new();
