@@ -10,10 +10,12 @@
 //! |---|---|
 //! | `steps.rs` | holds the steps, and loads and saves them in batches |
 //! | `log.rs` | finds steps by their events |
+//! | `initial.rs` | divides a step between the parts of its initial content |
 //! | `exchange.rs` | sends and receives steps with deltas |
 //! | `timeline.rs` | remembers the patches of replayed steps, for diffs |
 
 pub(crate) mod exchange;
+mod initial;
 mod log;
 mod steps;
 mod timeline;
@@ -136,7 +138,7 @@ impl<'a> Replay<'a> {
         mut applied: impl FnMut(&mut Observers, &Step, &[Span]),
     ) -> Result<(), HistoryError> {
         let spans: Vec<Span> = to.since(from).collect();
-        for step in self.history.steps_ending_in(&spans).filter(|step| step.delta.is_known_to(to)) {
+        for step in self.history.steps_ending_in(&spans).filter_map(|step| step.until(to)) {
             // A step that fails changes nothing, and a later one may contain its events too.
             if let Ok(new) = apply_stored(past, observers, &step.delta)
                 && !new.novel.is_empty()

@@ -17,6 +17,7 @@ mod forged_edits;
 mod formatting;
 mod garbage_collection;
 mod history;
+mod history_of_new_devices;
 mod incremental;
 mod indexed_files;
 mod initial_content;

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use crdt_core::codec::DecodeError;
 use crdt_core::{Span, VersionVector};
 
+use super::initial::is_initial;
 use super::log::Log;
 use super::timeline::Timelines;
 use crate::compress::Compressed;
@@ -163,6 +164,7 @@ impl History {
     pub(super) fn round_up(&self, mut version: VersionVector) -> VersionVector {
         let is_cut = |Step { delta, .. }: &Step| {
             !delta.is_known_to(&version)
+                && !delta.spans.iter().all(is_initial)
                 && delta.spans.iter().any(|span| span.after < version.get(span.replica))
         };
         let cut = self.steps().enumerate().filter(|(_, step)| is_cut(step));
