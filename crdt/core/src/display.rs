@@ -7,7 +7,7 @@ use crate::dots::DotStore;
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId};
 use crate::replica::Replica;
-use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::types::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
 use crate::types::flag::{DwFlag, EwFlag};
 use crate::types::log::Log;
 use crate::types::map::{GMap, LwwMap, OrMap};
@@ -32,6 +32,7 @@ macro_rules! shown {
 
 shown! {
     [] GCounter: |n, f| count(f, n.get(), n.by_replica());
+    [] OrCounter: |n, f| write!(f, "{}", n.get());
     [] PnCounter: |n, f| count(f, n.get(), n.by_replica());
     [const MIN: i64] BoundedCounter<MIN>: |n, f| count(f, n.get(), n.by_replica());
     [] EwFlag: |flag, f| By::new(&flag.is_enabled(), flag).fmt(f);

@@ -14,7 +14,7 @@ use crate::dots::DotStore;
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId, Span};
 use crate::replica::Replica;
-use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::types::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
 use crate::types::flag::{DwFlag, EwFlag};
 use crate::types::log::Log;
 use crate::types::map::{GMap, LwwMap, OrMap};
@@ -50,6 +50,7 @@ macro_rules! fields {
 
 shown! {
     [] GCounter: |n, out| out.serialize_u64(n.get());
+    [] OrCounter: |n, out| out.serialize_i64(n.get());
     [] PnCounter: |n, out| out.serialize_i64(n.get());
     [const MIN: i64] BoundedCounter<MIN>: |n, out| out.serialize_i64(n.get());
     [] EwFlag: |flag, out| out.serialize_bool(flag.is_enabled());

@@ -10,14 +10,14 @@ use std::fmt::Debug;
 use crate::codec::{Decode, Encode};
 use crate::dots::{Cx, DotStore};
 use crate::id::ReplicaId;
-use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::types::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
 use crate::types::flag::{DwFlag, EwFlag};
 use crate::types::log::Log;
 use crate::types::map::{GMap, LwwMap, OrMap};
 use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 
-pub use pick::Pick;
+pub use pick::{Palette, Pick};
 
 /// A dot store that the kit can edit. Implementing it makes `Replica<Self>` a `Model` that also implements
 /// `Deltas`, `Ops` and `Codec`.
@@ -127,6 +127,7 @@ fn written(register: &mut LwwRegister<u8>, n: u8, cx: &mut Cx) {
 
 edited! {
     GCounter => u64 { |count| count.get() }: |count, n, cx| counted(u64::from(3 - n % 4), cx, |n, cx| count.add(n, cx)), answers::g_counter;
+    OrCounter => i64 { |count| count.get() }: |count, n, cx| count.add(i64::from(n % 4) - 2, cx);
     PnCounter => i64 { |count| count.get() }: |count, n, cx| count.add(i64::from(n % 4) - 2, cx), answers::pn_counter;
     BoundedCounter<-3> => (i64, [u64; 4]) { |stock| (stock.get(), [0, 1, 2, 3].map(|me| stock.rights(id(me)))) }: |stock, n, cx| match n % 3 {
         0 => counted(amount(n), cx, |n, cx| stock.add(n, cx)),

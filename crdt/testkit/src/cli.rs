@@ -293,7 +293,7 @@ fn draw(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
     let subject = find(cli.subjects, name)?;
     let (schedule, choices) = match file {
         Some(file) => super::story::parse(&read(file)?).map_err(|error| format!("{file}: {error}"))?,
-        None => (subject.kit().example(options.seed), Choices::Unlimited),
+        None => (subject.kit().example(options.seed), Choices::WithPalette),
     };
     let drawn = options.styled(subject.kit().draw(schedule, choices));
     say!("{drawn}");

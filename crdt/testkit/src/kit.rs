@@ -351,7 +351,7 @@ impl<T: Model + 'static> Kit<T> {
 
     /// Runs a schedule and returns its trace, whether or not a law fails.
     pub fn draw(&self, schedule: Schedule) -> Story {
-        self.draw_with(schedule, Choices::Unlimited)
+        self.draw_with(schedule, Choices::WithPalette)
     }
 
     pub(super) fn draw_with(&self, schedule: Schedule, choices: Choices) -> Story {
@@ -391,7 +391,7 @@ impl<T: Model + 'static> Kit<T> {
     }
 
     fn play(&self, schedule: &Schedule) -> Played {
-        self.play_with(schedule, Choices::Unlimited, false)
+        self.play_with(schedule, Choices::WithPalette, false)
     }
 
     fn play_with(&self, schedule: &Schedule, choices: Choices, traced: bool) -> Played {

@@ -216,7 +216,7 @@ pub struct Schedule {
     pub replicas: u8,
     /// How the replicas are linked.
     pub topology: Topology,
-    /// The seed for a random topology.
+    /// The seed for a random topology. It also selects which values the [ready-made commands](crate::semantics) write.
     pub graph_seed: u8,
     /// The number of replicas that join late. They are the last ones, and join by [`Step::Join`] or at the
     /// end.
@@ -309,7 +309,7 @@ impl Schedule {
         let replicas = (3 + rng.below(2) as u8).clamp(low, high);
         let writers = if rng.below(4) == 0 { replicas } else { 2 };
         let first_writer = rng.below(usize::from(replicas)) as u8;
-        let [a, b, c, d, e, form, ..] = rng.next().to_le_bytes();
+        let [a, b, c, d, e, form, graph_seed, _] = rng.next().to_le_bytes();
         let varied = [0, 0, 0, 0, 1, 1, 1, 2, 3, 4][rng.below(10)];
         let period = if rng.below(4) == 0 { 3 } else { 2 };
         let delays = kinds.contains(&Kind::Send) && rng.below(4) == 0;
@@ -333,7 +333,7 @@ impl Schedule {
                 _ => Step::Sync { from, to, form },
             });
         }
-        Schedule { replicas, form: form_of(form), steps, ..Schedule::from_bytes(&[]) }
+        Schedule { replicas, graph_seed, form: form_of(form), steps, ..Schedule::from_bytes(&[]) }
     }
 }
 
@@ -465,10 +465,12 @@ impl fmt::Display for Form {
     }
 }
 
-/// How many choices a command can make.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// Which choices a command can make. Each variant is a format of replay files, and adds to the one before.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Choices {
     /// Further ones are zero. The first format of replay files means this.
     Five,
     Unlimited,
+    /// The schedule also selects the values of the ready-made commands.
+    WithPalette,
 }

@@ -56,6 +56,8 @@ use std::fmt;
 use crate::model::Known;
 
 pub use commands::{ListCommand, MapCommand, SetCommand, TextCommand};
+#[doc(hidden)]
+pub use crdt_core::testkit::Palette;
 
 /// A ready-made specification.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -102,6 +102,8 @@ impl Shrinker<'_> {
     fn simpler_links(&mut self) {
         self.offer(Schedule { topology: Topology::Mesh, graph_seed: 0, ..self.best.clone() });
         self.offer(Schedule { graph_seed: 0, ..self.best.clone() });
+        // The seed also selects the values, which the failure may need.
+        self.offer(Schedule { topology: Topology::Mesh, ..self.best.clone() });
         self.offer(Schedule { late: 0, ..self.best.clone() });
         self.offer(Schedule { form: Form::State, ..self.best.clone() });
     }

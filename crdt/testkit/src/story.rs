@@ -39,6 +39,8 @@ pub(super) const HOLDS: &str = "holds";
 const VERSION: &str = "crdt-fuzz/1";
 /// The first word if a command has made more than five choices.
 const VERSION_UNLIMITED: &str = "crdt-fuzz/1+";
+/// The first word if a ready-made command could write repeated or empty values.
+const VERSION_WITH_PALETTE: &str = "crdt-fuzz/1++";
 
 impl Story {
     pub(super) fn new(schedule: Schedule, choices: Choices, trace: Trace) -> Self {
@@ -82,7 +84,11 @@ impl Story {
         let steps = self.schedule.to_bytes();
         let steps =
             steps.chunks(8).map(|step| step.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
-        let version = if self.choices == Choices::Five { VERSION } else { VERSION_UNLIMITED };
+        let version = match self.choices {
+            Choices::Five => VERSION,
+            Choices::Unlimited => VERSION_UNLIMITED,
+            Choices::WithPalette => VERSION_WITH_PALETTE,
+        };
         format!("{version} {}", steps.collect::<Vec<_>>().join(" "))
     }
 
@@ -132,6 +138,7 @@ pub(super) fn parse(text: &str) -> Result<(Schedule, Choices), BadReplay> {
     let choices = match *version {
         VERSION => Choices::Five,
         VERSION_UNLIMITED => Choices::Unlimited,
+        VERSION_WITH_PALETTE => Choices::WithPalette,
         _ => return Err(BadReplay),
     };
     let digits = words.concat();

@@ -161,7 +161,7 @@ impl Subject {
 
     /// Traces a schedule. See [`Kit::draw`].
     pub fn draw(&self, schedule: Schedule) -> Story {
-        self.kit.draw(schedule, Choices::Unlimited)
+        self.kit.draw(schedule, Choices::WithPalette)
     }
 
     /// Runs every schedule in a scope. See [`Kit::exhaustive_while`].

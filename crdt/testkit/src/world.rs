@@ -12,7 +12,7 @@ use super::law::{Broken, Law, letter};
 use super::model::{Event, History, Known, Model};
 use super::report::Counts;
 use super::schedule::{Choices, Form, Schedule, Step};
-use super::semantics::{Record, Violation};
+use super::semantics::{Palette, Record, Violation};
 use super::trace::{End, Mark, Snapshot, Trace};
 
 /// The most operations that one step sends.
@@ -97,6 +97,7 @@ pub(super) struct World<'a, T: Model> {
     next_me: u8,
     steps: usize,
     choices: Choices,
+    palette: Palette,
     /// The least that would give the same run.
     pub(super) needed_choices: Choices,
     pub(super) counts: Counts,
@@ -133,6 +134,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
             records: Vec::new(),
             steps: 0,
             choices,
+            palette: Palette::of(schedule.graph_seed),
             needed_choices: Choices::Five,
             counts: Counts::default(),
             trace: traced.then(|| Trace::new(schedule.replicas)),
@@ -244,14 +246,23 @@ impl<'a, T: Model + 'static> World<'a, T> {
 
     fn command(&mut self, at: u8, bytes: &[u8; 5]) -> T::Command {
         let edits = self.events.iter().filter(|event| event.replica == at).count();
-        let pick = if self.choices == Choices::Five { Pick::new(bytes) } else { Pick::unlimited(bytes) };
+        let pick = match self.choices {
+            Choices::Five => Pick::new(bytes),
+            Choices::Unlimited => Pick::unlimited(bytes),
+            Choices::WithPalette => Pick::unlimited(bytes).with_palette(self.palette),
+        };
         let mut pick = pick.for_edit(unique_number(at, edits, self.nodes.len() as u8));
         // This is set first, in case the type panics.
         let needed_before = std::mem::replace(&mut self.needed_choices, self.choices);
         let command = self.nodes[usize::from(at)].state.command(&mut pick);
-        if !pick.needed_unlimited() {
-            self.needed_choices = needed_before;
-        }
+        let needed = if pick.needed_palette() {
+            Choices::WithPalette
+        } else if pick.needed_unlimited() {
+            Choices::Unlimited
+        } else {
+            Choices::Five
+        };
+        self.needed_choices = needed.max(needed_before);
         command
     }
 

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use crdt::codec::{Decode, Encode, Reader, Writer};
-use crdt::counter::{BoundedCounter, GCounter, PnCounter};
+use crdt::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
 use crdt::dots::{Cx, DotStore};
 use crdt::flag::{DwFlag, EwFlag};
 use crdt::log::Log;
@@ -137,6 +137,7 @@ macro_rules! laws {
 
 laws! {
     g_counter: GCounter,
+    or_counter: OrCounter,
     pn_counter: PnCounter,
     ew_flag: EwFlag,
     aw_set: AwSet<u8>,
@@ -184,6 +185,7 @@ macro_rules! nested {
 
 nested! {
     deep_g_counter: GCounter,
+    deep_or_counter: OrCounter,
     deep_pn_counter: PnCounter,
     deep_bounded_counter: BoundedCounter<-3>,
     deep_ew_flag: EwFlag,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crdt::codec::{Decode, Encode, Writer, from_bytes, to_bytes};
 use crdt::context::DotRanges;
-use crdt::counter::{BoundedCounter, GCounter, NotEnoughRights, PnCounter};
+use crdt::counter::{BoundedCounter, GCounter, NotEnoughRights, OrCounter, PnCounter};
 use crdt::dots::{Changes, Cx, DotMap, DotSet, DotStore, RemovalLog};
 use crdt::log::Log;
 use crdt::map::{GMap, LwwMap, OrMap};
@@ -501,4 +501,21 @@ fn what_is_written_otherwise_than_by_its_type_is_refused() {
     };
     assert!(account(&[]) && account(&[(1, 2), (2, 1)]));
     assert!(!account(&[(1, 0)]) && !account(&[(2, 1), (1, 2)]) && !account(&[(1, 2), (1, 2)]));
+}
+
+/// With a `PnCounter`, the addition brings back its author's total, and the result is 101.
+#[test]
+fn a_removed_or_counter_keeps_only_concurrent_additions() {
+    let [mut a, mut b, mut c] = [0, 1, 2].map(|n| Replica::<OrMap<u8, OrCounter>>::new(id(n)));
+    let first = a.edit(0, |map, cx| map.update(7, cx, |count, cx| count.add(100, cx)));
+    let second = a.edit(0, |map, cx| map.update(7, cx, |count, cx| count.add(1, cx)));
+    for remover in [&mut b, &mut c] {
+        remover.apply(&first);
+        a.apply(&remover.edit(0, |map, cx| map.remove(&7, cx)));
+        assert!(remover.value().is_empty());
+        remover.apply(&second);
+    }
+    for replica in [a, b, c] {
+        assert_eq!(replica.value().get(&7).map(OrCounter::get), Some(1));
+    }
 }

@@ -19,12 +19,47 @@ pub struct Pick<'a> {
     seed: Option<u64>,
     needed_unlimited: bool,
     unique: u32,
+    palette: Palette,
+    needed_palette: bool,
+}
+
+/// The values that the ready-made commands write throughout one schedule. They have one type, so that a CRDT in
+/// any language can compare and sort them.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Palette {
+    /// Positive numbers that all differ, which show best which write has won.
+    Distinct = 0,
+    /// A few numbers, including zero.
+    Numbers = 1,
+    /// A few strings, including the empty one.
+    Strings = 2,
+    Booleans = 3,
+}
+
+impl Palette {
+    /// Replay files depend on this mapping, so it must never change.
+    pub fn of(byte: u8) -> Self {
+        match byte % 6 {
+            1 => Palette::Numbers,
+            2 => Palette::Strings,
+            3 => Palette::Booleans,
+            _ => Palette::Distinct,
+        }
+    }
 }
 
 impl<'a> Pick<'a> {
     /// Creates a source that reads from these bytes, and then yields zeros.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Pick { bytes, seed: None, needed_unlimited: false, unique: 1 }
+        Pick {
+            bytes,
+            seed: None,
+            needed_unlimited: false,
+            unique: 1,
+            palette: Palette::Distinct,
+            needed_palette: false,
+        }
     }
 
     /// Creates a source that goes on with bytes derived from these. If the last is zero, so are they.
@@ -38,6 +73,25 @@ impl<'a> Pick<'a> {
     #[doc(hidden)]
     pub fn for_edit(self, unique: u32) -> Self {
         Pick { unique, ..self }
+    }
+
+    /// Sets the result of [`palette`](Self::palette).
+    #[doc(hidden)]
+    pub fn with_palette(self, palette: Palette) -> Self {
+        Pick { palette, ..self }
+    }
+
+    /// The values to write. It uses up no choice.
+    #[doc(hidden)]
+    pub fn palette(&mut self) -> Palette {
+        self.needed_palette = self.palette != Palette::Distinct;
+        self.palette
+    }
+
+    /// Whether a source without a palette could have given another command.
+    #[doc(hidden)]
+    pub fn needed_palette(&self) -> bool {
+        self.needed_palette
     }
 
     /// Whether a source from [`new`](Self::new) could have made other choices so far.

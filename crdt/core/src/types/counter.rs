@@ -1,8 +1,9 @@
 //! Counters. [`GCounter`] only grows, [`PnCounter`] also decreases, and [`BoundedCounter`] never falls below
-//! a bound.
+//! a bound. Removing an [`OrCounter`] leaves only the concurrent additions.
 
 mod bounded;
 mod grow;
+mod observed;
 mod pos_neg;
 
 use alloc::vec::Vec;
@@ -19,6 +20,7 @@ use crate::util::sorted::SortedMap;
 
 pub use bounded::{BoundedCounter, NotEnoughRights};
 pub use grow::GCounter;
+pub use observed::OrCounter;
 pub use pos_neg::PnCounter;
 
 /// An `i128` would raise the alignment of a counter, and with it the size of each container of a document.
@@ -52,6 +54,9 @@ trait Total: Clone + Default + PartialEq + Debug {
     /// Whether the counter can be cleared.
     const IS_REMOVABLE: bool = true;
 
+    /// Whether it includes the earlier entries of its replica. Otherwise every entry counts, and there is no index.
+    const IS_RUNNING: bool = true;
+
     /// What it adds to the sum. Within 65 bits, so no sum of totals runs over.
     fn net(&self) -> i128;
 
@@ -69,6 +74,10 @@ impl<N: Total> Totals<N> {
     /// Takes entries that are sorted by dot.
     fn new(entries: Vec<(Dot, N)>) -> Self {
         let totals = Totals { entries: SortedMap::from_sorted(entries), ..Totals::default() };
+        if !N::IS_RUNNING {
+            let sum = totals.entries.values().map(N::net).sum();
+            return Totals { sum: Sum(sum), ..totals };
+        }
         let (mut sum, mut index) = (0, N::Index::default());
         for (dot, total) in totals.lasts() {
             sum += total.net();
@@ -115,15 +124,21 @@ impl<N: Total> Totals<N> {
 
     /// Inserts or removes an entry, and updates the sum.
     fn set(&mut self, dot: Dot, total: Option<N>) {
-        self.count_last(dot.replica, -1);
+        self.count_share(dot, -1);
         match total {
             Some(total) => self.entries.insert(dot, total),
             None => self.entries.remove(&dot),
         };
-        self.count_last(dot.replica, 1);
+        self.count_share(dot, 1);
     }
 
-    fn count_last(&mut self, replica: ReplicaId, sign: i128) {
+    /// Adds or subtracts the part of the sum that an entry with this dot can change.
+    fn count_share(&mut self, dot: Dot, sign: i128) {
+        if !N::IS_RUNNING {
+            self.sum.0 += sign * self.entries.get(&dot).map_or(0, N::net);
+            return;
+        }
+        let replica = dot.replica;
         if let Some((_, total)) =
             self.entries.range(Dot::new(replica, 0)..=Dot::new(replica, u64::MAX)).next_back()
         {

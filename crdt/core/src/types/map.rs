@@ -16,6 +16,10 @@
 //! - A key that holds a [`BoundedCounter`](crate::counter::BoundedCounter) is not removed, because other
 //!   replicas may be using their rights.
 //!
+//! A `GCounter` or `PnCounter` holds one running total for each replica, so an addition that is concurrent with the
+//! removal brings back its author's whole total. With an [`OrCounter`](crate::counter::OrCounter), only that
+//! addition remains.
+//!
 //! These types do not nest:
 //!
 //! | Type | Reason | Alternative |

@@ -9,6 +9,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::OnceLock;
 
+use crdt::testkit::semantics::Palette;
 use crdt::testkit::{Pick, reach};
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -131,9 +132,11 @@ impl Call {
     }
 
     fn standard_command(&self) -> Option<String> {
-        let [choices, unique, view] = self.args.each_ref().map(|arg| arg.as_ref().map(Json::text));
+        let [choices, values, view] = self.args.each_ref().map(|arg| arg.as_ref().map(Json::text));
         let choices = serde_json::from_str(choices?).ok()?;
-        Some(standard::command(&mut Pick::unlimited(&choices).for_edit(unique?.parse().ok()?), view))
+        let (unique, palette) = serde_json::from_str(values?).ok()?;
+        let mut pick = Pick::unlimited(&choices).for_edit(unique).with_palette(Palette::of(palette));
+        Some(standard::command(&mut pick, view))
     }
 
     fn request(&self) -> String {

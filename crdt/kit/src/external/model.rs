@@ -80,7 +80,8 @@ fn command(state: &Value, pick: &mut Pick<'_>) -> Value {
     if has("command") {
         return call("command", &[state, &choices]);
     }
-    call(STANDARD_COMMAND, &[&choices, &Value::of(pick.unique()), &call("view", &[state])])
+    let values = Value::of(json!([pick.unique(), pick.palette() as u8]));
+    call(STANDARD_COMMAND, &[&choices, &values, &call("view", &[state])])
 }
 
 /// A failure to describe a state must not replace the failure that is being drawn.

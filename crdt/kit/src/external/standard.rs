@@ -3,7 +3,9 @@
 use std::sync::OnceLock;
 
 use crdt::testkit::Pick;
-use crdt::testkit::semantics::{Action, ListCommand, MapCommand, Semantics, SetCommand, Shown, TextCommand};
+use crdt::testkit::semantics::{
+    Action, ListCommand, MapCommand, Palette, Semantics, SetCommand, Shown, TextCommand,
+};
 use serde_json::{Value, json};
 
 use super::json::{canonical, printable};
@@ -23,8 +25,19 @@ fn selected() -> Semantics {
 /// Chooses a command for a type that has no `command` of its own. Only lists and texts need the view.
 pub(super) fn command(pick: &mut Pick<'_>, view: Option<&str>) -> String {
     let len = || if let Some(Shown::Sequence(items)) = view.map(shown) { items.len() } else { 0 };
-    let element = |index: u8| char::from(b'a' + index);
+    let palette = pick.palette();
+    let element = |index: u8| match (palette, index) {
+        (Palette::Strings, 0) => String::new(),
+        _ => char::from(b'a' + index).to_string(),
+    };
+    let value = |number: u32| match palette {
+        Palette::Distinct | Palette::Numbers => json!(number),
+        Palette::Strings => json!(element(number as u8)),
+        Palette::Booleans => json!(number == 1),
+    };
     let command = match selected() {
+        Semantics::Counter if palette == Palette::Numbers => json!(pick.one_of(&[1, -1, 0])),
+        Semantics::GrowOnlyCounter if palette == Palette::Numbers => json!(pick.one_of(&[1, 0])),
         Semantics::Counter => json!(pick.one_of(&[1, -1, 2, -3, 5])),
         Semantics::GrowOnlyCounter => json!(pick.one_of(&[1, 2, 5])),
         Semantics::GrowOnlySet => json!(["add", element(pick.below(8) as u8)]),
@@ -33,7 +46,7 @@ pub(super) fn command(pick: &mut Pick<'_>, view: Option<&str>) -> String {
             SetCommand::Remove(index) => json!(["remove", element(index)]),
         },
         Semantics::Map => match MapCommand::pick(pick) {
-            MapCommand::Set(key, value) => json!(["set", element(key), value]),
+            MapCommand::Set(key, number) => json!(["set", element(key), value(number)]),
             MapCommand::Remove(key) => json!(["remove", element(key)]),
         },
         Semantics::List => match ListCommand::pick(pick, len()) {
@@ -44,6 +57,7 @@ pub(super) fn command(pick: &mut Pick<'_>, view: Option<&str>) -> String {
             TextCommand::Insert(at, text) => json!(["insert", at, text]),
             TextCommand::Delete(at, count) => json!(["delete", at, count]),
         },
+        _ if palette != Palette::Distinct => value(pick.below(3) as u32),
         // Values that are sometimes smaller than earlier ones expose a register that keeps the greatest.
         _ => json!(pick.unique() + if pick.flip() { 0 } else { 100_000 }),
     };

@@ -293,3 +293,22 @@ fn the_programs_end_quietly_on_a_closed_pipe() {
         assert_eq!((code, err.as_str()), (status, ""), "{args}");
     }
 }
+
+/// The ready-made commands used to write only positive numbers that all differed.
+#[test]
+fn faults_with_repeated_empty_zero_and_false_values_are_found() {
+    if !has_python() {
+        return;
+    }
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/values.py");
+    let (status, out, err) = run(&mut User::new().external("--schedules 200", &adapter_for(file, "Prefs")));
+    assert_eq!(status, 0, "{out}{err}");
+    for class in ["KeepsTheStampOfAnEqualValue", "HidesZero", "HidesEmpty", "HidesFalse"] {
+        let user = User::new();
+        for expected in ["law broken", "an earlier run has saved this failure"] {
+            let (status, out, err) = run(&mut user.external("--threads 1", &adapter_for(file, class)));
+            assert_eq!(status, 1, "{class}: {out}{err}");
+            assert!(out.contains(expected), "{class}: {out}");
+        }
+    }
+}

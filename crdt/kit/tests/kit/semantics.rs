@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crdt::counter::PnCounter;
-use crdt::map::LwwMap;
+use crdt::counter::{OrCounter, PnCounter};
+use crdt::map::{LwwMap, OrMap};
 use crdt::register::{LwwRegister, MaxRegister, MvRegister};
 use crdt::replica::Replica;
 use crdt::set::{AwSet, GSet, RwSet, TwoPhaseSet};
@@ -189,6 +189,7 @@ fn correct_types_pass() {
 }
 
 crdt::fuzz_crdt!(one_word_selects_a_specification: Count, counter, steps(10));
+crdt::fuzz_crdt!(removed_counters_keep_concurrent_additions: Replica<OrMap<u8, OrCounter>>, deltas, ops, codec, spec);
 
 #[test]
 fn lost_increments_are_reported() {
@@ -214,4 +215,21 @@ fn the_wrong_rule_for_conflicts_is_reported() {
 fn misplaced_and_interleaved_elements_are_reported() {
     rejects(Kit::<Fractions<true>>::new().list(), "but was before it at edit 2");
     rejects(Kit::<Fractions<false>>::new().list(), "concurrent runs are interleaved");
+}
+
+model!(ZeroRemoves(LwwMap<u8, u32>): MapCommand = MapCommand::pick, |map, command, cx| match command {
+    MapCommand::Remove(key) | MapCommand::Set(key, 0) => _ = map.remove(&key, cx),
+    MapCommand::Set(key, value) => map.put(key, value, cx),
+}, BTreeMap<u8, u32> = |map| map.iter().map(|(key, value)| (*key, *value)).collect());
+
+#[test]
+fn a_lost_zero_is_found_but_older_replays_write_none() {
+    let kit = Kit::<ZeroRemoves>::new().map();
+    let replay = kit.run(1, 200).failure.unwrap().replay();
+    assert!(kit.replay(&replay).is_err());
+
+    let steps = replay.strip_prefix("crdt-fuzz/1++ ").unwrap();
+    for version in ["crdt-fuzz/1", "crdt-fuzz/1+"] {
+        assert!(kit.replay(&format!("{version} {steps}")).is_ok(), "{version}");
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crdt_core::counter::{BoundedCounter, GCounter, PnCounter};
+use crdt_core::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
 use crdt_core::flag::{DwFlag, EwFlag};
 use crdt_core::log::Log;
 use crdt_core::map::{GMap, LwwMap, OrMap};
@@ -91,6 +91,15 @@ fn sum(history: &Edits<'_>, amount: impl Fn(u8) -> i64) -> i64 {
 impl Specified for PnCounter {
     fn spec(history: &Edits<'_>) -> i64 {
         sum(history, |n| i64::from(n % 4) - 2)
+    }
+}
+
+impl Specified for OrCounter {
+    /// The sum of the additions that no clear has seen.
+    fn spec(history: &Edits<'_>) -> i64 {
+        let (clears, adds): (Vec<_>, Vec<_>) = history.events().partition(|event| is_clear(what(event)));
+        let kept = adds.into_iter().filter(|add| !clears.iter().any(|clear| clear.saw(add)));
+        kept.map(|add| i64::from(what(add) % 4) - 2).sum()
     }
 }
 

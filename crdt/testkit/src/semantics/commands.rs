@@ -1,9 +1,11 @@
 //! The commands of the ready-made specifications.
 
-use crdt_core::testkit::Pick;
+use crdt_core::testkit::{Palette, Pick};
 
 /// How many elements or keys the commands choose from. With few of them, edits often collide.
 const KEYS: usize = 3;
+/// How many values the commands choose from, in a schedule that repeats them.
+const VALUES: usize = 3;
 /// The most characters that one command inserts.
 const RUN: usize = 3;
 
@@ -34,11 +36,18 @@ pub enum MapCommand<K = u8, V = u32> {
 }
 
 impl MapCommand {
-    /// Chooses a command for one of three keys. No two edits write the same value.
+    /// Chooses a command for one of three keys. In about half of the schedules, no two edits write the same value.
+    /// In the others, the values are 0, 1 and 2.
     pub fn pick(pick: &mut Pick<'_>) -> Self {
         let removes = pick.below(3) == 1;
         let key = pick.below(KEYS) as u8;
-        if removes { MapCommand::Remove(key) } else { MapCommand::Set(key, pick.unique()) }
+        if removes {
+            return MapCommand::Remove(key);
+        }
+        match pick.palette() {
+            Palette::Distinct => MapCommand::Set(key, pick.unique()),
+            _ => MapCommand::Set(key, pick.below(VALUES) as u32),
+        }
     }
 }
 
@@ -52,12 +61,20 @@ pub enum ListCommand<E = u32> {
 }
 
 impl ListCommand {
-    /// Chooses a command for a list of `len` elements.
+    /// Chooses a command for a list of `len` elements. In some schedules, one element is zero.
     pub fn pick(pick: &mut Pick<'_>, len: usize) -> Self {
+        let element = match pick.palette() {
+            Palette::Distinct => pick.unique(),
+            _ => pick.unique() - 1,
+        };
+        Self::pick_with(pick, len, element)
+    }
+
+    fn pick_with(pick: &mut Pick<'_>, len: usize, element: u32) -> Self {
         match pick.below(4) {
             1 if len > 0 => ListCommand::Delete(pick.below(len)),
-            2 => ListCommand::Insert(len, pick.unique()),
-            _ => ListCommand::Insert(pick.below(len + 1), pick.unique()),
+            2 => ListCommand::Insert(len, element),
+            _ => ListCommand::Insert(pick.below(len + 1), element),
         }
     }
 }
@@ -73,14 +90,17 @@ pub enum TextCommand {
 
 impl TextCommand {
     /// Chooses a command for a text of `len` characters. The third character of an insertion is an emoji, which exposes a
-    /// type that counts bytes or UTF-16 code units.
+    /// type that counts bytes or UTF-16 code units. A few insertions are empty.
     pub fn pick(pick: &mut Pick<'_>, len: usize) -> Self {
-        match ListCommand::pick(pick, len) {
+        match ListCommand::pick_with(pick, len, pick.unique()) {
             ListCommand::Delete(at) => TextCommand::Delete(at, 1 + pick.below(RUN.min(len - at))),
             ListCommand::Insert(at, unique) => {
                 let first = RUN * (unique as usize - 1);
                 // Zero selects two characters, which is the shortest run that can be interleaved.
                 let count = 1 + (1 + pick.below(RUN)) % RUN;
+                if pick.palette() == Palette::Strings && pick.below(4) == 1 {
+                    return TextCommand::Insert(at, String::new());
+                }
                 TextCommand::Insert(at, (first..first + count).map(character).collect())
             }
         }

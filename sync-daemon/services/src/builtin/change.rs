@@ -79,10 +79,13 @@ fn edit_store(
     let member = || member(shape, word);
     match (value, change) {
         (AnyStore::PnCounter(n), Change::Add) => n.add(number(word)?, cx),
+        (AnyStore::OrCounter(n), Change::Add) => n.add(number(word)?, cx),
         (AnyStore::GCounter(n), Change::Add) => {
             n.add(u64::try_from(number(word)?).map_err(|_| GROW_ONLY)?, cx)
         }
-        (AnyStore::PnCounter(_) | AnyStore::GCounter(_), Change::Remove) => return Err(NOT_A_SET.into()),
+        (AnyStore::PnCounter(_) | AnyStore::OrCounter(_) | AnyStore::GCounter(_), Change::Remove) => {
+            return Err(NOT_A_SET.into());
+        }
         (AnyStore::BoundedCounter(..), _) => return Err(BOUNDED.into()),
         (AnyStore::AwSet(set), Change::Add) => set.insert(member()?, cx),
         (AnyStore::AwSet(set), Change::Remove) => _ = set.remove(&member()?, cx),

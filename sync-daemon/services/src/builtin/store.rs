@@ -3,7 +3,7 @@
 use crdt::Dot;
 use crdt::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crdt::context::{CausalContext, DotRanges};
-use crdt::counter::{BoundedCounter, GCounter, PnCounter};
+use crdt::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
 use crdt::dots::{Changes, Cx, DotStore};
 use crdt::flag::{DwFlag, EwFlag};
 use crdt::log::Log;
@@ -131,6 +131,7 @@ macro_rules! any_store {
 
 any_store! {
     GCounter: GCounter [],
+    OrCounter: OrCounter [],
     PnCounter: PnCounter [],
     EwFlag: EwFlag [],
     DwFlag: DwFlag [],

@@ -1,7 +1,7 @@
 //! The dynamic types must agree with the real ones.
 
 use crdt::codec::{Decode, Encode};
-use crdt::counter::{BoundedCounter, GCounter, PnCounter};
+use crdt::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
 use crdt::dots::{Cx, DotStore};
 use crdt::flag::{DwFlag, EwFlag};
 use crdt::log::Log;
@@ -60,6 +60,7 @@ fn word(i: u64) -> String {
 fn every_state_based_type_is_shown_as_its_app_sees_it() {
     state(|n: &mut GCounter, i, cx| n.add(i + 1, cx));
     state(|n: &mut PnCounter, i, cx| n.add(5 - i as i64, cx));
+    state(|n: &mut OrCounter, i, cx| n.add(5 - i as i64, cx));
     state(|n: &mut BoundedCounter<-4>, i, cx| if i % 2 == 0 { n.add(3, cx) } else { _ = n.take(2, cx) });
     state(|flag: &mut EwFlag, _, cx| flag.enable(cx));
     state(|flag: &mut DwFlag, i, cx| if i % 2 == 0 { flag.enable(cx) } else { flag.disable(cx) });

@@ -17,6 +17,8 @@ use super::{Total, Totals};
 /// It works like a [`GCounter`](crate::counter::GCounter), but keeps two totals per replica: one for
 /// increments and one for decrements. Adding takes `O(log replicas)` time and reading takes `O(1)`.
 ///
+/// If only concurrent additions should outlast a removal, use an [`OrCounter`](crate::counter::OrCounter).
+///
 /// Source: Shapiro and others, 2011.
 ///
 /// ```

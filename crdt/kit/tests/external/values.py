@@ -1,0 +1,50 @@
+"""A correct map, and maps that go wrong only for repeated, empty, zero or false values."""
+
+
+class Prefs:
+    spec = "map"
+
+    def __init__(self, replica):
+        self.me = replica
+        self.clock = 0
+        self.entries = {}
+
+    def edit(self, now, command):
+        self.clock += 1
+        self.entries[command[1]] = (self.clock, self.me), list(command[2:])
+
+    def merge(self, other):
+        self.clock = max(self.clock, other.clock)
+        for key, theirs in other.entries.items():
+            if key not in self.entries or self.prefers(theirs, self.entries[key]):
+                self.entries[key] = theirs
+
+    def prefers(self, theirs, mine):
+        return theirs[0] > mine[0]
+
+    def shows(self, value):
+        return True
+
+    def view(self):
+        return {key: held[0] for key, (_, held) in self.entries.items() if held and self.shows(held[0])}
+
+
+class KeepsTheStampOfAnEqualValue(Prefs):
+    def prefers(self, theirs, mine):
+        is_equal = mine[1] and mine[1] == theirs[1]
+        return not is_equal and super().prefers(theirs, mine)
+
+
+class HidesZero(Prefs):
+    def shows(self, value):
+        return repr(value) != "0"
+
+
+class HidesEmpty(Prefs):
+    def shows(self, value):
+        return value != ""
+
+
+class HidesFalse(Prefs):
+    def shows(self, value):
+        return value is not False
