@@ -34,7 +34,7 @@ pub enum Purpose {
     InitialType = 0xa5,
     /// The serde default of a field, from which an update continues.
     Default = 0xa6,
-    /// The undo of a reset, or of another such undo.
+    /// The undo of a reset, of another such undo, or of the deletion of a text or counter.
     Reversal = 0xa7,
     /// The first content of a rich text.
     InitialBlocks = 0xa8,

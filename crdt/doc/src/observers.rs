@@ -122,6 +122,9 @@ impl Observers {
     #[inline]
     pub(crate) fn commit_transaction(&mut self, state: &mut State, origin: &str, now_ms: u64) {
         if let Some(recorder) = self.end_transaction(now_ms) {
+            if let Some(log) = &mut self.undo_log {
+                log.seal(state.next_event(0));
+            }
             // Most transactions have no label.
             let label = if origin.is_empty() { Default::default() } else { origin.into() };
             self.notify(state, Origin::Local(label), &recorder);

@@ -3,9 +3,12 @@
 //! While a transaction runs, each edit records its inverse (`inverse.rs`, and `reformat.rs` for marks). Content that an
 //! undo restores gets new ids, so `ids.rs` maps the ids in older inverses to the current ones. `shared.rs` finds
 //! the records that a step has to leave alone, and `removed_fields.rs` the fields. `conversions.rs` moves inverses between
-//! steps, and `api/undo.rs` runs them.
+//! steps, and `draft.rs` between documents. `field.rs` has the texts and counters of deleted records.
+//! `api/undo.rs` runs the inverses.
 
 mod conversions;
+mod draft;
+pub(crate) mod field;
 pub(crate) mod ids;
 pub(crate) mod inverse;
 pub(crate) mod reformat;
@@ -13,6 +16,8 @@ pub(crate) mod removed_fields;
 pub(crate) mod shared;
 
 use std::sync::Arc;
+
+use crdt_core::{Dot, ReplicaId};
 
 use crate::backlog::Backlog;
 use ids::IdMap;
@@ -58,11 +63,13 @@ pub(crate) struct Step {
     inverses: Inverses,
     first_ms: u64,
     last_ms: u64,
+    /// An event of the step, if it was made in a draft. Such a step joins no other.
+    draft_event: Option<Dot>,
 }
 
 impl Step {
     pub(crate) fn new(inverses: Inverses, now_ms: u64) -> Self {
-        Step { inverses, first_ms: now_ms, last_ms: now_ms }
+        Step { inverses, first_ms: now_ms, last_ms: now_ms, draft_event: None }
     }
 
     pub(crate) fn inverses(&self) -> &[Inverse] {
@@ -84,12 +91,12 @@ impl Step {
 impl UndoOptions {
     /// Whether a step follows another one so soon that the two are one.
     pub(crate) fn continues(&self, step: &Step, next: &Step) -> bool {
-        self.joins(step, next.first_ms)
+        next.draft_event.is_none() && self.joins(step, next.first_ms)
     }
 
     /// Whether a new edit belongs to the same step.
     fn joins(&self, step: &Step, now_ms: u64) -> bool {
-        now_ms.saturating_sub(step.last_ms) <= self.capture_timeout_ms
+        step.draft_event.is_none() && now_ms.saturating_sub(step.last_ms) <= self.capture_timeout_ms
     }
 }
 
@@ -100,11 +107,13 @@ pub(crate) struct UndoLog {
     steps: Backlog<Step>,
     /// The manager's mapping, through which cursors follow restored content.
     ids: Arc<IdMap>,
+    /// The author of the document of which this one is a draft.
+    draft_of: Option<ReplicaId>,
 }
 
 impl UndoLog {
     pub(crate) fn new(options: UndoOptions, ids: Arc<IdMap>) -> Self {
-        UndoLog { options, steps: Backlog::default(), ids }
+        UndoLog { options, steps: Backlog::default(), ids, draft_of: None }
     }
 
     /// Removes and returns the steps, oldest first.
@@ -158,6 +167,6 @@ impl UndoLog {
             }
             steps.drain(..steps.len().saturating_sub(options.max_steps));
         });
-        UndoLog { options, steps, ids: Arc::clone(&self.ids) }
+        UndoLog { options, steps, ids: Arc::clone(&self.ids), draft_of: self.draft_of }
     }
 }

@@ -207,7 +207,7 @@ fn cursors_inside_a_restored_element_or_key_return_where_it_was_restored() {
         me.undo();
         assert_eq!(positions(&me.doc, &cursors), before);
         me.sync(&mut you);
-        assert_eq!(positions(&you.doc, &cursors), vec![None; cursors.len()]);
+        assert_eq!(positions(&you.doc, &cursors), before);
     }
 }
 

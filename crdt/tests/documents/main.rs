@@ -39,6 +39,8 @@ mod text_model;
 mod tombstones;
 mod transactions;
 mod trees;
+mod undo_drafts;
+mod undo_records;
 mod undo_with_others;
 mod update;
 mod utf16;

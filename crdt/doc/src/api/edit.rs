@@ -17,6 +17,7 @@
 //! | `derived.rs` | how events that several replicas share join a transaction |
 //! | `withdrawal.rs` | how initial content gives way to other content |
 //! | `reset.rs` | what resetting a counter writes |
+//! | `restored.rs` | how an undo restores a text or counter of a deleted record |
 //! | `revert.rs` | what an undo writes in a container that others may have edited too |
 //! | `unused.rs` | the shortcuts for keys that were never used |
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
@@ -33,6 +34,7 @@ mod list;
 mod map;
 mod marks;
 mod reset;
+mod restored;
 mod revert;
 mod text;
 mod tree;

@@ -11,7 +11,8 @@ use super::doc::Doc;
 use super::edit::{ListMut, Place, Priority, Restored, Spot, TreeMut, Tx};
 use crate::change::Origin;
 use crate::state::container::Container;
-use crate::state::path::{ContainerType, Path};
+use crate::state::path::{ContainerType, Key, Path};
+use crate::undo::field::merges_with_itself;
 use crate::undo::ids::IdMap;
 use crate::undo::inverse::{ElementContent, Inverse};
 use crate::undo::removed_fields::drop_removed_fields;
@@ -170,6 +171,9 @@ impl UndoManager {
         let log = doc.observers_mut().undo_log_mut();
         for step in log.map(UndoLog::take_steps).unwrap_or_default() {
             self.undone.clear();
+            if let Some(author) = step.draft_author() {
+                Arc::make_mut(&mut self.ids).note_author(author);
+            }
             let options = &self.options;
             let joins = |last: &&mut Step| !self.stopped && options.continues(last, &step);
             match self.done.last_mut().filter(joins) {
@@ -267,7 +271,8 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
         Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
             let Some(Container::Counter(counter)) = place.container() else { return };
-            if counter.get() == 0 && counter.is_only_by(place.state().author()) {
+            let is_own = counter.by_replica().all(|(author, _)| ids.authors().contains(&author));
+            if counter.get() == 0 && is_own {
                 place.clear();
             }
         }),
@@ -292,9 +297,13 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             with_place(tx, &path, ids, |mut place| place.retract(event));
         }
         Inverse::RestoreKey { path, generation, is_own, content } => {
+            let is_deleted = matches!(tx.doc().state().container(path.keys()),
+                Some(Container::Generation(register)) if register.get() == Some(&generation.deleted()));
+            let may_meet_others = is_deleted && (note_rival(tx, &path, ids) || !is_own);
             let restored = match (content.is_empty(), is_own) {
                 _ if ids.is_rebase() => Restored::Shared,
                 (true, _) => Restored::Nothing,
+                _ if may_meet_others && merges_with_itself(&content) => Restored::Mergeable,
                 (false, true) => Restored::Own,
                 (false, false) => Restored::Shared,
             };
@@ -307,6 +316,7 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
                 content.into_iter().for_each(|inverse| run(tx, inverse, ids));
             }
         }
+        Inverse::RestoreField(field) => tx.place(&ids.path(&field.path)).restore_field(*field, ids),
         Inverse::Existence { path, edit } => with_place(tx, &path, ids, |place| edit.run(place)),
         Inverse::RemoveElement { list, element } => {
             let element = ids.element(element);
@@ -348,7 +358,16 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
     }
 }
 
-/// Puts a removed element back at its place. It keeps its id, unless its list is a copy or it is a text.
+/// Records and returns whether another replica has written the tombstone or generation register at a path.
+fn note_rival(tx: &Tx<'_>, tombstone: &Path, ids: &mut IdMap) -> bool {
+    let has_rival = tx.doc().state().is_shared(&ids.path(tombstone), ids.authors());
+    if has_rival {
+        ids.restoration().note_rival();
+    }
+    has_rival
+}
+
+/// Puts a removed element back at its place. It keeps its id, unless its list is a copy.
 fn restore_element(
     tx: &mut Tx<'_>,
     list: &Path,
@@ -358,15 +377,18 @@ fn restore_element(
 ) {
     let (current, slot) = (ids.element(element), ids.character(slot));
     let spot = Spot::Again { slot, left: left.map(|left| ids.character(left)) };
-    // The characters that two replicas restore in one text would mix.
-    let may_revive = !ids.is_rebase() && holds != ElementContent::Container(ContainerType::Text);
+    note_rival(tx, &list.child(Key::item(element, ContainerType::Deleted)), ids);
+    let is_text = holds == ElementContent::Container(ContainerType::Text);
     let (mut placeholder, mut copy) = (None, None);
     with_list(tx, list, ids, |mut list| {
         let order = list.0.state().texts().get(&list.0.path());
-        if !may_revive || order.is_none_or(|order| order.place_of(slot).is_none()) {
+        // Another replica's undo may have restored a text as a new element.
+        let copies = order.filter(|_| is_text).map(|order| order.with_copies(slot)).unwrap_or_default();
+        let is_copied = copies.iter().any(|copy| ids.is_of_others(*copy) && list.has(*copy));
+        if ids.is_rebase() || order.is_none_or(|order| order.place_of(slot).is_none()) {
             placeholder = Some(list.insert_at(spot, holds));
             copy = placeholder.zip(Some(list.0.path().clone()));
-        } else if !list.has(current) {
+        } else if !list.has(current) && !is_copied {
             placeholder = Some(list.revive(current, spot, holds));
         }
     });

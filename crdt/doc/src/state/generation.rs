@@ -35,7 +35,7 @@ pub(crate) struct Generation {
 struct Id {
     /// The timestamp and author of the last replacement.
     replacement: Option<(Hlc, ReplicaId)>,
-    /// The number of deletions since then.
+    /// The number of deletions since then. An undo may [skip](Generation::for_content) many.
     deletions: u64,
 }
 
@@ -50,6 +50,13 @@ impl Generation {
     /// The generation that a deletion starts.
     pub(crate) fn deleted(self) -> Generation {
         Generation::new(Id { deletions: self.id.deletions.saturating_add(1), ..self.id })
+    }
+
+    /// The generation in which replicas restore content with this size and hash. Larger content gets a later one.
+    pub(crate) fn for_content(self, size: u64, hash: u64) -> Generation {
+        let skipped = ((size.min(u16::MAX.into()) + 1) << 32) | (hash >> 32);
+        let deletions = self.id.deletions.checked_add(skipped);
+        deletions.map_or(self, |deletions| Generation::new(Id { deletions, ..self.id }))
     }
 
     /// The generation that a replacement starts. It follows this one even if the author's clock is behind.

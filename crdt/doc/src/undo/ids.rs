@@ -8,6 +8,7 @@ use crdt_core::context::DotRanges;
 use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId, Span};
 
+use super::field::Restoration;
 use super::inverse::{Inverse, Inverses};
 use crate::state::State;
 use crate::state::authorship::is_foreign;
@@ -41,6 +42,8 @@ pub(crate) struct IdMap {
     subtractions: DotRanges,
     /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
     is_rebase: bool,
+    /// The state of the running step.
+    restoration: Restoration,
 }
 
 /// Who has deleted an element that was restored under its own id.
@@ -130,6 +133,10 @@ impl IdMap {
         self.subtractions.insert(event);
     }
 
+    pub(crate) fn restoration(&mut self) -> &mut Restoration {
+        &mut self.restoration
+    }
+
     pub(crate) fn is_rebase(&self) -> bool {
         self.is_rebase
     }
@@ -186,12 +193,14 @@ impl IdMap {
     /// Records what an undo or a redo has deleted, given the inverses of its edits.
     pub(crate) fn note_undone(&mut self, inverses: &Inverses) {
         self.note_deletions(&inverses.all);
+        self.restoration = Restoration::default();
     }
 
     fn note_deletions(&mut self, inverses: &[Inverse]) {
         for inverse in inverses {
             match inverse {
                 Inverse::All(all) | Inverse::RestoreKey { content: all, .. } => self.note_deletions(all),
+                Inverse::RestoreField(field) => self.note_deletions(&field.content),
                 Inverse::Insert { first, text, .. } => {
                     let (after, len) = (first.seq - 1, text.chars().count() as u64);
                     self.deleted_by_undo.insert_span(Span { replica: first.replica, after, to: after + len });

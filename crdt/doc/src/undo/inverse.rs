@@ -6,6 +6,7 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc, Span};
 use smol_str::SmolStr;
 
+use super::field::Field;
 use super::reformat::Reformat;
 use crate::state::State;
 use crate::state::authorship::is_foreign;
@@ -53,6 +54,8 @@ pub(crate) enum Inverse {
     /// Gives a key the value that it had in a generation. The path leads to the key's generation register.
     /// `is_own` says that no other replica has written a part of that value.
     RestoreKey { path: Path, generation: Generation, is_own: bool, content: Vec<Inverse> },
+    /// Restores a text or counter of a key or list element that has just been restored.
+    RestoreField(Box<Field>),
     /// Keeps an empty container, or deletes an element.
     Existence { path: Path, edit: Existence },
     /// Removes an element from a list.
@@ -157,7 +160,7 @@ impl Inverse {
     /// The inverse that puts the value of `name` in the map at `map` back under its key.
     pub(crate) fn restore_key(state: &State, map: &Path, name: &Name) -> Option<Inverse> {
         let mut content = Vec::new();
-        Key::all_named(name).for_each(|key| restore_into(state, &map.child(key), &mut content));
+        Key::all_named(name).for_each(|key| restore_in_record(state, &map.child(key), &mut content));
         let path = map.child(Key::generation_of(name.as_str()?));
         let is_own = !state.any_event_under(map, name, &|event| is_foreign(event, &[state.author()]));
         Some(Inverse::RestoreKey { path, generation: name.generation(), is_own, content })
@@ -189,6 +192,7 @@ impl Inverse {
             }
             MoveBack { list, .. } => Some((list, None)),
             Stand { tree, node, .. } | RestoreNode { tree, node, .. } => Some((tree, Some(*node))),
+            RestoreField(field) => Some((&field.path, None)),
             All(_) => None,
         }
     }
@@ -240,7 +244,7 @@ impl Inverse {
     /// The inverse that restores all visible content at a path and below it; `None` if there is none.
     pub(crate) fn restore(state: &State, path: &Path) -> Option<Inverse> {
         let mut all = Vec::new();
-        restore_into(state, path, &mut all);
+        restore_into(state, path, false, &mut all);
         (!all.is_empty()).then_some(Inverse::All(all))
     }
 
@@ -268,7 +272,22 @@ impl Inverse {
     }
 }
 
-fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
+/// Like [`restore_into`], for a part of a key or list element that is removed as a whole.
+fn restore_in_record(state: &State, path: &Path, all: &mut Vec<Inverse>) {
+    let start = all.len();
+    restore_into(state, path, true, all);
+    let is_field = path.parent().is_some_and(|(_, key)| is_field(key));
+    if is_field && all.len() > start {
+        let content = all.split_off(start);
+        all.push(Field::inverse(state, path, content));
+    }
+}
+
+fn is_field(key: &Key) -> bool {
+    matches!(key.ty, ContainerType::Text | ContainerType::Counter)
+}
+
+fn restore_into(state: &State, path: &Path, is_in_record: bool, all: &mut Vec<Inverse>) {
     let Some((above, key)) = path.parent() else { return };
     if state.is_kept_text(path) {
         all.push(Existence::Keep.at(path.clone()));
@@ -289,10 +308,18 @@ fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
         (ContainerType::Map, _) => {
             let keys = state.keys_below(path);
             for keys in keys.chunk_by(|a, b| a.name == b.name) {
-                if keys.iter().any(|key| would_double(state, &path.child(key.clone()))) {
+                let mut unguarded = keys.iter().filter(|key| !is_in_record || !is_field(key));
+                if unguarded.any(|key| would_double(state, &path.child(key.clone()))) {
                     all.extend(Inverse::restore_key(state, path, &keys[0].name));
-                } else {
-                    keys.iter().for_each(|key| restore_into(state, &path.child(key.clone()), all));
+                    continue;
+                }
+                for key in keys {
+                    let child = path.child(key.clone());
+                    if is_in_record {
+                        restore_in_record(state, &child, all);
+                    } else {
+                        restore_into(state, &child, false, all);
+                    }
                 }
             }
         }
@@ -301,7 +328,7 @@ fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
             for node in tree.all() {
                 let at = tree.spot(node);
                 all.push(Inverse::RestoreNode { tree: path.clone(), node, at });
-                restore_into(state, &path.child(Key::item(node, ContainerType::Map)), all);
+                restore_into(state, &path.child(Key::item(node, ContainerType::Map)), is_in_record, all);
             }
             let removed = tree.trash().map(|node| Inverse::Stand { tree: path.clone(), node, at: None });
             all.extend(removed);
@@ -378,7 +405,7 @@ fn restore_element_into(state: &State, list: &Path, element: Dot, all: &mut Vec<
     let plain = matches!(holds, ElementContent::Plain(_));
     all.push(Inverse::RestoreElement { list: list.clone(), element, slot, left, holds });
     for key in Key::all_named(&name).filter(|key| !plain || key.ty != ContainerType::Register) {
-        restore_into(state, &list.child(key), all);
+        restore_in_record(state, &list.child(key), all);
     }
 }
 

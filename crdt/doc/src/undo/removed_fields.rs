@@ -1,7 +1,6 @@
 //! Keeps an undo from restoring the fields of a record that others have removed in the meantime.
 
 use crdt_core::context::DotRanges;
-use crdt_core::dots::DotStore;
 use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
 
@@ -47,23 +46,40 @@ fn retain(inverses: &mut Vec<Inverse>, removed: &DotRanges) {
     });
 }
 
+/// Whether the author of `remover` has given the key of a field another value, of any type or generation.
+fn has_successor(state: &State, field: &Path, remover: Dot) -> bool {
+    let Some((map, key)) = field.parent() else { return false };
+    let map = Path::from(map);
+    let name = state.current_name(&map, key.name.as_str().unwrap_or_default());
+    state.any_event_under(&map, &name, &|event| event.replica == remover.replica)
+        || name.generation() > key.name.generation()
+}
+
 /// The fields that another replica has removed while it kept another field of their map. Otherwise it may have removed
 /// the whole record, which the undo restores.
 fn removed_alone(fields: &SortedMap<Dot, &Path>, state: &State, own: &[ReplicaId]) -> DotRanges {
     let (all, log): (DotRanges, _) = (fields.keys().copied().collect(), state.removals());
     let mut removers = SortedMap::new();
-    for (by, ended) in log.iter().filter(|(by, _)| is_foreign(*by, own) && !log.removed().contains(*by)) {
-        for field in ended.meet(&all).iter_ranges().flat_map(Span::dots) {
-            let mut is_overwritten = false;
-            if let Some(register) = fields.get(&field).and_then(|path| state.container(path.keys())) {
-                register.for_each_dot(&mut |event| is_overwritten |= event == by);
-            }
-            removers.extend((!is_overwritten).then_some((field, by)));
+    let mut gone = DotRanges::default();
+    for (by, ended) in log.iter().filter(|(by, _)| is_foreign(*by, own)) {
+        // A write, or the generation that precedes a replacement, may have been removed in its turn.
+        let previous = Dot::new(by.replica, by.seq.saturating_sub(1).max(1));
+        let was_generation = log.removed().contains(previous) && !all.contains(previous);
+        let may_be_write = log.removed().contains(by) || was_generation;
+        let ended: Vec<Dot> = ended.meet(&all).iter_ranges().flat_map(Span::dots).collect();
+        for field in &ended {
+            gone.insert(*field);
+        }
+        if let [field] = ended[..]
+            && !may_be_write
+            && fields.get(&field).is_some_and(|path| !has_successor(state, path, by))
+        {
+            removers.insert(field, by);
         }
     }
     let map_of = |field: &Dot| fields.get(field).and_then(|path| path.parent()).map(|(map, _)| map);
     let mut kept = SortedMap::<Option<&[Key]>, Vec<Dot>>::new();
-    for field in fields.keys().filter(|field| !removers.is_empty() && !removers.contains_key(*field)) {
+    for field in fields.keys().filter(|field| !removers.is_empty() && !gone.contains(**field)) {
         kept.entry(map_of(field)).or_default().push(*field);
     }
     let has_kept_another = |(field, by): &(&Dot, &Dot)| {

@@ -35,19 +35,28 @@ impl SharedRecords {
             let is_deliberate = matches!(inverse, Inverse::Stand { node, .. }
                 if direction == Direction::Redo || ids.is_of_others(*node));
             if !is_deliberate {
-                shared.add(inverse, state, ids, &is_of_others);
+                shared.add(inverse, direction, state, ids, &is_of_others);
             }
         });
         shared
     }
 
-    fn add(&mut self, inverse: &Inverse, state: &State, ids: &IdMap, is_of_others: &dyn Fn(Dot) -> bool) {
+    fn add(
+        &mut self,
+        inverse: &Inverse,
+        direction: Direction,
+        state: &State,
+        ids: &IdMap,
+        is_of_others: &dyn Fn(Dot) -> bool,
+    ) {
         let Some(path) = target(inverse, state, ids) else { return };
         let Some((parent, key)) = path.parent() else { return };
         let parent = Path::from(parent);
         let name = key.name.as_str().map_or_else(|| key.name.clone(), |key| state.current_name(&parent, key));
         // The current generation takes the restored value in addition to what others have written.
-        if matches!(inverse, Inverse::RestoreKey { generation, is_own: true, .. } if *generation == name.generation())
+        // An undo finds that generation only if another replica has restored it.
+        if direction == Direction::Redo
+            && matches!(inverse, Inverse::RestoreKey { generation, is_own: true, .. } if *generation == name.generation())
         {
             return;
         }

@@ -41,7 +41,6 @@ impl Doc {
     }
 
     /// Like [`add_derived`](Self::add_derived), for events whose effect the transaction reports as its own.
-    #[cfg(feature = "serde")]
     pub(crate) fn add_derived_visibly(&mut self, events: &Delta) -> Result<(), ApplyError> {
         apply_in_transaction(&mut self.state, &mut self.observers, events).map(drop)
     }

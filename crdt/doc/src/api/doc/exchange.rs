@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use crdt_core::authors::Authors;
-use crdt_core::{Applied, ApplyError, Delta, Replicated, Span, VersionVector};
+use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, VersionVector};
 
 use super::Doc;
 use crate::damage::Damage;
@@ -114,11 +114,42 @@ impl Doc {
         if is_stored(&delta) {
             other.state.check()?;
         }
-        self.apply(&delta)
+        let applied = self.apply(&delta)?;
+        if let Some((log, draft)) = self.observers.undo_log_mut().zip(other.observers.undo_log()) {
+            log.adopt(draft, self.state.author(), &applied.novel);
+        }
+        Ok(applied)
+    }
+
+    /// Returns a [fork](Self::fork) for the edits of this document's own user, as in a dialog. Each time that this
+    /// document [merges](Self::merge) the draft, the new edits become one step of its
+    /// [`UndoManager`](crate::UndoManager). The edits of an ordinary fork count as those of another user.
+    ///
+    /// The manager must be recording at both calls. A draft that gets a manager of its own becomes an ordinary fork.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, doc::{UndoManager, UndoOptions}};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+    /// let mut dialog = doc.draft(ReplicaId::from_u128(2));
+    /// dialog.transact(1_000, |tx| tx.put("title", "Trip"));
+    /// dialog.transact(9_000, |tx| tx.put("days", 3));
+    /// doc.merge(&dialog)?;
+    /// undo.undo(&mut doc, 10_000);
+    /// assert_eq!(doc.to_string(), "{}");
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    #[must_use]
+    pub fn draft(&self, author: ReplicaId) -> Doc {
+        let mut draft = self.fork(author);
+        if let Some(log) = self.observers.undo_log() {
+            draft.observers.set_undo_log(log.for_draft(self.author()));
+        }
+        draft
     }
 
     /// Whether the two documents have different edits under the same event ids, so that merging them would lose
-    /// content. That happens if one [`ReplicaId`](crdt_core::ReplicaId) has written to both separately.
+    /// content. That happens if one [`ReplicaId`] has written to both separately.
     ///
     /// This is never true for replicas of one document, whatever they have trimmed or garbage-collected. It compares
     /// the current content, so it misses a difference in values that later edits have overwritten or deleted. The

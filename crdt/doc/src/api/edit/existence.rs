@@ -27,6 +27,8 @@ pub(crate) enum Restored {
     Nothing,
     /// A value that no other replica has written to.
     Own,
+    /// A deleted value that appears once if others restore it too.
+    Mergeable,
     Shared,
 }
 
@@ -148,8 +150,8 @@ impl Place<'_> {
     /// Empties the key whose generation register is at this place, for the value that it had in `generation`.
     /// Returns `false` if the key is to stay as it is.
     ///
-    /// The only author of a value goes back to its generation, so that concurrent edits of it show again. Anyone else
-    /// starts a new one, because the copies of several replicas would add up in the old one.
+    /// The value goes back to its generation, so that concurrent edits of it show again. It gets a new one if the
+    /// copies of several replicas would add up in the old one.
     pub(crate) fn reopen_key(
         &mut self,
         generation: Generation,
@@ -164,6 +166,7 @@ impl Place<'_> {
         match restored {
             Restored::Own if current == generation => {}
             Restored::Nothing | Restored::Own if is_ours => map.renew(&key, generation),
+            Restored::Mergeable => map.renew(&key, generation),
             // Others have deleted the value already, and may be writing a new one.
             Restored::Nothing => return false,
             Restored::Own | Restored::Shared => map.renew(&key, map.replacing(&key).restoring(generation)),

@@ -1,0 +1,49 @@
+"""Compares the transcripts of a release and of the current code. Usage: transcripts.py RELEASED CURRENT
+
+Up to 97900dcf, undoing the deletion of a record wrote other events if the record was a text, or if another replica had
+written to it or deleted it too. A session may therefore depart from the release at an undo, and is compared up to there.
+"""
+
+import re
+import sys
+from collections.abc import Iterator
+from itertools import zip_longest
+
+START = re.compile(r"seed \d+ step 0$")
+UNDO = re.compile(r"\d reverts true ")
+# Few undos restore such a record, so more departures mean that another kind of undo has changed.
+MAX_DEPARTING_SHARE = 0.05
+
+
+def sessions(path: str) -> Iterator[list[str]]:
+    session: list[str] = []
+    with open(path, encoding="utf-8") as lines:
+        for line in lines:
+            if session and START.match(line):
+                yield session
+                session = []
+            session.append(line)
+    yield session
+
+
+def main() -> None:
+    undos = 0
+    departures = 0
+    for released, current in zip(sessions(sys.argv[1]), sessions(sys.argv[2]), strict=True):
+        for old, new in zip_longest(released, current, fillvalue=""):
+            is_undo = UNDO.match(old) and UNDO.match(new)
+            if is_undo:
+                undos += 1
+            if old == new:
+                continue
+            if not is_undo:
+                sys.exit(f"the session from {released[0].strip()} differs:\n{old}{new}")
+            departures += 1
+            break
+    print(f"{departures} of {undos} undos depart from the release")
+    if departures > MAX_DEPARTING_SHARE * undos:
+        sys.exit("too many undos write other events than the release")
+
+
+if __name__ == "__main__":
+    main()
