@@ -42,6 +42,7 @@ mod transactions;
 mod trees;
 mod undo_drafts;
 mod undo_records;
+mod undo_structs;
 mod undo_with_others;
 mod update;
 mod utf16;

@@ -252,7 +252,11 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             Some(value) => place.put(value),
             None => place.clear(),
         }),
-        // A write is taken back even inside a deleted record, because others may restore that.
+        // Inside a deleted record, the rest of the step does not run. Removing a field would leave a part of a value.
+        Inverse::Overwrite { path, old: None, new } => {
+            with_place(tx, &path, ids, |mut place| place.revert_overwrite(None, new.as_ref(), ids.authors()));
+        }
+        // Any other write is taken back even inside a deleted record, because others may restore that.
         Inverse::Overwrite { path, old, new: Some(new) } => {
             tx.place(&ids.path(&path)).revert_overwrite(old, Some(&new), ids.authors());
         }
