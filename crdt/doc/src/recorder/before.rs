@@ -94,9 +94,9 @@ impl<'a> Before<'a> {
         if changed.any(|(_, child)| was_current(self.nodes.key(*child)) && self.was_visible(*child)) {
             return true;
         }
-        self.nodes.view(map).children().any(|(key, child)| {
+        self.nodes.view(map).any_candidate(|key, child| {
             let number = child.node().and_then(|child| self.nodes.number_of(child));
-            !number.is_some_and(|child| self.has_changed(child)) && was_current(&key) && child.is_visible()
+            !number.is_some_and(|child| self.has_changed(child)) && was_current(key) && child.is_visible()
         })
     }
 }

@@ -18,6 +18,7 @@
 //! | `events.rs` | the index from events to nodes |
 //! | `links.rs` | where the containers that were moved to other lists and keys are shown |
 //! | `saved.rs` | the blocks that the next save can copy |
+//! | `sparse.rs` | the visible children of maps whose keys are mostly deleted |
 //!
 //! | file | does |
 //! |---|---|
@@ -45,6 +46,7 @@ mod node_ref;
 mod part;
 mod saved;
 mod search;
+mod sparse;
 mod stored_texts;
 mod table;
 mod texts;

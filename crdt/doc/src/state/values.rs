@@ -38,29 +38,42 @@ impl View<'_> {
 
     /// The visible entries of a map.
     pub(crate) fn entries(&self) -> BTreeMap<String, Value> {
-        let mut entries: Vec<(String, Value)> = Vec::with_capacity(8);
-        let has_generations = self.node().is_some_and(NodeRef::has_generations);
-        let mut may_show = showing_among(self.node());
+        if self.node().is_some_and(NodeRef::has_generations) {
+            return self.current_entries();
+        }
+        let mut entries = Vec::with_capacity(8);
         self.for_each_child(&mut |key, child| {
-            let name = match &key.name {
-                Name::Str(name) if !has_generations => name,
-                Name::Str(name) if may_show(key, child) => name,
-                Name::Renewed(renewed) if may_show(key, child) => &renewed.0,
-                _ => return,
-            };
-            // Of the types with one name, the first with a value is shown.
-            if entries.last().is_none_or(|(last, _)| last != name.as_str())
-                && let Some(value) = child.value()
-            {
-                entries.push((name.as_str().to_owned(), value));
+            if let Name::Str(name) = &key.name {
+                child.add_entry(name.as_str(), &mut entries);
             }
         });
-        if has_generations {
-            // Later generations come after all other names. A plain value that overrides one has come first.
-            entries.lean_sort_by(|a, b| a.0.cmp(&b.0));
-            entries.dedup_by(|later, earlier| later.0 == earlier.0);
-        }
         Value::entries_of(entries)
+    }
+
+    /// Like [`entries`](Self::entries), for a map in which keys were deleted or replaced.
+    fn current_entries(&self) -> BTreeMap<String, Value> {
+        let mut entries = Vec::with_capacity(8);
+        let mut may_show = showing_among(self.node());
+        self.for_each_candidate(|key, child| match key.name.as_str() {
+            Some(name) if may_show(key, child) => child.add_entry(name, &mut entries),
+            _ => false,
+        });
+        // Later generations come after all other names. A plain value that overrides one has come first.
+        entries.lean_sort_by(|a, b| a.0.cmp(&b.0));
+        entries.dedup_by(|later, earlier| later.0 == earlier.0);
+        Value::entries_of(entries)
+    }
+
+    /// Adds the value of this child to the entries of its map, and returns whether it did.
+    #[inline(always)]
+    fn add_entry(&self, name: &str, entries: &mut Vec<(String, Value)>) -> bool {
+        // Of the types with one name, the first with a value is shown.
+        if entries.last().is_some_and(|(last, _)| last == name) {
+            return false;
+        }
+        let Some(value) = self.value() else { return false };
+        entries.push((name.to_owned(), value));
+        true
     }
 
     /// Whether the container has a value.
@@ -98,7 +111,7 @@ impl View<'_> {
         // Asking the last child again would double the work at each level of nested maps.
         let was_asked = |key: &Key| last.as_ref().is_some_and(|(last, _)| *last == key);
         let mut may_show = showing_among(self.node());
-        self.children().any(|(key, child)| may_show(&key, &child) && !was_asked(&key) && child.is_visible())
+        self.any_candidate(|key, child| may_show(key, child) && !was_asked(key) && child.is_visible())
     }
 
     /// The content of an element of a list; an empty container if nothing is visible in it.

@@ -162,7 +162,7 @@ pub(super) fn value_of(entries: &Entries) -> Value {
 
 pub(super) fn entries(state: &State, map: &Path) -> Entries {
     let mut entries = Entries::new();
-    for child in state.keys_below(map) {
+    for child in state.view_at(map).candidate_keys() {
         if let Some(key) = child.name.as_str().filter(|key| !entries.contains_key(*key))
             && let Some(part) = Part::named(state, map, &Name::from(key))
         {

@@ -14,6 +14,7 @@ use super::elements::{Elements, FirstWrite};
 use super::node::{Branch, Content, Node, NodeIdx, NodeText};
 use super::node_ref::NodeRef;
 use super::saved::SavedDirectories;
+use super::sparse::SparseMaps;
 use crate::state::container::Container;
 use crate::state::path::{ContainerType, Key, Name, Path, Types};
 use crate::text::small;
@@ -28,6 +29,12 @@ const MAX_STEPS: usize = 8;
 /// What a table without any node reads as.
 static EMPTY: LazyLock<Table> = LazyLock::new(|| Table::with_root(None));
 
+#[cfg(test)]
+thread_local! {
+    /// Lets tests measure work that allocates nothing.
+    pub(super) static NODES_READ: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 /// The default has not even a root, so that a delta without containers allocates nothing.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
@@ -39,6 +46,7 @@ pub(crate) struct Table {
     /// The greatest distance of a [`FirstWrite`] that has been added.
     reach: u16,
     saved: SavedDirectories,
+    sparse: SparseMaps,
 }
 
 /// Nodes by number.
@@ -99,6 +107,8 @@ impl Table {
 
     #[inline]
     pub(super) fn node(&self, node: NodeIdx) -> &Node {
+        #[cfg(test)]
+        NODES_READ.set(NODES_READ.get() + 1);
         let number = node.0 as usize;
         match self.first_page.get(number) {
             Some(node) => node,
@@ -184,6 +194,11 @@ impl Table {
         &self.saved
     }
 
+    #[inline]
+    pub(super) fn sparse(&self) -> &SparseMaps {
+        &self.sparse
+    }
+
     /// Adds a node that no parent lists yet.
     #[inline(always)]
     pub(super) fn add(&mut self, node: Node) -> NodeIdx {
@@ -229,6 +244,7 @@ impl Table {
     pub(super) fn free(&mut self, node: NodeIdx) {
         *self.node_mut(node) = Node::new(NodeIdx::ROOT, Key::unnamed(ContainerType::Map), Content::Free);
         self.saved.forget(node);
+        self.sparse.forget(node);
         self.free.push(node);
     }
 
@@ -352,9 +368,24 @@ impl Table {
         }
     }
 
-    /// Marks the saved blocks that hold a node as out of date.
+    /// Records that a text may change without further notice, until the next one is opened.
+    #[inline]
+    pub(super) fn note_open_text(&mut self, node: NodeIdx) {
+        self.sparse.note_open_text(node);
+        self.note_maybe_visible(node);
+    }
+
+    #[inline]
+    fn note_maybe_visible(&self, node: NodeIdx) {
+        if !self.sparse.is_unused() {
+            self.sparse.add(self, node);
+        }
+    }
+
+    /// Marks the saved blocks that hold a node as out of date, and makes readers look at it again.
     #[inline]
     pub(super) fn note_change(&mut self, node: NodeIdx) {
+        self.note_maybe_visible(node);
         if !self.saved.is_empty() {
             self.outdate_blocks(node);
         }
@@ -363,6 +394,7 @@ impl Table {
     /// Like [`note_change`](Self::note_change), for an element of a list that may have no node of its own.
     #[inline]
     pub(super) fn note_element_change(&mut self, list: NodeIdx, element: FirstWrite) {
+        self.note_maybe_visible(list);
         if !self.saved.is_empty() {
             self.saved.outdate(list, &element.key());
             self.outdate_blocks(list);

@@ -1,5 +1,7 @@
 //! Tests the table of nodes through whole documents. `.ci/compatibility` compares the same sessions with a release.
 
+#[cfg(feature = "serde")]
+mod deleted_keys;
 mod dice;
 mod edits;
 mod session;

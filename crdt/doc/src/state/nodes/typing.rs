@@ -87,6 +87,7 @@ impl Nodes {
 
     fn turn_to_text(&mut self, node: NodeIdx) {
         self.table.mark_texts(node);
+        self.table.note_open_text(node);
         self.outdate_text(node);
         self.open_texts.saved.get_mut().changed_last = Some(node);
 
