@@ -42,7 +42,7 @@ async fn fill(dir: &Path, documents: usize) -> Result<()> {
             tx.put("done", n % 2 == 0);
             tx.text("body").insert(0, &body);
         });
-        write.await?;
+        write.await?.into_value();
     }
     peer.shutdown().await;
     Ok(())

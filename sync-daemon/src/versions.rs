@@ -12,9 +12,9 @@
 //! # let dir = tempfile::tempdir()?;
 //! let peer = Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("daemon") }).await?;
 //! let note = "notes/a".parse()?;
-//! peer.transact(&note, |tx| tx.put("title", "Plan")).await?;
+//! peer.transact(&note, |tx| tx.put("title", "Plan")).await?.into_value();
 //! peer.create_version(&note, "draft").await?;
-//! peer.transact(&note, |tx| tx.put("title", "Oops")).await?;
+//! peer.transact(&note, |tx| tx.put("title", "Oops")).await?.into_value();
 //!
 //! let patch = peer.compare_versions(&note, "draft", None, View::Plain).await?;
 //! assert_eq!(patch.to_string(), r#"[{"op":"replace","path":"/title","value":"Oops"}]"#);

@@ -14,7 +14,7 @@
 //! config.data_dir = Some(dir.path().into()); // keeps offline edits across restarts
 //!
 //! let client = Client::start(config).await?;
-//! client.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?;
+//! client.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?.into_value();
 //! assert_eq!(client.progress().await?.unsynced, 1);
 //! client.shutdown().await?;
 //! # Ok(())

@@ -56,7 +56,11 @@ pub(crate) struct Parts {
 }
 
 /// The result of an edit.
+///
+/// It holds whatever the edit's closure returned, which may be an error, so the compiler warns if it is dropped.
+/// End the statement with [`into_value`](Self::into_value), or use [`Documents::try_transact`] for a closure that can fail.
 #[derive(Clone, Debug)]
+#[must_use = "this holds the closure's result, which may be an error; take it with `.into_value()`"]
 pub struct Written<R> {
     /// The value that the edit's closure returned.
     pub value: R,
@@ -65,6 +69,11 @@ pub struct Written<R> {
 }
 
 impl<R> Written<R> {
+    /// The value that the edit's closure returned. The compiler warns if that is an unused `Result`, but not if it is `()`.
+    pub fn into_value(self) -> R {
+        self.value
+    }
+
     /// A [`Token`] with which a reader on another peer can wait for this edit. Its length does not depend on
     /// the number of the document's writers.
     pub fn token(&self) -> Token {

@@ -208,7 +208,7 @@ mod tests {
             peer.wait_durable(&note, &saved.version).await.unwrap();
             peer.with(&note, |driver, _| driver.fail_store()).await.unwrap();
             if edits_afterwards {
-                peer.transact(&note, |tx| tx.put("x", 2)).await.unwrap();
+                peer.transact(&note, |tx| tx.put("x", 2)).await.unwrap().into_value();
             }
             peer.shutdown().await;
             let error = peer.store().dropped_edits();

@@ -162,8 +162,8 @@ pub enum Phase {
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let note: crdt::sync::DocId = "notes/a".parse()?;
 /// let app = Peer::start(PeerConfig::app("ada", "ws://127.0.0.1:1", Interest::one(note.clone()))).await?;
-/// app.transact(&note, |tx| tx.put("title", "Shopping")).await?;
-/// app.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?;
+/// app.transact(&note, |tx| tx.put("title", "Shopping")).await?.into_value();
+/// app.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?.into_value();
 /// let progress = app.progress().await?;
 /// assert_eq!((progress.phase, progress.unsynced), (Phase::Offline, 2));
 /// # Ok(())
@@ -437,7 +437,7 @@ mod tests {
         let peer = start(daemon()).await;
         let names = (0..).map(|n| format!("notes/{n}").parse::<DocId>().unwrap());
         for name in names.filter(|name| lane(name) == 0).take(5) {
-            peer.transact(&name, |tx| tx.put("x", 1)).await.unwrap();
+            peer.transact(&name, |tx| tx.put("x", 1)).await.unwrap().into_value();
         }
         for list in 0..6 {
             assert_eq!(peer.status(list).await.docs.len(), list.min(5));

@@ -144,7 +144,7 @@ impl Peer {
     ///
     /// # tokio::runtime::Runtime::new()?.block_on(async {
     /// let (peer, likes) = (Peer::start(PeerConfig::new("app")).await?, "likes/a".parse()?);
-    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?;
+    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?.into_value();
     /// assert_eq!(peer.view(&likes, PnCounter::get).await?, Some(1));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// # })?;
@@ -178,7 +178,7 @@ impl Peer {
     ///
     /// # tokio::runtime::Runtime::new()?.block_on(async {
     /// let (peer, stock) = (Peer::start(PeerConfig::new("shop")).await?, "stock/tea".parse()?);
-    /// peer.update(&stock, |boxes: &mut BoundedCounter, cx| boxes.add(3, cx)).await?;
+    /// peer.update(&stock, |boxes: &mut BoundedCounter, cx| boxes.add(3, cx)).await?.into_value();
     /// let order = peer.try_update(&stock, |boxes: &mut BoundedCounter, cx| {
     ///     boxes.take(2, cx)?;
     ///     boxes.take(2, cx)
@@ -214,7 +214,7 @@ impl Peer {
     ///
     /// # tokio::runtime::Runtime::new()?.block_on(async {
     /// let (peer, likes) = (Peer::start(PeerConfig::new("app")).await?, "likes/a".parse()?);
-    /// peer.update_ops(&likes, |ops| ops.apply(Add(1))).await?;
+    /// peer.update_ops(&likes, |ops| ops.apply(Add(1))).await?.into_value();
     /// assert_eq!(peer.view(&likes, PoLog::<Add>::value).await?, Some(1));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// # })?;
@@ -317,7 +317,7 @@ impl Peer {
     ///
     /// # tokio::runtime::Runtime::new()?.block_on(async {
     /// let (peer, likes) = (Peer::start(PeerConfig::new("app")).await?, "likes/a".parse()?);
-    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?;
+    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?.into_value();
     /// assert!(peer.skipped::<PnCounter>(&likes).await?.is_empty());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// # })?;
@@ -340,7 +340,7 @@ impl Peer {
     /// # tokio::runtime::Runtime::new()?.block_on(async {
     /// let (peer, likes) = (Peer::start(PeerConfig::new("app")).await?, "likes/a".parse()?);
     /// let mut observer = peer.observe(&likes, PnCounter::get);
-    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?;
+    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?.into_value();
     /// assert_eq!(observer.next().await?, 1);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// # })?;
@@ -426,7 +426,7 @@ impl Peer {
     /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
     /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
     /// let note = "notes/a".parse()?;
-    /// peer.transact(&note, |tx| tx.put("title", "Shopping")).await?;
+    /// peer.transact(&note, |tx| tx.put("title", "Shopping")).await?.into_value();
     /// let authors = peer.authors(&note).await?.unwrap();
     /// assert_eq!((authors[0].replica, authors[0].events, &authors[0].subject), (peer.id(), 1, &None));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -452,7 +452,7 @@ impl Peer {
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
     /// for name in ["notes/b", "notes/a", "todo"] {
-    ///     peer.transact(&name.parse()?, |tx| tx.put("x", 1)).await?;
+    ///     peer.transact(&name.parse()?, |tx| tx.put("x", 1)).await?.into_value();
     /// }
     /// let (mut query, mut names) = (DocQuery::starting_with("notes/"), Vec::new());
     /// loop {
@@ -491,7 +491,7 @@ impl Peer {
     /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
     /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
     /// let note = "notes/a".parse()?;
-    /// peer.transact(&note, |tx| tx.put("x", 1)).await?;
+    /// peer.transact(&note, |tx| tx.put("x", 1)).await?.into_value();
     /// assert!(peer.delete(&note).await?.is_some());
     /// let late = peer.transact(&note, |tx| tx.put("x", 2)).await;
     /// assert!(matches!(late, Err(PeerError::Open(OpenError::Deleted))));

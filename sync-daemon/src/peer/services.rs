@@ -28,7 +28,7 @@ impl Peer {
     /// let mut query = ChangeQuery::starting_with("notes/");
     /// let caught_up = peer.changes(&query).await?.cursor;
     ///
-    /// peer.transact(&"notes/a".parse()?, |tx| tx.put("x", 1)).await?;
+    /// peer.transact(&"notes/a".parse()?, |tx| tx.put("x", 1)).await?.into_value();
     /// peer.wait_for_changes(&caught_up).await?;
     /// query.cursor = Some(caught_up);
     /// let page = peer.changes(&query).await?;
@@ -256,7 +256,7 @@ impl Peer {
     /// assert!(matches!(again, Err(PeerError::OtherVersion)));
     ///
     /// let is_unchanged = Condition::default().version(created.version);
-    /// peer.transact_if(&user, &is_unchanged, |tx| tx.put("id", 3)).await?;
+    /// peer.transact_if(&user, &is_unchanged, |tx| tx.put("id", 3)).await?.into_value();
     /// assert_eq!(peer.read_linearizable(&user, |doc| doc.get("/id")).await?, Some(Some(3.into())));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// # })?;

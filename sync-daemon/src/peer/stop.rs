@@ -44,7 +44,7 @@ impl Peer {
     /// # tokio::runtime::Runtime::new()?.block_on(async {
     /// # let dir = tempfile::tempdir()?;
     /// let peer = Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("app") }).await?;
-    /// peer.transact(&"notes/a".parse()?, |tx| tx.put("title", "hello")).await?;
+    /// peer.transact(&"notes/a".parse()?, |tx| tx.put("title", "hello")).await?.into_value();
     /// peer.try_shutdown().await?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// # })?;

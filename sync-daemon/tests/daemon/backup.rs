@@ -54,7 +54,7 @@ async fn all_durable(peer: &Peer) {
 
 /// Returns the version at which `notes/a`, which keeps its history, has `n` = 1.
 async fn write_every_kind(peer: &Peer) -> VersionVector {
-    peer.edit(&note(), |doc, _| doc.keep_history()).await.unwrap();
+    peer.edit(&note(), |doc, _| doc.keep_history()).await.unwrap().into_value();
     let past = put(peer, "n", 1).await;
     put(peer, "n", 2).await;
     let (automerge, yjs) = (id("automerge:a"), id("yjs/page"));
@@ -62,13 +62,14 @@ async fn write_every_kind(peer: &Peer) -> VersionVector {
     let written = peer.edit_any(&automerge, Kind::AUTOMERGE, move |doc, _| {
         doc.as_automerge_mut().unwrap().edit(title).unwrap();
     });
-    written.await.unwrap();
+    written.await.unwrap().into_value();
     peer.edit_any(&yjs, Kind::YJS, |doc, _| doc.as_yjs_mut().unwrap().take(&yjs_update(1, "hi")).unwrap())
         .await
-        .unwrap();
-    peer.update(&id("counter"), |n: &mut PnCounter, cx| n.add(7, cx)).await.unwrap();
+        .unwrap()
+        .into_value();
+    peer.update(&id("counter"), |n: &mut PnCounter, cx| n.add(7, cx)).await.unwrap().into_value();
     for name in ["deleted", "ü/100% ?"] {
-        peer.transact(&id(name), |tx| tx.text("t").insert(0, "grüße")).await.unwrap();
+        peer.transact(&id(name), |tx| tx.text("t").insert(0, "grüße")).await.unwrap().into_value();
     }
     peer.delete(&id("deleted")).await.unwrap().unwrap();
     past
@@ -188,7 +189,7 @@ async fn a_backup_under_load_has_every_write_that_was_acknowledged_before_it_beg
 async fn a_restored_daemon_rejoins_without_losing_edits_or_reviving_what_was_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let write = async |peer: &Peer, name: &str, key: &'static str| {
-        peer.transact(&id(name), move |tx| tx.put(key, true)).await.unwrap();
+        peer.transact(&id(name), move |tx| tx.put(key, true)).await.unwrap().into_value();
     };
     let converge = async |a: &Peer, b: &Peer| {
         let fingerprint = async |peer: &Peer| peer.status().await.unwrap().fingerprint;
@@ -211,7 +212,7 @@ async fn a_restored_daemon_rejoins_without_losing_edits_or_reviving_what_was_del
 
     // These are only on the other daemon.
     other.delete(&id("deleted after")).await.unwrap();
-    other.transact(&id("edited"), |tx| tx.remove("removed after")).await.unwrap();
+    other.transact(&id("edited"), |tx| tx.remove("removed after")).await.unwrap().into_value();
     write(&other, "edited", "written after").await;
 
     let restored = start(&dir, "restored", &[url(&other)]).await;
@@ -241,8 +242,8 @@ async fn retention_periods_continue_after_a_restore() {
     };
     let peer = start("n1").await;
     for name in ["old", "recent"] {
-        peer.transact(&id(name), |tx| tx.text("t").insert(0, "<secret>")).await.unwrap();
-        peer.transact(&id(name), |tx| tx.text("t").delete(1..7)).await.unwrap();
+        peer.transact(&id(name), |tx| tx.text("t").insert(0, "<secret>")).await.unwrap().into_value();
+        peer.transact(&id(name), |tx| tx.text("t").delete(1..7)).await.unwrap().into_value();
     }
     peer.shutdown().await;
     let peer = start("n1").await;

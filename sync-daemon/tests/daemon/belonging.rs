@@ -33,7 +33,7 @@ async fn documents(peer: &Peer) -> usize {
 #[tokio::test]
 async fn a_daemon_with_tokens_links_to_an_open_one_only_on_purpose() {
     let open = Peer::start(daemon("open", &[])).await.unwrap();
-    open.transact(&id("theirs"), |tx| tx.put("x", 1)).await.unwrap();
+    open.transact(&id("theirs"), |tx| tx.put("x", 1)).await.unwrap().into_value();
     let production = keyed(url(&open)).await;
     let version = put(&production, "x", 1).await;
     is_refused(&production, "?allow_open=true").await;

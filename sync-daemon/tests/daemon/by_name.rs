@@ -20,7 +20,7 @@ async fn app(hub: &Peer, interest: Interest) -> Peer {
 async fn hub_in(dir: &tempfile::TempDir) -> Peer {
     let hub = start_in(dir, PeerConfig { keys: Some(keys()), ..daemon("hub", &[]) }).await;
     for n in 0..12 {
-        hub.transact(&id(&format!("links/{n}")), move |tx| tx.put("n", n)).await.unwrap();
+        hub.transact(&id(&format!("links/{n}")), move |tx| tx.put("n", n)).await.unwrap().into_value();
     }
     hub
 }

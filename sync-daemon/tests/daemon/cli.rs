@@ -177,7 +177,7 @@ async fn a_write_that_cannot_be_saved_fails_at_once() {
                 .take(8 << 10)
                 .map(|n| format!("{:016x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15)))
                 .collect();
-            app.transact(&note(), move |tx| tx.put("filler", text)).await.unwrap();
+            app.transact(&note(), move |tx| tx.put("filler", text)).await.unwrap().into_value();
             let ready = http::get(&address.to_string(), "/readyz", PATIENCE).await.unwrap();
             if !ready.0.is_success() {
                 break;

@@ -86,7 +86,7 @@ async fn proxy(upstream: SocketAddr, kind: Proxy) -> (SocketAddr, Arc<AtomicUsiz
 async fn commands_add_no_writers_and_download_nothing() {
     let Server { peer, address, dir: _dir } = Server::start().await;
     let fill = |tx: &mut crdt::doc::Tx<'_>| (0..2_000).for_each(|n| tx.map("form").put(&n.to_string(), n));
-    peer.transact(&note(), fill).await.unwrap();
+    peer.transact(&note(), fill).await.unwrap().into_value();
     let (to, sent) = proxy(address, Proxy::Transparent).await;
     for line in [
         "put notes/a form/name=Ada",

@@ -301,13 +301,14 @@ async fn an_import_into_an_empty_document_and_a_draft_on_a_clone_are_accepted() 
     pair.app
         .edit(&note(), move |doc, _| *doc = Doc::load(&file.save(), doc.author()).unwrap())
         .await
-        .unwrap();
+        .unwrap()
+        .into_value();
     let draft = |doc: &mut Doc, now| {
         let mut draft = doc.clone();
         draft.transact(now, |tx| tx.put("drafted", true));
         *doc = draft;
     };
-    pair.app.edit(&note(), draft).await.unwrap();
+    pair.app.edit(&note(), draft).await.unwrap().into_value();
     pair.edit_and_compare().await;
     assert!(state(&pair.hub, Kind::DOC).await.0.contains(r#""drafted":true,"imported":true"#));
 }

@@ -39,7 +39,7 @@ async fn write_shelf(dir: &Path, docs: usize) -> Peer {
     let writer = Peer::start(config).await.unwrap();
     for n in 0..docs {
         let edit = move |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("n", n as i64));
-        writer.edit(&name(n), edit).await.unwrap();
+        writer.edit(&name(n), edit).await.unwrap().into_value();
     }
     let durable = async {
         while writer.status().await.unwrap().undurable > 0 {

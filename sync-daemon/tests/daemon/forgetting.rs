@@ -61,7 +61,7 @@ async fn a_document_is_forgotten_on_disk_with_its_attachments_once_a_daemon_has_
     let config = |peers: &[String]| PeerConfig { interest: Interest::default(), ..client(peers) };
     let offline = start_in(dir.path().join("app"), config(&[])).await;
     let version = put(&offline, "a", 1).await;
-    offline.transact(&id("notes/b"), |tx| tx.put("x", 1)).await.unwrap();
+    offline.transact(&id("notes/b"), |tx| tx.put("x", 1)).await.unwrap().into_value();
     offline.attachments(&note()).add(file.reader(), "a/b").await.unwrap();
     assert_eq!(refusal(&offline).await, ForgetError::Unsynced);
     offline.shutdown().await;

@@ -64,7 +64,7 @@ async fn history_survives_eviction() {
     let dir = tempfile::tempdir().unwrap();
     let config = PeerConfig { cache_bytes: 1, ..PeerConfig::new("laptop") };
     let peer = start_in(dir.path().join("laptop"), config).await;
-    peer.edit(&note(), |doc, _| doc.keep_history()).await.unwrap();
+    peer.edit(&note(), |doc, _| doc.keep_history()).await.unwrap().into_value();
     let mut versions = Vec::new();
     for n in 1..5 {
         versions.push(put(&peer, "n", n).await);

@@ -25,7 +25,7 @@ async fn write_pairs(peer: Peer, kill: usize, mut acked: watch::Receiver<u64>, w
                 tx.map("right").put(&format!("{kill}-{n}"), true);
             });
         };
-        peer.edit(&note(), pair).await.unwrap();
+        peer.edit(&note(), pair).await.unwrap().into_value();
         written.send_replace(n);
     }
 }

@@ -47,7 +47,7 @@ async fn an_observer_keeps_a_client_running_and_a_handle_to_its_documents_does_n
     let documents = (*client).clone();
     let mut observer = client.observe(&note(), PnCounter::get);
     drop(client);
-    documents.update(&note(), |counter: &mut PnCounter, cx| counter.add(2, cx)).await.unwrap();
+    documents.update(&note(), |counter: &mut PnCounter, cx| counter.add(2, cx)).await.unwrap().into_value();
     assert_eq!(observer.next().await.unwrap(), 2);
     drop(observer);
     assert!(matches!(documents.version(&note()).await, Err(PeerError::Stopped)));
@@ -85,7 +85,7 @@ async fn every_shutdown_fails_if_the_edits_are_on_no_disk() {
     let in_memory = Peer::start(daemon("hub", &[])).await.unwrap();
     let stop = async |address: String| {
         let client = client_of(&address).await;
-        client.transact(&note(), |tx| tx.put("x", 1)).await.unwrap();
+        client.transact(&note(), |tx| tx.put("x", 1)).await.unwrap().into_value();
         let (first, concurrent) = tokio::join!(client.shutdown(), client.shutdown());
         assert!(first.as_ref().is_err_and(|error| error.to_string().contains("on its disk")), "{first:?}");
         assert_eq!([&concurrent, &client.shutdown().await], [&first; 2]);
@@ -132,7 +132,7 @@ async fn a_shutdown_fails_if_it_learns_that_an_edited_document_was_deleted() {
     put(&hub, "x", 1).await;
     hub.delete(&note()).await.unwrap();
     let client = client_of(&format!("ws://{}", listener.local_addr().unwrap())).await;
-    client.transact(&note(), |tx| tx.put("x", 2)).await.unwrap();
+    client.transact(&note(), |tx| tx.put("x", 2)).await.unwrap().into_value();
     // The connection reaches the daemon only once the shutdown has begun.
     let (stopped, ()) = tokio::join!(biased; client.shutdown(), async { relay(listener, &hub) });
     assert_eq!(

@@ -384,13 +384,13 @@ async fn who_was_away_too_long_goes_on_with_its_edits() {
     within("shutting down", app.shutdown()).await;
 
     let offline = Peer::start(PeerConfig { peers: vec![], ..online.clone() }).await.unwrap();
-    offline.edit(&note(), type_at_end("typed offline, ")).await.unwrap();
+    offline.edit(&note(), type_at_end("typed offline, ")).await.unwrap().into_value();
     within("shutting down", offline.shutdown()).await;
     let forget = |doc: &mut crdt::Doc, now| {
         doc.transact(now, |tx| tx.text("text").insert(0, "meanwhile, "));
         doc.forget(&doc.version().clone());
     };
-    daemon.edit(&note(), forget).await.unwrap();
+    daemon.edit(&note(), forget).await.unwrap().into_value();
 
     let late = Peer::start(PeerConfig { peers: vec![], ..online.clone() }).await.unwrap();
     assert!(late.rescue(&note()).await.unwrap().is_none());
@@ -432,7 +432,7 @@ async fn what_is_stamped_too_far_ahead_is_held_back_and_told() {
     let right = Peer::start(PeerConfig { max_drift, ..daemon("right", &[url(&fast)]) }).await.unwrap();
     let mut events = right.events();
     let early = |doc: &mut crdt::Doc, now: u64| doc.transact(now + 3_600_000, |tx| tx.put("x", 1));
-    fast.edit(&note(), early).await.unwrap();
+    fast.edit(&note(), early).await.unwrap().into_value();
     let mut next = async || loop {
         if let Ok(sync_daemon::Event::Early { doc, author, ahead, .. }) = events.recv().await {
             return (doc, author, ahead);

@@ -23,7 +23,7 @@ fn everything() -> Grant {
 }
 
 async fn write(peer: &Peer, name: &str, key: &'static str) {
-    peer.transact(&id(name), move |tx| tx.put(key, 1)).await.unwrap();
+    peer.transact(&id(name), move |tx| tx.put(key, 1)).await.unwrap().into_value();
 }
 
 async fn holds(peer: &Peer, name: &str, key: &str) -> bool {

@@ -113,7 +113,7 @@ impl World {
         let probes = [in_lane("probe/a"), in_lane("probe/b")];
         let named = probes.iter().cloned().chain([in_lane(HIDDEN)]).map(|doc| (format!("in {doc}"), doc));
         for (text, doc) in named.chain([(SECRET.to_owned(), plan.clone())]).collect::<Vec<_>>() {
-            peer.transact(&doc, move |tx| tx.put("x", text.as_str())).await.unwrap();
+            peer.transact(&doc, move |tx| tx.put("x", text.as_str())).await.unwrap().into_value();
         }
         peer.set_presence(&plan, Some(SECRET.into())).await.unwrap();
         let write = |doc: &mut AnyDoc, _| doc.as_yjs_mut().unwrap().take(&yjs_update(fresh_number(), SECRET));

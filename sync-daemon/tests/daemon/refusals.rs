@@ -69,7 +69,7 @@ async fn a_deleted_document_is_refused_for_good_before_and_after_connecting() {
 async fn rooms_that_can_never_be_opened_get_permanent_codes() {
     let interest = Interest { prefixes: vec!["yjs/here/".into()], names: vec![] };
     let peer = Peer::start(PeerConfig { interest, ..daemon("n1", &[]) }).await.unwrap();
-    peer.transact(&"yjs/here/form".parse().unwrap(), |tx| tx.put("x", 1)).await.unwrap();
+    peer.transact(&"yjs/here/form".parse().unwrap(), |tx| tx.put("x", 1)).await.unwrap().into_value();
     let long = format!("/yjs/here/{}", "x".repeat(DocId::MAX_BYTES));
     let paths = ["/yjs/here/form", "/yjs/elsewhere", "/yjs/here/a%0Ab", &long];
     let refusals = futures_util::future::join_all(paths.map(|path| refusal(&peer, path))).await;

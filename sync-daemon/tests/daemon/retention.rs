@@ -166,7 +166,7 @@ async fn kept_history_is_trimmed_too() {
     let dir = tempfile::tempdir().unwrap();
     let mut hub = start(dir.path(), &[], &[("", SHORT)]).await;
     let mut events = hub.events();
-    hub.edit(&note(), |doc, _| doc.keep_history()).await.unwrap();
+    hub.edit(&note(), |doc, _| doc.keep_history()).await.unwrap().into_value();
     let typed = type_secret(&hub, &note()).await;
     delete_secret(&hub, &note()).await;
     erased(&mut events).await;

@@ -25,7 +25,7 @@ async fn each_end_of_a_stream_keeps_the_other_to_its_grant() {
         let peers = [start(|_| ()).await, start(|_| ()).await];
         for (number, peer) in peers.iter().enumerate() {
             for name in [format!("private/{number}"), format!("notes/{number}")] {
-                peer.transact(&id(&name), |tx| tx.put("x", 1)).await.unwrap();
+                peer.transact(&id(&name), |tx| tx.put("x", 1)).await.unwrap().into_value();
             }
         }
         let (near, far) = duplex(1 << 10);

@@ -145,17 +145,19 @@ async fn every_kind_comes_back_under_any_name() {
         let edit = |doc: &mut automerge::AutoCommit| doc.put(automerge::ROOT, "n", 1).unwrap();
         old.edit_any(&id(name), Kind::AUTOMERGE, move |doc, _| doc.as_automerge_mut().unwrap().edit(edit))
             .await
-            .unwrap();
+            .unwrap()
+            .into_value();
     }
     for name in ["yjs/page", "yjs/yjs/page", "yjs/", "page"] {
         old.edit_any(&id(name), Kind::YJS, |doc, _| doc.as_yjs_mut().unwrap().take(YJS_UPDATE).unwrap())
             .await
-            .unwrap();
+            .unwrap()
+            .into_value();
     }
     for name in ["notes/a", "yjs/doc", "deleted"] {
-        old.transact(&id(name), |tx| tx.text("t").insert(0, "grüße")).await.unwrap();
+        old.transact(&id(name), |tx| tx.text("t").insert(0, "grüße")).await.unwrap().into_value();
     }
-    old.update(&id("counter"), |n: &mut PnCounter, cx| n.add(7, cx)).await.unwrap();
+    old.update(&id("counter"), |n: &mut PnCounter, cx| n.add(7, cx)).await.unwrap().into_value();
     old.delete(&id("deleted")).await.unwrap();
 
     assert_says(&scratch.run(&url(&old), &["export", "", "out"], 0).await, &["10 documents: 10 exported\n"]);
@@ -213,7 +215,7 @@ async fn json_overwrites_edits_only_on_request_and_deleted_documents_stay_delete
     assert_eq!(values(&peer).await, json!({}));
 
     scratch.run(&url(&peer), &["import", "in", "--text", "body"], 0).await;
-    peer.transact(&id("a"), |tx| tx.text("body").insert(5, " world")).await.unwrap();
+    peer.transact(&id("a"), |tx| tx.text("body").insert(5, " world")).await.unwrap().into_value();
     peer.delete(&id("b")).await.unwrap();
     let text = scratch.run(&url(&peer), &["import", "in"], 0).await;
     assert_says(&text, &["1 already on the daemon and kept (see --overwrite)", "deleted: b.json -> b"]);
@@ -228,13 +230,13 @@ async fn a_native_file_is_preferred_to_the_json_of_its_document() {
     let scratch = Scratch::new();
     let (old, new) = (scratch.start("old").await, scratch.start("new").await);
     for name in ["t1", "a//b"] {
-        old.transact(&id(name), |tx| tx.text("t").insert(0, "stale")).await.unwrap();
+        old.transact(&id(name), |tx| tx.text("t").insert(0, "stale")).await.unwrap().into_value();
     }
     scratch.write("in/page.yjs", YJS_UPDATE);
     scratch.write("in/4NMNnkMhL8jXrdJ9jamS58PAVdXu.automerge", automerge_file());
     scratch.run(&url(&old), &["import", "in"], 0).await;
     scratch.run(&url(&old), &["export", "", "both", "--format", "json"], 0).await;
-    old.transact(&id("t1"), |tx| tx.text("t").insert(0, "not ")).await.unwrap();
+    old.transact(&id("t1"), |tx| tx.text("t").insert(0, "not ")).await.unwrap().into_value();
     scratch.run(&url(&old), &["export", "", "both"], 0).await;
     fs::rename(scratch.path("both/t1.crdt"), scratch.path("both/t1.bin")).unwrap();
 

@@ -80,18 +80,27 @@ async fn cable(target: SocketAddr, linked: watch::Receiver<bool>) -> String {
 
 /// Makes one edit to each document, and waits until the app's daemon has them all on disk.
 async fn edit_all(app: &Peer, n: u64) {
-    app.update(&id("counter"), |c: &mut PnCounter, cx| c.add(2, cx)).await.unwrap();
-    app.update(&id("flag"), |f: &mut EwFlag, cx| f.enable(cx)).await.unwrap();
-    app.update(&id("register"), move |r: &mut MvRegister<u64>, cx| r.set(n, cx)).await.unwrap();
-    app.update(&id("set"), move |s: &mut AwSet<u64>, cx| s.insert(n, cx)).await.unwrap();
+    app.update(&id("counter"), |c: &mut PnCounter, cx| c.add(2, cx)).await.unwrap().into_value();
+    app.update(&id("flag"), |f: &mut EwFlag, cx| f.enable(cx)).await.unwrap().into_value();
+    app.update(&id("register"), move |r: &mut MvRegister<u64>, cx| r.set(n, cx)).await.unwrap().into_value();
+    app.update(&id("set"), move |s: &mut AwSet<u64>, cx| s.insert(n, cx)).await.unwrap().into_value();
     let vote =
         |m: &mut OrMap<String, PnCounter>, cx: &mut Cx| m.update("tea".into(), cx, |c, cx| c.add(1, cx));
-    app.update(&id("map"), vote).await.unwrap();
-    app.update(&id("names"), move |m: &mut LwwMap<u64, bool>, cx| m.put(n, true, cx)).await.unwrap();
-    app.update(&id("log"), |l: &mut Log<String>, cx| l.append("entry".into(), cx)).await.unwrap();
-    app.update(&id("tree"), |t: &mut Tree<EwFlag>, cx| t.create(None, Position::Last, cx)).await.unwrap();
-    app.update_ops(&id("op-counter"), |ops| ops.apply(Add(-1))).await.unwrap();
-    app.update_ops(&id("op-set"), move |ops| ops.apply(AwSetOp::Insert(n))).await.unwrap();
+    app.update(&id("map"), vote).await.unwrap().into_value();
+    app.update(&id("names"), move |m: &mut LwwMap<u64, bool>, cx| m.put(n, true, cx))
+        .await
+        .unwrap()
+        .into_value();
+    app.update(&id("log"), |l: &mut Log<String>, cx| l.append("entry".into(), cx))
+        .await
+        .unwrap()
+        .into_value();
+    app.update(&id("tree"), |t: &mut Tree<EwFlag>, cx| t.create(None, Position::Last, cx))
+        .await
+        .unwrap()
+        .into_value();
+    app.update_ops(&id("op-counter"), |ops| ops.apply(Add(-1))).await.unwrap().into_value();
+    app.update_ops(&id("op-set"), move |ops| ops.apply(AwSetOp::Insert(n))).await.unwrap().into_value();
     // The photos are large enough for each app to write snapshots, also during the partition.
     for shot in 0..6 {
         let edit = move |recipe: &mut Recipe, cx: &mut Cx| {
@@ -99,7 +108,7 @@ async fn edit_all(app: &Peer, n: u64) {
             recipe.cooks.insert(n, cx);
             Verdict::stars(&mut recipe.verdict, cx).add(1, cx);
         };
-        app.update(&id("recipe"), edit).await.unwrap();
+        app.update(&id("recipe"), edit).await.unwrap().into_value();
     }
     for name in DOCS.map(id) {
         within("durability", app.wait_durable(&name, &app.version(&name).await.unwrap())).await.unwrap();
@@ -226,7 +235,7 @@ async fn spent_rights_are_durable_before_anyone_sees_them_and_the_rest_survive_a
     let (dir, stock) = (tempfile::tempdir().unwrap(), id("stock"));
     let shop = app(free_address(), Some(dir.path().into())).await;
     let mut events = shop.events();
-    shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(30, cx)).await.unwrap();
+    shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(30, cx)).await.unwrap().into_value();
     let sales = futures_util::future::join_all((0..20).map(|_| sell(&shop))).await;
     assert!(sales.iter().all(|sold| *sold));
     let durable = shop.status().await.unwrap().docs[0].durable;
@@ -254,8 +263,8 @@ async fn spent_rights_are_durable_before_anyone_sees_them_and_the_rest_survive_a
 #[tokio::test(flavor = "multi_thread")]
 async fn a_document_of_another_type_or_kind_is_refused_by_name() {
     let hub = Peer::start(daemon("hub", &[])).await.unwrap();
-    hub.update(&id("likes"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
-    hub.transact(&id("note"), |tx| tx.put("x", 1)).await.unwrap();
+    hub.update(&id("likes"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap().into_value();
+    hub.transact(&id("note"), |tx| tx.put("x", 1)).await.unwrap().into_value();
     let wrong = hub.update(&id("likes"), |flag: &mut EwFlag, cx| flag.enable(cx)).await;
     assert!(matches!(wrong, Err(PeerError::Type(TypeError::OtherType { .. }))), "{wrong:?}");
     let error = hub.transact(&id("likes"), |tx| tx.put("x", 1)).await.unwrap_err();
@@ -269,7 +278,7 @@ async fn a_document_of_another_type_or_kind_is_refused_by_name() {
     let to = cable(hub.local_addr().unwrap(), linked).await;
     let app = Peer::start(PeerConfig { interest: Interest::everything(), ..client(&[to]) }).await.unwrap();
     for name in ["likes", "note"] {
-        app.update(&id(name), |flag: &mut EwFlag, cx| flag.enable(cx)).await.unwrap();
+        app.update(&id(name), |flag: &mut EwFlag, cx| flag.enable(cx)).await.unwrap().into_value();
     }
     let (mut events, mut reasons) = (app.events(), std::collections::BTreeMap::new());
     link.send_replace(true);
@@ -300,7 +309,7 @@ async fn an_update_that_fails_writes_nothing() {
     };
     assert_eq!(shop.try_update(&stock, order([2, 2])).await.unwrap().unwrap_err().have, 1);
     assert_eq!(shop.version(&stock).await.unwrap(), added.version);
-    shop.try_update(&stock, order([2, 1])).await.unwrap().unwrap();
+    shop.try_update(&stock, order([2, 1])).await.unwrap().unwrap().into_value();
     assert_eq!(shop.view(&stock, |stock: &BoundedCounter| stock.get()).await.unwrap(), Some(0));
 
     let withdrawal = shop.try_update_ops(&account, |balance| {
@@ -351,7 +360,7 @@ async fn an_observer_follows_remote_edits_until_the_document_or_the_peer_ends() 
     let (mut likes, mut never) =
         (app.observe(&id("likes"), PnCounter::get), app.observe(&id("never"), PnCounter::get));
     for expected in 1..=3 {
-        hub.update(&id("likes"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
+        hub.update(&id("likes"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap().into_value();
         assert_eq!(within("a value", likes.next()).await.unwrap(), expected);
     }
     hub.delete(&id("likes")).await.unwrap();

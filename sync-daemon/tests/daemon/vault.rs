@@ -47,7 +47,7 @@ impl World {
 }
 
 async fn write(vault: &Vault, text: &'static str) {
-    vault.transact(&note(), move |tx| tx.text("body").insert(0, text)).await.unwrap();
+    vault.transact(&note(), move |tx| tx.text("body").insert(0, text)).await.unwrap().into_value();
 }
 
 async fn text(vault: &Vault) -> String {
@@ -88,7 +88,7 @@ async fn members_share_edits_presence_and_attachments_and_see_who_wrote() {
 
     let content = noise(1_200_000);
     let file = bob.attach(&note(), &content, "image/png").await.unwrap();
-    bob.transact(&note(), move |tx| tx.put_value("/photo", &file).unwrap()).await.unwrap();
+    bob.transact(&note(), move |tx| tx.put_value("/photo", &file).unwrap()).await.unwrap().into_value();
     sync(&bob).await.unwrap();
     shows(&eve, "hello world").await;
     let read =
@@ -181,7 +181,8 @@ async fn members_repair_what_a_daemon_destroys_and_keep_what_it_deletes() {
         daemon
             .transact(doc, move |tx| keys.iter().for_each(|key| tx.map("log").put(key, "forged")))
             .await
-            .unwrap();
+            .unwrap()
+            .into_value();
     }
     let is_reported =
         async || ada.problems().await.iter().any(|it| it.cause == Cause::Skipped(Fault::Forged));
@@ -207,9 +208,9 @@ async fn members_repair_what_a_daemon_destroys_and_keep_what_it_deletes() {
 async fn deleting_a_large_value_shrinks_the_carrier() {
     let world = World::start().await;
     let ada = world.create().await;
-    ada.transact(&note(), |tx| tx.put("scan", noise(200_000))).await.unwrap();
+    ada.transact(&note(), |tx| tx.put("scan", noise(200_000))).await.unwrap().into_value();
     sync(&ada).await.unwrap();
-    ada.transact(&note(), |tx| tx.delete("scan")).await.unwrap();
+    ada.transact(&note(), |tx| tx.delete("scan")).await.unwrap().into_value();
     sync(&ada).await.unwrap();
     let size = |doc: &crdt::Doc| doc.save().len();
     assert!(world.server.peer.read(&world.carriers().await[0], size).await.unwrap().unwrap() < 1_000);

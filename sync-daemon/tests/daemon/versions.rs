@@ -78,7 +78,7 @@ async fn a_connected_and_an_offline_app_converge_on_a_restore() {
         has(peer, &own.version).await;
         assert_eq!(present(peer, &note()).await, json!({"body": "one two three four"}));
     }
-    daemon.restore_version(&note(), &restored.value.unwrap().id).await.unwrap();
+    daemon.restore_version(&note(), &restored.value.unwrap().id).await.unwrap().into_value();
     assert_eq!(present(&daemon, &note()).await, json!({"body": "one three", "spam": true}));
 }
 
@@ -91,7 +91,7 @@ async fn only_the_newest_versions_from_before_a_restore_are_kept() {
     let last = MAX_BEFORE_RESTORE as i64 + 2;
     for n in 1..=last {
         put(&peer, "n", n).await;
-        peer.restore_version(&note(), "zero").await.unwrap();
+        peer.restore_version(&note(), "zero").await.unwrap().into_value();
     }
     let expected: Vec<_> = (3..=last).rev().chain([0]).map(|n| json!({"n": n})).collect();
     assert_eq!(contents(&peer, &note()).await, expected);
@@ -103,9 +103,9 @@ async fn a_change_of_formatting_shows_only_in_the_rich_view() {
     let board = id("automerge:board");
     let edit_board = async |edit: fn(&mut automerge::AutoCommit)| {
         let edit = move |doc: &mut AnyDoc, _| doc.as_automerge_mut().unwrap().edit(edit);
-        peer.edit_any(&board, Kind::AUTOMERGE, edit).await.unwrap();
+        peer.edit_any(&board, Kind::AUTOMERGE, edit).await.unwrap().into_value();
     };
-    peer.transact(&note(), |tx| tx.text("body").insert(0, "Thé fox ran")).await.unwrap();
+    peer.transact(&note(), |tx| tx.text("body").insert(0, "Thé fox ran")).await.unwrap().into_value();
     edit_board(|doc| {
         let body = doc.put_object(ROOT, "body", ObjType::Text).unwrap();
         doc.splice_text(&body, 0, 0, "Thé fox ran").unwrap();
@@ -114,7 +114,10 @@ async fn a_change_of_formatting_shows_only_in_the_rich_view() {
     for doc in [&note(), &board] {
         peer.create_version(doc, "plain").await.unwrap();
     }
-    peer.transact(&note(), |tx| tx.text("body").mark(4..7, "bold", true, Expand::After)).await.unwrap();
+    peer.transact(&note(), |tx| tx.text("body").mark(4..7, "bold", true, Expand::After))
+        .await
+        .unwrap()
+        .into_value();
     edit_board(|doc| {
         let (_, body) = doc.get(ROOT, "body").unwrap().unwrap();
         doc.mark(&body, Mark::new("bold".into(), true, 4, 7), ExpandMark::After).unwrap();
@@ -166,10 +169,10 @@ async fn retention_expires_automatic_versions_and_keeps_named_ones() {
     let peer = Peer::start_with(stored(&dir), options).await.unwrap();
     let legal = id("notes/legal");
     for doc in [&legal, &note()] {
-        peer.transact(doc, |tx| tx.put("text", "public")).await.unwrap();
+        peer.transact(doc, |tx| tx.put("text", "public")).await.unwrap().into_value();
         peer.create_version(doc, "clean").await.unwrap();
-        peer.transact(doc, |tx| tx.put("text", "secret")).await.unwrap();
-        peer.restore_version(doc, "clean").await.unwrap();
+        peer.transact(doc, |tx| tx.put("text", "secret")).await.unwrap().into_value();
+        peer.restore_version(doc, "clean").await.unwrap().into_value();
     }
     until("the expiry", async || contents(&peer, &note()).await == [json!({"text": "public"})]).await;
     let reasons: Vec<_> = list(&peer, &legal).await.into_iter().map(|version| version.reason).collect();

@@ -126,8 +126,11 @@ async fn an_app_that_starts_offline_knows_what_others_have() {
     let app = start().await;
     assert_eq!(waits(&app).await, 0);
     // An edit counts as one, however many events it has.
-    app.transact(&note(), |tx| tx.text("body").insert(0, "an event for each letter")).await.unwrap();
-    app.transact(&note(), |tx| ["x", "y"].map(|key| tx.put(key, 7))).await.unwrap();
+    app.transact(&note(), |tx| tx.text("body").insert(0, "an event for each letter"))
+        .await
+        .unwrap()
+        .into_value();
+    app.transact(&note(), |tx| ["x", "y"].map(|key| tx.put(key, 7))).await.unwrap().into_value();
     assert_eq!(waits(&app).await, 2);
     app.shutdown().await;
     let app = start().await;

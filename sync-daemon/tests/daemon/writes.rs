@@ -208,7 +208,7 @@ async fn a_new_daemon_asks_its_peers_before_it_creates_a_document() {
     let (listen, data_dir) = (Some(free_address()), Some(dir.path().into()));
     let config = PeerConfig { listen, data_dir, ..daemon("old", &[]) };
     let old = Peer::start(config.clone()).await.unwrap();
-    old.transact(&note(), |tx| tx.put("a", 1)).await.unwrap();
+    old.transact(&note(), |tx| tx.put("a", 1)).await.unwrap().into_value();
     try_send(old.local_addr().unwrap(), "POST yjs/a", &[BINARY], yjs_update(7, "old")).await.unwrap();
     old.shutdown().await;
 

@@ -522,7 +522,7 @@ async fn who_has_no_token_needs_none_where_there_are_no_keys() {
 async fn one_document_that_cannot_be_read_ends_no_other() {
     let peer = Peer::start(daemon("n1", &[])).await.unwrap();
     let form = "yjs/form".parse().unwrap();
-    peer.edit(&form, |doc, now| doc.transact(now, |tx| tx.put("x", 1))).await.unwrap();
+    peer.edit(&form, |doc, now| doc.transact(now, |tx| tx.put("x", 1))).await.unwrap().into_value();
     let mut ann = Client::with_hocuspocus(&peer, 1, "form", None).await;
     let denied = b"\x04form\x02\x01\x1dit is not a Yjs document here";
     while within("the reason", ann.ws.next()).await.unwrap().unwrap() != Frame::binary(&denied[..]) {}

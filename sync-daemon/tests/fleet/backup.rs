@@ -60,7 +60,7 @@ async fn everything_moves_into_postgres_and_back() {
     let mut peer = first.restart(peer).await;
     // These fill more than one page of a member's backup.
     for n in 0..520 {
-        peer.transact(&id(&format!("many/{n}")), move |tx| tx.put("n", n)).await.unwrap();
+        peer.transact(&id(&format!("many/{n}")), move |tx| tx.put("n", n)).await.unwrap().into_value();
     }
     let (mut fences, mut versions) = ([0, 0], Vec::new());
 
@@ -184,7 +184,11 @@ async fn a_killed_restore_damage_and_a_lost_database_never_pass_for_success() {
     let noise: Arc<str> =
         String::from_iter(std::iter::repeat_with(fastrand::alphanumeric).take(1 << 20)).into();
     for (n, noise) in std::iter::repeat_n(noise, 7).enumerate() {
-        source.transact(&id(&format!("large/{n}")), move |tx| tx.put("noise", &*noise)).await.unwrap();
+        source
+            .transact(&id(&format!("large/{n}")), move |tx| tx.put("noise", &*noise))
+            .await
+            .unwrap()
+            .into_value();
     }
     expect(&mut back_up(dir, &source, "backup"), 0, "saved 7 documents").await;
     let backup = std::fs::read(dir.join("backup")).unwrap();
@@ -241,7 +245,7 @@ async fn a_dump_that_is_marked_as_rewound_has_new_cursors_and_higher_fences() {
         let output = fleet.postgres.command(program).unwrap().args(args).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     };
-    peer.transact(&id("a"), |tx| tx.put("n", 1)).await.unwrap();
+    peer.transact(&id("a"), |tx| tx.put("n", 1)).await.unwrap().into_value();
     durable(&peer, "a").await;
     let dumped = acquire(address(&peer), "job", "ada", 300).await;
     tool("pg_dump", &["--format=custom", "--file=dump", url]);

@@ -158,7 +158,7 @@ async fn a_member_stops_while_the_database_is_away() {
     let member = fleet.member("a").await;
     put_durably(&member, "notes/a", "n", 1).await;
     fleet.postgres.crash().unwrap();
-    member.transact(&id("notes/a"), |tx| tx.put("n", 2)).await.unwrap();
+    member.transact(&id("notes/a"), |tx| tx.put("n", 2)).await.unwrap().into_value();
     within("the shutdown", member.shutdown()).await;
     fleet.postgres.start().unwrap();
     has(&fleet.member("b").await, "notes/a", json!({"n": 1})).await;
@@ -183,7 +183,7 @@ async fn the_feed_waits_for_a_slow_transaction() {
             WHILE NOT EXISTS (SELECT FROM released) LOOP PERFORM pg_sleep(0.02); END LOOP; RETURN NEW; END $$;
         CREATE TRIGGER stall AFTER INSERT ON sync_deltas FOR EACH ROW WHEN (NEW.name = 'slow') EXECUTE FUNCTION stall()",
     );
-    a.transact(&id("slow"), |tx| tx.put("n", 2)).await.unwrap();
+    a.transact(&id("slow"), |tx| tx.put("n", 2)).await.unwrap().into_value();
     until("it stalls", async || {
         fleet.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1"
     })

@@ -12,7 +12,7 @@
 //! let (vault, phrase) = Vault::create(config, "Ada").await?;
 //! println!("Write these words down: {}", phrase.reveal());
 //!
-//! vault.transact(&"diary/today".parse()?, |tx| tx.text("body").insert(0, "Dear diary")).await?;
+//! vault.transact(&"diary/today".parse()?, |tx| tx.text("body").insert(0, "Dear diary")).await?.into_value();
 //! let invitation = vault.invite(Role::Writer, "Bob").await?;
 //! println!("https://app.example/join#{}", invitation.reveal());
 //! vault.shutdown().await?;

@@ -140,7 +140,7 @@ mod tests {
             for doc in
                 names.map(|name| name.parse::<DocId>().unwrap()).filter(|doc| peer.config().carries(doc))
             {
-                peer.transact(&doc, move |tx| tx.put("round", round as i64)).await.unwrap();
+                peer.transact(&doc, move |tx| tx.put("round", round as i64)).await.unwrap().into_value();
             }
             let written = has(peer).await;
             assert_eq!(written.0, [40, 22, 36, 39][round]);

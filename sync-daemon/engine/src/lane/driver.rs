@@ -493,7 +493,7 @@ mod tests {
         let large = names.next().unwrap();
         let other = names.find(|name| lane(name) == lane(&large)).unwrap();
         let write = |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("x", 1));
-        peer.edit(&large, write).await.unwrap();
+        peer.edit(&large, write).await.unwrap().into_value();
         let (end, ended) = std::sync::mpsc::channel::<()>();
         let id = large.clone();
         let begin = move |driver: &mut Driver, now| {
@@ -504,7 +504,7 @@ mod tests {
             driver.work_in(now, &id, true, work, oneshot::channel().0);
         };
         peer.with_doc(&large, begin).await.unwrap();
-        peer.edit(&other, write).await.unwrap();
+        peer.edit(&other, write).await.unwrap().into_value();
         let mut waits = std::pin::pin!(peer.edit(&large, write));
         tokio::select! {
             biased;

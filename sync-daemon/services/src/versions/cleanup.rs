@@ -162,12 +162,12 @@ mod tests {
         let (peer, versions) = start(dir.path(), []).await;
         let [kept, deleted, crashed] = ["a", "ab", "b"].map(|name| name.parse::<DocId>().unwrap());
         for doc in [&kept, &deleted, &crashed] {
-            peer.transact(doc, |tx| tx.put("x", 1)).await.unwrap();
+            peer.transact(doc, |tx| tx.put("x", 1)).await.unwrap().into_value();
             versions.create(doc, "one").await.unwrap();
             versions.create(doc, "same").await.unwrap();
             wait_for_records(&peer, doc, 3).await;
-            peer.transact(doc, |tx| tx.put("x", 2)).await.unwrap();
-            versions.restore(doc, "one").await.unwrap();
+            peer.transact(doc, |tx| tx.put("x", 2)).await.unwrap().into_value();
+            versions.restore(doc, "one").await.unwrap().into_value();
             wait_for_records(&peer, doc, 5).await;
         }
         peer.delete(&deleted).await.unwrap();

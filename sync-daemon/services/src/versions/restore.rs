@@ -200,7 +200,7 @@ mod tests {
                 let end = tx.text("body").len();
                 tx.text("body").insert(end, text);
             };
-            peer.transact(&note, push).await.unwrap();
+            peer.transact(&note, push).await.unwrap().into_value();
         };
         append("one").await;
         versions.create(&note, "first").await.unwrap();

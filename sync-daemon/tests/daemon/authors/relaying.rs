@@ -122,7 +122,10 @@ async fn timestamps_are_accepted_by_default_and_their_sender_is_told_of_a_limit(
         (Peer::start(limited).await.unwrap(), Peer::start(with_keys(&[])).await.unwrap());
     let app = user(&limited, "ada").await;
     let write = async {
-        app.edit(&note(), |doc, now| doc.transact(now + 3_600_000, |tx| tx.put("x", 1))).await.unwrap();
+        app.edit(&note(), |doc, now| doc.transact(now + 3_600_000, |tx| tx.put("x", 1)))
+            .await
+            .unwrap()
+            .into_value();
     };
     assert!(told(&app, write).await.contains("ahead of its clock"));
     fail_over(&app, &limited, &default).await;

@@ -116,7 +116,7 @@ async fn a_backup_ends_when_its_token_is_revoked() {
     within("the first byte", backup.stdout.as_mut().unwrap().read_u8()).await.unwrap();
 
     // The stalled backup keeps nobody from writing.
-    within("a write", peer.transact(&id("notes/a"), |tx| tx.put("n", 1))).await.unwrap();
+    within("a write", peer.transact(&id("notes/a"), |tx| tx.put("n", 1))).await.unwrap().into_value();
     run_as(&dir, &peer, &admin, &["revoke", "--user", "thief"]).await.says(0, "");
     let output = within("the backup", backup.wait_with_output()).await.unwrap();
     let said = String::from_utf8_lossy(&output.stderr);

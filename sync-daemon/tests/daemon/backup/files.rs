@@ -237,7 +237,7 @@ async fn a_backup_without_a_quarantined_document_fails_and_is_kept_aside() {
     let dir = tempfile::tempdir().unwrap();
     let peer = start(&dir, "n1", &[]).await;
     write_every_kind(&peer).await;
-    peer.transact(&id("account"), |tx| tx.put("amount", "EUR-1000")).await.unwrap();
+    peer.transact(&id("account"), |tx| tx.put("amount", "EUR-1000")).await.unwrap().into_value();
     all_durable(&peer).await;
     run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.says(0, "6 documents");
     let good = std::fs::read(dir.path().join("backup")).unwrap();
@@ -266,7 +266,7 @@ async fn a_backup_finds_new_damage() {
     let mut filler = vec![0; 5 << 20];
     fastrand::fill(&mut filler);
     filler.splice(..8, *b"EUR-1000");
-    peer.transact(&id("account"), move |tx| tx.put("scan", filler)).await.unwrap();
+    peer.transact(&id("account"), move |tx| tx.put("scan", filler)).await.unwrap().into_value();
     write_every_kind(&peer).await;
     peer.shutdown().await;
     let config = sync_daemon::PeerConfig { cache_bytes: 1, ..super::stored(&dir, "n1", &[]) };

@@ -32,7 +32,7 @@ async fn damage_in_the_tables_is_named_and_the_advice_works() {
     assert_eq!(names(dir.path()), [""; 0]);
     let peer = start(&dir, "n1", &[]).await;
     write_every_kind(&peer).await;
-    peer.transact(&id("account"), |tx| tx.put("amount", "EUR-1000")).await.unwrap();
+    peer.transact(&id("account"), |tx| tx.put("amount", "EUR-1000")).await.unwrap().into_value();
     super::back_up_and_restore(&dir, &peer).await;
     run(&dir, &["verify", "--data-dir", "n1"]).await.says(1, "a running daemon is using it");
     peer.shutdown().await;

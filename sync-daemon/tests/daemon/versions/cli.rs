@@ -85,9 +85,9 @@ async fn the_readable_diff_shows_lines_words_and_formatting() {
         tx.list("todo").insert(0, "Book");
         tx.put("title", 7);
     };
-    peer.transact(&note(), before).await.unwrap();
+    peer.transact(&note(), before).await.unwrap().into_value();
     peer.create_version(&note(), "before").await.unwrap();
-    peer.transact(&note(), after).await.unwrap();
+    peer.transact(&note(), after).await.unwrap().into_value();
     let expected = r#"added /todo/0
 + "Book"
 changed /body
@@ -158,11 +158,11 @@ async fn a_backup_brings_back_the_versions_of_documents_that_are_not_deleted() {
     // Together these versions are larger than a chunk of the backup.
     for doc in [note(), id("notes/b"), id("deleted")] {
         let noise: Vec<u8> = std::iter::repeat_with(|| fastrand::u8(..)).take(70_000).collect();
-        peer.transact(&doc, |tx| tx.put("noise", noise)).await.unwrap();
+        peer.transact(&doc, |tx| tx.put("noise", noise)).await.unwrap().into_value();
         peer.create_version(&doc, "one").await.unwrap();
         peer.create_version(&doc, "same").await.unwrap();
-        peer.transact(&doc, |tx| tx.put("n", 2)).await.unwrap();
-        peer.restore_version(&doc, "one").await.unwrap();
+        peer.transact(&doc, |tx| tx.put("n", 2)).await.unwrap().into_value();
+        peer.restore_version(&doc, "one").await.unwrap().into_value();
     }
     peer.delete(&id("deleted")).await.unwrap();
     assert!(output(&url(&peer), &["backup", file]).await.contains("2 documents, 6 versions and 1 tombstone"));
@@ -174,7 +174,7 @@ async fn a_backup_brings_back_the_versions_of_documents_that_are_not_deleted() {
         assert_eq!(list(&copy, &doc).await, list(&peer, &doc).await);
         assert!(contents(&copy, &doc).await == contents(&peer, &doc).await);
     }
-    copy.restore_version(&note(), &list(&copy, &note()).await[0].id).await.unwrap();
+    copy.restore_version(&note(), &list(&copy, &note()).await[0].id).await.unwrap().into_value();
     assert_eq!(present(&copy, &note()).await["n"], 2);
 }
 
@@ -192,7 +192,7 @@ async fn the_command_restores_stored_versions_of_every_kind() {
     // Client 1 appends "!" to its "hi".
     let append =
         |doc: &mut AnyDoc, _| doc.as_yjs_mut().unwrap().take(&[1, 1, 1, 2, 132, 1, 1, 1, b'!', 0]).unwrap();
-    peer.edit_any(&id("yjs/page"), Kind::YJS, append).await.unwrap();
+    peer.edit_any(&id("yjs/page"), Kind::YJS, append).await.unwrap().into_value();
     let numbers = || [2, 1, 1].map(|n| json!({"n": n})).to_vec();
     for (name, saved) in
         [("notes/a", numbers()), ("automerge:a", numbers()), ("yjs/page", vec![json!({"t": "hi"})])]

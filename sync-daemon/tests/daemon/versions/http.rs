@@ -63,8 +63,8 @@ async fn bad_requests_are_refused_with_their_cause() {
     let Server { peer, dir: _dir, .. } = Server::start().await;
     put(&peer, "n", 1).await;
     create(&peer, "notes/a", &"x".repeat(256)).await.json_with(201);
-    peer.update(&id("typed"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
-    peer.transact(&id("gone"), |tx| tx.put("n", 1)).await.unwrap();
+    peer.update(&id("typed"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap().into_value();
+    peer.transact(&id("gone"), |tx| tx.put("n", 1)).await.unwrap().into_value();
     peer.delete(&id("gone")).await.unwrap();
     for name in ["", "  ", "a\nb", &"x".repeat(257)] {
         assert_eq!(create(&peer, "notes/a", name).await.summary(), "400 invalid_version_name");
@@ -153,7 +153,7 @@ async fn named_versions_count_toward_byte_quotas() {
     options.quotas.push(quota);
     let peer = Peer::start_with(stored(&dir), options.clone()).await.unwrap();
     let noise: Vec<u8> = std::iter::repeat_with(|| fastrand::u8(..)).take(10_000).collect();
-    peer.transact(&note(), |tx| tx.put("noise", noise)).await.unwrap();
+    peer.transact(&note(), |tx| tx.put("noise", noise)).await.unwrap().into_value();
     for n in 1..=2 {
         put(&peer, "n", n).await;
         create(&peer, "notes/a", &format!("v{n}")).await.json_with(201);

@@ -21,7 +21,7 @@ fn options(intervals: &[(&str, Duration)], keep: usize) -> PeerOptions {
 }
 
 async fn put_and_wait(peer: &Peer, name: &str, n: i64) {
-    peer.transact(&id(name), move |tx| tx.put("n", n)).await.unwrap();
+    peer.transact(&id(name), move |tx| tx.put("n", n)).await.unwrap().into_value();
     until("a version", async || contents(peer, &id(name)).await.first() == Some(&json!({"n": n}))).await;
 }
 
@@ -31,10 +31,10 @@ async fn changed_documents_get_versions_and_the_oldest_are_pruned() {
     let options = options(&[("notes/", OFTEN), ("notes/scratch/", Duration::MAX)], 3);
     let peer = Peer::start_with(stored(&dir), options).await.unwrap();
     for name in ["other", "notes/scratch/a", "notes/deleted"] {
-        peer.transact(&id(name), |tx| tx.put("n", 1)).await.unwrap();
+        peer.transact(&id(name), |tx| tx.put("n", 1)).await.unwrap().into_value();
     }
     peer.delete(&id("notes/deleted")).await.unwrap();
-    peer.update(&id("notes/typed"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
+    peer.update(&id("notes/typed"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap().into_value();
     put_and_wait(&peer, "notes/idle", 1).await;
     put_and_wait(&peer, "notes/a", 0).await;
     peer.create_version(&note(), "zero").await.unwrap();
@@ -56,7 +56,7 @@ async fn existing_documents_and_the_last_edits_before_a_restart_get_versions() {
     // More than one page of the feed.
     let names: Vec<_> = (0..300).map(|n| id(&format!("many/{n}"))).collect();
     for doc in &names {
-        peer.transact(doc, |tx| tx.put("n", 1)).await.unwrap();
+        peer.transact(doc, |tx| tx.put("n", 1)).await.unwrap().into_value();
     }
     put(&peer, "n", 1).await;
     peer.shutdown().await;

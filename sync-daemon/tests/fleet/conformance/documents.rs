@@ -18,19 +18,21 @@ pub(crate) async fn durable(peer: &Peer, doc: &str) {
 
 /// Edits one document of each kind, in the rounds 1, 2, 3 and so on.
 pub(crate) async fn edit_every_kind(peer: &Peer, round: u8) {
-    peer.transact(&id("native"), |tx| tx.text("t").insert(0, "ü")).await.unwrap();
-    peer.update(&id("typed"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
+    peer.transact(&id("native"), |tx| tx.text("t").insert(0, "ü")).await.unwrap().into_value();
+    peer.update(&id("typed"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap().into_value();
     let put = move |doc: &mut automerge::AutoCommit| doc.put(automerge::ROOT, format!("k{round}"), true);
     peer.edit_any(&id("automerge"), Kind::AUTOMERGE, move |doc, _| {
         doc.as_automerge_mut().unwrap().edit(put).unwrap();
     })
     .await
-    .unwrap();
+    .unwrap()
+    .into_value();
     // The Yjs client with the number of the round inserts "hi" into the text `t`.
     let update = [1, 1, round, 0, 4, 1, 1, b't', 2, b'h', b'i', 0];
     peer.edit_any(&id("yjs"), Kind::YJS, move |doc, _| doc.as_yjs_mut().unwrap().take(&update).unwrap())
         .await
-        .unwrap();
+        .unwrap()
+        .into_value();
     for doc in ["native", "typed", "automerge", "yjs"] {
         durable(peer, doc).await;
     }
@@ -84,7 +86,7 @@ pub(super) async fn large_and_many_writer_documents_survive_a_restart(store: Sto
     for key in ["a", "b", "c"] {
         let noise: String = std::iter::repeat_with(fastrand::alphanumeric).take(400_000).collect();
         parts.insert(key.to_owned(), noise.as_str().into());
-        peer.transact(&id("large"), move |tx| tx.put(key, &*noise)).await.unwrap();
+        peer.transact(&id("large"), move |tx| tx.put(key, &*noise)).await.unwrap().into_value();
         durable(&peer, "large").await;
     }
     for writer in 1..=WRITERS {

@@ -18,7 +18,7 @@ type IsExpected = fn(&str) -> bool;
 async fn write(peer: &Peer, names: &[String]) {
     for name in names {
         let own = name.clone();
-        peer.transact(&id(name), move |tx| tx.put("name", &*own)).await.unwrap();
+        peer.transact(&id(name), move |tx| tx.put("name", &*own)).await.unwrap().into_value();
         durable(peer, name).await;
     }
 }

@@ -61,7 +61,7 @@ async fn files_and_large_values_count_for_shared_quotas_until_they_are_deleted()
     assert_eq!(file.request(b, "DELETE", "notes/a", &[&bob]).await.status, 200);
     other.fits(a, "notes/b", &[&ada], true).await;
 
-    members[0].transact(&note(), |tx| tx.put("video", noise(2 * MIB))).await.unwrap();
+    members[0].transact(&note(), |tx| tx.put("video", noise(2 * MIB))).await.unwrap().into_value();
     other.fits(b, "notes/b", &[&ada], false).await;
     assert_eq!(send(a, "PATCH notes/a", &[MERGE, &ada], r#"{"video":null}"#).await.status, 200);
     until("the compaction", async || fleet.sql(LIVE_BYTES).trim() == "t").await;

@@ -277,7 +277,7 @@ mod tests {
     async fn no_rights_are_spent_after_the_store_has_failed() {
         let (dir, stock) = (tempfile::tempdir().unwrap(), "stock".parse().unwrap());
         let shop = start(daemon_in(dir.path())).await;
-        shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(5, cx)).await.unwrap();
+        shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(5, cx)).await.unwrap().into_value();
         shop.with(&stock, |driver, _| driver.fail_store()).await.unwrap();
         let sale = shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.take(1, cx)).await;
         assert!(matches!(sale, Err(PeerError::Store(_))), "{sale:?}");
@@ -289,7 +289,10 @@ mod tests {
         for deletes in [false, true] {
             let (dir, stock) = (tempfile::tempdir().unwrap(), "stock".parse().unwrap());
             let shop = start(daemon_in(dir.path())).await;
-            shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(5, cx)).await.unwrap();
+            shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(5, cx))
+                .await
+                .unwrap()
+                .into_value();
             let sale = shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.take(1, cx));
             let disturb = async {
                 if deletes {

@@ -57,7 +57,8 @@ async fn run(peer: &Peer, doc: &DocId, line: &str) -> Result<Value, Box<dyn Erro
                 tx.map("notes").put("memo", memo);
                 tx.map("credits").put(id.as_str(), 1);
             })
-            .await?;
+            .await?
+            .into_value();
             Ok(Value::Null)
         }
         ["saved"] => {

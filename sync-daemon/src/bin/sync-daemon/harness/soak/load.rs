@@ -172,7 +172,7 @@ impl Writer {
             });
             ledger.wrote(&id, n, doc.author(), doc.version().get(doc.author()), slot, vote);
         };
-        peer.edit(&doc, edit).await?;
+        peer.edit(&doc, edit).await?.into_value();
         Ok(())
     }
 }
