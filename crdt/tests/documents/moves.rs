@@ -379,3 +379,19 @@ fn past_versions_show_a_card_where_it_was() {
     }
     assert_eq!(value, a.value());
 }
+
+#[test]
+fn a_moved_text_that_three_users_restore_is_there_once() {
+    let (mut a, mut b) = documents(&json!({"notes": "tent", "to": []}));
+    move_value(&mut a, 2_000, "/notes", "/to/-");
+    sync(&mut a, &mut b);
+    let mut c = b.fork(id(3));
+    for doc in [&mut a, &mut b, &mut c] {
+        let mut undo = manager(doc);
+        delete(doc, 3_000, "/to/0");
+        undo.undo(doc, 4_000);
+        assert_eq!(doc.to_string(), r#"{"to":["tent"]}"#);
+    }
+    pull(&mut b, &c);
+    assert_eq!(merged(&mut a, &mut b), json!({"to": ["tent"]}));
+}

@@ -78,6 +78,10 @@ impl IdMap {
     }
 
     pub(crate) fn note_home(&mut self, old: Path, new: Path) {
+        // A copy may be copied in its turn.
+        for (_, earlier) in self.homes.iter_mut().filter(|(_, earlier)| *earlier == old) {
+            earlier.clone_from(&new);
+        }
         self.homes.push((old, new));
     }
 

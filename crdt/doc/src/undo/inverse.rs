@@ -135,6 +135,8 @@ pub(crate) enum ElementContent {
 pub(crate) enum Existence {
     /// Keeps a container while it is empty. The path leads to a text, or to the placeholder of a list or map.
     Keep,
+    /// Takes back the placeholder that a list or map with content has got. The path leads to that placeholder.
+    Unkeep,
     /// Gives a key of a restored map its former generation, unless it has one. The path leads to the key's generation
     /// register.
     Resume(Generation),
@@ -256,7 +258,9 @@ impl Inverse {
 
     /// The inverses that write the content of a moved record again.
     pub(crate) fn content_of(state: &State, home: &Path) -> Vec<Inverse> {
-        Vec::from_iter(Inverse::restore(state, home))
+        let mut content = Vec::new();
+        restore_into(state, home, true, &mut content);
+        content
     }
 
     /// The inverse that writes the current value of a leaf container again.

@@ -62,10 +62,10 @@ fn removed_alone(fields: &SortedMap<Dot, &Path>, state: &State, own: &[ReplicaId
     let mut removers = SortedMap::new();
     let mut gone = DotRanges::default();
     for (by, ended) in log.iter().filter(|(by, _)| is_foreign(*by, own)) {
-        // A write, or the generation that precedes a replacement, may have been removed in its turn.
-        let previous = Dot::new(by.replica, by.seq.saturating_sub(1).max(1));
-        let was_generation = log.removed().contains(previous) && !all.contains(previous);
-        let may_be_write = log.removed().contains(by) || was_generation;
+        // The value that has replaced the field may have been removed in its turn. It was written by this event or
+        // the next, or has a generation that was written just before.
+        let around = Span { replica: by.replica, after: by.seq.saturating_sub(2), to: by.seq + 1 };
+        let may_be_write = around.dots().any(|event| log.removed().contains(event) && !all.contains(event));
         let ended: Vec<Dot> = ended.meet(&all).iter_ranges().flat_map(Span::dots).collect();
         for field in &ended {
             gone.insert(*field);

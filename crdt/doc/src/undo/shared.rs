@@ -66,7 +66,7 @@ impl SharedRecords {
         }
         let is_there = || state.pointer(&parent.child(Key::new(name.clone(), ContainerType::Map))).is_some();
         if state.any_event_under(&parent, &name, is_of_others) && is_there() {
-            self.0.insert((parent, without_generation(&name)));
+            self.0.insert((parent, name.without_generation()));
         }
     }
 
@@ -110,7 +110,7 @@ impl SharedRecords {
         }
         let path = target(&inverse, state, ids)?;
         let is_shared = |(depth, key): (usize, &Key)| {
-            self.0.contains(&(Path::from(&path.keys()[..depth]), without_generation(&key.name)))
+            self.0.contains(&(Path::from(&path.keys()[..depth]), key.name.without_generation()))
         };
         (!path.keys().iter().enumerate().any(is_shared)).then_some(inverse)
     }
@@ -136,8 +136,4 @@ fn target(inverse: &Inverse, state: &State, ids: &IdMap) -> Option<Path> {
     let (path, item) = inverse.target()?;
     let path = item.map_or_else(|| path.clone(), |item| path.child(Key::item(item, ContainerType::Map)));
     Some(state.current_path(&ids.path(&path)))
-}
-
-pub(super) fn without_generation(name: &Name) -> Name {
-    name.as_str().map_or_else(|| name.clone(), Name::from)
 }

@@ -23,8 +23,20 @@ const PATH: &str = "/outline";
 /// # Ok::<(), crdt::testkit::intent::Violation>(())
 /// ```
 pub fn check_moves(seed: u64) -> Result<(), Violation> {
-    let mut run = Run::new(seed);
-    run.play().map_err(|(law, detail)| Violation { law, detail, steps: run.steps })
+    let play = |skipped: u64| {
+        let mut run = Run::new(seed);
+        run.play(skipped).map_err(|(law, detail)| Violation { law, detail, steps: run.steps })
+    };
+    let Err(mut violation) = play(0) else { return Ok(()) };
+    // The report leaves out each step that the violation does not need.
+    let mut skipped = 0;
+    for step in (0..STEPS).rev() {
+        if let Err(shorter) = play(skipped | 1 << step) {
+            skipped |= 1 << step;
+            violation = shorter;
+        }
+    }
+    Err(violation)
 }
 
 #[derive(Serialize, Deserialize, Clone, PartialEq, Debug, Default)]
@@ -103,7 +115,8 @@ impl Run {
         }
     }
 
-    fn play(&mut self) -> Checked {
+    /// Each bit of `skipped` stands for a step.
+    fn play(&mut self, skipped: u64) -> Checked {
         let mut outline = Item::new(0);
         for id in 1..=FIRST_ITEMS {
             let place = self.put_anywhere(&mut outline, Item::new(id));
@@ -117,9 +130,13 @@ impl Run {
             self.users.push((doc, undo));
         }
 
-        for _ in 0..STEPS {
+        let mut seeds = Rng::new(self.rng.next());
+        for step in 0..STEPS {
+            self.rng = Rng::new(seeds.next());
             let user = self.rng.below(3);
-            self.step(user)?;
+            if skipped & 1 << step == 0 {
+                self.step(user)?;
+            }
         }
         for (user, other) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
             self.merge(user, other)?;

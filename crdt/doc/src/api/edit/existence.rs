@@ -40,6 +40,7 @@ impl Existence {
         match (self, key.item_name()) {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
             (Existence::Keep, ..) => place.set_marker(),
+            (Existence::Unkeep, ..) => place.unkeep(),
             (Existence::Created | Existence::DeleteKey(_), ..) if place.yield_to_rival() => {}
             (Existence::Created, ..) => place.undoable(|place| Some(Existence::Uncreated.at(place.path()))),
             (Existence::Uncreated, ..) => place.undoable(|place| Some(Existence::Created.at(place.path()))),
@@ -405,13 +406,27 @@ impl Place<'_> {
     /// Writes the placeholder of an empty list or map at this place, unless it is there.
     pub(super) fn set_marker(&mut self) {
         if self.container().is_none() {
-            self.undoable(|place| {
-                // Records may be elsewhere by the time of the undo, and their list or map has to stay without them.
-                let nodes = place.nodes();
-                let stays = nodes.has_moves() && nodes.all_namesakes(place.node).any(|node| nodes.view(node).is_visible());
-                (!stays).then(|| Inverse::Put { path: place.path(), value: None })
+            self.undoable(|place| match place.kept_container() {
+                Some(_) => Some(Existence::Unkeep.at(place.path())),
+                None => Some(Inverse::Put { path: place.path(), value: None }),
             });
             self.mutate(Container::mark);
+        }
+    }
+
+    /// The container with content under the name of the placeholder at this place.
+    fn kept_container(&self) -> Option<NodeIdx> {
+        let nodes = self.nodes();
+        nodes.all_namesakes(self.node).find(|other| *other != self.node && nodes.view(*other).is_visible())
+    }
+
+    /// Removes the placeholder at this place, unless its container may still need it. Others who have seen it write
+    /// none of their own when they delete the last entry, or move it elsewhere.
+    fn unkeep(&mut self) {
+        let state = self.state();
+        let is_own = |node: NodeIdx| !state.is_shared(&state.nodes().path(node), &[state.author()]);
+        if !self.nodes().has_moves() && is_own(self.node) && self.kept_container().is_some_and(is_own) {
+            self.clear();
         }
     }
 }

@@ -5,13 +5,14 @@
 //! [derived events](crate::derived) depend only on the content. Replicas that restore the same content thus go on
 //! editing one container, and otherwise the longer text or the greater count wins.
 
-use crdt_core::{Dot, Span};
+use crdt_core::{Dot, Span, VersionVector};
 
 use super::derived::{derive_at, version_of};
 use super::{ListMut, Place, Spot, Tx};
 use crate::api::undo::run;
 use crate::derived::{Family, Purpose, hash};
 use crate::state::generation::Generation;
+use crate::state::nodes::NodeIdx;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::undo::field::Field;
 use crate::undo::ids::IdMap;
@@ -54,6 +55,27 @@ impl Place<'_> {
             }
         }
         self.swap_inverses(earlier.unwrap_or_default());
+    }
+
+    /// Writes a restored text that is itself a moved record to the annex. Replicas that restore the same characters
+    /// choose the same home and events. Returns the node of the copy, and what is still to be written there.
+    pub(crate) fn copy_moved_text(&mut self, content: Vec<Inverse>, ids: &mut IdMap) -> (NodeIdx, Vec<Inverse>) {
+        let mut text = String::new();
+        for inverse in &content {
+            if let Inverse::Insert { text: part, .. } = inverse {
+                text.push_str(part);
+            }
+        }
+        let name = format!("{:016x}", hash(&self.path().to_bytes()) ^ hash(text.as_bytes()));
+        let home = Path::from(Key::annex(ContainerType::Map)).child(Key::new(name.as_str(), ContainerType::Text));
+        let family = Family::new(Purpose::Reversal, &home.to_bytes());
+        let copy = derive_at(family, &home, &VersionVector::new(), &|place| place.into_text().insert(0, &text));
+        let is_new = !copy.is_known_to(self.state().version());
+        let rest = match self.add_derived(&home, &copy).filter(|_| is_new) {
+            Some(author) => note_copy(content, Dot::new(author, 1), &home, ids),
+            None => content,
+        };
+        (self.at(&home).node, rest)
     }
 
     fn run_all(&mut self, inverses: Vec<Inverse>, ids: &mut IdMap) {

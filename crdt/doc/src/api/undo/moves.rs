@@ -2,6 +2,7 @@
 
 use super::run;
 use crate::api::edit::{Destination, Place, Spot, Tx};
+use crate::state::moves::Liveness;
 use crate::state::nodes::{Location, NodeIdx, Slot};
 use crate::state::path::{Name, Path};
 use crate::undo::ids::IdMap;
@@ -37,7 +38,7 @@ fn restore(
     tx: &mut Tx<'_>,
     (home, mut record): (&Path, NodeIdx),
     site: &Site,
-    content: Vec<Inverse>,
+    mut content: Vec<Inverse>,
     ids: &mut IdMap,
 ) {
     let mut parent = tx.place(&ids.path(&site.parent));
@@ -49,6 +50,19 @@ fn restore(
         record = parent.create_in_annex(parent.state().nodes().key(record).ty);
         ids.note_home(home.clone(), parent.state().nodes().path(record));
     } else {
+        let has_rival = is_deleted_by_others(&parent, record, ids);
+        if has_rival {
+            ids.restoration().note_rival();
+        }
+        // The characters that two replicas restore in one text would add up, so only its sole author does that.
+        let is_shared = content.iter().filter_map(Inverse::restored_event).any(|event| ids.is_of_others(event));
+        if home.is_text() && (has_rival || is_shared) {
+            (record, content) = parent.at_node(record).copy_moved_text(content, ids);
+            ids.note_home(home.clone(), parent.state().nodes().path(record));
+            if parent.state().nodes().is_live_record(record) {
+                return;
+            }
+        }
         parent.at_node(record).lift_from_nowhere();
     }
     put(&mut parent, record, site, ids);
@@ -65,6 +79,11 @@ fn restore(
     restored.undoable(|record| Some(RecordEdit::Delete.of(record.path())));
     restored.detach();
     restored.release();
+}
+
+fn is_deleted_by_others(place: &Place<'_>, record: NodeIdx, ids: &IdMap) -> bool {
+    let Some((_, liveness)) = place.state().nodes().entry_of(record) else { return false };
+    liveness.candidates().any(|(event, _, state)| *state == Liveness::Deleted && ids.is_of_others(event))
 }
 
 /// Whether a record can go back to a list or key without hiding or replacing anything.

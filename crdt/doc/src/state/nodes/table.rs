@@ -376,7 +376,7 @@ impl Table {
     }
 
     #[inline]
-    fn note_maybe_visible(&self, node: NodeIdx) {
+    pub(super) fn note_maybe_visible(&self, node: NodeIdx) {
         if !self.sparse.is_unused() {
             self.sparse.add(self, node);
         }

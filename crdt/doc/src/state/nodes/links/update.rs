@@ -153,6 +153,7 @@ impl Nodes {
                 self.link(record, false);
                 self.links_mut().record_mut(record).shown = location;
                 self.link(record, true);
+                self.note_shown(record);
             }
             self.drop_if_unrecorded(record);
         }
@@ -245,6 +246,7 @@ impl Nodes {
         }
         self.links_mut().reserved.set(slot.parent, &slot.name, node, is_reserved);
         self.maybe_vacant.push(slot.parent);
+        self.table.note_maybe_visible(slot.parent);
         self.update_placeholder(node, slot);
     }
 
@@ -274,6 +276,19 @@ impl Nodes {
                 list.set_guest(element, *placeholder, is_linked);
             }
             self.update_placeholder(node, slot);
+        }
+    }
+
+    /// Makes the readers of [sparse maps](crate::state::nodes::sparse) look at the place where a record has appeared.
+    fn note_shown(&mut self, record: NodeIdx) {
+        let appeared = match self.location(record).clone() {
+            Location::Home => self.all_namesakes(record).collect(),
+            Location::Slot(Slot { parent, name: Name::Item(_) }) => vec![parent],
+            Location::Slot(Slot { parent, name }) => vec![self.child(parent, Key::new(name, self.key(record).ty))],
+            Location::Nowhere => Vec::new(),
+        };
+        for node in appeared {
+            self.table.note_maybe_visible(node);
         }
     }
 
