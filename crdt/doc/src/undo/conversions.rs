@@ -6,7 +6,6 @@
 use super::Step;
 use super::ids::IdMap;
 use super::inverse::Inverse;
-use super::shared::without_generation;
 use crate::state::path::Path;
 
 impl Step {
@@ -35,7 +34,7 @@ fn edits(inverses: &[Inverse], path: &Path, ids: &IdMap) -> bool {
         _ => inverse.target().map(|(target, _)| ids.path(target)).is_some_and(|target| {
             let mut keys = path.keys().iter().zip(target.keys());
             target.keys().len() >= path.keys().len()
-                && keys.all(|(a, b)| without_generation(&a.name) == without_generation(&b.name))
+                && keys.all(|(a, b)| a.name.without_generation() == b.name.without_generation())
         }),
     })
 }
