@@ -231,7 +231,10 @@ impl ConflictFinder<'_> {
         let order: &Text = self.state.texts().get(path)?;
         list.place(order, element).filter(|(_, here)| *here)?;
         let index = |slot: &Dot| list.index_of(order, *slot).map_or(Scalar::Null, |i| Scalar::from(i as i64));
-        self.last_writer_conflict(path, Some(element), candidates(moves, index))
+        // An assignment moves an element to where it is, without a time. That is no move that could be lost.
+        let is_plain = self.state.container_kind(path, element).is_none();
+        let is_meant = |moved: &Candidate| !is_plain || moved.stamp.is_some_and(|stamp| stamp.millis() > 0);
+        self.last_writer_conflict(path, Some(element), candidates(moves, index).filter(is_meant))
     }
 
     fn tree_conflict(&self, path: &Path, tree: &TreeState, node: Dot) -> Option<Conflict> {

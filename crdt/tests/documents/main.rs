@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 mod aliases;
+mod assignments;
 mod blocks;
 mod buffer;
 mod conflicts;

@@ -108,7 +108,7 @@ fn a_new_plain_value_survives_the_removal_of_the_one_before_it() {
         (PLAIN, json!("milk"), json!("eggs")),
         (PLAIN, json!("milk"), json!("oat milk")),
         (PLAIN, json!(1), json!(2)),
-        (PLAIN, json!({"what": "milk", "done": false}), json!({"what": "eggs", "done": false})),
+        (PLAIN, json!({"what": "milk", "done": false}), json!({"what": "eggs", "done": true})),
         (&texts, json!("milk"), json!("eggs")),
     ] {
         for call in CALLS {

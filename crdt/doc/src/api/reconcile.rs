@@ -10,7 +10,8 @@
 //! | `pointer.rs` | `delete_value`, `move_element` and `hydrate`, and how to reach the map or list that holds a path |
 //! | `excerpt.rs`, `restore.rs` | a copy of a part of a document with its types and marks, and how it is written back |
 //! | `formatted.rs` | how to reach the text at a path, and to give it runs with marks |
-//! | `initial.rs` | `Doc::initialize` |
+//! | `initial.rs`, `twins.rs` | `Doc::initialize`, and how it unites the records of two versions of an app |
+//! | `template.rs` | how content with which several replicas start a key counts once |
 //! | `empty.rs` | how `put_value` writes a value without content |
 //! | `shape.rs` | `Shape`, which names the texts, counters, flags, sets and list keys in a value |
 //! | `map.rs`, `list.rs`, `tree.rs` | the edits of each kind of container |
@@ -55,9 +56,13 @@ mod pointer;
 mod restore;
 #[cfg(feature = "serde")]
 mod shape;
+#[cfg(feature = "serde")]
+mod template;
 mod text;
 #[cfg(feature = "serde")]
 mod tree;
+#[cfg(feature = "serde")]
+mod twins;
 #[cfg(feature = "serde")]
 mod update;
 #[cfg(feature = "serde")]

@@ -81,6 +81,8 @@ pub(crate) enum Absent {
 /// What comparing a map before and after the user's change says about its keys.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Intent {
+    /// Whether the map is no struct.
+    pub(crate) is_collection: bool,
     /// The fields that held a collection, and are skipped now.
     pub(crate) emptied: SortedSet<String>,
     /// The untouched fields that are written only to keep the value readable.

@@ -6,6 +6,7 @@
 //! the edits make sense only with the characters around them.
 
 mod list;
+mod twins;
 
 use crdt_core::util::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
@@ -32,6 +33,10 @@ pub(crate) enum Edit {
     HideElement,
     /// Puts a hidden element back, because it has turned out to be in use.
     ShowElement,
+    /// Records that the edits of a hidden element have been copied to its [twin](twins).
+    Acknowledge,
+    #[cfg(feature = "serde")]
+    DeleteCharacter,
 }
 
 /// The family of the events with a purpose under a key of the map at `map`.
@@ -90,11 +95,7 @@ impl<'a> InitialContent<'a> {
                 // The entries of a map have parts of their own, unless it is an enum, about which versions can disagree.
                 Map => rivals.to_vec(),
                 List => {
-                    found.extend(self.list_withdrawals(
-                        &path,
-                        authors,
-                        family_of_key(Purpose::Withdrawal, map, key),
-                    ));
+                    found.extend(self.list_withdrawals(map, key));
                     continue;
                 }
                 _ => continue,

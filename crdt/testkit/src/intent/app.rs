@@ -62,7 +62,7 @@ pub(super) enum Action {
     Set(String, &'static str, String),
     Type(String, String),
     Push(String, &'static str, String),
-    /// Removes the first entry of a list, and adds another one in the same write.
+    /// Removes the first of several entries of a list, and adds another one in the same write.
     Exchange(String, &'static str, String),
     Clear(String, &'static str),
 }
@@ -124,7 +124,11 @@ impl Action {
                 });
             }
             Action::Push(id, list, value) => board.edit(id, list, |old| *old = extended(old, 0, value)),
-            Action::Exchange(id, list, value) => board.edit(id, list, |old| *old = extended(old, 1, value)),
+            Action::Exchange(id, list, value) => board.edit(id, list, |old| {
+                // Exchanging the only entry would be an assignment to it, of which the later one wins.
+                let removed = usize::from(old.get(1).is_some());
+                *old = extended(old, removed, value);
+            }),
             Action::Clear(id, list) => board.edit(id, list, |old| *old = json!([])),
         }
     }

@@ -1,5 +1,7 @@
 //! Adds [derived events](crate::derived) to a transaction.
 
+#[cfg(feature = "serde")]
+use crdt_core::Hlc;
 use crdt_core::{Delta, Dot, ReplicaId, VersionVector};
 
 use super::{Place, Tx};
@@ -34,12 +36,8 @@ impl Place<'_> {
         let entry = self.state().child_path(&path, Key::new(key, ContainerType::Map));
         let generation = Generation::current(Some(self.node()), key);
         let family = Family::new(Purpose::Default, &entry.to_bytes());
-        let events = derive_at(family, &path, &version_of(path.items()), &|mut map| {
-            if generation != Generation::FIRST {
-                Existence::Resume(generation).run(map.child(Key::generation_of(key)));
-            }
-            fill(map);
-        });
+        let parents = version_of(path.items());
+        let events = derive(family, &parents, &|tx| fill(tx.resumed(&path, key, generation, Hlc::ZERO)));
         if !events.is_known_to(self.state().version()) && self.doc.add_derived_visibly(&events).is_ok() {
             // This event ties the default to the transaction, so that the two are sent together.
             self.write_empty_event();
@@ -59,6 +57,18 @@ impl Place<'_> {
         }
         self.doc.add_derived(events).ok()?;
         events.spans.first().map(|span| span.replica)
+    }
+}
+
+#[cfg(feature = "serde")]
+impl Tx<'_> {
+    /// The map at a path of an empty document, for derived writes to one generation of a key.
+    pub(crate) fn resumed(&mut self, map: &Path, key: &str, generation: Generation, stamp: Hlc) -> Place<'_> {
+        let mut map = self.0.0.at(map);
+        if generation != Generation::FIRST {
+            Existence::Resume(generation).run(map.child(Key::generation_of(key)));
+        }
+        Place { stamp, ..map }
     }
 }
 

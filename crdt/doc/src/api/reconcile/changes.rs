@@ -246,7 +246,7 @@ impl<'s> Attempt<'s> {
         if !matches!(absent, Absent::Exact { .. }) {
             entries.extend(unknown.iter().map(|(key, value)| ((*key).clone(), Node::of_value(value))));
         }
-        let mut intent = Intent::default();
+        let mut intent = Intent { is_collection: matches!(absent, Absent::Delete), ..Intent::default() };
         for (key, before) in before {
             let found = stored.get_key_value(key).or_else(|| self.under_alias(&unknown, before));
             let is_skipped = !after.contains_key(key) && absent.skips(key);
@@ -347,7 +347,7 @@ fn changed_id(before: &Node, after: &Node) -> Option<&'static str> {
 }
 
 /// For each element that was read, the index of the stored one. They differ if the type sorts, as a set does.
-fn origins(stored: &[Value], before: &[Node], kind: &ListKind) -> Option<Vec<usize>> {
+pub(super) fn origins(stored: &[Value], before: &[Node], kind: &ListKind) -> Option<Vec<usize>> {
     let has_same_len = stored.len() == before.len();
     if has_same_len && before.iter().zip(stored).all(|(before, stored)| is_read_from(before, stored)) {
         return Some((0..stored.len()).collect());

@@ -7,9 +7,9 @@
 use crdt_core::{Delta, ReplicaId, Replicated, VersionVector};
 use serde::Serialize;
 
-use super::Shape;
 use super::initial_type::{container_type, has_plain_initial_value, type_note};
 use super::map::{self, Entries};
+use super::{Shape, twins};
 use crate::api::doc::Doc;
 use crate::api::doc::derived::{derive, derive_in};
 use crate::api::edit::MapMut;
@@ -39,7 +39,8 @@ impl Doc {
     ///
     /// A device may initialize a list, set, text or counter that others have filled without this content. After the
     /// sync, the key has both, which is a conflict with [`Rule::InitialContent`](crate::Rule::InitialContent). The next
-    /// call on any replica withdraws the initial content that is not in use, and keeps every edit.
+    /// call on any replica withdraws the initial content that is not in use, and keeps every edit. If two versions
+    /// of one initial record are both in use, it unites them.
     ///
     /// The content is not an edit of this replica. Subscribers see it as a remote change, and it cannot be undone.
     ///
@@ -156,7 +157,9 @@ impl Missing<'_> {
     }
 
     fn withdraw(&mut self, map: &Path, key: &str) {
-        let edits = self.known.withdrawals(map, key);
+        let (copies, mut edits) = twins::copies(self.state, &self.known, map, key);
+        self.withdrawals.extend(copies);
+        edits.extend(self.known.withdrawals(map, key));
         if !edits.is_empty() {
             let family = family_of_key(Purpose::Withdrawal, map, key);
             self.withdrawals

@@ -51,6 +51,13 @@ pub(super) struct Likeness {
     pub(super) rewritten: Vec<u64>,
 }
 
+impl Likeness {
+    /// Whether one string is all new, and something else has stayed.
+    pub(super) fn is_renamed(&self) -> bool {
+        self.rewritten.len() == 1 && self.shared > 0
+    }
+}
+
 impl<'a> Profile<'a> {
     pub(super) fn new(identity: &Identity<'_>, list: &'a [Value], index: usize) -> Self {
         let mut parts = Vec::new();
@@ -169,7 +176,7 @@ fn rank(scalar: &Scalar, index: usize, len: usize) -> Option<Rank> {
 }
 
 /// Whether one string is the other with one insertion, or keeps most of its words.
-fn is_similar(a: &str, b: &str) -> bool {
+pub(super) fn is_similar(a: &str, b: &str) -> bool {
     let (short, long) = if a.len() < b.len() { (a, b) } else { (b, a) };
     let prefix = short.bytes().zip(long.bytes()).take_while(|(a, b)| a == b).count();
     let (inserted, rest) = long.as_bytes()[prefix..].split_at(long.len() - short.len());

@@ -4,8 +4,9 @@ use crdt_core::Dot;
 use crdt_core::util::sorted::SortedSet;
 
 use super::identity::Identity;
+use super::likeness::is_similar;
 use super::{map, matching};
-use crate::api::edit::ListMut;
+use crate::api::edit::{ListMut, Spot};
 use crate::convert::node::{ListKind, Node, ScalarKind};
 use crate::state::State;
 use crate::state::path::{ContainerType, Name, Path};
@@ -106,6 +107,7 @@ pub(super) struct Plan<'a> {
     /// The ids of the old elements.
     elements: Vec<Dot>,
     sources: matching::Sources,
+    is_tuple: bool,
     /// For a set, whose elements never move, the old elements that are deleted.
     dropped_members: Option<Vec<usize>>,
 }
@@ -114,22 +116,24 @@ impl<'a> Plan<'a> {
     pub(super) fn new(list: &ListMut<'_>, old: &'a [Value], new: &'a [Node], kind: &ListKind) -> Self {
         let (state, path) = (list.0.state(), list.0.path());
         let elements = state.elements(&path);
+        let is_tuple = matches!(kind, ListKind::Tuple);
         let mut sources = matching::sources(old, new, kind);
         for (source, new) in sources.iter_mut().zip(new) {
             source.take_if(|from| {
                 let (element, old) = (elements[*from], &old[*from]);
-                // A plain string is nothing but its value. If it were overwritten, a concurrent removal of the
-                // old string would take the new one with it.
-                let is_other_string = old.as_str().is_some()
-                    && !matches!(kind, ListKind::Tuple)
-                    && !new.matches(old)
-                    && element_type(list, element) != Some(ContainerType::Text);
-                is_other_string || !can_hold(state, &path, element, old, new)
+                // Concurrent typing makes no sense in an unrelated text.
+                let is_other_text = match (old.as_str(), new) {
+                    (Some(old), Node::Scalar(Scalar::Str(new), _)) if !is_tuple && old != new => {
+                        element_type(list, element) == Some(ContainerType::Text) && !is_similar(old, new)
+                    }
+                    _ => false,
+                };
+                is_other_text || !can_hold(state, &path, element, old, new)
             });
         }
         let dropped_members =
             matches!(kind, ListKind::Unordered(_)).then(|| dropped_members(old, new, &sources));
-        Plan { old, new, elements, sources, dropped_members }
+        Plan { old, new, elements, sources, is_tuple, dropped_members }
     }
 
     pub(super) fn deletes_elements(&self) -> bool {
@@ -148,7 +152,14 @@ impl<'a> Plan<'a> {
                 insert_all(list, index, &self.new[nth..nth + len]);
             }
             Some(from) if self.new[nth].matches(&self.old[from]) => {}
-            Some(from) => update(list, index, &self.old[from], &self.new[nth]),
+            Some(from) => {
+                update(list, index, &self.old[from], &self.new[nth]);
+                // A boolean means nothing without its place, and so goes with that.
+                let is_boolean = matches!(self.new[nth], Node::Scalar(Scalar::Bool(_), _));
+                if !self.is_tuple && !is_boolean {
+                    outlast_removal(list, self.elements[from]);
+                }
+            }
         };
         let Some(dropped) = &self.dropped_members else {
             return arrange(list, &self.elements, &self.sources, &mut write);
@@ -161,6 +172,30 @@ impl<'a> Plan<'a> {
             write(list, nth, nth);
         }
     }
+}
+
+/// Keeps a concurrent removal of an element's old plain value from taking the new one with it.
+///
+/// An element that is both overwritten and moved stays, so this moves it to where it is. Any real move wins over that.
+fn outlast_removal(list: &mut ListMut<'_>, element: Dot) {
+    if element_type(list, element) == Some(ContainerType::Register)
+        && let Some(spot) = spot_before(list, element)
+    {
+        ListMut(list.0.yielding()).move_element(element, spot);
+    }
+}
+
+/// The spot directly before an element. Further left, it could change places with a neighbour that others assign to.
+fn spot_before(list: &ListMut<'_>, element: Dot) -> Option<Spot> {
+    let view = list.0.view();
+    let order = view.text()?;
+    let slot = view.slots_of(element).pop()?;
+    let pos = order.position_of(slot)?;
+    if !order.hides_before(pos) {
+        return Some(Spot::At(pos));
+    }
+    let left = pos.checked_sub(1).and_then(|pos| order.dot_at(pos));
+    Some(Spot::Again { slot: order.preceding(slot)?.next()?, left })
 }
 
 /// The old elements that a set no longer has. Copies of a member, which concurrent insertions leave, stay as long

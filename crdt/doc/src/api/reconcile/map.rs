@@ -15,13 +15,14 @@ use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use std::collections::BTreeMap;
 
-use super::{defaults, empty, initial_type, list, tree};
+use super::moved::id_of;
+use super::{defaults, empty, initial_type, list, template, tree};
 use crate::api::edit::{MapMut, SetMut};
 use crate::convert::node::{Absent, ListKind, Node, ScalarKind};
 use crate::state::path::{ContainerType, Key, Name};
 use crate::text::Text;
 use crate::undo::inverse::Existence;
-use crate::value::{ID_FIELDS, Scalar, Value};
+use crate::value::{Scalar, Value};
 
 pub(super) type Entries = SortedMap<String, Node>;
 
@@ -39,10 +40,18 @@ pub(super) fn fill(map: &mut MapMut<'_>, entries: &Entries) {
 
 /// Writes a value under a key that shows nothing, and at which other replicas may create a value too.
 pub(super) fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node) {
-    create_shared_part(map, key, new, false);
+    create_shared_part(map, key, new, Within::default());
 }
 
-fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct: bool) {
+/// What a new value is a part of.
+#[derive(Clone, Copy, Default)]
+struct Within {
+    is_struct: bool,
+    /// Whether other replicas may start with the same [content](template).
+    is_template: bool,
+}
+
+fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, within: Within) {
     // The texts, counters and lists of a record that two users move to one key would add up.
     let is_moved = matches!(new, Node::Map(_, Absent::Known(intent), _) if intent.moved.is_some());
     if new.is_indivisible() || is_moved {
@@ -53,23 +62,29 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct:
     match new {
         Node::Map(entries, absent, _) if !entries.is_empty() => {
             // Other apps may read a JSON object with an id as a struct.
-            let has_id =
-                ID_FIELDS.iter().any(|field| entries.get(*field).is_some_and(|id| id.as_scalar().is_some()));
-            let is_struct = has_id || matches!(absent, Absent::Keep { .. });
-            if is_struct && !is_in_struct {
+            let is_struct = id_of(new).is_some() || matches!(absent, Absent::Keep { .. });
+            if is_struct && !within.is_struct {
                 map.0.delete_key_on_undo(key);
             } else if entries.values().any(|field| field.as_scalar().is_some()) {
                 map.0.keep_whole_on_undo(key);
             }
             let mut inner = map.map(key);
+            // `update` has read this map as empty, so its entries are additions.
+            let has_templates =
+                matches!(absent, Absent::Known(_)) && template::is_expected_in(&inner, 0, entries, absent);
             for (key, new) in entries {
+                let within = Within {
+                    is_struct: within.is_struct || is_struct,
+                    is_template: (within.is_template || has_templates) && !template::is_random(key),
+                };
                 let mut inner = writer(&mut inner, absent.is_default(key, new));
                 match defaults::write(&mut inner, key, absent) {
                     Some(default) => reconcile_entry(&mut inner, key, Some(&default), new),
-                    None => create_shared_part(&mut inner, key, new, is_in_struct || is_struct),
+                    None => create_shared_part(&mut inner, key, new, within),
                 }
             }
         }
+        _ if within.is_template && template::write(map, key, new) => {}
         _ => create(map, key, new),
     }
 }
@@ -149,11 +164,13 @@ pub(super) fn reconcile(map: &mut MapMut<'_>, old: &BTreeMap<String, Value>, new
     for key in stale_keys(old, new, absent) {
         if absent.empties(key, &old[key]) { empty(map, key, &old[key]) } else { map.delete(key) }
     }
+    let has_templates = template::is_expected_in(map, old.len(), new, absent);
     for (key, new) in new {
         let old = old.get(key);
         let mut map = writer(map, old.is_none() && absent.is_default(key, new));
         let default = if old.is_none() { defaults::write(&mut map, key, absent) } else { None };
-        reconcile_entry(&mut map, key, old.or(default.as_ref()), new);
+        let is_template = has_templates && !template::is_random(key);
+        write_entry(&mut map, key, old.or(default.as_ref()), new, is_template);
     }
 }
 
@@ -180,6 +197,10 @@ fn empty(map: &mut MapMut<'_>, key: &str, old: &Value) {
 
 /// Turns `old`, the value that a key shows, into `new`.
 pub(super) fn reconcile_entry(map: &mut MapMut<'_>, key: &str, old: Option<&Value>, new: &Node) {
+    write_entry(map, key, old, new, false);
+}
+
+fn write_entry(map: &mut MapMut<'_>, key: &str, old: Option<&Value>, new: &Node, is_template: bool) {
     if old.is_some_and(|old| new.matches(old)) {
         return;
     }
@@ -198,8 +219,20 @@ pub(super) fn reconcile_entry(map: &mut MapMut<'_>, key: &str, old: Option<&Valu
     });
     match old {
         _ if is_updated => {}
+        // Serde writes `None` as null, which stands for an absent key.
+        Some(Value::Scalar(Scalar::Null)) if merges_with_others(new) => {
+            create_shared_part(map, key, new, Within { is_struct: false, is_template: true });
+        }
         Some(_) => replace(map, key, new),
-        None => create_shared(map, key, new),
+        None => create_shared_part(map, key, new, Within { is_struct: false, is_template }),
+    }
+}
+
+/// Whether a value can merge with what others start in its place. Two records with ids may be different ones.
+fn merges_with_others(new: &Node) -> bool {
+    match new {
+        Node::Scalar(_, kind) => matches!(kind, ScalarKind::Text | ScalarKind::Counter | ScalarKind::Flag),
+        _ => id_of(new).is_none(),
     }
 }
 
@@ -256,7 +289,12 @@ fn update_scalar(
     match (ty, new) {
         (ContainerType::Text, Scalar::Str(text)) => map.create_text(key).set(text),
         (ContainerType::Counter, Scalar::Int(n)) => {
-            map.counter(key).add(n.saturating_sub(old_number));
+            if *n == 0 {
+                // Two replicas that each subtracted the old number would end below zero.
+                map.counter(key).reset();
+            } else {
+                map.counter(key).add(n.saturating_sub(old_number));
+            }
             // The difference may not fit into an `i64`, and the totals of a counter saturate.
             return map.get(key) == Some(Value::from(*n));
         }

@@ -1,17 +1,19 @@
 //! Decides which element of a new list continues which element of the old one, and which of them have to move.
 //!
 //! Each matched pair is reconciled, so the list gets its new value with any matching. But concurrent edits follow
-//! the matches, so an element that has nothing in common with an old one stays unmatched. The steps go from strong
+//! the matches, so a record that has nothing in common with an old one stays unmatched. The steps go from strong
 //! evidence to weak, and each matches only what the earlier ones have left:
 //!
 //! 1. Elements with the same id.
 //! 2. Equal elements.
 //! 3. Elements that share a value which no other element has.
 //! 4. Elements that resemble each other and lie between the same neighbours.
+//! 5. For `update` and `reconcile`, elements that were assigned to the place of an old one (`assigned.rs`).
 //!
 //! No step compares all pairs of elements, so lists of every size take the same steps. `passages.rs` adds the steps
 //! for the blocks of rich text.
 
+mod assigned;
 mod passages;
 
 use std::cmp::Reverse;
@@ -47,6 +49,7 @@ pub enum ElementMatch {
 /// Matches each element of `new` with one of `old`, as [`reconcile`](crate::MapMut::reconcile) does: by a field
 /// such as `id`, `_id`, `uuid` or `key`, and otherwise by their content. Matched elements need not be equal, but
 /// both are maps, lists or plain values. Strings are matched like texts, so similar ones continue each other.
+/// Unlike `reconcile`, it matches no elements by their position alone.
 ///
 /// ```
 /// use crdt::doc::ElementMatch::{Kept, Moved, New};
@@ -73,7 +76,7 @@ pub fn match_elements_by(old: &[Value], new: &[Value], key: &str) -> Vec<Element
 
 fn element_matches(old: &[Value], new: &[Value], key: Option<&str>) -> Vec<ElementMatch> {
     let nodes: Vec<Node> = new.iter().map(Node::of_value).collect();
-    let mut sources = Matcher::run(&Identity::new(&nodes), [old, new], key, true);
+    let mut sources = Matcher::run(&Identity::new(&nodes), [old, new], key, true).sources;
     for (source, new) in sources.iter_mut().zip(new) {
         source.take_if(|from| discriminant(&old[*from]) != discriminant(new));
     }
@@ -99,7 +102,12 @@ pub(super) fn sources(old: &[Value], new: &[Node], kind: &ListKind) -> Sources {
         ListKind::Sequence | ListKind::Set | ListKind::Atomic => None,
     };
     let values: Vec<Value> = new.iter().map(Node::to_value).collect();
-    Matcher::run(&Identity::new(new), [old, &values], key, !matches!(kind, ListKind::Unordered(_)))
+    let identity = Identity::new(new);
+    let mut matcher = Matcher::run(&identity, [old, &values], key, !matches!(kind, ListKind::Unordered(_)));
+    if matches!(kind, ListKind::Sequence) {
+        matcher.by_assignment();
+    }
+    matcher.sources
 }
 
 /// The sides of the arrays that hold something for both lists.
@@ -130,12 +138,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Unless `is_ordered`, the elements are the members of a set, which only an id or equality can match.
-    fn run(
-        identity: &'a Identity<'a>,
-        lists: [&'a [Value]; 2],
-        key: Option<&str>,
-        is_ordered: bool,
-    ) -> Sources {
+    fn run(identity: &'a Identity<'a>, lists: [&'a [Value]; 2], key: Option<&str>, is_ordered: bool) -> Self {
         let mut matcher = Matcher::new(identity, lists, identity.ids(lists, key));
         let steps = [Self::by_unique_id, Self::by_equality, Self::by_content, Self::by_repeated_id];
         for step in &steps[..if is_ordered { steps.len() } else { 2 }] {
@@ -143,7 +146,7 @@ impl<'a> Matcher<'a> {
                 step(&mut matcher);
             }
         }
-        matcher.sources
+        matcher
     }
 
     fn pair(&mut self, from: usize, to: usize) {

@@ -1,12 +1,12 @@
 //! [`Removed`]: recognizes a record that an update has moved to another list or key, so that it keeps what the
-//! user's type does not know: other keys, the types of its containers, and formatting.
+//! user's type does not know: other keys and variants, the types of its containers, and formatting.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use crdt_core::util::sorted::SortedMap;
 
-use super::changes::is_read_from;
+use super::changes::{is_read_from, origins};
 use super::identity::{hash, hash_scalar};
 use crate::convert::node::Node;
 use crate::value::{ID_FIELDS, Scalar, Value};
@@ -57,14 +57,13 @@ impl<'a> Removed<'a> {
                     self.records.push(Some(taken));
                 }
             }
-            (Value::List(elements), Node::List(items, _)) => {
-                for (stored, read) in
-                    elements.iter().zip(items).filter(|(stored, read)| is_read_from(read, stored))
-                {
-                    has_unknown |= self.add(Taken { stored, read, key: None }, has_more);
+            (Value::List(elements), Node::List(items, kind)) => {
+                for (from, read) in origins(elements, items, kind).into_iter().flatten().zip(items) {
+                    has_unknown |= self.add(Taken { stored: &elements[from], read, key: None }, has_more);
                 }
             }
-            _ => {}
+            // A variant that the type does not know is read as another one.
+            (stored, read) => has_unknown = !is_read_from(read, stored),
         }
         has_unknown
     }

@@ -166,6 +166,11 @@ impl MapMut<'_> {
             .or_else(|| path.is_empty().then(|| Value::Map(BTreeMap::new())))
     }
 
+    /// The keys that lead from the root of the document to a path.
+    pub(super) fn keys_to(&self, path: &str) -> Vec<String> {
+        keys_of(self.pointer_to(path).as_deref().unwrap_or(path))
+    }
+
     fn pointer_to(&self, path: &str) -> Option<String> {
         let mut pointer = self.0.state().pointer(&self.0.path())?;
         keys_of(path).iter().for_each(|key| point(&mut pointer, key));

@@ -102,7 +102,7 @@ fn restore_map(map: &mut MapMut<'_>, now: &Entries, then: &Entries) {
     }
 }
 
-fn restore_entry(map: &mut MapMut<'_>, key: &str, now: Option<&Part>, then: &Part) {
+pub(super) fn restore_entry(map: &mut MapMut<'_>, key: &str, now: Option<&Part>, then: &Part) {
     use ContainerType::{Flag, Register, RwSet, Set, Tree};
     let is_empty_list = |part: &Part| matches!(part, Part::List(elements) if elements.is_empty());
     let now = match now.map(|now| (now, now.ty(), then.ty())) {

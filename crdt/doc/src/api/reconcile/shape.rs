@@ -15,6 +15,9 @@ use crate::value::{Scalar, Value};
 /// apply to, such as a number in place of a text. A list element cannot itself be a counter, a flag or a set, but
 /// its fields can. A rule passes over null, and a pattern with `**` passes over every part that does not fit.
 ///
+/// If you write only a part of the value that a shape describes, a pattern that selects nothing in the part may start
+/// further up its path. So `/cards/*/notes` also applies to the card at `/board/cards/0`.
+///
 /// ```
 /// # use crdt::{Doc, ReplicaId};
 /// use crdt::doc::Shape;
@@ -31,6 +34,8 @@ use crate::value::{Scalar, Value};
 #[derive(Clone, Debug, Default)]
 pub struct Shape {
     rules: Vec<Selection>,
+    /// Whether all patterns are known to start at the written value.
+    is_placed: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -65,7 +70,7 @@ enum Rule {
 impl Shape {
     /// A shape without rules: every string, number and boolean is a plain value.
     pub const fn new() -> Self {
-        Shape { rules: Vec::new() }
+        Shape { rules: Vec::new(), is_placed: false }
     }
 
     /// Stores these strings as texts, whose concurrent edits merge.
@@ -141,12 +146,9 @@ impl Shape {
     pub fn at(&self, path: &str) -> Shape {
         let (keys, mut rules) = (keys_of(path), Vec::new());
         for selection in &self.rules {
-            let rests = keys.iter().fold(vec![&selection.pattern[..]], |patterns, key| below(&patterns, key));
-            rules.extend(
-                rests.into_iter().map(|rest| Selection { pattern: rest.to_vec(), ..selection.clone() }),
-            );
+            rules.extend(selection.at(&keys));
         }
-        Shape { rules }
+        Shape { rules, is_placed: true }
     }
 
     /// The error that writing `value` with this shape gives, under a key or as an element of a list.
@@ -177,9 +179,18 @@ impl Shape {
 
     /// Records the rules in the parts of a value that they select.
     pub(super) fn apply(&self, node: &mut Node) -> Result<(), ValueError> {
-        self.rules
-            .iter()
-            .try_for_each(|selection| selection.apply_below(node, &selection.pattern, Holder::Map))
+        self.apply_at(node, &Vec::new)
+    }
+
+    /// Like [`apply`](Self::apply), for a value that may be a part of the one that the shape describes.
+    pub(super) fn apply_at(&self, node: &mut Node, path: &dyn Fn() -> Vec<String>) -> Result<(), ValueError> {
+        for selection in &self.rules {
+            let selects = selection.apply_below(node, &selection.pattern, Holder::Map)?;
+            if !selects && !self.is_placed {
+                selection.apply_from_above(node, &path())?;
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the rules for a value itself also apply if it becomes an element of a list.
@@ -208,10 +219,38 @@ fn below<'a>(patterns: &[&'a [String]], key: &str) -> Vec<&'a [String]> {
 }
 
 impl Selection {
-    fn apply_below(&self, node: &mut Node, pattern: &[String], holder: Holder) -> Result<(), ValueError> {
-        let Some((first, mut rest)) = pattern.split_first() else { return self.apply(node, holder) };
+    /// What is left of this selection for the part that some keys lead to.
+    fn at(&self, keys: &[String]) -> Vec<Selection> {
+        let rests = keys.iter().fold(vec![&self.pattern[..]], |patterns, key| below(&patterns, key));
+        rests.into_iter().map(|rest| Selection { pattern: rest.to_vec(), ..self.clone() }).collect()
+    }
+
+    /// Applies the rule from the nearest value on `path` from which it selects something in `node`.
+    fn apply_from_above(&self, node: &mut Node, path: &[String]) -> Result<(), ValueError> {
+        // A pattern such as `/*` means the entries of an empty collection, and not the collection.
+        if node.as_scalar().is_none() && self.pattern.iter().all(|key| key == "*") {
+            return Ok(());
+        }
+        for start in (0..path.len()).rev() {
+            for mut rest in self.at(&path[start..]) {
+                // The pattern may be meant for a field that this value lacks.
+                rest.is_strict = false;
+                if rest.apply_below(node, &rest.pattern, Holder::Map)? {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the pattern has selected anything.
+    fn apply_below(&self, node: &mut Node, pattern: &[String], holder: Holder) -> Result<bool, ValueError> {
+        let Some((first, mut rest)) = pattern.split_first() else {
+            return self.apply(node, holder).map(|()| true);
+        };
+        let mut selects = false;
         if first == "**" {
-            self.apply_below(node, rest, holder)?;
+            selects = self.apply_below(node, rest, holder)?;
             rest = pattern;
         }
         let any = first == "*" || first == "**";
@@ -221,16 +260,17 @@ impl Selection {
                 let holder = if matches!(kind, ListKind::Set) { Holder::Set } else { Holder::List };
                 let wanted = first.parse().ok();
                 for (index, item) in items.iter_mut().enumerate().filter(|(i, _)| any || wanted == Some(*i)) {
-                    self.apply_below(item, rest, holder).map_err(|error| error.under(index))?;
+                    selects |= self.apply_below(item, rest, holder).map_err(|error| error.under(index))?;
                 }
             }
             Node::Map(entries, ..) => {
                 for (key, entry) in entries.iter_mut().filter(|(key, _)| any || *key == first) {
-                    self.apply_below(entry, rest, Holder::Map).map_err(|error| error.under(key))?;
+                    selects |=
+                        self.apply_below(entry, rest, Holder::Map).map_err(|error| error.under(key))?;
                 }
             }
         }
-        Ok(())
+        Ok(selects)
     }
 
     fn apply(&self, node: &mut Node, holder: Holder) -> Result<(), ValueError> {

@@ -143,12 +143,12 @@ impl Update<'_> {
         after: Result<Node, ValueError>,
     ) -> Result<Option<(Node, Vec<Carried>)>, ValueError> {
         let (mut before, mut after) = (before?, after?);
-        self.shape.apply(&mut after)?;
+        let apply_shape = |node: &mut Node| self.shape.apply_at(node, &|| map.keys_to(self.path));
+        apply_shape(&mut after)?;
         // The change may be what makes the value fit its shape.
-        _ = self.shape.apply(&mut before);
+        _ = apply_shape(&mut before);
         let reads_back = |value: &Value| {
-            (self.read)(value)
-                .is_ok_and(|mut read| self.shape.apply(&mut read).is_ok() && read.equals(&after))
+            (self.read)(value).is_ok_and(|mut read| apply_shape(&mut read).is_ok() && read.equals(&after))
         };
         if before.equals(&after) {
             return Ok(None);

@@ -87,9 +87,9 @@ impl MapMut<'_> {
     /// parts survive. An equal value writes nothing. The path is as for [`put_value`](Self::put_value).
     ///
     /// - A text, counter, flag, set or other container stays what it is if the new value fits it. Texts are
-    ///   diffed, and a counter gets the difference.
+    ///   diffed, and a counter gets the difference. Setting it to zero [resets](crate::CounterMut::reset) it.
     /// - List elements are matched by a field such as `id`, and otherwise by their content. As few as possible are
-    ///   moved. An element that is unrelated to the old ones is inserted, and never overwrites one.
+    ///   moved. A plain value or a renamed record that takes the place of an old element is an edit of that.
     /// - Missing map keys and list elements are [deleted](Self::delete), which wins over concurrent edits inside
     ///   them. A struct keeps the keys that it does not know.
     /// - A field that the document lacks loses against concurrent writes if it is null, false, zero or empty.
@@ -154,7 +154,7 @@ fn write(
     mode: Mode,
 ) -> Result<(), ValueError> {
     let keys = keys_of(path);
-    let shaped = node.and_then(|mut node| shape.apply(&mut node).map(|()| node));
+    let shaped = node.and_then(|mut node| shape.apply_at(&mut node, &|| map.keys_to(path)).map(|()| node));
     Write { node: shaped.map_err(|error| error.under_all(&keys))?, shape, mode }.in_map(map, &keys)
 }
 

@@ -1,34 +1,42 @@
 //! Decides which initial elements a list shows, if it has content from several sources.
 //!
-//! An element that someone has edited or moved always stays. Any other one is hidden if another source has the same
+//! An element that someone has edited or moved stays, unless it has a [twin](super::twins).
+//! Any other one is hidden if another source has the same
 //! element, or if nobody has used its initial content and there is a better source. The answer depends only on the
 //! events, and a hidden element can return, so replicas that have decided with less knowledge do no harm.
 
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, ReplicaId, Span};
 
-use super::{Edit, InitialContent, Withdrawal};
+use super::{Edit, InitialContent, Withdrawal, family_of_key};
 use crate::derived::{Family, Purpose};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::{ID_FIELDS, Value};
 
 impl InitialContent<'_> {
-    pub(super) fn list_withdrawals(
-        &self,
-        list: &Path,
-        authors: &[ReplicaId],
-        family: Family,
-    ) -> Vec<Withdrawal> {
-        let (edited, hidden): (Vec<Dot>, Vec<Dot>) =
+    pub(super) fn list_withdrawals(&self, map: &Path, key: &str) -> Vec<Withdrawal> {
+        let list = &map.child(Key::new(key, ContainerType::List));
+        let authors = self.authors(map, key);
+        let family = family_of_key(Purpose::Withdrawal, map, key);
+        let (mut edited, hidden): (Vec<Dot>, Vec<Dot>) =
             self.hidden_elements(list, family).partition(|element| self.is_edited(list, *element));
+        if authors.len() > 1 {
+            edited.retain(|element| self.has_new_edits(list, *element, family));
+        }
         let edit = |edit, event| Withdrawal { path: list.clone(), edit, event };
-        let mut found: Vec<Withdrawal> =
-            edited.iter().map(|element| edit(Edit::ShowElement, *element)).collect();
+        let mut found = Vec::new();
+        for twins in self.twins(map, key) {
+            if let Some(index) = edited.iter().position(|element| *element == twins.yielding) {
+                found.push(edit(Edit::Acknowledge, edited.remove(index)));
+            } else if self.state.index(list, twins.yielding).is_some() {
+                found.push(edit(Edit::HideElement, twins.yielding));
+            }
+        }
+        found.extend(edited.iter().map(|element| edit(Edit::ShowElement, *element)));
         let mut open: Vec<Dot> =
             authors.iter().flat_map(|author| self.untouched_elements(list, *author)).collect();
         open.extend(&hidden);
-        // Garbage collection drops the order of events, on which the decision rests.
-        if open.is_empty() || authors.iter().any(|author| self.state.forgotten().get(*author) > 0) {
+        if open.is_empty() || self.is_forgotten(authors) {
             return found;
         }
         let apart = self.written_apart(&[list.clone(), list.beside(ContainerType::Set)], authors);
@@ -48,6 +56,7 @@ impl InitialContent<'_> {
                 let is_wanted = (is_used || rank == 0 && apart.is_empty())
                     && !staying.iter().any(|(other, value)| *other != author && is_same(&own, value));
                 match (is_wanted, hidden.contains(&element)) {
+                    (true, true) if self.is_deleted_elsewhere(list, element, authors) => {}
                     (true, true) => found.push(edit(Edit::ShowElement, element)),
                     (false, false) => found.push(edit(Edit::HideElement, element)),
                     _ => {}
@@ -60,19 +69,35 @@ impl InitialContent<'_> {
 
     /// The elements of an author that are as it has inserted them.
     pub(super) fn untouched_elements(&self, list: &Path, author: ReplicaId) -> Vec<Dot> {
+        let order = self.state.texts().get(list);
+        let mut elements = self.inserted_elements(list, author);
+        elements.retain(|element| {
+            order.is_some_and(|order| order.position_of(*element).is_some())
+                && !self.is_edited(list, *element)
+        });
+        elements
+    }
+
+    /// Whether a user has deleted another author's form of a record. Its content is gone, so only its index tells.
+    fn is_deleted_elsewhere(&self, list: &Path, element: Dot, authors: &[ReplicaId]) -> bool {
+        let own = self.inserted_elements(list, element.replica);
+        let Some(index) = own.iter().position(|other| *other == element) else { return false };
+        let mut forms =
+            authors.iter().filter_map(|author| self.inserted_elements(list, *author).get(index).copied());
+        forms.any(|form| self.state.has_tombstone(list, form))
+    }
+
+    fn inserted_elements(&self, list: &Path, author: ReplicaId) -> Vec<Dot> {
         let events = self.events_of(author);
         // The history of the list is decoded only if the author has inserted anything.
         let Some(order) = self.state.texts().get(list).filter(|order| order.touches(&[events])) else {
             return Vec::new();
         };
-        let inserted = order.ops(events).filter_map(|(at, op)| op.inserted(at)).flat_map(Span::dots);
-        inserted
-            .filter(|element| order.position_of(*element).is_some() && !self.is_edited(list, *element))
-            .collect()
+        order.ops(events).filter_map(|(at, op)| op.inserted(at)).flat_map(Span::dots).collect()
     }
 
     /// The elements that withdrawals have hidden, and that nobody has moved or removed since.
-    fn hidden_elements(&self, list: &Path, withdrawals: Family) -> impl Iterator<Item = Dot> {
+    pub(super) fn hidden_elements(&self, list: &Path, withdrawals: Family) -> impl Iterator<Item = Dot> {
         let events: Vec<Span> =
             self.members(withdrawals, Purpose::Withdrawal).map(|id| self.events_of(id)).collect();
         let order = self.state.texts().get(list).filter(|_| !events.is_empty());
@@ -88,18 +113,21 @@ impl InitialContent<'_> {
         })
     }
 
-    fn is_edited(&self, list: &Path, element: Dot) -> bool {
+    pub(super) fn is_edited(&self, list: &Path, element: Dot) -> bool {
         self.state.any_event_under(list, &Name::Item(element), &|event| event.replica != element.replica)
     }
 }
 
-/// Whether two elements are equal, or are records with one id or with the same plain fields.
-fn is_same(a: &Value, b: &Value) -> bool {
+/// Whether two elements are equal, or are records with one id or with the same values in the plain fields that both have.
+pub(super) fn is_same(a: &Value, b: &Value) -> bool {
     let (Value::Map(ours), Value::Map(theirs)) = (a, b) else { return a == b };
     if let Some((ours, theirs)) = ID_FIELDS.iter().find_map(|field| ours.get(*field).zip(theirs.get(*field)))
     {
         return ours == theirs;
     }
-    let mut plain = ours.iter().filter(|(_, value)| value.as_scalar().is_some()).peekable();
+    let mut plain = ours
+        .iter()
+        .filter(|(key, value)| value.as_scalar().is_some() && theirs.contains_key(*key))
+        .peekable();
     if plain.peek().is_none() { a == b } else { plain.all(|(key, value)| theirs.get(key) == Some(value)) }
 }
