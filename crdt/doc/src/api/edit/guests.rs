@@ -50,6 +50,16 @@ impl Place<'_> {
         }
     }
 
+    /// Makes a key of this map ready for derived events, which know nothing of moves. Returns whether they would show.
+    #[cfg(feature = "serde")]
+    pub(super) fn prepare_derived_key(&mut self, key: &str) -> bool {
+        for ty in [ContainerType::Map, ContainerType::List, ContainerType::Text] {
+            self.reclaim_key(key, ty);
+        }
+        // They cannot use the annex either, so they need room for their content here.
+        !self.is_stored_beyond(2 * ANNEX_ELEMENTS_FROM)
+    }
+
     /// Deletes the guest that has a name in this map or list, and returns whether there was one.
     pub(super) fn delete_guest(&mut self, name: &Name) -> bool {
         let Some(guest) = self.nodes().guest(self.node, name) else { return false };

@@ -21,11 +21,15 @@ use search::{Found, Search};
 pub(super) fn reconcile(
     map: &mut MapMut<'_>,
     keys: &[String],
-    (old, new): (Option<&Value>, Node),
+    (old, mut new): (Option<&Value>, Node),
     shape: &Shape,
 ) -> Result<SortedSet<Vec<String>>, ValueError> {
-    let found =
-        old.filter(|_| shape.has_movables()).map(|old| Search::run(old, &new, shape)).unwrap_or_default();
+    let Some(old) = old.filter(|_| shape.has_movables()) else {
+        write::reconcile_node(map, keys, new, shape)?;
+        return Ok(SortedSet::new());
+    };
+    let placed = shape.with_movables_placed(&mut new, &[&map.keys_to(""), keys].concat());
+    let found = Search::run(old, &new, &placed);
     let mut records = Vec::new();
     for source in found.sources() {
         // Plain data does not tell a text from a string, or a list from a set.

@@ -55,7 +55,8 @@ fn restore(
             ids.restoration().note_rival();
         }
         // The characters that two replicas restore in one text would add up, so only its sole author does that.
-        let is_shared = content.iter().filter_map(Inverse::restored_event).any(|event| ids.is_of_others(event));
+        let is_shared =
+            content.iter().filter_map(Inverse::restored_event).any(|event| ids.is_of_others(event));
         if home.is_text() && (has_rival || is_shared) {
             (record, content) = parent.at_node(record).copy_moved_text(content, ids);
             ids.note_home(home.clone(), parent.state().nodes().path(record));

@@ -78,6 +78,8 @@ impl Links {
     /// The container that a node has been resolved to be in.
     fn resolved_parent(&self, table: &Table, node: NodeIdx) -> Option<NodeIdx> {
         match self.records.get(&node).map(|record| &record.resolved) {
+            // Its old place may be gone, and falling back from there must not close a cycle that displaces others.
+            _ if self.lifted.contains(&node) => None,
             None | Some(Location::Home) => table.parent(node),
             Some(Location::Slot(slot)) => Some(slot.parent),
             Some(Location::Nowhere) => None,
