@@ -395,3 +395,16 @@ fn a_moved_text_that_three_users_restore_is_there_once() {
     pull(&mut b, &c);
     assert_eq!(merged(&mut a, &mut b), json!({"to": ["tent"]}));
 }
+
+/// Deleting one of them cleared the other, which was stored under the same name.
+#[test]
+fn two_records_that_have_left_one_key_are_independent() {
+    let (a, _) = pair(|tx| {
+        tx.list("b").push(1);
+        tx.move_value("/b", "/x").unwrap();
+        tx.map("b").put("k", 1);
+        tx.move_value("/b", "/y").unwrap();
+        tx.delete("y");
+    });
+    assert_eq!(a.to_string(), r#"{"x":[1]}"#);
+}

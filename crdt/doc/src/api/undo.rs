@@ -215,6 +215,14 @@ fn share_ids(doc: &mut Doc, ids: Arc<IdMap>) {
 
 /// Makes the edit that an inverse describes.
 pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
+    let is_in_yielded_key = match &inverse {
+        // These decide for themselves.
+        Inverse::RestoreKey { .. } | Inverse::Record { .. } => false,
+        _ => inverse.target().is_some_and(|(path, _)| ids.restoration().has_yielded(path)),
+    };
+    if is_in_yielded_key {
+        return;
+    }
     let is_of_others = inverse.restored_event().is_some_and(|event| ids.is_of_others(event));
     if let Some(events) = events_of(tx, |tx| dispatch(tx, inverse, ids)).filter(|_| is_of_others) {
         ids.note_on_behalf(events);
@@ -319,7 +327,10 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             });
             if is_open {
                 ids.note_key(tx.doc().state(), &ids.path(&path));
+                ids.restoration().note_reopened_key(&path);
                 content.into_iter().for_each(|inverse| run(tx, inverse, ids));
+            } else {
+                ids.restoration().note_yielded_key(path);
             }
         }
         Inverse::RestoreField(field) => tx.place(&ids.path(&field.path)).restore_field(*field, ids),

@@ -49,7 +49,9 @@ impl State {
     }
 
     pub(crate) fn list(&self, path: &Path) -> Option<&List> {
-        self.children(path)?.moves()
+        // A list that shows only records from elsewhere has no dots, and so no container.
+        let list = self.children(path)?;
+        list.moves().or_else(|| list.container()?.list())
     }
 
     /// The elements of the list at a path, in order.

@@ -106,6 +106,8 @@ pub(crate) fn merges_with_itself(content: &[Inverse]) -> bool {
 pub(crate) struct Restoration {
     has_rival: bool,
     derived_copies: usize,
+    /// The generation registers of the keys that the step has left to others.
+    yielded_keys: Vec<Path>,
 }
 
 impl Restoration {
@@ -119,6 +121,21 @@ impl Restoration {
 
     pub(crate) fn has_rival(&self) -> bool {
         self.has_rival
+    }
+
+    /// Records that a key keeps the value of another replica, so the step must not write its own into that.
+    pub(crate) fn note_yielded_key(&mut self, register: Path) {
+        self.yielded_keys.push(register);
+    }
+
+    pub(crate) fn note_reopened_key(&mut self, register: &Path) {
+        self.yielded_keys.retain(|yielded| yielded != register);
+    }
+
+    /// Whether a path leads through a key that the step has left to others.
+    pub(crate) fn has_yielded(&self, path: &Path) -> bool {
+        !self.yielded_keys.is_empty()
+            && path.generation_registers().any(|key| self.yielded_keys.contains(&key))
     }
 
     /// Counts a derived copy, and returns whether the step may make it.

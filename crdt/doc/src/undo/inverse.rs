@@ -135,8 +135,6 @@ pub(crate) enum ElementContent {
 pub(crate) enum Existence {
     /// Keeps a container while it is empty. The path leads to a text, or to the placeholder of a list or map.
     Keep,
-    /// Takes back the placeholder that a list or map with content has got. The path leads to that placeholder.
-    Unkeep,
     /// Gives a key of a restored map its former generation, unless it has one. The path leads to the key's generation
     /// register.
     Resume(Generation),
@@ -306,6 +304,14 @@ fn restore_into(state: &State, path: &Path, is_in_record: bool, all: &mut Vec<In
     let Some((above, key)) = path.parent() else { return };
     if state.is_kept_text(path) {
         all.push(Existence::Keep.at(path.clone()));
+    }
+    // Others may have moved the records in a list or map elsewhere, and it has to return without them.
+    if let Some(placeholder) = key.ty.placeholder().filter(|_| key.ty.nests() && key.item_name().is_none())
+        && is_in_record
+        && state.nodes().has_moves()
+        && state.view_at(path).has_visible_content()
+    {
+        all.push(Existence::Keep.at(path.beside(placeholder)));
     }
     match (key.ty, state.container(path.keys())) {
         (ContainerType::Text, _) => {

@@ -40,7 +40,6 @@ impl Existence {
         match (self, key.item_name()) {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
             (Existence::Keep, ..) => place.set_marker(),
-            (Existence::Unkeep, ..) => place.unkeep(),
             (Existence::Created | Existence::DeleteKey(_), ..) if place.yield_to_rival() => {}
             (Existence::Created, ..) => place.undoable(|place| Some(Existence::Uncreated.at(place.path()))),
             (Existence::Uncreated, ..) => place.undoable(|place| Some(Existence::Created.at(place.path()))),
@@ -165,6 +164,7 @@ impl Place<'_> {
     ) -> bool {
         let Some(key) = self.key().name.as_str().map(str::to_owned) else { return false };
         let is_shared = self.state().is_shared(&self.path(), own);
+        let has_own_greatest = self.has_own_greatest(own);
         let Some(mut map) = self.parent() else { return false };
         let (current, greatest) = Generation::current_and_greatest(Some(map.node()), &key);
         let is_ours = !is_shared && current == greatest;
@@ -173,10 +173,20 @@ impl Place<'_> {
             Restored::Nothing | Restored::Own if is_ours => map.renew(&key, generation),
             Restored::Mergeable => map.renew(&key, generation),
             // Others have deleted the value already, and may be writing a new one.
-            Restored::Nothing => return false,
-            Restored::Own | Restored::Shared => map.renew(&key, map.replacing(&key).restoring(generation)),
+            Restored::Nothing if !has_own_greatest || current != greatest => return false,
+            Restored::Nothing | Restored::Own | Restored::Shared => {
+                map.renew(&key, map.replacing(&key).restoring(generation))
+            }
         }
         true
+    }
+
+    /// Whether only the replicas in `own` have written the greatest generation in the register at this place.
+    fn has_own_greatest(&self, own: &[ReplicaId]) -> bool {
+        let Some(Container::Generation(register)) = self.container() else { return false };
+        let mut greatest =
+            register.candidates().filter(|(_, generation)| Some(*generation) == register.get());
+        greatest.all(|(event, _)| own.contains(&event.replica))
     }
 
     /// Takes back the generation that this replica has started for a new record, if that hides a value which another
@@ -406,27 +416,37 @@ impl Place<'_> {
     /// Writes the placeholder of an empty list or map at this place, unless it is there.
     pub(super) fn set_marker(&mut self) {
         if self.container().is_none() {
-            self.undoable(|place| match place.kept_container() {
-                Some(_) => Some(Existence::Unkeep.at(place.path())),
-                None => Some(Inverse::Put { path: place.path(), value: None }),
+            self.undoable(|place| {
+                // Records may be elsewhere by the time of the undo, and their list or map has to stay without them.
+                let nodes = place.nodes();
+                let has_content =
+                    || nodes.all_namesakes(place.node).any(|node| nodes.view(node).is_visible());
+                let stays = nodes.has_moves() && has_content();
+                (!stays).then(|| Inverse::Put { path: place.path(), value: None })
             });
             self.mutate(Container::mark);
         }
     }
 
-    /// The container with content under the name of the placeholder at this place.
-    fn kept_container(&self) -> Option<NodeIdx> {
-        let nodes = self.nodes();
-        nodes.all_namesakes(self.node).find(|other| *other != self.node && nodes.view(*other).is_visible())
+    /// Keeps a list or map under a key of this map that is about to lose entries. An undo leaves its placeholder,
+    /// because others who have seen that write none of their own when they delete the rest.
+    #[cfg(feature = "serde")]
+    pub(crate) fn keep_for_good(&mut self, key: &str, ty: ContainerType) {
+        let mut container = self.child(Key::new(key, ty));
+        let Some(placeholder) = ty.placeholder().filter(|_| !container.view().is_away()) else { return };
+        let mut placeholder = container.beside(placeholder);
+        if placeholder.container().is_none() {
+            placeholder.mutate(Container::mark);
+        }
     }
 
-    /// Removes the placeholder at this place, unless its container may still need it. Others who have seen it write
-    /// none of their own when they delete the last entry, or move it elsewhere.
-    fn unkeep(&mut self) {
-        let state = self.state();
-        let is_own = |node: NodeIdx| !state.is_shared(&state.nodes().path(node), &[state.author()]);
-        if !self.nodes().has_moves() && is_own(self.node) && self.kept_container().is_some_and(is_own) {
-            self.clear();
-        }
+    /// Makes an undo remove the list or map that is about to be created under a key of this map, even if it is
+    /// [kept](Self::keep_for_good) by then.
+    #[cfg(feature = "serde")]
+    pub(crate) fn unkeep_on_undo(&mut self, key: &str, ty: ContainerType) {
+        self.undoable(|map| {
+            let path = map.state().child_path(&map.path(), Key::new(key, ty.placeholder()?));
+            Some(Inverse::Put { path, value: None })
+        });
     }
 }

@@ -60,13 +60,19 @@ impl Place<'_> {
 
     /// Writes down where the records are whose moves were reverted, so that breaking their cycle does not move them.
     fn pin_reverted(&mut self) {
+        // Pinning one of them can displace another until that is pinned too.
+        let mut pins = Vec::new();
         for record in self.nodes().reverted_records() {
-            let to = self.at_node(record).resolved_slot().unwrap_or_else(|| self.nodes().home_of(record));
+            let slot = self.at_node(record).resolved_slot();
+            pins.push((record, slot.unwrap_or_else(|| self.nodes().home_of(record))));
+        }
+        for (record, to) in pins {
             // It is nobody's move, and must not win over a concurrent one.
             let mut record = Place { stamp: Hlc::ZERO, ..self.at_node(record) };
             record.release_slots(&[Some(&to)]);
             record.write_placement(&to, None);
         }
+        self.settle_links();
     }
 }
 

@@ -68,6 +68,7 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, within: Withi
             } else if entries.values().any(|field| field.as_scalar().is_some()) {
                 map.0.keep_whole_on_undo(key);
             }
+            map.0.unkeep_on_undo(key, ContainerType::Map);
             let mut inner = map.map(key);
             // `update` has read this map as empty, so its entries are additions.
             let has_templates =
@@ -116,9 +117,15 @@ pub(super) fn create(map: &mut MapMut<'_>, key: &str, new: &Node) {
                 set.insert(member.clone());
             }
         }
-        Node::List(items, _) => list::fill(&mut map.list(key), items),
+        Node::List(items, _) => {
+            map.0.unkeep_on_undo(key, ContainerType::List);
+            list::fill(&mut map.list(key), items);
+        }
         Node::Map(entries, ..) if entries.is_empty() => _ = map.create_map(key),
-        Node::Map(entries, ..) => fill(&mut map.map(key), entries),
+        Node::Map(entries, ..) => {
+            map.0.unkeep_on_undo(key, ContainerType::Map);
+            fill(&mut map.map(key), entries);
+        }
     }
 }
 
@@ -145,6 +152,7 @@ pub(super) fn replace(map: &mut MapMut<'_>, key: &str, new: &Node) {
     match (new_name, new) {
         // A record is the usual value, and its name need not be looked up again.
         (Some(name), Node::Map(entries, ..)) if !entries.is_empty() => {
+            map.0.unkeep_on_undo(key, ContainerType::Map);
             fill(&mut MapMut(map.0.child(Key::new(name, ContainerType::Map))), entries);
         }
         _ => create(map, key, new),
@@ -257,6 +265,9 @@ fn update_map(
     absent: &Absent,
 ) {
     let loses_entries = stale_keys(old, new, absent).next().is_some();
+    if loses_entries {
+        map.0.keep_for_good(key, ContainerType::Map);
+    }
     reconcile(&mut if loses_entries { map.create_map(key) } else { map.map(key) }, old, new, absent);
     // The last visible entry may have been a disable-wins flag that is disabled now.
     if shown_type(map, key).is_none() {
@@ -342,6 +353,9 @@ fn update_list(map: &mut MapMut<'_>, key: &str, ty: ContainerType, old: Option<&
                 return false;
             }
             let plan = list::Plan::new(&map.list(key), old_items, items, kind);
+            if plan.deletes_elements() {
+                map.0.keep_for_good(key, ContainerType::List);
+            }
             let mut list = if plan.deletes_elements() { map.create_list(key) } else { map.list(key) };
             plan.apply(&mut list);
         }

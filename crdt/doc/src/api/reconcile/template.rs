@@ -72,6 +72,7 @@ pub(super) fn write(map: &mut MapMut<'_>, key: &str, new: &Node) -> bool {
         map.0.undoable(|_| Some(Inverse::Delete { path, first, len }));
         map.create_text(key);
     } else {
+        map.0.unkeep_on_undo(key, ty);
         for element in map.0.state().elements(&path) {
             map.0.undoable(|_| Some(Inverse::RemoveElement { list: path.clone(), element }));
         }

@@ -36,9 +36,11 @@ impl Nodes {
         let Node { key, parent, .. } = self.table.node(node);
         let named = self.named(*parent, self.start_of_name(*parent, &key.name), &key.name);
         // A record that is away has nothing to do with the other containers that are stored under its name.
-        let has_left = self.has_left(node);
+        let record_of = move |ty| self.has_moves().then(|| self.record_stored_at(*parent, &key.name, ty));
+        let record = record_of(key.ty);
         named.filter(move |other| {
-            self.key(*other).ty < ContainerType::Generation && self.has_left(*other) == has_left
+            let ty = self.key(*other).ty;
+            ty < ContainerType::Generation && record_of(ty) == record
         })
     }
 
