@@ -1,5 +1,6 @@
 // Carets and selections in presence, for all editors. A peer's state comes from another program, so each field is checked.
 
+import { UNWRITTEN } from './handles/cursors.js'
 import type { TextHandle } from './handles/text.js'
 import type { Presence } from './types.js'
 
@@ -13,7 +14,7 @@ export interface RemoteSelection {
 }
 
 /** A text, or a view of one that counts its positions in another way. */
-type Positions = Pick<TextHandle, 'location' | 'cursor' | 'position'>
+type Positions = Pick<TextHandle, 'location' | 'engine' | 'cursor' | 'position'>
 
 const DEFAULT_NAME = 'Anonymous'
 const DEFAULT_COLORS = [
@@ -57,7 +58,9 @@ function locate(
   selection: Record<string, unknown>,
 ): { anchor: number; head: number } | undefined {
   if (typeof selection.anchor !== 'string' || typeof selection.head !== 'string') return undefined
-  if (selection.text !== undefined && selection.text !== text.location) return undefined
+  const hasOtherName = selection.text !== undefined && selection.text !== text.location
+  // Handles from before and after a move have different names for one text. Then the cursors tell which text is meant.
+  if (hasOtherName && (selection.anchor === UNWRITTEN || !text.engine.raw.hasMoves())) return undefined
   const [anchor, head] = [text.position(selection.anchor), text.position(selection.head)]
   return anchor === undefined || head === undefined ? undefined : { anchor, head }
 }
@@ -72,9 +75,10 @@ export function remoteSelections(text: Positions, presence: Presence): RemoteSel
   lastLocated.set(presence, previous)
   return [...peers].flatMap(([id, state]) => {
     const [selection, user] = [fieldsOf(fieldsOf(state).selection), fieldsOf(fieldsOf(state).user)]
+    const last = previous.get(id) ?? {}
     let range = locate(text, selection)
     if (range !== undefined) previous.set(id, selection)
-    else if (selection.text === text.location) range = locate(text, previous.get(id) ?? {})
+    else if (selection.text !== undefined && selection.text === last.text) range = locate(text, last)
     return range === undefined
       ? []
       : [{ id, name: nameOf(user.name), color: colorOf(user.color, id), ...range }]

@@ -1,12 +1,30 @@
-import { checkBytes, checkOptions, checkString, packObject, packShape, wrongType } from './check.js'
+import {
+  checkBytes,
+  checkOptions,
+  checkScalar,
+  checkString,
+  packObject,
+  packShape,
+  wrongType,
+} from './check.js'
 import { Engine } from './engine.js'
-import { RawDoc } from './generated/bindings.js'
+import { Nested, RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
 import { pack } from './packed.js'
 import { authorOf, newReplicaId } from './replica-id.js'
 import { packRules } from './schema/containers.js'
 import { checkSchema, Schema, type InitOf, type MapSchema } from './schema/schema.js'
-import type { Change, Conflict, Patch, Shape, Storable, Unsubscribe, Value, Version } from './types.js'
+import type {
+  Change,
+  Conflict,
+  Patch,
+  Scalar,
+  Shape,
+  Storable,
+  Unsubscribe,
+  Value,
+  Version,
+} from './types.js'
 
 export interface DocOptions {
   /** The replica id, a UUID. It is random by default. Two documents that write under one id corrupt each other. */
@@ -88,6 +106,26 @@ export class Doc extends MapHandle {
       if (conflicts.some(({ rule }) => rule === 'initialContent')) write()
     })
     return hasWritten
+  }
+
+  /** Whether any replica has enabled moves in this document. */
+  get hasMoves(): boolean {
+    return this.engine.raw.hasMoves()
+  }
+
+  /**
+   * Lets maps, lists and texts move to other lists and keys, for good and on all replicas. The first move does this too. Programs
+   * that predate moves refuse the document from then on, and report that.
+   */
+  enableMoves(): void {
+    this.engine.raw.enableMoves(this.address, Nested.Map)
+    this.engine.updated('local')
+  }
+
+  /** The first map that has this id in a field. This reads the whole document, so keep the handle, which follows the record. */
+  findRecord(id: Scalar, field = 'id'): MapHandle | undefined {
+    const address = this.engine.raw.findRecord(checkString(field, 'field'), checkScalar(id, 'id'))
+    return address === undefined ? undefined : new MapHandle(this.engine, address)
   }
 
   /** Groups edits, so that listeners, undo and other replicas see all of them or none. If `edits` throws, the edits so far stay. */

@@ -12,6 +12,7 @@ export {
   MultiValueHandle,
   SetHandle,
 } from './handles/leaves.js'
+export type { Movable } from './handles/moves.js'
 export { ListHandle, MapHandle, TreeHandle } from './handles/nested.js'
 export type { TreeRow } from './handles/structure.js'
 export { TextHandle } from './handles/text.js'

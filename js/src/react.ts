@@ -10,6 +10,7 @@ import type { TextHandle } from './handles/text.js'
 import type { InputOptions } from './input.js'
 import { openWith, SyncedDoc, type OpenOptions } from './open.js'
 import { attachmentStore, type LoadedAttachment } from './react/attachment.js'
+import { useStableHandle } from './react/handle.js'
 import { inputRef, type InputRef } from './react/input.js'
 import { OpeningStore, useOpening, useOpeningStore } from './react/opening.js'
 import { constant, storeOf, type Store } from './react/store.js'
@@ -114,10 +115,10 @@ export function useValue<Content>(handle: Handle<Content> | undefined): Content 
 export function useValue<Content>(handle: Handle<Content> | undefined): Content | undefined {
   if (handle !== undefined && !(handle instanceof Handle))
     throw wrongType('handle', 'a Doc or a handle, such as doc.list(key)', handle)
-  // Each call of `doc.list(key)` returns a new handle, so the dependencies are what the handle refers to.
+  const stable = useStableHandle(handle)
   const store = useMemo<Store<Content | undefined>>(
-    () => (handle === undefined ? constant(undefined) : contentStore(handle)),
-    [handle?.engine, handle?.location, handle?.constructor],
+    () => (stable === undefined ? constant(undefined) : contentStore(stable)),
+    [stable],
   )
   return useSyncExternalStore(store.subscribe, store.get, store.get)
 }
@@ -126,15 +127,16 @@ export function useValue<Content>(handle: Handle<Content> | undefined): Content 
 export function useKeys(handle: (Handle<unknown> & { keys(): string[] }) | undefined): readonly string[] {
   if (handle !== undefined && !(handle instanceof Handle && 'keys' in handle))
     throw wrongType('handle', 'a Doc or the handle of a map', handle)
+  const map = useStableHandle(handle)
   const store = useMemo<Store<readonly string[]>>(() => {
-    if (handle === undefined) return constant(NO_KEYS)
-    return storeOf(handle.keys.bind(handle), (listener) => {
-      listener(handle.keys())
-      return handle.engine.onChange((change) => {
-        if (handle.mayBeAffectedBy(change)) listener(handle.keys())
+    if (map === undefined) return constant(NO_KEYS)
+    return storeOf(map.keys.bind(map), (listener) => {
+      listener(map.keys())
+      return map.engine.onChange((change) => {
+        if (map.mayBeAffectedBy(change)) listener(map.keys())
       })
     })
-  }, [handle?.engine, handle?.location, handle?.constructor])
+  }, [stable])
   return useSyncExternalStore(store.subscribe, store.get, store.get)
 }
 
@@ -147,11 +149,12 @@ export function useInput(text: TextHandle | undefined, options: InputOptions = {
   useInsertionEffect(() => {
     latest.current = options
   })
+  const stable = useStableHandle(text)
   const hasOnError = options.onError !== undefined
   return useMemo(() => {
     const onError = (error: unknown) => latest.current.onError?.(error)
-    return inputRef(text, hasOnError ? { ...options, onError } : options)
-  }, [text?.engine, text?.location, hasOnError])
+    return inputRef(stable, hasOnError ? { ...options, onError } : options)
+  }, [stable, hasOnError])
 }
 
 /** Undo and redo for this tab's edits of a document, from when the component has mounted. The options are those of `UndoManager`. */

@@ -45,6 +45,8 @@ export interface Shape {
   set?: readonly string[]
   /** Maps and lists that any change replaces as a whole. */
   atomic?: readonly string[]
+  /** Records that `reconcile` moves if they appear in another such place. The first write with this rule enables moves. */
+  movable?: readonly string[]
   /** For each pattern of a list, the field that identifies its elements. By default it is `id`. */
   key?: Readonly<Record<string, string>>
   /** For each pattern of an object, the field that names its variant. Another variant replaces the object. */
@@ -83,6 +85,13 @@ export interface Conflict {
   item?: string
 }
 
+/** A map, list or text that has moved to another list or key. Both JSON pointers refer to the document after the change. */
+export interface Move {
+  /** The list or the key that it has left; undefined if that list or map is gone. */
+  from: string | undefined
+  to: string
+}
+
 /** What a transaction, an undo or a merge has changed. */
 export interface Change {
   source: 'local' | 'undo' | 'remote'
@@ -90,6 +99,8 @@ export interface Change {
   origin: string
   authors: string[]
   patches: Patch[]
+  /** The patches remove each of these at its old place, and insert it at its new one. */
+  moves: Move[]
   /** The conflicts that this change has caused. */
   conflicts: Conflict[]
 }

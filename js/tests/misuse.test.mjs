@@ -11,10 +11,10 @@ import { editMap, idOf, Random } from './doc/random.mjs'
 const SEEDS = Number(process.env.SEEDS ?? 2)
 const COUNTERS = [GCounter, PnCounter, BoundedCounter]
 /** The members that the declarations leave out. */
-const INTERNAL = ['constructor', 'read', 'mayBeAffectedBy', 'edit', 'readLeaf', 'readElement', 'elementAddress', 'createNode', 'dataAddress', 'field', 'updated', 'patchedSource']
+const INTERNAL = ['constructor', 'read', 'mayBeAffectedBy', 'edit', 'readLeaf', 'readElement', 'elementAddress', 'createNode', 'dataAddress', 'field', 'updated', 'patchedSource', 'withAddress']
 
 const Item = schema.object({ note: schema.text(), votes: schema.counter(), title: schema.string(), tags: schema.set(schema.number()), best: schema.max() })
-const Root = schema.object({ title: schema.bigint(), items: schema.list(Item), outline: schema.tree(Item), 'a/b~': schema.record(Item), done: schema.flag() })
+const Root = schema.object({ title: schema.bigint(), items: schema.list(schema.movable(Item)), outline: schema.tree(Item), 'a/b~': schema.record(Item), done: schema.flag() })
 
 const nest = (levels, wrap) => Array.from({ length: levels }).reduce(wrap, 1)
 const fail = () => {

@@ -471,3 +471,18 @@ for (const mayDelete of [false, true]) {
     }
   })
 }
+
+test('an editor follows its card to another list', async () => {
+  const doc = Doc.from({ todo: [{ id: 1 }, { id: 2 }] })
+  const editor = new Editor(doc, { text: doc.list('todo').map(0).text('body') }).type('milk')
+  const other = doc.fork()
+  const moved = other.list('done').moveHere(0, other.findRecord(1))
+  doc.merge(other)
+  await Promise.resolve()
+  new Editor(other, { text: moved.text('body') }).select(1).type('oat ')
+  doc.merge(other)
+  await Promise.resolve()
+  editor.type('!')
+  assert.equal(editor.shown, 'paragraph("oat milk!")')
+  assert.deepEqual(doc.get('todo'), [{ id: 2 }])
+})

@@ -9,7 +9,7 @@ import type { Handle } from './handle.js'
 export type Neighbour = 'previous' | 'next'
 
 /** The cursor in a container that has never been written. It means the start. */
-const UNWRITTEN = ''
+export const UNWRITTEN = ''
 
 export function cursorAt(
   handle: Handle<unknown>,

@@ -9,8 +9,8 @@ import type { Change, Unsubscribe } from '../types.js'
 /** Where the ids of list elements and tree nodes begin in an address. `js/wasm/src/address.rs` describes addresses. */
 const FIRST_ID = /\/~[#@]/
 
-/** The generation of a record in an address. */
-const GENERATION = /~=\d+/g
+/** The generation of a record, or the anchor of a container, in an address. */
+const IDENTITY = /~=\d+|~:[a-p]+/g
 
 /** The part of an address that leads to a key. */
 export function segment(key: string): string {
@@ -18,8 +18,8 @@ export function segment(key: string): string {
 }
 
 /**
- * Refers to a container in a document. It holds no data and needs no cleanup. It follows its container when list elements or
- * tree nodes move. After its record, element or node was removed, it reads as empty, and an edit throws.
+ * Refers to a container in a document. It holds no data and needs no cleanup. It follows the record, list element or tree
+ * node that it was made through, wherever that moves. After that was removed, it reads as empty, and an edit throws.
  */
 export abstract class Handle<Content> {
   /** @internal */
@@ -39,11 +39,19 @@ export abstract class Handle<Content> {
   }
 
   /**
-   * The address in the form that all handles of this container share, whenever and wherever they were made.
+   * The address in the form that all handles of this container share, on every replica, unless it has moved between their making.
    * @internal
    */
   get location(): string {
-    return this.address.replace(GENERATION, '')
+    return this.address.replace(IDENTITY, '')
+  }
+
+  /**
+   * Whether the container may be in another list or under another key than its address says.
+   * @internal
+   */
+  get mayHaveMoved(): boolean {
+    return this.address.includes('~:') && this.engine.raw.hasMoves()
   }
 
   /** A copy of the content as plain data. */
@@ -88,6 +96,7 @@ export abstract class Handle<Content> {
    * @internal
    */
   mayBeAffectedBy(change: Change): boolean {
+    if (this.mayHaveMoved) return true
     const [fixed = ''] = this.location.split(FIRST_ID)
     return change.patches.some(({ path }) => isWithin(path, fixed) || isWithin(fixed, path))
   }

@@ -18,6 +18,7 @@ import { UNTYPED, type Source } from '../snapshot/snapshot.js'
 import type { Input, Scalar, Shape, Storable, Value } from '../types.js'
 import { Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
+import { moveToIndex, moveToKey, type Movable } from './moves.js'
 import { ListBase, TreeBase, type TreeRow } from './structure.js'
 import { TextHandle } from './text.js'
 
@@ -26,6 +27,8 @@ import { TextHandle } from './text.js'
  * while it has content.
  */
 export class MapHandle extends Handle<Record<string, Value>> {
+  readonly kind = 'map'
+
   get(key: string): Value | undefined {
     return this.read(Expected.Any, segment(key)) as Value | undefined
   }
@@ -46,6 +49,11 @@ export class MapHandle extends Handle<Record<string, Value>> {
   /** @internal */
   override get source(): Source {
     return this.patchedSource(Expected.Map, UNTYPED, {})
+  }
+
+  /** @internal */
+  withAddress(address: string): MapHandle {
+    return new MapHandle(this.engine, address)
   }
 
   /** A typed handle for this map. It writes nothing. */
@@ -72,6 +80,15 @@ export class MapHandle extends Handle<Record<string, Value>> {
     this.engine.updated('local')
   }
 
+  /**
+   * Moves a map, list or text of this document to a key, in place of the key's value. It takes concurrent edits and cursors with
+   * it. Returns a handle that follows it. This enables moves, like `Doc.enableMoves`.
+   */
+  moveHere<Source extends Movable>(key: string, source: Source): Source {
+    const address = moveToKey(source, this, key)
+    return source.withAddress(address) as Source
+  }
+
   /** Deletes a key, together with concurrent edits inside its value. */
   delete(key: string): void {
     this.engine.raw.mapDelete(this.address, checkString(key, 'key'), false)
@@ -84,7 +101,7 @@ export class MapHandle extends Handle<Record<string, Value>> {
     this.engine.updated('local')
   }
 
-  /** The map under a key. Below the top level it counts as a record: if it exists now and is deleted later, edits through the handle throw. */
+  /** The map under a key. Below the top level it counts as a record: if it exists now, the handle follows its moves, and edits throw after its deletion. */
   map(key: string): MapHandle {
     const address = this.address + segment(key)
     return new MapHandle(this.engine, this.address === '' ? address : this.engine.raw.recordAddress(address))
@@ -113,10 +130,13 @@ export class MapHandle extends Handle<Record<string, Value>> {
     return this.#create(this.text(key), Nested.Text)
   }
 
-  #create<Created extends Handle<unknown>>(handle: Created, kind: Nested): Created {
-    this.engine.raw.create(handle.address, kind)
+  #create<Created extends Movable>(handle: Created, kind: Nested): Created {
+    const { raw } = this.engine
+    raw.create(handle.address, kind)
+    const isRecord = kind === Nested.Map && this.address !== ''
+    const created = isRecord ? (handle.withAddress(raw.anchored(handle.address)) as Created) : handle
     this.engine.updated('local')
-    return handle
+    return created
   }
 
   tree(key: string): TreeHandle {
@@ -179,6 +199,11 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
     return this.patchedSource(Expected.List, UNTYPED, [])
   }
 
+  /** @internal */
+  withAddress(address: string): ListHandle<Element> {
+    return new ListHandle(this.engine, address)
+  }
+
   insert(index: number, value: Element, shape?: Shape): void {
     this.#insert(checkIndex(index, 'index'), pack([checkValue(value, 'value')]), shape)
   }
@@ -195,6 +220,12 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
 
   push(value: Element, shape?: Shape): void {
     this.insert(this.length, value, shape)
+  }
+
+  /** Like the method of a map. The container has this index afterwards; the length of the list stands for its end. */
+  moveHere<Source extends Movable>(index: number, source: Source): Source {
+    const address = moveToIndex(source, this, index)
+    return source.withAddress(address) as Source
   }
 
   /** Replaces an element. */

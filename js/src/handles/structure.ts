@@ -7,6 +7,8 @@ import { cursorAt, positionOf, type Neighbour } from './cursors.js'
 import { Handle } from './handle.js'
 
 export abstract class ListBase<Element> extends Handle<Element[]> implements Iterable<Element> {
+  readonly kind = 'list'
+
   get length(): number {
     return this.engine.raw.listLength(this.address)
   }
@@ -29,7 +31,7 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
 
   /** The id of an element, which is the same on all replicas and stays when the element moves. */
   id(index: number): string {
-    return this.engine.raw.listElement(this.address, checkIndex(index, 'index'))
+    return this.engine.raw.listId(this.address, checkIndex(index, 'index'))
   }
 
   cursor(index: number, neighbour: Neighbour = 'next'): Cursor {

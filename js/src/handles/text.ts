@@ -13,6 +13,8 @@ function clamp(position: number, name: string, length: number): number {
  * pair means the start of that character, and a range includes the whole character.
  */
 export class TextHandle extends Handle<string> {
+  readonly kind = 'text'
+
   get length(): number {
     return this.engine.raw.textLength(this.address)
   }
@@ -23,6 +25,11 @@ export class TextHandle extends Handle<string> {
 
   toJSON(): string {
     return this.toString()
+  }
+
+  /** @internal */
+  withAddress(address: string): TextHandle {
+    return new TextHandle(this.engine, address)
   }
 
   /** Like the method of a string: a negative position counts from the end, and one beyond the end means the end. */

@@ -37,6 +37,10 @@ export class Mirror {
     this.#outline.free()
   }
 
+  get engine(): TextHandle['engine'] {
+    return this.#text.engine
+  }
+
   get location(): string {
     return this.#text.location
   }

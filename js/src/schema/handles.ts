@@ -2,12 +2,14 @@
 
 import { checkIndex, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
-import { Expected, Leaf } from '../generated/bindings.js'
+import { Expected, Leaf, Nested } from '../generated/bindings.js'
 import { Handle, segment } from '../handles/handle.js'
+import { checkFits, moveToIndex, moveToKey, type Movable } from '../handles/moves.js'
 import { MapHandle } from '../handles/nested.js'
 import { ListBase, TreeBase, type TreeRow } from '../handles/structure.js'
 import type { Source } from '../snapshot/snapshot.js'
 import { packTyped } from './containers.js'
+import { reconcile } from './reconcile.js'
 import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Schema } from './schema.js'
 
 /** A plain value. Of concurrent writes, the latest wins. */
@@ -34,10 +36,23 @@ export class ValueHandle<Type> extends Handle<Type> {
   }
 }
 
+/** The handles that can move to a place with this schema. */
+type SourceFor<Field extends Schema> = Extract<HandleOf<Field>, Movable>
+
+/** Runs an edit of a map or list, whose arguments have been checked. If the schema asks for moves, the edit enables them. */
+function withMoves<Result>({ engine, address, kind }: Movable, { behaviour }: Schema, edit: () => Result): Result {
+  if (behaviour.parts?.hasMovables !== true || engine.raw.hasMoves()) return edit()
+  return engine.transact(() => {
+    engine.raw.enableMoves(address, kind === 'list' ? Nested.List : Nested.Map)
+    return edit()
+  })
+}
+
 export type Fields = Readonly<Record<string, Schema>>
 
 /** What objects and records have in common. */
 export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Content> {
+  readonly kind = 'map'
   readonly #schema: Schema
   readonly #fieldAt: (key: string) => Schema
 
@@ -53,16 +68,41 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
     return this.field(key).behaviour.open(this.engine, this.address + segment(key))
   }
 
-  /** Replaces the value under a key. Of concurrent writes, the latest wins as a whole. */
+  /**
+   * Replaces the value under a key. Of concurrent writes, the latest wins as a whole. A value whose schema has movable records
+   * inside is reconciled instead, so that they stay the same records.
+   */
   put<Key extends keyof Of & string>(key: Key, value: InitOf<Of[Key]>): void {
     const { behaviour } = this.field(key)
-    behaviour.replace(this.untyped, key, behaviour.check(value, key))
+    const checked = behaviour.check(value, key)
+    withMoves(this, this.#schema, () => {
+      if (behaviour.parts?.hasMovables)
+        reconcile(this.engine, this.address + segment(key), behaviour, checked)
+      else behaviour.replace(this.untyped, key, checked)
+    })
+  }
+
+  /**
+   * Changes the content to this object. Only the differences become edits, and movable records move to their new places. Keys
+   * that the schema does not know stay.
+   */
+  reconcile(value: ObjectInit<Of>): void {
+    const { behaviour } = this.#schema
+    reconcile(this.engine, this.address, behaviour, behaviour.check(value, 'value'))
+  }
+
+  /** Like `MapHandle.moveHere`, for a container with the schema of this key. */
+  moveHere<Key extends keyof Of & string>(key: Key, source: SourceFor<Of[Key]>): HandleOf<Of[Key]> {
+    checkFits(source, this.at(key))
+    return this.field(key).behaviour.open(this.engine, moveToKey(source, this, key))
   }
 
   /** Deletes a key, together with concurrent edits inside its value. */
   delete(key: keyof Of & string): void {
     this.field(key)
-    this.untyped.delete(key)
+    withMoves(this, this.#schema, () => {
+      this.untyped.delete(key)
+    })
   }
 
   toJSON(): Content {
@@ -72,6 +112,11 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** @internal */
   override get source(): Source {
     return this.patchedSource(Expected.Map, this.#schema.behaviour, {})
+  }
+
+  /** @internal */
+  withAddress(address: string): Movable {
+    return this.#schema.behaviour.open(this.engine, address) as Movable
   }
 
   /** The same map without a schema, which also has the keys that the schema does not know. */
@@ -101,11 +146,13 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<
   Record<string, Entry>,
   Record<string, Infer<Entry>>
 > {
-  /** The handle for a key. If its value is an object that exists now and is deleted later, edits through the handle throw. */
+  /** The handle for a key. It follows the moves of a value that exists now. If that is an object, edits throw after its deletion. */
   override at<Key extends string>(key: Key): HandleOf<Record<string, Entry>[Key]> {
     const { kind, behaviour } = this.field(key)
     const address = this.address + segment(key)
-    return behaviour.open(this.engine, kind === 'map' ? this.engine.raw.recordAddress(address) : address)
+    if (kind === 'map') return behaviour.open(this.engine, this.engine.raw.recordAddress(address))
+    const canMove = kind === 'list' || kind === 'text'
+    return behaviour.open(this.engine, canMove ? this.engine.raw.anchored(address) : address)
   }
 
   get(key: string): Infer<Entry> | undefined {
@@ -148,29 +195,61 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
   insert(index: number, value: InitOf<Element>): HandleOf<Element> {
-    this.#insert(index, [this.#element.behaviour.check(value, 'value')])
-    // A listener may move the element.
-    const handle = this.at(index)
-    this.engine.updated('local')
-    return handle
+    const checked = this.#element.behaviour.check(value, 'value')
+    return this.#editUpTo(checkIndex(index, 'index'), () => {
+      this.#insert(index, [checked])
+      // A listener may move the element.
+      const handle = this.at(index)
+      this.engine.updated('local')
+      return handle
+    })
   }
 
   /** Inserts many elements at once, which is faster than a call for each. */
   insertAll(index: number, values: readonly InitOf<Element>[]): void {
-    this.#insert(index, this.#schema.behaviour.check(values, 'values'))
-    this.engine.updated('local')
+    const checked = this.#schema.behaviour.check(values, 'values')
+    this.#editUpTo(checkIndex(index, 'index'), () => {
+      this.#insert(index, checked)
+      this.engine.updated('local')
+    })
   }
 
   #insert(index: number, elements: unknown): void {
-    this.engine.raw.insertTyped(
-      this.address,
-      checkIndex(index, 'index'),
-      packTyped(this.#schema.behaviour, elements),
-    )
+    this.engine.raw.insertTyped(this.address, index, packTyped(this.#schema.behaviour, elements))
   }
 
   push(value: InitOf<Element>): HandleOf<Element> {
     return this.insert(this.length, value)
+  }
+
+  override delete(index: number, count = 1): void {
+    this.#editUpTo(checkIndex(index, 'index') + checkIndex(count, 'count'), () => {
+      super.delete(index, count)
+    })
+  }
+
+  /** An edit beyond the end of the list throws, and must not have enabled moves by then. */
+  #editUpTo<Result>(end: number, edit: () => Result): Result {
+    const asksForMoves = this.#schema.behaviour.parts?.hasMovables === true
+    return asksForMoves && end <= this.length ? withMoves(this, this.#schema, edit) : edit()
+  }
+
+  /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
+  reconcile(values: readonly InitOf<Element>[]): void {
+    const { behaviour } = this.#schema
+    reconcile(this.engine, this.address, behaviour, behaviour.check(values, 'values'))
+  }
+
+  /** Like `ListHandle.moveHere`, for a container with the schema of the elements. */
+  moveHere(index: number, source: SourceFor<Element>): HandleOf<Element> {
+    const { behaviour } = this.#element
+    checkFits(source, behaviour.open(this.engine, this.address))
+    return behaviour.open(this.engine, moveToIndex(source, this, index))
+  }
+
+  /** @internal */
+  withAddress(address: string): Movable {
+    return this.#schema.behaviour.open(this.engine, address) as Movable
   }
 
   toJSON(): Infer<Element>[] {

@@ -12,5 +12,5 @@ export {
   set,
   text,
 } from './leaves.js'
-export { list, object, optional, record, tree } from './nested.js'
+export { list, movable, object, optional, record, tree } from './nested.js'
 export { bigint, boolean, bytes, date, nullable, number, oneOf, string } from './plain.js'

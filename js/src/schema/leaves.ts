@@ -112,6 +112,7 @@ function extreme(leaf: Leaf): ExtremeSchema {
     check: checkInteger,
     open: (engine, address) => new ExtremeHandle(engine, address, leaf),
     isEmpty: () => false,
+    hasNoRule: true,
     addRules: (_, pattern) => {
       throw noInitialContent(pattern, 'a max or min register')
     },
@@ -159,6 +160,7 @@ function collection<Entry extends Scalar | Date, Typed>(
         behaviour.check(value, `${name}[${String(index)}]`),
       ),
     open,
+    hasNoRule: leaf === Leaf.Log || leaf === Leaf.MultiValue,
     addRules: (input, pattern, rules) => {
       // A shape cannot name a remove-wins set, which continues from the plain list.
       if (leaf === Leaf.Set) rules.set(pattern, 'set')

@@ -25,6 +25,7 @@ import {
   type Infer,
   type InitOf,
   type MapSchema,
+  type Parts,
 } from './schema.js'
 
 /** The properties of an input that are not undefined. */
@@ -60,6 +61,29 @@ function fillEntries(parent: MapHandle, key: string, input: object, fieldAt: (ke
   }
 }
 
+function asksForMoves({ behaviour }: Schema): boolean {
+  return behaviour.isMovable === true || behaviour.parts?.hasMovables === true
+}
+
+function partsLike(part: Schema): Parts {
+  return { areAlike: true, hasMovables: asksForMoves(part), at: () => part.behaviour }
+}
+
+/**
+ * Lets the elements of a list, the entries of a record or an optional object move: if `reconcile` or `put` finds one in another
+ * such place, it stays the same record and keeps concurrent edits. The first write of such a place enables moves.
+ */
+export function movable<Inner extends Schema<unknown, unknown, unknown, 'map' | 'list' | 'text'>>(
+  inner: Inner,
+): Inner {
+  const { kind, behaviour } = checkSchema(inner, 'inner', 'the schema of a text, list, object or record', [
+    'map',
+    'list',
+    'text',
+  ])
+  return new Schema(kind, { ...behaviour, isMovable: true }) as Inner
+}
+
 export type ObjectSchema<Of extends Fields> = Schema<
   ObjectContent<Of>,
   ObjectInit<Of>,
@@ -80,6 +104,11 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
   const inOrder = Array.from(all, ([key, { behaviour }]) => ({ key, behaviour }))
   const schema: ObjectSchema<Of> = new Schema('map', {
     depth: 1 + Math.max(0, ...Array.from(all.values(), (field) => field.behaviour.depth)),
+    parts: {
+      areAlike: false,
+      hasMovables: [...all.values()].some(asksForMoves),
+      at: (key) => all.get(key)?.behaviour,
+    },
     accepts: isPlainObject,
     read: (stored, readPart = readAnew) => {
       const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
@@ -125,6 +154,7 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
   const { behaviour } = checkSchema(entry, 'the entry')
   const schema: RecordSchema<Entry> = new Schema('map', {
     depth: 1 + behaviour.depth,
+    parts: partsLike(entry),
     accepts: isPlainObject,
     read: (stored, readPart = readAnew) => {
       const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
@@ -207,6 +237,7 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
   )
   const schema: ListSchema<Element> = new Schema('list', {
     depth: 1 + behaviour.depth,
+    parts: partsLike(element),
     accepts: Array.isArray,
     read: (stored, readPart = readAnew) =>
       Array.isArray(stored) ? stored.map((value) => readPart(behaviour, value)) : [],
@@ -255,6 +286,7 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
   }
   const schema: TreeSchema<Data> = new Schema('keyed', {
     depth: 1 + behaviour.depth,
+    hasNoRule: true,
     accepts,
     read: (stored, readPart = readAnew) =>
       accepts(stored) ? stored.map((row) => readPart(rowReader, row)) : [],

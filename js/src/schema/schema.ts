@@ -10,12 +10,25 @@ import type { ValueHandle } from './handles.js'
 /** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
 export type Kind = 'plain' | 'text' | 'list' | 'map' | 'keyed'
 
+/** The fields of an object, the entries of a record, or the elements of a list. */
+export interface Parts {
+  /** Whether all have one schema, whatever their keys are. */
+  readonly areAlike: boolean
+  /** Whether one of them, or something in one, is movable. */
+  readonly hasMovables: boolean
+  at(key: string): Behaviour<unknown, unknown, unknown> | undefined
+}
+
 /** What a type of field does. */
 export interface Behaviour<Content, Init, Typed> {
   /** How many levels lie below the field. */
   readonly depth: number
   /** Whether several stored values can read as the same one, which a set could not tell apart. */
   readonly hasManyForms?: boolean
+  /** Whether no rule of a shape can create this container. */
+  readonly hasNoRule?: boolean
+  readonly isMovable?: boolean
+  readonly parts?: Parts
   /** Whether a stored value has this type. Its parts need not. */
   accepts(stored: unknown): boolean
   /** Converts a stored value, or `undefined`. Whatever has another type reads as empty. */

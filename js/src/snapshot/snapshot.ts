@@ -40,6 +40,7 @@ interface Subject {
   readonly engine: Engine
   readonly address: string
   readonly path: string | undefined
+  readonly mayHaveMoved: boolean
   readonly source: Source
   mayBeAffectedBy(change: Change): boolean
 }
@@ -55,6 +56,10 @@ export class Snapshot<Content> {
   #hasNewStored = true
   /** Where the container is after the patches so far; undefined if it has been removed. */
   #pointer: string | undefined
+  /** The address that has the same steps as `#pointer`. After a move, that of the handle has others. */
+  #route = ''
+  /** Whether the handle has fallen back to a key, because its container is gone. An undo may restore that anywhere. */
+  #isAdrift = false
   /** The revision of the document that `#stored` shows; undefined if it has to be read again. */
   #revision: number | undefined
   /** Whether `#stored` was read inside the open transaction, whose patches it therefore partly has. */
@@ -117,10 +122,12 @@ export class Snapshot<Content> {
   }
 
   #load(): void {
-    const { engine, path } = this.#handle
+    const { engine, address, path, mayHaveMoved } = this.#handle
     const loaded = this.#source.load()
     this.#store(this.#stored === undefined ? loaded : share(this.#stored, loaded))
     this.#pointer = path
+    this.#route = mayHaveMoved && path !== undefined ? engine.raw.addressAt(path) : address
+    this.#isAdrift = mayHaveMoved && engine.raw.isAdrift(address)
     this.#revision = engine.revision
     this.#isAhead = engine.isInTransaction
   }
@@ -153,7 +160,7 @@ export class Snapshot<Content> {
         if (!this.#canApply(patch, path) || !(draft ??= new Draft(this.#stored)).apply(patch, path))
           return false
       } else if (isWithin(pointer, patch.path)) {
-        if (patch.type === 'splice') pointer = afterSplice(pointer, this.#handle.address, patch)
+        if (patch.type === 'splice') pointer = afterSplice(pointer, this.#route, patch)
         else if (this.#onlyShifts(patch, patch.path)) tree = patch.path
         else return false
         if (pointer === undefined) return false
@@ -161,14 +168,15 @@ export class Snapshot<Content> {
     }
     this.#pointer = tree === undefined ? pointer : this.#handle.path
     if (this.#pointer === undefined) return false
+    if (this.#isAdrift && this.#pointer !== this.#handle.path) return false
     if (draft !== undefined) this.#store(draft.finish())
     return true
   }
 
   /** Whether the patch changes no more than the rows at which the nodes of the address are in this tree. */
   #onlyShifts(patch: Patch, tree: string): boolean {
-    if (patch.path !== tree || !('node' in patch) || !this.#handle.address.includes('/~@')) return false
-    return patch.type !== 'createNode' || !this.#handle.address.includes(patch.node)
+    if (patch.path !== tree || !('node' in patch) || !this.#route.includes('/~@')) return false
+    return patch.type !== 'createNode' || !this.#route.includes(patch.node)
   }
 
   /** A patch does not say which type of container it creates, and a handle reads only its own type. */

@@ -3,13 +3,17 @@
 //! A handle holds an *address*, which is a JSON pointer with ids in place of indices: `~#ID` is an element of a list,
 //! and `~@ID` the data of a tree node. A handle therefore follows its container when that moves. A key
 //! that is followed by `~=NUMBER` is a record that existed when the handle was made, in the generation with that number.
+//!
+//! A step may end with an [anchor](crate::anchor), `~:ID`, which names the container that was there when the handle was
+//! made. While that container exists, the address leads to it wherever it is, and the steps up to there do not count.
 
 use std::borrow::Cow;
 
-use crdt::doc::{ListMut, MapMut, Ref, TextMut, TreeMut, Tx};
+use crdt::doc::{ListMut, MapMut, Ref, Scalar, TextMut, TreeMut, Tx, Value};
 use crdt::{Doc, Dot};
 use wasm_bindgen::JsValue;
 
+use crate::anchor;
 use crate::convert::parse_dot;
 use crate::error::{Result, error, range_error, type_error};
 
@@ -63,8 +67,13 @@ pub(crate) fn pointer_of<'a>(doc: &Doc, address: &'a str) -> Result<Option<Cow<'
 
 impl<'a> Place<'a> {
     fn find(doc: &Doc, address: &'a str) -> Result<Option<Self>> {
-        let (mut steps, mut pointer) = (Vec::new(), String::new());
-        for segment in address.split('/').skip(1) {
+        let anchored = if doc.has_moves() { anchor::innermost(doc, address) } else { None };
+        let (mut steps, mut pointer, rest) = match anchored {
+            Some((pointer, rest)) => (steps_to(doc, &pointer), pointer, rest),
+            None => (Vec::new(), String::new(), address),
+        };
+        for segment in rest.split('/').skip(1) {
+            let (segment, _) = anchor::split(segment);
             let start = pointer.len();
             let step = if let Some(id) = segment.strip_prefix("~#") {
                 let Some(index) = doc.element_index(&pointer, parse_dot(id)?) else { return Ok(None) };
@@ -108,11 +117,17 @@ impl<'a> Place<'a> {
     pub(crate) fn for_edit(doc: &Doc, address: &'a str, target: Target) -> Result<Self> {
         let place = Self::find(doc, address)?.ok_or_else(removed)?;
         let has_children = matches!(target, Target::List | Target::Map | Target::Tree);
-        if place.depth() + usize::from(has_children) > Doc::MAX_DEPTH {
-            return Err(range_error(format_args!("a document nests at most {} levels", Doc::MAX_DEPTH)));
-        }
+        place.check_room(usize::from(has_children))?;
         place.check_shown(doc, target)?;
         Ok(place)
+    }
+
+    /// Checks that so many levels fit below this place.
+    pub(crate) fn check_room(&self, levels: usize) -> Result<()> {
+        if self.depth() + levels > Doc::MAX_DEPTH {
+            return Err(range_error(format_args!("a document nests at most {} levels", Doc::MAX_DEPTH)));
+        }
+        Ok(())
     }
 
     /// Checks each container from here outwards, until one is shown: those around that one are shown too.
@@ -167,13 +182,76 @@ impl<'a> Place<'a> {
     }
 }
 
+/// The steps of a JSON pointer, each with the length of the pointer before it.
+fn steps_to(doc: &Doc, pointer: &str) -> Vec<(usize, Step<'static>)> {
+    let mut steps = Vec::new();
+    let mut end = 0;
+    let mut segments = pointer.split('/').skip(1);
+    while let Some(segment) = segments.next() {
+        let start = end;
+        end += 1 + segment.len();
+        let item = segment.parse().ok().and_then(|index| item_step(doc, &pointer[..start], index));
+        if let Some(Step::Node(_)) = item {
+            // The row of a node is followed by `data`.
+            end += segments.next().map_or(0, |data| 1 + data.len());
+        }
+        steps.push((start, item.unwrap_or_else(|| Step::Key(unescape(segment).into_owned().into()))));
+    }
+    steps
+}
+
+/// The step to an index of a list or a tree; `None` if the parent is neither.
+fn item_step(doc: &Doc, parent: &str, index: usize) -> Option<Step<'static>> {
+    if doc.at_pointer(parent).list_len().is_some() {
+        return Some(Step::Element(index));
+    }
+    doc.tree(parent)?;
+    match doc.get(&format!("{parent}/{index}/id"))? {
+        Value::Scalar(Scalar::Str(node)) => parse_dot(&node).ok().map(Step::Node),
+        _ => None,
+    }
+}
+
+/// The address that follows what is at a JSON pointer now.
+pub(crate) fn of_pointer(doc: &Doc, pointer: &str) -> String {
+    let steps = steps_to(doc, pointer);
+    let mut address = String::new();
+    for (nth, (start, step)) in steps.iter().enumerate() {
+        let end = steps.get(nth + 1).map_or(pointer.len(), |(next, _)| *next);
+        match step {
+            Step::Element(index) => {
+                if let Some(element) = doc.element_id(&pointer[..*start], *index) {
+                    address += &format!("/~#{element}");
+                }
+            }
+            Step::Node(node) => address += &format!("/~@{node}"),
+            Step::Key(_) => {
+                address += &pointer[*start..end];
+                push_generation(&mut address, doc, &pointer[..end]);
+            }
+        }
+        anchor::push(&mut address, doc, &pointer[..end]);
+    }
+    address
+}
+
 /// The address of the map at `address`, through which edits fail once that map has been deleted.
 pub(crate) fn of_record(doc: &Doc, address: &str) -> Result<String> {
-    let record = pointer_of(doc, address)?.map(|pointer| doc.at_pointer(&pointer));
-    Ok(match record.filter(Ref::is_map).and_then(|record| record.map_generation()) {
-        Some(generation) => format!("{address}~={generation}"),
-        None => address.to_owned(),
-    })
+    let mut record = address.to_owned();
+    if let Some(pointer) = pointer_of(doc, address)?
+        && push_generation(&mut record, doc, &pointer)
+    {
+        anchor::push(&mut record, doc, &pointer);
+    }
+    Ok(record)
+}
+
+/// Appends the generation of the map at a JSON pointer. Returns whether there is such a map.
+fn push_generation(address: &mut String, doc: &Doc, pointer: &str) -> bool {
+    let record = Some(doc.at_pointer(pointer)).filter(Ref::is_map);
+    let Some(generation) = record.and_then(|record| record.map_generation()) else { return false };
+    *address += &format!("~={generation}");
+    true
 }
 
 /// A map that has only lost its last key does not exist either, but it keeps its generation.

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::{Receiver, channel};
 
-use crdt::doc::{Candidate, Change, Conflict, Origin, Patch, Rule, Scalar, Subscription, TreePatch};
+use crdt::doc::{Candidate, Change, Conflict, Move, Origin, Patch, Rule, Scalar, Subscription, TreePatch};
 use crdt::text::TextPatch;
 use crdt::{Doc, Dot};
 use wasm_bindgen::JsValue;
@@ -43,8 +43,15 @@ fn pack_change(change: &Change, doc: &Doc, out: &mut Packer) {
         ("origin", &origin),
         ("authors", &With(|out| out.array(&change.authors))),
         ("patches", &change.patches),
+        ("moves", &change.moves),
         ("conflicts", &With(|out| pack_conflicts(&change.conflicts, doc, out))),
     ]);
+}
+
+impl Pack for Move {
+    fn pack(&self, out: &mut Packer) {
+        out.object(&[("from", &self.from), ("to", &self.to)]);
+    }
 }
 
 impl Pack for Patch {

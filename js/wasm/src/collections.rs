@@ -4,9 +4,10 @@ use crdt::doc::{Scalar, Value};
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Target, of_record};
+use crate::anchor;
 use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
-use crate::error::{Result, check_index, check_position, range_error, type_error};
+use crate::error::{Result, check_index, check_position, no_element, type_error};
 use crate::pack::to_js;
 use crate::unpack::Unpacker;
 use crate::values::unpack_shape;
@@ -141,11 +142,19 @@ impl RawDoc {
         self.edit(address, Target::List, &mut |slot| slot.list().map(|mut list| _ = list.move_to(from, to)))
     }
 
-    /// The id of an element, which must be of this kind if one is given.
+    #[wasm_bindgen(js_name = listId)]
+    pub fn list_id(&self, address: &str, index: usize) -> Result<String> {
+        match self.inspect(address, |doc, pointer| doc.element_id(pointer, index))? {
+            Some(id) => Ok(id.to_string()),
+            None => Err(no_element(index, self.list_length(address)?)),
+        }
+    }
+
+    /// The id and the anchor of an element, which must be of this kind if one is given.
     #[wasm_bindgen(js_name = listElement)]
     pub fn list_element(&self, address: &str, index: usize, kind: Option<Nested>) -> Result<String> {
-        check_index(index, self.list_length(address)?)?;
         let found = self.inspect(address, |doc, pointer| {
+            let mut step = doc.element_id(pointer, index)?.to_string();
             let at = format!("{pointer}/{index}");
             let mismatch = match kind {
                 Some(Nested::Map) if !doc.at_pointer(&at).is_map() => Some("a map"),
@@ -158,12 +167,13 @@ impl RawDoc {
                 }
                 _ => None,
             };
-            Some((doc.element_id(pointer, index)?, mismatch))
+            anchor::push(&mut step, doc, &at);
+            Some((step, mismatch))
         })?;
         match found {
             Some((_, Some(expected))) => Err(type_error(format_args!("element {index} is not {expected}"))),
-            Some((id, None)) => Ok(id.to_string()),
-            None => Err(range_error(format_args!("the list has no element {index}"))),
+            Some((step, None)) => Ok(step),
+            None => Err(no_element(index, self.list_length(address)?)),
         }
     }
 }

@@ -30,10 +30,14 @@ pub(crate) fn check_position(position: usize, len: usize) -> Result<()> {
     Ok(())
 }
 
+pub(crate) fn no_element(index: usize, len: usize) -> JsValue {
+    range_error(format_args!("index {index} is out of range; the length is {len}"))
+}
+
 /// Checks that an element with this index exists.
 pub(crate) fn check_index(index: usize, len: usize) -> Result<()> {
     if index >= len {
-        return Err(range_error(format_args!("index {index} is out of range; the length is {len}")));
+        return Err(no_element(index, len));
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 //! them against the document before an edit, and nothing here calls back into the app.
 
 mod address;
+mod anchor;
 mod blocks;
 mod changes;
 mod collections;
@@ -16,6 +17,7 @@ mod history;
 mod hosted;
 mod leaves;
 mod memory;
+mod moves;
 mod outbox;
 mod pack;
 mod session;

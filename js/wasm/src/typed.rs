@@ -5,7 +5,7 @@ use crdt::doc::{ListMut, MapMut, Scalar, TreeMut};
 use crdt::tree::Position;
 use wasm_bindgen::prelude::*;
 
-use crate::address::Target;
+use crate::address::{Edit, Place, Target};
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position};
 use crate::leaves::Leaf;
@@ -49,6 +49,17 @@ impl<'a> Typed<'a> {
             tag::TREE => Typed::Tree(from.items(|row| Ok((row.length()?, Typed::unpack(row)?)))?),
             tag => Typed::Plain(from.scalar_after(tag)?),
         })
+    }
+
+    /// How many levels lie below it.
+    fn height(&self) -> usize {
+        let below = match self {
+            Typed::List(elements) => elements.iter().map(Typed::height).max(),
+            Typed::Map(map) => map.entries.iter().map(|(_, entry)| entry.height()).max(),
+            Typed::Tree(rows) => rows.iter().map(|(_, data)| data.height()).max(),
+            _ => return 0,
+        };
+        1 + below.unwrap_or(0)
     }
 
     /// Whether it has only disabled flags, for which nothing is written.
@@ -151,13 +162,22 @@ fn create_nodes(tree: &mut TreeMut<'_>, rows: &[(usize, Typed<'_>)]) -> Result<(
     Ok(())
 }
 
+impl RawDoc {
+    /// The depth of a schema is checked when it is opened, but its container may have moved down since then.
+    fn edit_typed(&mut self, address: &str, target: Target, height: usize, edit: Edit<'_>) -> Result<()> {
+        let place = Place::for_edit(&self.read(), address, target)?;
+        place.check_room(height)?;
+        self.transact(&mut |tx| place.edit(tx, edit))
+    }
+}
+
 #[wasm_bindgen]
 impl RawDoc {
     /// Replaces the value at an address that ends with a key.
     #[wasm_bindgen(js_name = putTyped)]
     pub fn put_typed(&mut self, address: &str, value: &[u8]) -> Result<()> {
         let value = Typed::unpack(&mut Unpacker::new(value))?;
-        self.edit(address, Target::Shown, &mut |slot| {
+        self.edit_typed(address, Target::Shown, value.height(), &mut |slot| {
             slot.key().and_then(|(map, key)| value.replace(map, key))
         })
     }
@@ -166,13 +186,18 @@ impl RawDoc {
     #[wasm_bindgen(js_name = fillTyped)]
     pub fn fill_typed(&mut self, address: &str, data: &[u8]) -> Result<()> {
         let data = Typed::unpack(&mut Unpacker::new(data))?;
-        self.edit(address, Target::Map, &mut |slot| slot.with_map(|map| data.fill_map(map)))
+        self.edit_typed(address, Target::Map, data.height(), &mut |slot| {
+            slot.with_map(|map| data.fill_map(map))
+        })
     }
 
     #[wasm_bindgen(js_name = insertTyped)]
     pub fn insert_typed(&mut self, address: &str, index: usize, elements: &[u8]) -> Result<()> {
         check_position(index, self.list_length(address)?)?;
         let elements = Unpacker::new(elements).each(Typed::unpack)?;
-        self.edit(address, Target::List, &mut |slot| insert_elements(&mut slot.list()?, index, &elements))
+        let height = 1 + elements.iter().map(Typed::height).max().unwrap_or(0);
+        self.edit_typed(address, Target::List, height, &mut |slot| {
+            insert_elements(&mut slot.list()?, index, &elements)
+        })
     }
 }

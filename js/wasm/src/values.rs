@@ -55,6 +55,7 @@ pub(crate) fn unpack_shape(rules: &[u8]) -> Result<Option<Shape>> {
             "flag" => shape.flag(pattern),
             "set" => shape.set(pattern),
             "atomic" => shape.atomic(pattern),
+            "movable" => shape.movable(pattern),
             "key" => shape.key(pattern, field),
             "tag" => shape.tag(pattern, field),
             _ => return Err(type_error(format_args!("a shape has no rule {rule:?}"))),

@@ -1,0 +1,179 @@
+// Changes a typed map or list to a new value with few edits.
+//
+// Rust finds the edits and the moves, but it knows no schema. It gets the value as it is to be stored: with the keys that the
+// schema does not know, and with the stored form of each field that reads the same as before.
+
+import { isPlainObject } from '../check.js'
+import type { Engine } from '../engine.js'
+import { isEqual } from '../equal.js'
+import { Expected } from '../generated/bindings.js'
+import { segment } from '../handles/handle.js'
+import { MapHandle } from '../handles/nested.js'
+import { pack, setEntry } from '../packed.js'
+import type { Value } from '../types.js'
+import type { Behaviour, Parts } from './schema.js'
+
+type Field = Behaviour<unknown, unknown, unknown>
+
+/** The fields by which Rust recognizes a record, best first. */
+const ID_FIELDS = ['id', '_id', 'uuid', 'guid', 'key']
+
+/** Writes checked input to the map or list at an address. */
+export function reconcile(engine: Engine, address: string, field: Field, input: unknown): void {
+  const { raw } = engine
+  const plan = new Plan(field, input, raw.get(address, Expected.Any))
+  engine.transact(() => {
+    raw.reconcile(address, pack(plan.value as Value), pack(plan.rules))
+    const top = raw.pointer(address) ?? ''
+    for (const { map, key, field, input } of plan.replacements)
+      field.replace(new MapHandle(engine, raw.addressAt(top + map)), key, input)
+  })
+}
+
+function idOf(value: unknown): unknown {
+  return isPlainObject(value)
+    ? ID_FIELDS.map((field) => value[field]).find((id) => id !== undefined)
+    : undefined
+}
+
+/** The id of a record, or else its content. */
+function identityOf(field: Field, value: unknown): string {
+  const content = field.read(value)
+  const id = idOf(value) === undefined ? undefined : idOf(content)
+  return JSON.stringify(id ?? content ?? null, (_, part: unknown) =>
+    typeof part === 'bigint' ? String(part) : part,
+  )
+}
+
+/** The stored element that each new one continues, if any. */
+function matchElements(element: Field, inputs: unknown[], stored: unknown[]): unknown[] {
+  const indices = new Map<string, number[]>()
+  for (let index = stored.length - 1; index >= 0; index--) {
+    const identity = identityOf(element, stored[index])
+    const equals = indices.get(identity) ?? []
+    equals.push(index)
+    indices.set(identity, equals)
+  }
+  const matches = inputs.map((input) => indices.get(identityOf(element, input))?.pop())
+  const taken = new Set(matches)
+
+  // An element without an id that has been edited is recognized by its place after the previous match.
+  let next = 0
+  return matches.map((match, index) => {
+    const isEdited = !taken.has(next) && idOf(inputs[index]) === undefined
+    const source = match ?? (isEdited ? next : undefined)
+    if (source === undefined) return undefined
+    taken.add(source)
+    next = source + 1
+    return stored[source]
+  })
+}
+
+/** Where a part is within the value: its JSON pointer, and the pattern that selects it in a shape. */
+interface Position {
+  readonly pointer: string
+  readonly pattern: string
+}
+
+function below({ pointer, pattern }: Position, parts: Parts, key: string): Position {
+  return { pointer: pointer + segment(key), pattern: pattern + (parts.areAlike ? '/*' : segment(key)) }
+}
+
+/** What one reconciliation writes. */
+class Plan {
+  readonly value: unknown
+  /** The changed containers that no shape can name. They are written afterwards, each in the map at a pointer. */
+  readonly replacements: { map: string; key: string; field: Field; input: unknown }[] = []
+  readonly #types = new Map<string, string>()
+  readonly #movablePatterns = new Set<string>()
+  /** The stored records that may move, by their schemas and identities. */
+  readonly #records = new Map<Parts | undefined, Map<string, unknown>>()
+
+  constructor(field: Field, input: unknown, stored: unknown) {
+    const top = { pointer: '', pattern: '' }
+    this.#findRecords(field, stored, top)
+    this.value = this.#storedForm(field, input, stored, top)
+  }
+
+  /** The rules of the shape, each as its name and its pattern. */
+  get rules(): string[][] {
+    const types = Array.from(this.#types, ([pattern, rule]) => [rule, pattern])
+    return types.concat(Array.from(this.#movablePatterns, (pattern) => ['movable', pattern]))
+  }
+
+  #findRecords(field: Field, stored: unknown, at: Position): void {
+    const { parts } = field
+    if (parts?.hasMovables !== true || !field.accepts(stored)) return
+    for (const [key, value] of Object.entries(stored as object)) {
+      const part = parts.at(key)
+      if (part === undefined) continue
+      const position = below(at, parts, key)
+      if (part.isMovable) {
+        this.#movablePatterns.add(position.pattern)
+        const records = this.#records.get(part.parts) ?? new Map<string, unknown>()
+        records.set(identityOf(part, value), value)
+        this.#records.set(part.parts, records)
+      }
+      this.#findRecords(part, value, position)
+    }
+  }
+
+  /** The stored record that a movable one continues, given the one that has been in its place. */
+  #originOf(field: Field, input: unknown, inPlace: unknown): unknown {
+    const identity = identityOf(field, input)
+    if (inPlace !== undefined && identityOf(field, inPlace) === identity) return inPlace
+    return this.#records.get(field.parts)?.get(identity) ?? inPlace
+  }
+
+  #storedForm(field: Field, input: unknown, inPlace: unknown, at: Position): unknown {
+    const { parts } = field
+    const mayMove = field.isMovable === true && at.pattern !== ''
+    if (mayMove) this.#movablePatterns.add(at.pattern)
+    const stored = mayMove ? this.#originOf(field, input, inPlace) : inPlace
+    if (parts === undefined) {
+      field.addRules(input, at.pattern, this.#types)
+      const isUnchanged = stored !== undefined && isEqual(field.read(stored), field.read(input))
+      // The rule of a text, counter, flag or set would refuse a stored value of another type.
+      return isUnchanged && (field.accepts(stored) || !this.#types.has(at.pattern)) ? stored : input
+    }
+    if (!Array.isArray(input))
+      return this.#entries(parts, input as object, isPlainObject(stored) ? stored : undefined, at)
+    const element = parts.at('0')
+    if (element === undefined) return input
+    const matches = matchElements(element, input, Array.isArray(stored) ? stored : [])
+    return input.map((value, index) =>
+      this.#storedForm(element, value, matches[index], below(at, parts, String(index))),
+    )
+  }
+
+  #entries(parts: Parts, input: object, stored: object | undefined, at: Position): object {
+    const entries = {}
+    const old = new Map<string, unknown>(Object.entries(stored ?? {}))
+    for (const [key, value] of old) {
+      // The app cannot have meant to delete what it does not see.
+      if (parts.at(key)?.accepts(value) !== true) setEntry(entries, key, value)
+    }
+    for (const [key, value] of Object.entries(input)) {
+      const field = parts.at(key)
+      if (field === undefined) continue
+      const before = old.get(key)
+      // Writing a default that the app has only read could override a concurrent write.
+      const isUnwritten = stored !== undefined && !parts.areAlike && before === undefined
+      if (isUnwritten && readsAs(field, undefined, value)) continue
+      if (field.hasNoRule !== true) {
+        setEntry(entries, key, this.#storedForm(field, value, before, below(at, parts, key)))
+        continue
+      }
+      if (before !== undefined) setEntry(entries, key, before)
+      if (before === undefined || !readsAs(field, before, value))
+        this.replacements.push({ map: at.pointer, key, field, input: value })
+    }
+    return entries
+  }
+}
+
+/** Whether the app gets this checked input when it reads a stored value and passes that back. */
+function readsAs(field: Field, stored: unknown, input: unknown): boolean {
+  const content = field.read(stored)
+  return content !== undefined && isEqual(field.check(content, 'the stored value'), input)
+}

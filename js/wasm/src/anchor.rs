@@ -1,0 +1,50 @@
+//! The *anchors* of [addresses](crate::address): the ids by which handles find their containers after a move.
+
+use crdt::Doc;
+use crdt::doc::ContainerId;
+
+const MARK: &str = "~:";
+
+/// Appends the anchor of the map, list or text at a JSON pointer, if there is one.
+pub(crate) fn push(address: &mut String, doc: &Doc, pointer: &str) {
+    let Some(id) = doc.container_id(pointer) else { return };
+    let bytes = id.to_bytes();
+    address.reserve(MARK.len() + 2 * bytes.len());
+    address.push_str(MARK);
+    // Each half of a byte becomes one of the letters `a` to `p`.
+    for byte in bytes {
+        address.push(char::from(b'a' + (byte >> 4)));
+        address.push(char::from(b'a' + (byte & 15)));
+    }
+}
+
+/// Divides a segment of an address into its step and its anchor.
+pub(crate) fn split(segment: &str) -> (&str, Option<&str>) {
+    // Every call of a handle gets here, and one character is faster to search for than two.
+    let parts = segment.rsplit_once(':').and_then(|(step, anchor)| Some((step.strip_suffix('~')?, anchor)));
+    parts.map_or((segment, None), |(step, anchor)| (step, Some(anchor)))
+}
+
+/// The JSON pointer of the innermost anchor whose container exists, and the rest of the address.
+pub(crate) fn innermost<'a>(doc: &Doc, address: &'a str) -> Option<(String, &'a str)> {
+    let mut before = address;
+    while let Some((outer, segment)) = before.rsplit_once('/') {
+        if let Some(pointer) = split(segment).1.and_then(|anchor| locate(doc, anchor)) {
+            return Some((pointer, &address[before.len()..]));
+        }
+        before = outer;
+    }
+    None
+}
+
+/// Whether the container of the last anchor is gone.
+pub(crate) fn is_adrift(doc: &Doc, address: &str) -> bool {
+    innermost(doc, address).map_or(address, |(_, rest)| rest).contains(MARK)
+}
+
+fn locate(doc: &Doc, anchor: &str) -> Option<String> {
+    let half = |letter: u8| letter.wrapping_sub(b'a');
+    let (pairs, _) = anchor.as_bytes().as_chunks();
+    let bytes: Vec<u8> = pairs.iter().map(|[high, low]| half(*high) << 4 | half(*low)).collect();
+    doc.locate(&ContainerId::from_bytes(&bytes).ok()?)
+}

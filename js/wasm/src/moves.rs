@@ -1,0 +1,109 @@
+//! Moves maps, lists and texts to other lists and keys, and finds them again.
+
+use crdt::doc::{ContainerId, MoveError};
+use wasm_bindgen::prelude::*;
+
+use crate::address::{self, Place, Target, other_type};
+use crate::anchor;
+use crate::collections::Nested;
+use crate::convert::scalar_from_js;
+use crate::doc::RawDoc;
+use crate::error::{Result, check_position, error, range_error, type_error};
+
+fn refused(cause: MoveError) -> JsValue {
+    match cause {
+        MoveError::NotMovable => type_error(cause),
+        MoveError::IntoItself | MoveError::TooDeep => range_error(cause),
+        _ => error(cause),
+    }
+}
+
+impl RawDoc {
+    /// The id of the container that is to move.
+    fn movable(&self, address: &str, kind: Nested) -> Result<ContainerId> {
+        let pointer = self.pointer(address)?.ok_or_else(|| refused(MoveError::NotFound))?;
+        let doc = self.read();
+        let found = doc.at_pointer(&pointer);
+        let Some(id) = doc.container_id(&pointer) else {
+            return Err(refused(if found.exists() { MoveError::NotMovable } else { MoveError::NotFound }));
+        };
+        let fits = match kind {
+            Nested::Map => found.is_map(),
+            Nested::List => found.list_len().is_some(),
+            Nested::Text => !found.is_map() && found.list_len().is_none(),
+        };
+        if fits { Ok(id) } else { Err(other_type(&pointer)) }
+    }
+
+    fn address_of(&self, id: &ContainerId) -> Result<String> {
+        let pointer = self.read().locate(id).ok_or_else(|| refused(MoveError::NotFound))?;
+        Ok(self.address_at(&pointer))
+    }
+}
+
+#[wasm_bindgen]
+impl RawDoc {
+    #[wasm_bindgen(js_name = hasMoves)]
+    pub fn has_moves(&self) -> bool {
+        self.read().has_moves()
+    }
+
+    /// Fails if the map or list at the address cannot be edited.
+    #[wasm_bindgen(js_name = enableMoves)]
+    pub fn enable_moves(&mut self, address: &str, kind: Nested) -> Result<()> {
+        let target = if matches!(kind, Nested::List) { Target::List } else { Target::Map };
+        Place::for_edit(&self.read(), address, target)?;
+        self.transact(&mut |tx| {
+            tx.enable_moves();
+            Ok(())
+        })
+    }
+
+    /// Returns the new address of the container.
+    #[wasm_bindgen(js_name = moveToKey)]
+    pub fn move_to_key(&mut self, source: &str, kind: Nested, map: &str, key: &str) -> Result<String> {
+        let id = self.movable(source, kind)?;
+        self.edit(map, Target::Map, &mut |slot| {
+            slot.with_map(|map| map.move_here(key, &id).map_err(refused))
+        })?;
+        self.address_of(&id)
+    }
+
+    /// Returns the new address of the container.
+    #[wasm_bindgen(js_name = moveToIndex)]
+    pub fn move_to_index(&mut self, source: &str, kind: Nested, list: &str, index: usize) -> Result<String> {
+        check_position(index, self.list_length(list)?)?;
+        let id = self.movable(source, kind)?;
+        self.edit(list, Target::List, &mut |slot| slot.list()?.move_here(index, &id).map_err(refused))?;
+        self.address_of(&id)
+    }
+
+    /// The address of the first map that has this id in a field.
+    #[wasm_bindgen(js_name = findRecord)]
+    pub fn find_record(&self, field: &str, id: &JsValue) -> Result<Option<String>> {
+        let id = scalar_from_js(id)?;
+        self.inspect("", |doc, _| Some(address::of_pointer(doc, &doc.find_record(field, id)?)))
+    }
+
+    #[wasm_bindgen(js_name = addressAt)]
+    pub fn address_at(&self, pointer: &str) -> String {
+        address::of_pointer(&self.read(), pointer)
+    }
+
+    /// Lets an address that ends with a key follow the container that is there now.
+    pub fn anchored(&self, address: &str) -> Result<String> {
+        let mut anchored = address.to_owned();
+        let last = address.rsplit_once('/').map_or("", |(_, last)| last);
+        if anchor::split(last).1.is_none()
+            && let Some(pointer) = self.pointer(address)?
+        {
+            anchor::push(&mut anchored, &self.read(), &pointer);
+        }
+        Ok(anchored)
+    }
+
+    #[wasm_bindgen(js_name = isAdrift)]
+    pub fn is_adrift(&self, address: &str) -> bool {
+        anchor::is_adrift(&self.read(), address)
+    }
+}
