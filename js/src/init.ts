@@ -1,6 +1,6 @@
 // Loads the WebAssembly module. Importing the package does not, so that a server can render a page that imports it.
 
-import { fromBase64 } from './base64.js'
+import { joinStreams, unpackModule } from './embedded.js'
 import instantiate, { initSync } from './generated/bindings.js'
 import gzipInBase64 from './generated/module.js'
 
@@ -22,10 +22,7 @@ async function load(): Promise<void> {
     requireModule()
     return
   }
-  const bytes = new Blob([fromBase64(gzipInBase64)]).stream().pipeThrough(new DecompressionStream('gzip'))
-  await instantiate({
-    module_or_path: new Response(bytes, { headers: { 'content-type': 'application/wasm' } }),
-  })
+  await instantiate({ module_or_path: await unpackModule(gzipInBase64) })
   isReady = true
 }
 
@@ -42,6 +39,6 @@ export function requireModule(): void {
   if (isReady) return
   if (decompressNow === undefined)
     throw new Error('the WebAssembly module is not loaded yet; call `await init()` first')
-  initSync({ module: decompressNow(gzipInBase64) })
+  initSync({ module: joinStreams(decompressNow(gzipInBase64)) })
   isReady = true
 }

@@ -2,10 +2,11 @@
 
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { gunzipSync, gzipSync } from 'node:zlib'
+import { gzipSync } from 'node:zlib'
 
 import { build } from 'esbuild'
 
+import { unpackModule } from '../../dist/embedded.js'
 import gzipInBase64 from '../../dist/generated/module.js'
 import { header, row } from './table.js'
 
@@ -32,7 +33,7 @@ async function printWithModule(name: string, entry: string, path: string): Promi
 }
 
 console.log(header(['Size, KB', 'WebAssembly module, uncompressed', 'JavaScript and module, with gzip']))
-print('crdt', await bundle('../dist/index.js'), gunzipSync(Buffer.from(gzipInBase64, 'base64')))
+print('crdt', await bundle('../dist/index.js'), await unpackModule(gzipInBase64))
 print('yjs', await bundle('yjs'))
 await printWithModule('loro', 'loro-crdt/web', 'loro-crdt/web/loro_wasm_bg.wasm')
 await printWithModule('automerge', '@automerge/automerge/slim', '@automerge/automerge/dist/automerge.wasm')

@@ -1,6 +1,6 @@
 // Loads the WebAssembly module of the vaults.
 
-import { fromBase64 } from '../base64.js'
+import { unpackModule } from '../embedded.js'
 import instantiate from '../generated/vault-bindings.js'
 import gzipInBase64 from '../generated/vault-module.js'
 import { init } from '../init.js'
@@ -8,8 +8,7 @@ import { init } from '../init.js'
 let loading: Promise<unknown> | undefined
 
 async function load(): Promise<void> {
-  const bytes = new Blob([fromBase64(gzipInBase64)]).stream().pipeThrough(new DecompressionStream('gzip'))
-  await instantiate({ module_or_path: await new Response(bytes).arrayBuffer() })
+  await instantiate({ module_or_path: await unpackModule(gzipInBase64) })
 }
 
 /** Loads both modules, once. */

@@ -7,6 +7,7 @@ mod fold;
 mod renumber;
 mod reorder;
 mod similarity;
+mod streams;
 
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
@@ -49,7 +50,7 @@ fn embed(module: &Path, out: &Path, prefix: &str) -> Result<()> {
         bytes = reorder::sort_functions(&bytes)?;
         wasmparser::validate(&bytes)?;
     }
-    let compressed = gzip(&bytes)?;
+    let compressed = gzip(&streams::split(&bytes))?;
     let base64 = data_encoding::BASE64.encode(&compressed);
     fs::write(file("module.js"), format!("export default '{base64}'\n"))?;
     fs::write(file("module.d.ts"), "declare const gzipInBase64: string\nexport default gzipInBase64\n")?;
