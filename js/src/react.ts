@@ -136,7 +136,7 @@ export function useKeys(handle: (Handle<unknown> & { keys(): string[] }) | undef
         if (map.mayBeAffectedBy(change)) listener(map.keys())
       })
     })
-  }, [stable])
+  }, [map])
   return useSyncExternalStore(store.subscribe, store.get, store.get)
 }
 

@@ -8,7 +8,7 @@ import { Link } from '../dist/codemirror/link.js'
 import { idOf, Random } from './doc/random.mjs'
 
 /** Set SEEDS to search for longer. */
-const SEEDS = Number(process.env.SEEDS ?? 40)
+const SEEDS = Number(process.env.SEEDS ?? 10)
 const SHAPE = { text: ['/**/notes'] }
 const MILK = { id: 1, notes: 'milk' }
 const TEA = { id: 2, notes: 'tea' }

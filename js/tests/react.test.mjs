@@ -133,3 +133,19 @@ test('a page from the server hydrates, opens its document once, follows it, and 
   await page.evaluate(() => render(() => 'unmounted'))
   await peerSees(0)
 })
+
+test('useValue follows a record that moves, and shows the next record of its old key', async t => {
+  const page = await newPage(t)
+  const shown = await page.evaluate(() => {
+    const cards = Doc.from({ cards: { a: { title: 'first' } } }).map('cards')
+    const card = cards.map('a')
+    const Title = ({ handle }) => useValue(handle).title
+    render(Title, { handle: card })
+    flushSync(() => {
+      cards.moveHere('b', card).put('title', 'moved')
+      cards.put('a', { title: 'second' })
+    })
+    return [document.querySelector('main').textContent, render(Title, { handle: cards.map('a') })]
+  })
+  assert.deepEqual(shown, ['moved', 'second'])
+})

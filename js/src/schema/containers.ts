@@ -4,6 +4,7 @@ import { segment } from '../handles/handle.js'
 import type { MapHandle } from '../handles/nested.js'
 import { pack, Packer } from '../packed.js'
 import type { Value } from '../types.js'
+import { reconcile } from './reconcile.js'
 import type { Behaviour } from './schema.js'
 
 export function packTyped<Init>(behaviour: Behaviour<unknown, Init, unknown>, input: Init): Uint8Array {
@@ -24,6 +25,18 @@ export function replaceCollection<Init>(
     engine.raw.mapPutValue(address, segment(key), pack(input as Value), packRules(this, input))
   else engine.raw.putTyped(address + segment(key), packTyped(this, input))
   engine.updated('local')
+}
+
+/** The `fill` of a text or a list. What others start there is kept too, and equal content counts once. */
+export function fillSequence<Init>(
+  this: Behaviour<unknown, Init, unknown>,
+  map: MapHandle,
+  key: string,
+  input: Init,
+): void {
+  // That is how Rust starts an optional value, which it recognizes by the null.
+  if (!this.isEmpty(input)) map.put(key, null)
+  reconcile(map.engine, map.address + segment(key), this, input)
 }
 
 /** The rules of the shape that gives checked input the types of its schema, each as its name and its pattern. */

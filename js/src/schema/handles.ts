@@ -40,7 +40,11 @@ export class ValueHandle<Type> extends Handle<Type> {
 type SourceFor<Field extends Schema> = Extract<HandleOf<Field>, Movable>
 
 /** Runs an edit of a map or list, whose arguments have been checked. If the schema asks for moves, the edit enables them. */
-function withMoves<Result>({ engine, address, kind }: Movable, { behaviour }: Schema, edit: () => Result): Result {
+function withMoves<Result>(
+  { engine, address, kind }: Movable,
+  { behaviour }: Schema,
+  edit: () => Result,
+): Result {
   if (behaviour.parts?.hasMovables !== true || engine.raw.hasMoves()) return edit()
   return engine.transact(() => {
     engine.raw.enableMoves(address, kind === 'list' ? Nested.List : Nested.Map)

@@ -13,7 +13,7 @@ import {
 import { TextHandle } from '../handles/text.js'
 import { Tag, type Packer } from '../packed.js'
 import type { Scalar } from '../types.js'
-import { noInitialContent, replaceCollection } from './containers.js'
+import { fillSequence, noInitialContent, replaceCollection } from './containers.js'
 import { checkSchema, Schema, type Behaviour, type PlainSchema } from './schema.js'
 
 function isInteger(stored: unknown): boolean {
@@ -41,6 +41,7 @@ export function text(): Schema<string, string, TextHandle, 'text'> {
     replace: (map, key, input) => {
       map.put(key, input, { text: [''] })
     },
+    fill: fillSequence,
   })
 }
 

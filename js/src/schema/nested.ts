@@ -7,7 +7,7 @@ import type { TreeRow } from '../handles/structure.js'
 import { setEntry, Tag } from '../packed.js'
 import { storedKeys } from '../snapshot/keys.js'
 import { readAnew } from '../snapshot/snapshot.js'
-import { noInitialContent, replaceCollection } from './containers.js'
+import { fillSequence, noInitialContent, replaceCollection } from './containers.js'
 import {
   ObjectHandle,
   RecordHandle,
@@ -254,6 +254,7 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
       out.byte(Tag.Array).length(input.length)
       for (const value of input) behaviour.pack(value, out)
     },
+    fill: fillSequence,
     replace: replaceCollection,
   })
   return schema

@@ -44,7 +44,7 @@ export interface Behaviour<Content, Init, Typed> {
   pack(input: Init, out: Packer): void
   /** Writes checked input in place of the value under a key. */
   replace(map: MapHandle, key: string, input: Init): void
-  /** Writes checked input field by field under a key that has no value, so that concurrent fields merge. Only maps have it. */
+  /** Writes checked input under a key that has no value, so that it merges with concurrent input. Maps, lists and texts have it. */
   fill?(map: MapHandle, key: string, input: Init): void
 }
 
