@@ -6,6 +6,7 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Hlc, Span};
 use smol_str::SmolStr;
 
+use super::field::Field;
 use super::moves::RecordEdit;
 use super::reformat::Reformat;
 use crate::state::State;
@@ -54,6 +55,8 @@ pub(crate) enum Inverse {
     /// Gives a key the value that it had in a generation. The path leads to the key's generation register.
     /// `is_own` says that no other replica has written a part of that value.
     RestoreKey { path: Path, generation: Generation, is_own: bool, content: Vec<Inverse> },
+    /// Restores a text or counter of a key or list element that has just been restored.
+    RestoreField(Box<Field>),
     /// Keeps an empty container, or deletes an element.
     Existence { path: Path, edit: Existence },
     /// Removes an element from a list.
@@ -132,6 +135,8 @@ pub(crate) enum ElementContent {
 pub(crate) enum Existence {
     /// Keeps a container while it is empty. The path leads to a text, or to the placeholder of a list or map.
     Keep,
+    /// Takes back the placeholder that a list or map with content has got. The path leads to that placeholder.
+    Unkeep,
     /// Gives a key of a restored map its former generation, unless it has one. The path leads to the key's generation
     /// register.
     Resume(Generation),
@@ -160,7 +165,9 @@ impl Inverse {
     /// The inverse that puts the value of `name` in the map at `map` back under its key.
     pub(crate) fn restore_key(state: &State, map: &Path, name: &Name) -> Option<Inverse> {
         let mut content = Vec::new();
-        state.keys_named(map, name).for_each(|key| restore_into(state, &map.child(key), &mut content));
+        for key in state.keys_named(map, name) {
+ restore_in_record(state, &map.child(key), &mut content);
+}
         let path = map.child(Key::generation_of(name.as_str()?));
         let is_own = !state.any_event_under(map, name, &|event| is_foreign(event, &[state.author()]));
         Some(Inverse::RestoreKey { path, generation: name.generation(), is_own, content })
@@ -193,6 +200,7 @@ impl Inverse {
             Record { home, .. } => Some((home, None)),
             MoveBack { list, .. } => Some((list, None)),
             Stand { tree, node, .. } | RestoreNode { tree, node, .. } => Some((tree, Some(*node))),
+            RestoreField(field) => Some((&field.path, None)),
             All(_) => None,
         }
     }
@@ -244,13 +252,15 @@ impl Inverse {
     /// The inverse that restores all visible content at a path and below it; `None` if there is none.
     pub(crate) fn restore(state: &State, path: &Path) -> Option<Inverse> {
         let mut all = Vec::new();
-        restore_into(state, path, &mut all);
+        restore_into(state, path, false, &mut all);
         (!all.is_empty()).then_some(Inverse::All(all))
     }
 
     /// The inverses that write the content of a moved record again.
     pub(crate) fn content_of(state: &State, home: &Path) -> Vec<Inverse> {
-        Vec::from_iter(Inverse::restore(state, home))
+        let mut content = Vec::new();
+        restore_into(state, home, true, &mut content);
+        content
     }
 
     /// The inverse that writes the current value of a leaf container again.
@@ -277,7 +287,22 @@ impl Inverse {
     }
 }
 
-fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
+/// Like [`restore_into`], for a part of a key or list element that is removed as a whole.
+fn restore_in_record(state: &State, path: &Path, all: &mut Vec<Inverse>) {
+    let start = all.len();
+    restore_into(state, path, true, all);
+    let is_field = path.parent().is_some_and(|(_, key)| is_field(key));
+    if is_field && all.len() > start {
+        let content = all.split_off(start);
+        all.push(Field::inverse(state, path, content));
+    }
+}
+
+fn is_field(key: &Key) -> bool {
+    matches!(key.ty, ContainerType::Text | ContainerType::Counter)
+}
+
+fn restore_into(state: &State, path: &Path, is_in_record: bool, all: &mut Vec<Inverse>) {
     let Some((above, key)) = path.parent() else { return };
     if state.is_kept_text(path) {
         all.push(Existence::Keep.at(path.clone()));
@@ -298,10 +323,18 @@ fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
         (ContainerType::Map, _) => {
             let keys = state.keys_below(path);
             for keys in keys.chunk_by(|a, b| a.name == b.name) {
-                if keys.iter().any(|key| would_double(state, &path.child(key.clone()))) {
+                let mut unguarded = keys.iter().filter(|key| !is_in_record || !is_field(key));
+                if unguarded.any(|key| would_double(state, &path.child(key.clone()))) {
                     all.extend(Inverse::restore_key(state, path, &keys[0].name));
-                } else {
-                    keys.iter().for_each(|key| restore_into(state, &path.child(key.clone()), all));
+                    continue;
+                }
+                for key in keys {
+                    let child = path.child(key.clone());
+                    if is_in_record {
+                        restore_in_record(state, &child, all);
+                    } else {
+                        restore_into(state, &child, false, all);
+                    }
                 }
             }
         }
@@ -310,7 +343,7 @@ fn restore_into(state: &State, path: &Path, all: &mut Vec<Inverse>) {
             for node in tree.all() {
                 let at = tree.spot(node);
                 all.push(Inverse::RestoreNode { tree: path.clone(), node, at });
-                restore_into(state, &path.child(Key::item(node, ContainerType::Map)), all);
+                restore_into(state, &path.child(Key::item(node, ContainerType::Map)), is_in_record, all);
             }
             let removed = tree.trash().map(|node| Inverse::Stand { tree: path.clone(), node, at: None });
             all.extend(removed);
@@ -392,7 +425,7 @@ fn restore_element_into(state: &State, list: &Path, element: Dot, all: &mut Vec<
     let plain = matches!(holds, ElementContent::Plain(_));
     all.push(Inverse::RestoreElement { list: list.clone(), element, slot, left, holds });
     for key in Key::all_named(&name).filter(|key| !plain || key.ty != ContainerType::Register) {
-        restore_into(state, &list.child(key), all);
+        restore_in_record(state, &list.child(key), all);
     }
 }
 

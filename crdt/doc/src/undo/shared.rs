@@ -39,25 +39,34 @@ impl SharedRecords {
             let is_deliberate = matches!(inverse, Inverse::Stand { node, .. }
                 if direction == Direction::Redo || ids.is_of_others(*node));
             if !is_deliberate {
-                shared.add(inverse, state, ids, &is_of_others);
+                shared.add(inverse, direction, state, ids, &is_of_others);
             }
         });
         shared
     }
 
-    fn add(&mut self, inverse: &Inverse, state: &State, ids: &IdMap, is_of_others: &dyn Fn(Dot) -> bool) {
+    fn add(
+        &mut self,
+        inverse: &Inverse,
+        direction: Direction,
+        state: &State,
+        ids: &IdMap,
+        is_of_others: &dyn Fn(Dot) -> bool,
+    ) {
         let Some(path) = target(inverse, state, ids) else { return };
         let Some((parent, key)) = path.parent() else { return };
         let parent = Path::from(parent);
         let name = key.name.as_str().map_or_else(|| key.name.clone(), |key| state.current_name(&parent, key));
         // The current generation takes the restored value in addition to what others have written.
-        if matches!(inverse, Inverse::RestoreKey { generation, is_own: true, .. } if *generation == name.generation())
+        // An undo finds that generation only if another replica has restored it.
+        if direction == Direction::Redo
+            && matches!(inverse, Inverse::RestoreKey { generation, is_own: true, .. } if *generation == name.generation())
         {
             return;
         }
         let is_there = || state.pointer(&parent.child(Key::new(name.clone(), ContainerType::Map))).is_some();
         if state.any_event_under(&parent, &name, is_of_others) && is_there() {
-            self.0.insert((parent, without_generation(&name)));
+            self.0.insert((parent, name.without_generation()));
         }
     }
 
@@ -101,7 +110,7 @@ impl SharedRecords {
         }
         let path = target(&inverse, state, ids)?;
         let is_shared = |(depth, key): (usize, &Key)| {
-            self.0.contains(&(Path::from(&path.keys()[..depth]), without_generation(&key.name)))
+            self.0.contains(&(Path::from(&path.keys()[..depth]), key.name.without_generation()))
         };
         (!path.keys().iter().enumerate().any(is_shared)).then_some(inverse)
     }
@@ -127,8 +136,4 @@ fn target(inverse: &Inverse, state: &State, ids: &IdMap) -> Option<Path> {
     let (path, item) = inverse.target()?;
     let path = item.map_or_else(|| path.clone(), |item| path.child(Key::item(item, ContainerType::Map)));
     Some(state.current_path(&ids.path(&path)))
-}
-
-pub(super) fn without_generation(name: &Name) -> Name {
-    name.as_str().map_or_else(|| name.clone(), Name::from)
 }
