@@ -119,7 +119,7 @@ export class Engine {
       value: undefined,
     }))
     if (this.#isObserved && patches.length > 0)
-      this.#resets.push({ source: 'remote', origin: '', authors: [], patches, moves: [], conflicts: [] })
+      this.#resets.push({ source: 'remote', origin: '', authors: [], patches, conflicts: [] })
     this.#observe()
   }
 

@@ -99,8 +99,8 @@ export interface Change {
   origin: string
   authors: string[]
   patches: Patch[]
-  /** The patches remove each of these at its old place, and insert it at its new one. */
-  moves: Move[]
+  /** The moves, if there are any. The patches remove each value at its old place, and insert it at its new one. */
+  moves?: Move[]
   /** The conflicts that this change has caused. */
   conflicts: Conflict[]
 }

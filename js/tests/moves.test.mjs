@@ -33,7 +33,7 @@ test('a handle from before the first move follows it, with its subscription and 
   const cursor = notes.cursor(2)
   const [seen, moves] = [[], []]
   notes.subscribe(content => seen.push(content))
-  bob.onChange(change => moves.push(...change.moves))
+  bob.onChange(change => moves.push(...(change.moves ?? [])))
 
   const card = ada.list('done').moveHere(0, ada.list('todo').map(0))
   notes.insert(0, 'oat ')

@@ -1,4 +1,5 @@
 // The compiler must accept this file. It checks the published declarations, and never runs.
+/* eslint-disable @typescript-eslint/no-unsafe-class-instance-assignment -- Some calls are wrong on purpose. */
 import { Doc, schema as s } from '@sync-daemon/crdt'
 
 const Card = s.movable(s.object({ id: s.number(), notes: s.text() }))

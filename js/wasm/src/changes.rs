@@ -38,14 +38,15 @@ fn pack_change(change: &Change, doc: &Doc, out: &mut Packer) {
         Origin::Undo => ("undo", ""),
         _ => ("remote", ""),
     };
-    out.object(&[
+    let fields: [Field<'_>; 6] = [
         ("source", &source),
         ("origin", &origin),
         ("authors", &With(|out| out.array(&change.authors))),
         ("patches", &change.patches),
-        ("moves", &change.moves),
         ("conflicts", &With(|out| pack_conflicts(&change.conflicts, doc, out))),
-    ]);
+        ("moves", &change.moves),
+    ];
+    out.object(if change.moves.is_empty() { &fields[..5] } else { &fields });
 }
 
 impl Pack for Move {
