@@ -16,9 +16,12 @@ fn the_laws_of_intent_hold() {
 #[test]
 fn the_laws_of_intent_hold_for_moves() {
     let seeds = std::env::var("SEEDS").map_or(30, |seeds| seeds.parse().unwrap());
+    let mut violations = 0;
     for seed in 0..10 * seeds {
         if let Err(violation) = intent::check_moves(seed) {
-            println!("\nseed {seed}: {violation} BAD");
+            println!("seed {seed}: {violation}");
+            violations += 1;
         }
     }
+    assert_eq!(violations, 0);
 }

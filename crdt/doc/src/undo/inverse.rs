@@ -166,8 +166,8 @@ impl Inverse {
     pub(crate) fn restore_key(state: &State, map: &Path, name: &Name) -> Option<Inverse> {
         let mut content = Vec::new();
         for key in state.keys_named(map, name) {
- restore_in_record(state, &map.child(key), &mut content);
-}
+            restore_in_record(state, &map.child(key), &mut content);
+        }
         let path = map.child(Key::generation_of(name.as_str()?));
         let is_own = !state.any_event_under(map, name, &|event| is_foreign(event, &[state.author()]));
         Some(Inverse::RestoreKey { path, generation: name.generation(), is_own, content })
