@@ -117,6 +117,12 @@ pub trait Document: Replicated + Sized {
         None
     }
 
+    /// Whether this is a `Doc` with moves, which older peers cannot read. The node then reports such a peer, and stops
+    /// pushing the document to it. A type that wraps a `Doc` should forward this.
+    fn has_moves(&self) -> bool {
+        false
+    }
+
     /// Whether the type implements the next two methods. A type that wraps an `AnyDoc` may forward all three.
     const HAS_RUNS: bool = false;
 

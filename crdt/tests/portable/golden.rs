@@ -65,6 +65,64 @@ fn documents_in_blocks() {
     }
 }
 
+/// Records that have moved to lists and keys, one of them twice, one out of a deleted map, and one that was then deleted.
+fn doc_with_moves() -> Doc {
+    let mut doc = Doc::new(id(1));
+    doc.transact(1_000, |tx| {
+        for n in 0..3 {
+            tx.list("todo").push_map().put("id", n);
+        }
+        tx.map("old").map("card").put("id", 3);
+        tx.map("form").put("name", "Ada");
+        tx.text("note").insert(0, "grüße");
+    });
+    let mut other = doc.fork(id(2));
+    other.transact(2_000, |tx| tx.list("todo").map(0).unwrap().put("urgent", true));
+    doc.transact(2_000, |tx| {
+        for from in ["/todo/0", "/todo/0", "/old/card", "/form", "/note"] {
+            tx.move_value(from, "/done/-").unwrap();
+        }
+        tx.move_value("/done/0", "/pinned").unwrap();
+        tx.list("done").delete(0);
+        tx.delete("old");
+    });
+    doc.merge(&other).unwrap();
+    doc
+}
+
+#[test]
+fn documents_with_moves() {
+    let json =
+        r#"{"done":[{"id":3},{"name":"Ada"},"grüße"],"pinned":{"id":0,"urgent":true},"todo":[{"id":2}]}"#;
+    assert_eq!(doc_with_moves().to_string(), json);
+    if !file("delta-moves.bin").exists() {
+        frozen("delta-moves.bin", &doc_with_moves().delta_since(&VersionVector::new()).to_bytes());
+    }
+    let doc = taken_in(&old("delta-moves.bin"));
+    frozen("delta-moves.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
+    let in_blocks =
+        if cfg!(debug_assertions) { frozen("doc-11.bin", &doc.save()) } else { old("doc-11.bin") };
+    for (format, file) in [(6, frozen("doc-6-moves.bin", &doc.save_compatible())), (11, in_blocks)] {
+        assert_eq!(file[4], format);
+        assert_eq!(Doc::load(&file, id(9)).unwrap().to_string(), json);
+        assert_eq!(Doc::load_untrusted(&file, id(9)).unwrap().to_string(), json);
+    }
+}
+
+/// A reader that predates moves knows only the flags below 8, and would not look into the blocks.
+#[test]
+fn blocks_with_moves_have_a_flag() {
+    let doc = doc_with_moves();
+    let mut stored = doc.stored_delta();
+    assert_eq!(stored.body[..2], [131, 8]);
+    let mut copy = Doc::new(id(9));
+    copy.apply_stored(&stored).unwrap();
+    assert_eq!(copy.value(), doc.value());
+
+    stored.body[1] = 0;
+    assert!(matches!(Doc::new(id(9)).apply_stored(&stored), Err(ApplyError::Invalid(_))));
+}
+
 /// What a client of Yjs wrote and deleted.
 #[test]
 fn document_of_yjs() {
@@ -347,14 +405,14 @@ fn documents_with_later_types() {
     let name = b"\x00\x04best";
     let at = delta.windows(name.len()).position(|bytes| bytes == name).unwrap() - 1;
     assert_eq!(delta[at], 11);
-    for later in [20, 0x7f] {
+    for later in [21, 0x7f] {
         let mut delta = delta.clone();
         delta[at] = later;
         let mut reader = Doc::new(id(8));
         reader.transact(0, |tx| tx.put("kept", 1));
         let before = reader.save_compatible();
         let refused = reader.apply(&Delta::from_bytes(&delta).unwrap()).unwrap_err();
-        let later = DecodeError::Version { found: later.into(), known: 19 };
+        let later = DecodeError::Version { found: later.into(), known: 20 };
         assert_eq!(refused, ApplyError::Invalid(later));
         assert_eq!(reader.save_compatible(), before);
     }
@@ -803,7 +861,7 @@ fn greetings() {
     let link = LinkId(1);
     let mut a = node(1);
     a.handle(0, Input::LinkUp { link, dialed: true });
-    let now = frozen("greeting-8.bin", &a.poll_transmit(0, link).unwrap());
+    let now = frozen("greeting-9.bin", &a.poll_transmit(0, link).unwrap());
     // Who greets as before does not know that names can begin anew.
     for (hello, renames) in [
         (old("greeting-1.bin"), false),
@@ -813,6 +871,7 @@ fn greetings() {
         (old("greeting-5.bin"), true),
         (old("greeting-6.bin"), true),
         (old("greeting-7.bin"), true),
+        (old("greeting-8.bin"), true),
         (now, true),
     ] {
         assert_eq!(crdt::testkit::frames(&hello), std::slice::from_ref(&hello));

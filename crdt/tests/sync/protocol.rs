@@ -5,6 +5,7 @@ mod anti_entropy;
 mod broadcast;
 mod deletion;
 pub(crate) mod legacy;
+mod moves;
 mod names;
 mod namespaces;
 mod plumtree;

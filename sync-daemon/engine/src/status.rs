@@ -241,6 +241,9 @@ pub struct LinkStatus {
     /// Between daemons, the age of the oldest of these events, in milliseconds. Otherwise 0.
     #[serde(default)]
     pub lag_ms: u64,
+    /// How many documents the peer has been offered and cannot read until it is upgraded, because they have moves.
+    #[serde(default)]
+    pub unreadable: usize,
     /// Traffic on the link.
     pub traffic: Traffic,
     /// Identifies the link when the reports of all lanes are combined.
@@ -281,6 +284,7 @@ impl Status {
                 known.behind = known.behind.saturating_add(link.behind);
                 known.catching_up |= link.catching_up;
                 known.lag_ms = known.lag_ms.max(link.lag_ms);
+                known.unreadable += link.unreadable;
                 known.traffic += link.traffic;
             }
             link.link == known.link
@@ -380,6 +384,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         behind: node.behind(link),
         catching_up: !node.has_caught_up(link),
         lag_ms: 0,
+        unreadable: node.unreadable_by(link).count(),
         traffic: *traffic,
         link: link.0,
     });

@@ -33,6 +33,8 @@ const SHALLOW: u8 = 7;
 const EXPIRED: u8 = 8;
 /// The format of an indexed document. Format 9 has a kept history.
 const INDEXED: u8 = 10;
+/// The same for a document with moves, so that earlier readers report a later version and not an unknown flag.
+const INDEXED_WITH_MOVES: u8 = 11;
 /// A shallow document's state of at least this many bytes favours load time over size: it is compressed only
 /// if that halves it.
 const LONG: usize = 32 * 1024;
@@ -45,7 +47,11 @@ pub(crate) fn encode_indexed(state: &State, history: Option<&[Compressed]>) -> V
     w.u8(flags.byte());
     write_version(&events, flags.is_shallow(), &mut w);
     w.raw(&content);
-    seal(MAGIC, INDEXED, &w.into_body())
+    seal(MAGIC, indexed_format(flags), &w.into_body())
+}
+
+fn indexed_format(flags: Flags) -> u8 {
+    if flags.has_moves() { INDEXED_WITH_MOVES } else { INDEXED }
 }
 
 /// Encodes a file without a kept history, in the formats that every release reads.
@@ -89,10 +95,13 @@ pub(crate) fn decode_file(
     author: ReplicaId,
     decoding: Decoding,
 ) -> Result<Indexed, ApplyError> {
-    let (format, content) = unseal(MAGIC, PLAIN..=INDEXED, bytes)?;
+    let (format, content) = unseal(MAGIC, PLAIN..=INDEXED_WITH_MOVES, bytes)?;
     let mut r = Reader::new(content, &[]);
-    if format == INDEXED {
+    if format >= INDEXED {
         let flags = Flags::read(&mut r)?;
+        if format != indexed_format(flags) {
+            return Err(r.invalid("the flags of the file do not match its format").into());
+        }
         let events = read_version(&mut r, flags.is_shallow())?;
         if decoding == Decoding::Lazy {
             return indexed::decode(author, flags, events, &mut r);
@@ -183,8 +192,8 @@ mod tests {
 
     #[test]
     fn a_newer_format_is_named() {
-        let error = Doc::load(&with_checksum(b"CRDT\x0bwhat comes".to_vec()), id(3)).unwrap_err();
-        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 11, known: 10 }));
+        let error = Doc::load(&with_checksum(b"CRDT\x0cwhat comes".to_vec()), id(3)).unwrap_err();
+        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 12, known: 11 }));
     }
 
     #[test]

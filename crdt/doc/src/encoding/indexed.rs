@@ -37,9 +37,11 @@ impl Flags {
     const SHALLOW: u8 = 1;
     const HISTORY: u8 = 2;
     const DAMAGED: u8 = 4;
+    /// Makes a reader that predates moves refuse the content at once. It might never decode the block that has them.
+    const MOVES: u8 = 8;
 
     pub(super) fn read(r: &mut Reader<'_>) -> Result<Flags, DecodeError> {
-        let flags = Some(r.u8()?).filter(|flags| *flags < 2 * Flags::DAMAGED);
+        let flags = Some(r.u8()?).filter(|flags| *flags < 2 * Flags::MOVES);
         flags.map(Flags).ok_or_else(|| r.invalid("unknown flags in the file"))
     }
 
@@ -49,6 +51,10 @@ impl Flags {
 
     pub(super) fn is_shallow(self) -> bool {
         self.0 & Flags::SHALLOW != 0
+    }
+
+    pub(super) fn has_moves(self) -> bool {
+        self.0 & Flags::MOVES != 0
     }
 
     pub(super) fn is_damaged(self) -> bool {
@@ -79,6 +85,9 @@ pub(crate) fn is_worthwhile(state: &State, keeps_history: bool) -> bool {
 pub(super) fn encode(state: &State, history: Option<&[Compressed]>, events: &[Span]) -> (Flags, Vec<u8>) {
     let (mut flags, mut w) = (if state.forgotten().is_empty() { 0 } else { Flags::SHALLOW }, Writer::new());
     encode_state(state, events, &mut w);
+    if state.nodes().has_moves() {
+        flags |= Flags::MOVES;
+    }
     if let Some(batches) = history {
         flags |= Flags::HISTORY;
         w.u64(batches.len() as u64);
@@ -145,7 +154,11 @@ pub(super) fn decode(
     let stored = Arc::new(StoredGraph::new(events, graph, damage.clone()));
     let (graph, removals) =
         (EventGraph::restored(version, heads, stored, horizon), Removals::load(removals, &file));
-    Ok(Indexed { state: State::restored(author, graph, nodes, removals, marks, Some(damage)), history })
+    let state = State::restored(author, graph, nodes, removals, marks, Some(damage));
+    if state.nodes().has_moves() && !flags.has_moves() {
+        return Err(r.invalid("the document has moves, but its flags do not say so").into());
+    }
+    Ok(Indexed { state, history })
 }
 
 fn read_marked(r: &mut BlockReader<'_>) -> Result<Indexes, DecodeError> {

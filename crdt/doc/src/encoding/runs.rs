@@ -18,6 +18,7 @@ use super::history::without_history;
 use crate::damage::Damage;
 use crate::file_block::{BlockReader, BlockWriter};
 use crate::state::nodes::{File, Origin, Table};
+use crate::state::path::Key;
 
 /// The first byte of such a body. No other body starts with it.
 const RUNS: u8 = 130;
@@ -30,6 +31,10 @@ pub fn with_runs(delta: &Delta) -> Option<Delta> {
     let without_authors = section::strip(delta);
     let events = without_history(&without_authors);
     let (state, at) = find_state(&events, &table).ok()??;
+    // A peer that predates moves closes the link if it finds them in this form, instead of refusing one document.
+    if state.fragment.root().get(&Key::moves()).is_some() {
+        return None;
+    }
     let sections = size - events.body.len();
 
     let mut out = BlockWriter::after(Writer::with_table(table).in_compact());

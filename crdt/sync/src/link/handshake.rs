@@ -39,6 +39,8 @@ impl Capabilities {
     pub(crate) const AUTHORS: Self = Self(1024);
     /// Deltas with [runs of list elements](crate::Document::with_runs).
     pub(crate) const RUNS: Self = Self(2048);
+    /// Documents [with moves](crate::Document::has_moves).
+    pub(crate) const MOVES: Self = Self(4096);
 
     /// The capabilities of this program.
     fn ours(has_sketch: bool, has_runs: bool, role: Role) -> Self {
@@ -50,6 +52,7 @@ impl Capabilities {
             | Self::HISTORY.0
             | Self::BROADCASTS.0
             | Self::ATOMIC.0
+            | Self::MOVES.0
             | Self::SUMMARIES.0;
         let authors = if role == Role::Daemon { Self::AUTHORS.0 } else { 0 };
         let runs = if has_runs { Self::RUNS.0 } else { 0 };

@@ -39,6 +39,17 @@ impl Reservation {
     }
 }
 
+/// Whether the peer's version can read a document.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Readability {
+    #[default]
+    Readable,
+    /// It cannot, but is still sent what it lacks, because only a delta makes it report that.
+    Unreadable,
+    /// It cannot, and has been sent such a delta. It gets another one only if it asks.
+    Offered,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocState {
     /// The kind that the peer gave the document.
@@ -69,6 +80,7 @@ pub(crate) struct PeerDocState {
     is_outdated: bool,
     /// Whether an edit or the number of writers exceeds the peer's limits. No further deltas are sent then.
     too_large: bool,
+    readability: Readability,
     /// Whether the document rejected a delta from the peer. No further deltas are accepted then.
     refused: bool,
     /// Whether the peer's document has another kind or type, so that it refuses our deltas too.
@@ -162,6 +174,16 @@ impl PeerDocState {
         self.too_large
     }
 
+    /// Whether the peer's version cannot read the document.
+    pub(crate) fn is_unreadable(&self) -> bool {
+        self.readability != Readability::Readable
+    }
+
+    /// Whether no deltas are sent, because the peer cannot take them.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.too_large || self.readability == Readability::Offered
+    }
+
     /// Whether the peer has events that we have not acknowledged.
     pub(crate) fn has_unacked(&self) -> bool {
         !self.acked.covers(&self.reported)
@@ -177,6 +199,7 @@ impl PeerDocState {
         self.has_version
             && self.synced
             && !self.refused
+            && !self.is_unreadable()
             && self.kind.is_none_or(|theirs| theirs == kind)
             && self.known.covers(version)
             && version.covers(&self.reported)
@@ -234,6 +257,7 @@ impl PeerDocState {
     /// Forgets what was announced and refused, because it concerned a document that has been replaced.
     pub(super) fn restart(&mut self) {
         (self.have_sent, self.announced, self.too_large, self.refused) = (false, None, false, false);
+        self.readability = Readability::Readable;
     }
 
     /// Starts afresh with a document that was forgotten here at a version that is safe elsewhere. The peer does not know of
@@ -280,6 +304,10 @@ impl PeerDocState {
     pub(crate) fn record_want(&mut self, author: ReplicaId, seq: u64, in_flight: bool) {
         self.reported.advance(author, seq);
         if !in_flight {
+            // A peer that has refused a delta does not ask again, so this one has not decoded it.
+            if self.readability == Readability::Offered {
+                self.readability = Readability::Unreadable;
+            }
             self.caught_up_at = 0;
             self.known.lower(author, seq);
             self.known.advance(author, seq);
@@ -384,6 +412,11 @@ impl PeerDocState {
     /// Stops sending deltas. Returns `false` if they were stopped already.
     pub(crate) fn mark_too_large(&mut self) -> bool {
         !std::mem::replace(&mut self.too_large, true)
+    }
+
+    /// Records that the peer is being sent a step of a document that it cannot read.
+    pub(crate) fn record_unreadable(&mut self, has_more_steps: bool) {
+        self.readability = if has_more_steps { Readability::Unreadable } else { Readability::Offered };
     }
 
     /// Makes the next delta a snapshot of the whole document.

@@ -90,6 +90,14 @@ impl LinkWithholding {
         }
     }
 
+    /// Records that the peer cannot read this version of a document, which it does not say itself. Returns the reason.
+    pub(crate) fn record_unreadable(&mut self, doc: &DocId, version: &VersionVector) -> String {
+        let reason = "the peer runs an older version that cannot read a document with moves; upgrade it";
+        let why = Withholding { is_clock_skew: false, reason: reason.to_owned() };
+        self.received.insert(doc.clone(), (why, version.clone()));
+        reason.to_owned()
+    }
+
     pub(crate) fn stage(&mut self, wire: &mut Wire) {
         if let Some((name, why)) = self.to_send.pop_first() {
             let prefix = if why.is_clock_skew { CLOCK_SKEW } else { WITHHELD };

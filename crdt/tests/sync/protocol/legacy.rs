@@ -15,7 +15,7 @@ pub(crate) fn downgrade(message: &mut Vec<u8>) {
         match frame[0] {
             0 => {
                 // The bits end the frame, and the older ones fit into the first of their two bytes.
-                assert!(matches!(frame.pop(), Some(7 | 15)) && frame[1] < 128);
+                assert!(matches!(frame.pop(), Some(39 | 47)) && frame[1] < 128);
                 frame[1] -= 1;
                 *frame.last_mut().unwrap() &= 31;
             }

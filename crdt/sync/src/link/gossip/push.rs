@@ -34,8 +34,12 @@ impl Link {
                     "not sent: the peer runs an older version that limits a document to {MAX_WRITERS_OF_OLDER_PEERS} writers"
                 ));
             }
+            let was_unreadable = self.docs.entry(doc).is_unreadable();
             if !self.push(slot, doc, announce_at)? {
                 report("not sent: the peer lacks a change that exceeds the maximum transfer size".to_owned());
+            }
+            if !was_unreadable && self.docs.entry(doc).is_unreadable() {
+                report(self.withholding.record_unreadable(doc, slot.version()));
             }
             Ok(())
         })
@@ -77,7 +81,7 @@ impl Link {
     ) -> Result<bool, Fault> {
         let max_transfer = self.max_transfer();
         let state = self.docs.entry(doc);
-        if !self.scope.wants(doc) || state.is_too_large() {
+        if !self.scope.wants(doc) || state.is_stopped() {
             return Ok(true);
         }
         if !state.has_version() {
@@ -120,6 +124,7 @@ impl Link {
             return Ok(true);
         };
 
+        let is_unreadable = !self.handshake.supports(Capabilities::MOVES) && resident.doc.has_moves();
         let (known, step) = state.next_step();
         let (delta, has_all_authors) =
             resident.next_delta(known, step, spans, has_all_authors, atomic, max_transfer);
@@ -136,7 +141,8 @@ impl Link {
             false => delta,
         };
         let is_last_step = has_all_authors && events(&delta.spans) >= missing_events;
-        if has_all_authors && !is_last_step {
+        let has_more_steps = has_all_authors && !is_last_step;
+        if has_more_steps {
             self.queue.push_backlog(doc);
         }
         if delta.body.len() <= FRAGMENT_BYTES
@@ -161,6 +167,9 @@ impl Link {
             state.record_sent_all(slot.version());
         }
         state.record_sent(&delta.spans);
+        if is_unreadable {
+            state.record_unreadable(has_more_steps);
+        }
         state.set_caught_up(is_last_step.then_some(total));
         Ok(true)
     }
