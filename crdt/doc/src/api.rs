@@ -12,6 +12,7 @@
 
 pub(crate) mod doc;
 pub(crate) mod edit;
+mod lifting;
 pub(crate) mod moves;
 pub(crate) mod rebase;
 pub(crate) mod reconcile;

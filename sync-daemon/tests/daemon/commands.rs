@@ -180,6 +180,25 @@ async fn invalid_and_cross_site_requests_write_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn put_moves_movable_records() {
+    let server = Server::start().await;
+    let file = server.dir.path().join("content.json");
+    let put = async |content: Value| {
+        std::fs::write(&file, content.to_string()).unwrap();
+        let args = ["put", "notes/a", "--movable", "/*/*", "--file", file.to_str().unwrap()];
+        program(&args).to(server.address).run().await.success();
+    };
+    put(json!({"todo": [{"id": 1}], "done": []})).await;
+    let saved = server.get("notes/a?format=native").await.body;
+    let mut offline = Doc::load(&saved, ReplicaId::from_u128(7)).unwrap();
+    offline.transact(1, |tx| tx.put_value("/todo/0/urgent", &true)).unwrap();
+
+    put(json!({"todo": [], "done": [{"id": 1}]})).await;
+    server.send("POST notes/a", &[BINARY], offline.save()).await;
+    assert_eq!(server.get("notes/a").await.json(), json!({"todo": [], "done": [{"id": 1, "urgent": true}]}));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn put_passes_on_sets_keys_and_plain_strings() {
     let server = Server::start().await;
     let file = server.dir.path().join("content.json");

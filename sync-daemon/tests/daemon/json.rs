@@ -2,6 +2,7 @@
 //! has the same edits over HTTP, with automerge-repo clients.
 
 mod edits;
+mod moves;
 mod pieces;
 mod random;
 mod restore;

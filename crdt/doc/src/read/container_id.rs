@@ -40,6 +40,11 @@ impl ContainerId {
         Some(state.current_path(&self.0.0)).filter(|path| state.shows(path))
     }
 
+    /// Where the container was stored when this id was taken, whether or not the document shows it.
+    pub(crate) fn home(&self) -> &Path {
+        &self.0.0
+    }
+
     /// The id as bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
         to_bytes(&self.0)

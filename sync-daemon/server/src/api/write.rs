@@ -45,10 +45,12 @@ pub(super) use pipeline::{Write, over_quota, writable_doc};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed()).taking(&[
-        "kind", "text", "counter", "set", "key", "disks", "wait", "lease", "fence", "strings", "view", "base",
+        "kind", "text", "counter", "set", "key", "movable", "disks", "wait", "lease", "fence", "strings",
+        "view", "base",
     ]),
     route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed()).taking(&[
-        "text", "counter", "set", "key", "disks", "wait", "lease", "fence", "strings", "view", "base",
+        "text", "counter", "set", "key", "movable", "disks", "wait", "lease", "fence", "strings", "view",
+        "base",
     ]),
     route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
         .taking(&["kind", "disks", "wait", "lease", "fence"]),
@@ -152,12 +154,16 @@ async fn write_json(mut request: Request, write: Write, parse: Parse, creates: O
     Ok(write.run(edit.creating(creates).holding(permit)).await?.respond())
 }
 
-/// Reads `?text=`, `?counter=`, `?set=`, `?key=`, `?strings=` and `?view=`.
+/// Reads `?text=`, `?counter=`, `?set=`, `?key=`, `?movable=`, `?strings=` and `?view=`.
 fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     let mut options = JsonOptions::default();
     type Rule = fn(JsonOptions, &str) -> JsonOptions;
-    let rules: [(_, Rule); 3] =
-        [("text", JsonOptions::text), ("counter", JsonOptions::counter), ("set", JsonOptions::set)];
+    let rules: [(_, Rule); 4] = [
+        ("text", JsonOptions::text),
+        ("counter", JsonOptions::counter),
+        ("set", JsonOptions::set),
+        ("movable", JsonOptions::movable),
+    ];
     for (name, rule) in rules {
         for pattern in request.query_all(name) {
             if !pattern.starts_with('/') {

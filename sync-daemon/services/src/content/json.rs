@@ -185,7 +185,7 @@ pub fn write_if(
         ),
         #[cfg(feature = "gateways")]
         (AnyDoc::Yjs(doc), _) => yjs::write(doc, edit, options, admit),
-        (AnyDoc::Doc(doc), _) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx))),
+        (AnyDoc::Doc(doc), _) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx, options))),
         #[cfg(feature = "gateways")]
         (AnyDoc::Automerge(doc), _) => {
             super::automerge::transact(doc, now, |doc| apply(&mut automerge::AutomergeTarget::new(doc, now)))

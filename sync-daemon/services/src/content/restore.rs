@@ -1,4 +1,5 @@
 //! Restoring an old version of a document by new edits.
+mod moves;
 #[cfg(feature = "gateways")]
 mod yjs;
 
@@ -21,8 +22,11 @@ pub fn restore(doc: &mut AnyDoc, now: u64, old: &AnyDoc) -> Result<(), RestoreEr
     match (doc, old) {
         (AnyDoc::Doc(doc), AnyDoc::Doc(old)) => {
             let Some(excerpt) = old.excerpt("") else { return Ok(()) };
-            doc.transact(now, |tx| tx.restore("", &excerpt))
-                .map_err(|error| RestoreError::Failed(error.to_string()))
+            let restored = doc.transact(now, |tx| {
+                moves::move_back(tx, old);
+                tx.restore("", &excerpt)
+            });
+            restored.map_err(|error| RestoreError::Failed(error.to_string()))
         }
         #[cfg(feature = "gateways")]
         (AnyDoc::Automerge(doc), AnyDoc::Automerge(old)) => {

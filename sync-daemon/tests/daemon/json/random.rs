@@ -2,10 +2,12 @@
 
 use crdt::Replicated;
 use crdt::doc::AnyDoc;
+use crdt::sync::Kind;
 use fastrand::Rng;
 use serde_json::{Value, json};
+use sync_daemon::content::json::{JsonEdit, JsonOptions, write};
 
-use super::{KINDS, create, fork, merge, patch, pick, put, seeds, sync};
+use super::{KINDS, create, fork, pick, seeds, sync};
 
 const KEYS: [&str; 7] = ["a", "b", "id", "body", "likes", "-", ""];
 
@@ -38,7 +40,8 @@ fn path(rng: &mut Rng, json: &Value) -> String {
                 items.get(index),
             )
         }
-        Value::Object(entries) => {
+        // An edit inside bytes would mostly be refused.
+        Value::Object(entries) if !entries.contains_key("$bytes") => {
             let key =
                 entries.keys().nth(rng.usize(..=entries.len())).map_or(*pick(rng, &KEYS), String::as_str);
             (key.to_owned(), entries.get(key))
@@ -72,7 +75,21 @@ pub(super) fn operations(rng: &mut Rng, json: &mut Value, count: usize) -> Vec<V
 
 #[test]
 fn random_edits_give_the_same_content_as_on_plain_json() {
-    for (seed, kind) in seeds(8).flat_map(|seed| KINDS.map(|kind| (seed, kind))) {
+    for kind in KINDS {
+        compare_with_plain_json(kind, &JsonOptions::default());
+    }
+}
+
+#[test]
+fn random_edits_with_real_moves_give_the_same_content_as_on_plain_json() {
+    compare_with_plain_json(Kind::DOC, &JsonOptions::default().movable("/**"));
+}
+
+fn compare_with_plain_json(kind: Kind, options: &JsonOptions) {
+    let patch = |doc: &mut AnyDoc, operations: Value| {
+        write(doc, 2, &JsonEdit::parse_json_patch(operations.to_string().as_bytes())?, options)
+    };
+    for seed in seeds(8) {
         let rng = &mut Rng::with_seed(seed);
         let mut json = object(rng, 4);
         let mut doc = create(kind, json.clone());
@@ -82,12 +99,12 @@ fn random_edits_give_the_same_content_as_on_plain_json() {
             match rng.usize(..6) {
                 0 => {
                     operations(rng, &mut json, 6);
-                    put(&mut doc, &json).expect(&context);
+                    write(&mut doc, 2, &JsonEdit::Put(json.clone()), options).expect(&context);
                 }
                 1 => {
                     let changes = object(rng, 3);
                     json_patch::merge(&mut json, &changes);
-                    merge(&mut doc, changes).expect(&context);
+                    write(&mut doc, 2, &JsonEdit::MergePatch(changes), options).expect(&context);
                 }
                 2 => {
                     let (version, mut changed) = (doc.version().clone(), json.clone());
@@ -101,8 +118,9 @@ fn random_edits_give_the_same_content_as_on_plain_json() {
                 }
                 _ => {
                     let all = Value::from(operations(rng, &mut json, 10));
-                    patch(&mut doc, all.clone()).expect(&context);
-                    assert_eq!(read(&doc), json, "{context}, by {all}");
+                    let context = format!("{context}, by {all}");
+                    patch(&mut doc, all).expect(&context);
+                    assert_eq!(read(&doc), json, "{context}");
                 }
             }
             assert_eq!(read(&doc), json, "{context}");

@@ -169,6 +169,7 @@ impl KeyedRequest {
         if later.iter().any(|values| !values.is_empty()) {
             parameters.extend(later);
         }
+        parameters.extend(request.query_all("movable").map(|pattern| format!("movable={pattern}")));
         if let Some(base) = base {
             parameters.extend([base.version_tag().to_ascii_lowercase(), values("view"), values("strings")]);
         }

@@ -1,19 +1,33 @@
 //! Writes a [`Draft`] to its document.
 
 use crdt::doc::{Scalar, Value};
-use crdt::sorted::SortedMap;
+use crdt::sorted::{SortedMap, SortedSet};
 use json_patch::jsonptr::{Pointer, PointerBuf};
 use serde_json::Value as Json;
 
-use super::draft::{Draft, ListDraft};
+use super::draft::{Draft, ListDraft, Origin};
 use super::rich::{self, NewText, NewValue};
-use super::target::{InView, Outline, Target, not_found};
+use super::target::{InView, Mover, Outline, Target, invalid, not_found};
 use super::{JsonError, JsonOptions, convert};
 
 pub(super) fn commit(root: &Draft, target: &mut dyn Target, options: &JsonOptions) -> Result<(), JsonError> {
-    let mut writer = Writer { target, options, new_values: SortedMap::new() };
+    let mut writer = Writer { target, options, new_values: SortedMap::new(), moved: SortedSet::new() };
     writer.prepare(root, Pointer::root(), Some(Pointer::root()), None)?;
-    writer.write(root, Pointer::root())
+    if options.has_movables() {
+        mover(writer.target)?.enable_moves();
+    }
+    if writer.moved.is_empty() {
+        return writer.write(root, Pointer::root());
+    }
+    mover(writer.target)?.lift(&writer.moved)?;
+    let result = writer.write(root, Pointer::root());
+    // A set, a tree or a text cannot take a moved value, and has got a copy of it.
+    mover(writer.target)?.finish(result.is_ok());
+    result
+}
+
+fn mover(target: &mut dyn Target) -> Result<&mut dyn Mover, JsonError> {
+    target.mover().ok_or_else(|| invalid("`movable` applies only to a Doc"))
 }
 
 /// Gives a key or an existing element a new value that has been checked, unless it has one with the same JSON.
@@ -53,6 +67,8 @@ struct Writer<'a> {
     options: &'a JsonOptions,
     /// The values of the outermost drafts without an origin, by their paths.
     new_values: SortedMap<PointerBuf, NewValue>,
+    /// The origins of the values that go to another list or key without being copied.
+    moved: SortedSet<PointerBuf>,
 }
 
 impl Writer<'_> {
@@ -67,6 +83,9 @@ impl Writer<'_> {
         parent: Option<&Draft>,
     ) -> Result<(), JsonError> {
         match draft.origin() {
+            Some(origin) if origin.is_copy && origin.can_move(self.target) => {
+                self.moved.insert(origin.path.clone());
+            }
             Some(origin) if origin.is_copy => self.target.copy(&origin.path)?,
             None if parent.is_none_or(|parent| parent.origin().is_some()) => {
                 let value = match draft.to_json(&InView::new(self.target, self.options))? {
@@ -93,10 +112,16 @@ impl Writer<'_> {
         self.new_values.remove(path).ok_or_else(|| not_found(path))
     }
 
-    /// Writes a draft at a key or at an existing element.
+    fn is_moved(&self, origin: &Origin) -> bool {
+        !origin.is_duplicate && self.moved.contains(&origin.path)
+    }
+
+    /// Writes a draft at a key or at an existing element. A moved value is inserted before that element.
     fn write(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
         let Some(origin) = draft.origin() else { return self.write_new(draft, path) };
-        if origin.is_copy {
+        if self.is_moved(origin) {
+            mover(self.target)?.put(&origin.path, path)?;
+        } else if origin.is_copy {
             self.target.paste(&origin.path, path)?;
         }
         match draft {
@@ -122,8 +147,13 @@ impl Writer<'_> {
     fn write_list(&mut self, list: &ListDraft, path: &Pointer) -> Result<(), JsonError> {
         let mut is_kept = vec![false; list.stored_len];
         list.elements.iter().filter_map(|element| element.source).for_each(|source| is_kept[source] = true);
-        for index in (0..list.stored_len).rev().filter(|index| !is_kept[*index]) {
-            self.target.remove(&path.with_trailing_token(index))?;
+        let is_lifted = |source| list.origin.as_ref().is_some_and(|list| self.is_moved(&list.below(source)));
+        let present =
+            Vec::from_iter((0..list.stored_len).filter(|source| is_kept[*source] || !is_lifted(*source)));
+        for (index, source) in present.into_iter().enumerate().rev() {
+            if !is_kept[source] {
+                self.target.remove(&path.with_trailing_token(index))?;
+            }
         }
         self.move_elements(list, path, (0..list.stored_len).filter(|index| is_kept[*index]).collect())?;
         for (index, element) in list.elements.iter().enumerate() {
@@ -131,6 +161,7 @@ impl Writer<'_> {
             let path = path.with_trailing_token(index);
             match (element.source, draft.origin()) {
                 (Some(_), _) => self.write(draft, &path)?,
+                (None, Some(origin)) if self.is_moved(origin) => self.write(draft, &path)?,
                 (None, Some(_)) => {
                     self.target.insert(&path, &Value::from(Scalar::Null).into(), &JsonOptions::default())?;
                     self.write(draft, &path)?;
@@ -173,19 +204,24 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Gives the copies inside a new value, which was written as plain JSON, their types and marks.
+    /// Gives the copies inside a new value, which was written as plain JSON, their types and marks. Moved values
+    /// replace their copies.
     fn fill_in_copies(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
         let children = draft.children();
         if children.is_empty() || !matches!(self.target.outline(path), Outline::Map | Outline::List(_)) {
             return Ok(());
         }
-        children.into_iter().try_for_each(|(key, child)| {
+        for (key, child) in children {
             let path = path.with_trailing_token(key);
-            if child.origin().is_some() {
-                self.write(child, &path)
-            } else {
-                self.fill_in_copies(child, &path)
+            let Some(origin) = child.origin() else {
+                self.fill_in_copies(child, &path)?;
+                continue;
+            };
+            if self.is_moved(origin) && matches!(draft, Draft::List(_)) {
+                self.target.remove(&path)?;
             }
-        })
+            self.write(child, &path)?;
+        }
+        Ok(())
     }
 }

@@ -4,13 +4,14 @@
 //! side does to the original meanwhile is then lost, although nobody meant to delete it. No kind of document records
 //! that something is a copy, so `traces.rs` recognizes one by its id or its words.
 
+mod names;
 mod traces;
 
 use crdt::doc::{AnyDoc, Value};
 use crdt::sorted::SortedMap;
-use crdt::{Doc, Replicated, VersionVector};
-use json_patch::jsonptr::{Pointer, PointerBuf};
+use crdt::{Replicated, VersionVector};
 
+use self::names::Names;
 use self::traces::find_copied;
 #[cfg(feature = "gateways")]
 use super::super::automerge::branches as automerge;
@@ -40,15 +41,18 @@ pub(super) struct Before {
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     version: VersionVector,
     containers: Containers,
+    names: Names,
     #[cfg(feature = "gateways")]
     heads: Vec<::automerge::ChangeHash>,
 }
 
 impl Before {
-    pub(super) fn of(base: &mut AnyDoc) -> Result<Self, JsonError> {
+    /// `may_move` says that either of the later states may have real moves.
+    pub(super) fn of(base: &mut AnyDoc, may_move: bool) -> Result<Self, JsonError> {
         Ok(Before {
             version: base.version().clone(),
-            containers: containers(base)?,
+            containers: containers(base, &Names::default())?,
+            names: base.as_doc().filter(|_| may_move).map(Names::of).unwrap_or_default(),
             #[cfg(feature = "gateways")]
             heads: base.as_automerge_mut().map(|doc| doc.edit(|doc| doc.get_heads())).unwrap_or_default(),
         })
@@ -77,7 +81,7 @@ impl Before {
             let convert = |crdt::yjs::Branch { inserted, contested }| Branch { inserted, contested };
             return Ok(branches.map(|branches| branches.map(convert)).unwrap_or_default());
         }
-        let (ours, theirs) = (containers(edited)?, containers(doc)?);
+        let (ours, theirs) = (containers(edited, &self.names)?, containers(doc, &self.names)?);
         #[cfg_attr(not(feature = "gateways"), allow(unused_mut))]
         let mut branches = [self.branch(&ours, &theirs), self.branch(&theirs, &ours)];
         #[cfg(feature = "gateways")]
@@ -121,39 +125,11 @@ fn conflict(cause: &str) -> JsonError {
 }
 
 /// Yjs has other means, and so no containers here.
-fn containers(doc: &AnyDoc) -> Result<Containers, JsonError> {
-    let mut found = Containers::new();
+fn containers(doc: &AnyDoc, names: &Names) -> Result<Containers, JsonError> {
     match doc {
-        AnyDoc::Doc(doc) => add_containers(doc, &doc.value(), Pointer::root(), "", &mut found),
+        AnyDoc::Doc(doc) => Ok(names.containers(doc)),
         #[cfg(feature = "gateways")]
-        AnyDoc::Automerge(doc) => found = automerge::containers(doc)?,
-        _ => {}
-    }
-    Ok(found)
-}
-
-/// Adds the containers inside a value. The name of each has the keys and the ids of the elements that lead to it.
-fn add_containers(doc: &Doc, value: &Value, path: &Pointer, name: &str, found: &mut Containers) {
-    let mut add = |child: &Value, path: PointerBuf, child_name: String| {
-        add_containers(doc, child, &path, &child_name, found);
-        found.insert(child_name, Container { parent: name.to_owned(), value: child.clone() });
-    };
-    let is_container = |value: &Value| !matches!(value, Value::Scalar(_));
-    match value {
-        Value::Map(entries) => {
-            for (key, entry) in
-                entries.iter().filter(|(_, entry)| is_container(entry) || entry.as_str().is_some())
-            {
-                add(entry, path.with_trailing_token(key), format!("{name}{key:?}"));
-            }
-        }
-        Value::List(items) => {
-            for (index, item) in items.iter().enumerate().filter(|(_, item)| is_container(item)) {
-                // The rows of a tree are no elements, and a tree has real moves.
-                let Some(id) = doc.element_id(path.as_str(), index) else { return };
-                add(item, path.with_trailing_token(index), format!("{:x?}{}", id.replica.as_bytes(), id.seq));
-            }
-        }
-        Value::Scalar(_) => {}
+        AnyDoc::Automerge(doc) => Ok(automerge::containers(doc)?),
+        _ => Ok(Containers::new()),
     }
 }

@@ -24,11 +24,22 @@ pub(super) struct Origin {
     pub(super) path: PointerBuf,
     /// Whether the value was taken out of its map or list, and has to be written at its new place.
     pub(super) is_copy: bool,
+    /// Whether the value is part of what a `copy` has made, so that the stored one is not its to move.
+    pub(super) is_duplicate: bool,
 }
 
 impl Origin {
     fn child<'a>(&self, key: impl Into<Token<'a>>) -> Draft {
-        Draft::Stored(Origin { path: self.path.with_trailing_token(key), is_copy: false })
+        Draft::Stored(self.below(key))
+    }
+
+    pub(super) fn below<'a>(&self, key: impl Into<Token<'a>>) -> Origin {
+        Origin { path: self.path.with_trailing_token(key), is_copy: false, ..*self }
+    }
+
+    /// Whether the stored value itself can go to another place.
+    pub(super) fn can_move(&self, doc: &dyn Source) -> bool {
+        !self.is_duplicate && doc.can_move(&self.path)
     }
 }
 
@@ -65,7 +76,7 @@ impl Element {
 
 impl Draft {
     pub(super) fn of_document() -> Self {
-        Draft::Stored(Origin { path: PointerBuf::new(), is_copy: false })
+        Draft::Stored(Origin { path: PointerBuf::new(), is_copy: false, is_duplicate: false })
     }
 
     /// The draft of the value at `path`.
@@ -136,13 +147,38 @@ impl Draft {
 
     /// The draft for another place.
     pub(super) fn into_copy(mut self) -> Draft {
-        if let Draft::Stored(origin)
-        | Draft::Map(MapDraft { origin: Some(origin), .. })
-        | Draft::List(ListDraft { origin: Some(origin), .. }) = &mut self
-        {
+        if let Some(origin) = self.origin_mut() {
             origin.is_copy = true;
         }
         self
+    }
+
+    /// Says that no stored value moves to become a part of this one.
+    pub(super) fn mark_duplicate(&mut self) {
+        if let Some(origin) = self.origin_mut() {
+            origin.is_duplicate = true;
+        }
+        match self {
+            Draft::Stored(_) | Draft::New(_) => {}
+            Draft::Map(map) => {
+                for entry in map.entries.values_mut().flatten() {
+                    entry.mark_duplicate();
+                }
+            }
+            Draft::List(list) => {
+                for element in list.elements.iter_mut().filter_map(|element| element.draft.as_mut()) {
+                    element.mark_duplicate();
+                }
+            }
+        }
+    }
+
+    fn origin_mut(&mut self) -> Option<&mut Origin> {
+        match self {
+            Draft::Stored(origin) => Some(origin),
+            Draft::New(_) => None,
+            Draft::Map(MapDraft { origin, .. }) | Draft::List(ListDraft { origin, .. }) => origin.as_mut(),
+        }
     }
 
     /// The drafts of the entries or elements that have one, with their keys.

@@ -1,6 +1,7 @@
 //! Makes an edit on an earlier version of a document, and merges it, as if an offline client had made it.
 
 use crdt::doc::AnyDoc;
+use crdt::sync::Document;
 use crdt::{ReplicaId, Replicated, VersionVector};
 use ring::digest::{SHA256, digest};
 
@@ -28,7 +29,8 @@ pub fn write_on(
     };
     base.set_author(free_author(author, [&before, doc.version()], options));
 
-    let content = Before::of(base)?;
+    let options = &options.clone().merging_into_moves(doc.has_moves());
+    let content = Before::of(base, options.allows_moves())?;
     write_if(base, now, edit, options, admit)?;
     if *base.version() == before {
         return Ok(());

@@ -21,6 +21,8 @@ pub struct JsonOptions {
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     has_plain_strings: bool,
     is_rich: bool,
+    /// Whether the edit will be merged into a document with moves, which its base may predate.
+    merges_into_moves: bool,
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     is_typed: bool,
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
@@ -33,6 +35,7 @@ pub(super) enum Rule {
     Counter,
     Set,
     Key(String),
+    Movable,
 }
 
 impl JsonOptions {
@@ -68,6 +71,19 @@ impl JsonOptions {
     #[must_use]
     pub fn key(self, pattern: &str, field: &str) -> Self {
         self.rule(Rule::Key(field.to_owned()), pattern)
+    }
+
+    /// Lets the records at `pattern` move: one whose id appears in another such place keeps the concurrent edits of
+    /// others. Only a `Doc` takes this rule. The edit [enables moves](crdt::doc::MapMut::enable_moves) in it, so
+    /// programs that predate those refuse the document.
+    ///
+    /// ```
+    /// # use sync_daemon_services::content::json::JsonOptions;
+    /// assert!(JsonOptions::default().movable("/columns/*/cards/*").check().is_ok());
+    /// ```
+    #[must_use]
+    pub fn movable(self, pattern: &str) -> Self {
+        self.rule(Rule::Movable, pattern)
     }
 
     /// Stores the new strings of an automerge document as plain values, as a `Doc` does, unless [`text`](Self::text)
@@ -109,6 +125,23 @@ impl JsonOptions {
         JsonOptions { document: Some(name.clone()), ..self }
     }
 
+    pub(super) fn merging_into_moves(self, merges_into_moves: bool) -> Self {
+        JsonOptions { merges_into_moves, ..self }
+    }
+
+    pub(super) fn has_movables(&self) -> bool {
+        self.rules.iter().any(|(rule, _)| *rule == Rule::Movable)
+    }
+
+    pub(super) fn without_movables(&self) -> Self {
+        self.only(|rule, _| *rule != Rule::Movable).unwrap_or_default()
+    }
+
+    /// Whether the edit may write moves into a document that has none yet.
+    pub(super) fn allows_moves(&self) -> bool {
+        self.merges_into_moves || self.has_movables()
+    }
+
     pub(super) fn is_rich(&self) -> bool {
         self.is_rich
     }
@@ -137,7 +170,7 @@ impl JsonOptions {
             Some(pattern) => format!("the pattern {pattern:?} has more than one **"),
             None if self.rules.len() > MAX_PATTERNS => {
                 format!(
-                    "an edit can have at most {MAX_PATTERNS} patterns for texts, counters, sets and keys together"
+                    "an edit can have at most {MAX_PATTERNS} patterns for texts, counters, sets, keys and movable records together"
                 )
             }
             None => return Ok(()),
@@ -200,7 +233,6 @@ impl JsonOptions {
     }
 
     /// The rules that `keep` accepts together with their patterns. `None` if there are none.
-    #[cfg(feature = "gateways")]
     pub(super) fn only(&self, keep: fn(&Rule, &str) -> bool) -> Option<Self> {
         let rules: SortedSet<_> =
             self.rules.iter().filter(|(rule, pattern)| keep(rule, pattern)).cloned().collect();
@@ -217,6 +249,7 @@ impl JsonOptions {
             Rule::Counter => shape.counter(pattern),
             Rule::Set => shape.set(pattern),
             Rule::Key(field) => shape.key(pattern, field),
+            Rule::Movable => shape.movable(pattern),
         })
     }
 }

@@ -44,6 +44,9 @@ pub(super) fn draft(
         JsonEdit::MergePatch(patch) => {
             patcher.check_new(patch, Pointer::root())?;
             merge(&mut patcher.root, doc, patch)?;
+            if options.has_movables() {
+                gather_changes(&mut patcher.root, doc)?;
+            }
         }
         JsonEdit::JsonPatch(operations) => {
             for (index, operation) in operations.iter().enumerate() {
@@ -73,6 +76,17 @@ fn merge(draft: &mut Draft, doc: &dyn Source, patch: &Json) -> Result<(), JsonEr
     Ok(())
 }
 
+/// Makes one new value of the innermost map that has all changes, because moves are found only within a value.
+fn gather_changes(draft: &mut Draft, doc: &dyn Source) -> Result<(), JsonError> {
+    let Draft::Map(map) = draft else { return Ok(()) };
+    if map.entries.len() > 1 {
+        *draft = Draft::New(draft.to_json(doc)?);
+    } else if let Some(Some(only)) = map.entries.values_mut().next() {
+        gather_changes(only, doc)?;
+    }
+    Ok(())
+}
+
 fn merged_into_nothing(patch: &Json) -> Draft {
     let mut json = Json::Null;
     json_patch::merge(&mut json, patch);
@@ -97,7 +111,8 @@ impl Patcher<'_> {
             PatchOperation::Replace(replace) => self.replace(&replace.path, &replace.value),
             PatchOperation::Move(relocate) => self.relocate(&relocate.from, &relocate.path),
             PatchOperation::Copy(copy) => {
-                let draft = self.root.find(self.doc, &copy.from)?.clone();
+                let mut draft = self.root.find(self.doc, &copy.from)?.clone();
+                draft.mark_duplicate();
                 self.add_copy(&copy.path, draft)
             }
             PatchOperation::Test(test) => self.test(&test.path, &test.value),
@@ -119,16 +134,35 @@ impl Patcher<'_> {
     }
 
     fn add_copy(&mut self, path: &Pointer, draft: Draft) -> Result<(), JsonError> {
-        let (json, draft) = (draft.to_json(self.doc)?, draft.into_copy());
+        let (json, mut draft) = (draft.to_json(self.doc)?, draft.into_copy());
         if path.is_root() {
             check_root(&json)?;
+            draft.mark_duplicate();
         }
-        self.admit(&json, path)?;
-        self.admit_originals(&draft, path)?;
+        let can_move = draft.origin().is_some_and(|origin| origin.can_move(self.doc));
+        let is_free = can_move && self.has_stored_parents(path);
+        self.admit(&json, path, is_free)?;
+        self.admit_originals(&draft, path, is_free)?;
         self.add(path, draft)
     }
 
-    fn admit(&mut self, json: &Json, path: &Pointer) -> Result<(), JsonError> {
+    /// Whether a path leads through no new value. Such a value is written with a copy of all that has moved into it.
+    fn has_stored_parents(&mut self, mut path: &Pointer) -> bool {
+        while let Some(parent) = path.parent() {
+            let opened = self.root.find(self.doc, parent).and_then(|draft| draft.open(self.doc));
+            if !opened.is_ok_and(|draft| draft.origin().is_some()) {
+                return false;
+            }
+            path = parent;
+        }
+        true
+    }
+
+    /// Checks a value at its new place. Unless it `is_free`, it counts as copied.
+    fn admit(&mut self, json: &Json, path: &Pointer, is_free: bool) -> Result<(), JsonError> {
+        if is_free {
+            return check(json, path);
+        }
         self.copied += size(&convert::to_value(json.clone()));
         if self.copied > MAX_COPIED {
             let reason = format!("the patch copies and moves more than {} MiB", MAX_COPIED >> 20);
@@ -139,14 +173,15 @@ impl Patcher<'_> {
     }
 
     /// A copy with changes is first written as it is stored, which may be larger or deeper than its draft.
-    fn admit_originals(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
+    fn admit_originals(&mut self, draft: &Draft, path: &Pointer, is_free: bool) -> Result<(), JsonError> {
         if let Some(origin) =
             draft.origin().filter(|origin| origin.is_copy && !matches!(draft, Draft::Stored(_)))
         {
-            self.admit(&Draft::Stored(origin.clone()).to_json(self.doc)?, path)?;
+            self.admit(&Draft::Stored(origin.clone()).to_json(self.doc)?, path, is_free)?;
         }
         let mut children = draft.children().into_iter();
-        children.try_for_each(|(key, child)| self.admit_originals(child, &path.with_trailing_token(key)))
+        children
+            .try_for_each(|(key, child)| self.admit_originals(child, &path.with_trailing_token(key), is_free))
     }
 
     fn add(&mut self, path: &Pointer, draft: Draft) -> Result<(), JsonError> {
@@ -292,6 +327,10 @@ impl Source for Metered<'_> {
 
     fn formatted(&self, path: &Pointer) -> Result<Option<Views>, JsonError> {
         self.doc.formatted(path)
+    }
+
+    fn can_move(&self, path: &Pointer) -> bool {
+        self.doc.can_move(path)
     }
 }
 

@@ -1,8 +1,8 @@
 //! [`Target`]: what a JSON edit needs from a document, and how a `Doc` provides it.
 
 use crdt::Replicated;
-use crdt::doc::{Excerpt, Scalar, Shape, TextMut, Tx, Value};
-use crdt::sorted::SortedMap;
+use crdt::doc::{ContainerId, Excerpt, Scalar, Shape, TextMut, Tx, Value};
+use crdt::sorted::{SortedMap, SortedSet};
 use json_patch::jsonptr::{Pointer, PointerBuf};
 
 use super::rich::{NewValue, RichText, not_a_text};
@@ -28,6 +28,11 @@ pub(super) trait Source {
 
     /// Both views of a value, if it has a formatted text inside.
     fn formatted(&self, path: &Pointer) -> Result<Option<Views>, JsonError>;
+
+    /// Whether a value can go to another list or key without being copied.
+    fn can_move(&self, _path: &Pointer) -> bool {
+        false
+    }
 }
 
 pub(super) struct Views {
@@ -63,6 +68,10 @@ impl Source for InView<'_> {
 
     fn formatted(&self, path: &Pointer) -> Result<Option<Views>, JsonError> {
         self.doc.formatted(path)
+    }
+
+    fn can_move(&self, path: &Pointer) -> bool {
+        self.doc.can_move(path)
     }
 }
 
@@ -115,6 +124,25 @@ pub(super) trait Target: Source {
 
     /// Gives a document without any edit one that changes no content, so that it is stored and synced.
     fn create_if_empty(&mut self);
+
+    /// The edits for values that [can move](Source::can_move), if this kind of document has them.
+    fn mover(&mut self) -> Option<&mut dyn Mover> {
+        None
+    }
+}
+
+/// Moves values in two steps, between which their old places may be deleted or reused.
+pub(super) trait Mover {
+    fn enable_moves(&mut self);
+
+    /// Takes the values at these paths out of their lists and maps.
+    fn lift(&mut self, paths: &SortedSet<PointerBuf>) -> Result<(), JsonError>;
+
+    /// Inserts the value that was lifted at `from` into a list, or puts it under a key.
+    fn put(&mut self, from: &Pointer, path: &Pointer) -> Result<(), JsonError>;
+
+    /// Deletes the values that are still lifted if the edit `is_written`, and otherwise lets them go back.
+    fn finish(&mut self, is_written: bool);
 }
 
 pub(super) fn not_found(path: &Pointer) -> JsonError {
@@ -124,11 +152,48 @@ pub(super) fn not_found(path: &Pointer) -> JsonError {
 pub(super) struct DocTarget<'a, 'b> {
     tx: &'a mut Tx<'b>,
     copies: SortedMap<PointerBuf, Excerpt>,
+    has_moves: bool,
+    /// The values that are on their way to another place, by their paths before the edit.
+    lifted: SortedMap<PointerBuf, ContainerId>,
 }
 
 impl<'a, 'b> DocTarget<'a, 'b> {
-    pub(super) fn new(tx: &'a mut Tx<'b>) -> Self {
-        DocTarget { tx, copies: SortedMap::new() }
+    pub(super) fn new(tx: &'a mut Tx<'b>, options: &JsonOptions) -> Self {
+        let has_moves = tx.doc().has_moves() || options.allows_moves();
+        DocTarget { tx, copies: SortedMap::new(), has_moves, lifted: SortedMap::new() }
+    }
+}
+
+impl Mover for DocTarget<'_, '_> {
+    fn enable_moves(&mut self) {
+        self.tx.enable_moves();
+    }
+
+    fn lift(&mut self, paths: &SortedSet<PointerBuf>) -> Result<(), JsonError> {
+        // Lifting changes the paths, so all are resolved first.
+        for path in paths {
+            let id = self.tx.doc().container_id(path.as_str()).ok_or_else(|| not_found(path))?;
+            self.lifted.insert(path.clone(), id);
+        }
+        // Inner values leave first, while their parents are still shown.
+        for id in self.lifted.values().rev() {
+            self.tx.lift(id);
+        }
+        Ok(())
+    }
+
+    fn put(&mut self, from: &Pointer, path: &Pointer) -> Result<(), JsonError> {
+        let id = self.lifted.remove(from).ok_or_else(|| not_found(from))?;
+        self.tx.put_lifted(&id, path.as_str()).map_err(|error| invalid(error).at(path))
+    }
+
+    fn finish(&mut self, is_written: bool) {
+        self.lifted.clear();
+        if is_written {
+            self.tx.delete_lifted();
+        } else {
+            self.tx.release_lifted();
+        }
     }
 }
 
@@ -156,6 +221,10 @@ impl Source for DocTarget<'_, '_> {
         let Some(plain) = doc.get(path.as_str()) else { return Ok(None) };
         let rich = doc.with_formatting(path.as_str(), plain.clone());
         Ok((rich != plain).then_some(Views { plain, rich }))
+    }
+
+    fn can_move(&self, path: &Pointer) -> bool {
+        self.has_moves && self.tx.doc().container_id(path.as_str()).is_some()
     }
 }
 
@@ -187,6 +256,8 @@ impl Target for DocTarget<'_, '_> {
     }
 
     fn set(&mut self, path: &Pointer, value: &NewValue, options: &JsonOptions) -> Result<(), JsonError> {
+        // A search for moved records would put the lifted ones back.
+        let options = if self.lifted.is_empty() { options } else { &options.without_movables() };
         let shape = shape_of(path, value, options);
         self.tx.reconcile_with(path.as_str(), &value.plain, &shape).map_err(invalid)
     }
@@ -252,6 +323,10 @@ impl Target for DocTarget<'_, '_> {
             self.tx.put("", Scalar::Null);
             self.tx.remove("");
         }
+    }
+
+    fn mover(&mut self) -> Option<&mut dyn Mover> {
+        Some(self)
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) fn write(
     admit: Admit<'_>,
 ) -> Result<(), JsonError> {
     if options.only(|rule, _| *rule != Rule::Text).is_some() {
-        return Err(invalid("`counter`, `set` and `key` do not apply to a Yjs document"));
+        return Err(invalid("`movable`, `counter`, `set` and `key` do not apply to a Yjs document"));
     }
     // Without a name, nothing tells this document from its copies, so the edit gets a client of its own.
     let name = options.document().map_or_else(|| fastrand::u64(..).to_string(), str::to_owned);

@@ -39,6 +39,9 @@ pub(super) struct FileArgs {
     /// Match the elements of an array by this field, as in /rows/*/sku
     #[arg(long, requires = "file", value_name = "POINTER")]
     key: Vec<String>,
+    /// Let the records at this JSON pointer move to other lists and keys. Older daemons and apps then refuse the document
+    #[arg(long, requires = "file", value_name = "POINTER")]
+    movable: Vec<String>,
     /// Store the new strings of an automerge document as plain values, unless --text selects them
     #[arg(long, requires = "file", value_name = "KIND", value_parser = ["plain"])]
     strings: Option<String>,
@@ -66,8 +69,13 @@ pub(super) async fn put(doc: &str, args: FileArgs, write: WriteArgs) -> anyhow::
 
 impl FileArgs {
     fn query(&self) -> String {
-        let rules =
-            [("text", &self.text), ("counter", &self.counter), ("set", &self.set), ("key", &self.key)];
+        let rules = [
+            ("text", &self.text),
+            ("counter", &self.counter),
+            ("set", &self.set),
+            ("key", &self.key),
+            ("movable", &self.movable),
+        ];
         let patterns = rules.into_iter().flat_map(|(name, pointers)| {
             // The other paths of the command line have no leading slash.
             let pointers = pointers.iter().map(|pointer| pointer.strip_prefix('/').unwrap_or(pointer));
