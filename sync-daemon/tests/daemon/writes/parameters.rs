@@ -15,7 +15,7 @@ async fn an_unknown_parameter_is_refused_and_changes_nothing() {
     for (line, hint) in [
         (
             "PUT a?disk=2",
-            "`disk`; this request takes kind, text, counter, set, key, disks, wait, lease, fence",
+            "`disk`; this request takes kind, text, counter, set, key, movable, disks, wait, lease, fence",
         ),
         ("GET /v1/changes?since=now", "`since`"),
         ("GET /v1/docs?prefx", "`prefx`"),
