@@ -59,7 +59,11 @@ impl Place<'_> {
 
     /// Writes a restored text that is itself a moved record to the annex. Replicas that restore the same characters
     /// choose the same home and events. Returns the node of the copy, and what is still to be written there.
-    pub(crate) fn copy_moved_text(&mut self, content: Vec<Inverse>, ids: &mut IdMap) -> (NodeIdx, Vec<Inverse>) {
+    pub(crate) fn copy_moved_text(
+        &mut self,
+        content: Vec<Inverse>,
+        ids: &mut IdMap,
+    ) -> (NodeIdx, Vec<Inverse>) {
         let mut text = String::new();
         for inverse in &content {
             if let Inverse::Insert { text: part, .. } = inverse {
@@ -67,9 +71,11 @@ impl Place<'_> {
             }
         }
         let name = format!("{:016x}", hash(&self.path().to_bytes()) ^ hash(text.as_bytes()));
-        let home = Path::from(Key::annex(ContainerType::Map)).child(Key::new(name.as_str(), ContainerType::Text));
+        let home =
+            Path::from(Key::annex(ContainerType::Map)).child(Key::new(name.as_str(), ContainerType::Text));
         let family = Family::new(Purpose::Reversal, &home.to_bytes());
-        let copy = derive_at(family, &home, &VersionVector::new(), &|place| place.into_text().insert(0, &text));
+        let copy =
+            derive_at(family, &home, &VersionVector::new(), &|place| place.into_text().insert(0, &text));
         let is_new = !copy.is_known_to(self.state().version());
         let rest = match self.add_derived(&home, &copy).filter(|_| is_new) {
             Some(author) => note_copy(content, Dot::new(author, 1), &home, ids),

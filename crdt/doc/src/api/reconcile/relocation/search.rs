@@ -162,7 +162,8 @@ impl<'a> Search<'a> {
     }
 
     fn is_other_record(&self, old: &Part<'_, Value>, new: &Part<'_, Node>) -> bool {
-        let old_id = self.id_of(old, old.value).filter(|_| old.is_loose && self.shape.is_movable(&old.keys, true));
+        let old_id =
+            self.id_of(old, old.value).filter(|_| old.is_loose && self.shape.is_movable(&old.keys, true));
         old_id.is_some() && old_id != self.id_of(new, &new.value.to_value())
     }
 
@@ -170,7 +171,8 @@ impl<'a> Search<'a> {
         // A map with one record looks like an enum variant around that, so only a precise pattern selects variants.
         let may_be_variant = !part.is_entry || self.shape.is_movable(&part.keys, false);
         let entries = record.as_map()?;
-        let mut fields = self.id_fields.iter().filter(|field| may_be_variant || entries.contains_key(**field));
+        let mut fields =
+            self.id_fields.iter().filter(|field| may_be_variant || entries.contains_key(**field));
         fields.find_map(|field| self.identity.id(record, field))
     }
 

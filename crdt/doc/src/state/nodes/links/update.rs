@@ -132,10 +132,10 @@ impl Nodes {
         self.read_changed_entries();
         let links = self.links_mut();
         if is_lifted {
- links.lifted.insert(record);
-} else {
-links.lifted.remove(&record);
-}
+            links.lifted.insert(record);
+        } else {
+            links.lifted.remove(&record);
+        }
         links.dirty.insert(record);
     }
 }
@@ -284,7 +284,9 @@ impl Nodes {
         let appeared = match self.location(record).clone() {
             Location::Home => self.all_namesakes(record).collect(),
             Location::Slot(Slot { parent, name: Name::Item(_) }) => vec![parent],
-            Location::Slot(Slot { parent, name }) => vec![self.child(parent, Key::new(name, self.key(record).ty))],
+            Location::Slot(Slot { parent, name }) => {
+                vec![self.child(parent, Key::new(name, self.key(record).ty))]
+            }
             Location::Nowhere => Vec::new(),
         };
         for node in appeared {
