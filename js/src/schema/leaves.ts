@@ -13,7 +13,7 @@ import {
 import { TextHandle } from '../handles/text.js'
 import { Tag, type Packer } from '../packed.js'
 import type { Scalar } from '../types.js'
-import { noInitialContent, replaceCollection } from './containers.js'
+import { fillSequence, noInitialContent, replaceCollection } from './containers.js'
 import { checkSchema, Schema, type Behaviour, type PlainSchema } from './schema.js'
 
 function isInteger(stored: unknown): boolean {
@@ -41,6 +41,7 @@ export function text(): Schema<string, string, TextHandle, 'text'> {
     replace: (map, key, input) => {
       map.put(key, input, { text: [''] })
     },
+    fill: fillSequence,
   })
 }
 
@@ -112,6 +113,7 @@ function extreme(leaf: Leaf): ExtremeSchema {
     check: checkInteger,
     open: (engine, address) => new ExtremeHandle(engine, address, leaf),
     isEmpty: () => false,
+    hasNoRule: true,
     addRules: (_, pattern) => {
       throw noInitialContent(pattern, 'a max or min register')
     },
@@ -159,6 +161,7 @@ function collection<Entry extends Scalar | Date, Typed>(
         behaviour.check(value, `${name}[${String(index)}]`),
       ),
     open,
+    hasNoRule: leaf === Leaf.Log || leaf === Leaf.MultiValue,
     addRules: (input, pattern, rules) => {
       // A shape cannot name a remove-wins set, which continues from the plain list.
       if (leaf === Leaf.Set) rules.set(pattern, 'set')

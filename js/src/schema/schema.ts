@@ -10,12 +10,25 @@ import type { ValueHandle } from './handles.js'
 /** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
 export type Kind = 'plain' | 'text' | 'list' | 'map' | 'keyed'
 
+/** The fields of an object, the entries of a record, or the elements of a list. */
+export interface Parts {
+  /** Whether all have one schema, whatever their keys are. */
+  readonly areAlike: boolean
+  /** Whether one of them, or something in one, is movable. */
+  readonly hasMovables: boolean
+  at(key: string): Behaviour<unknown, unknown, unknown> | undefined
+}
+
 /** What a type of field does. */
 export interface Behaviour<Content, Init, Typed> {
   /** How many levels lie below the field. */
   readonly depth: number
   /** Whether several stored values can read as the same one, which a set could not tell apart. */
   readonly hasManyForms?: boolean
+  /** Whether no rule of a shape can create this container. */
+  readonly hasNoRule?: boolean
+  readonly isMovable?: boolean
+  readonly parts?: Parts
   /** Whether a stored value has this type. Its parts need not. */
   accepts(stored: unknown): boolean
   /** Converts a stored value, or `undefined`. Whatever has another type reads as empty. */
@@ -31,7 +44,7 @@ export interface Behaviour<Content, Init, Typed> {
   pack(input: Init, out: Packer): void
   /** Writes checked input in place of the value under a key. */
   replace(map: MapHandle, key: string, input: Init): void
-  /** Writes checked input field by field under a key that has no value, so that concurrent fields merge. Only maps have it. */
+  /** Writes checked input under a key that has no value, so that it merges with concurrent input. Maps, lists and texts have it. */
   fill?(map: MapHandle, key: string, input: Init): void
 }
 

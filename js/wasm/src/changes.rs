@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::{Receiver, channel};
 
-use crdt::doc::{Candidate, Change, Conflict, Origin, Patch, Rule, Scalar, Subscription, TreePatch};
+use crdt::doc::{Candidate, Change, Conflict, Move, Origin, Patch, Rule, Scalar, Subscription, TreePatch};
 use crdt::text::TextPatch;
 use crdt::{Doc, Dot};
 use wasm_bindgen::JsValue;
@@ -38,13 +38,21 @@ fn pack_change(change: &Change, doc: &Doc, out: &mut Packer) {
         Origin::Undo => ("undo", ""),
         _ => ("remote", ""),
     };
-    out.object(&[
+    let fields: [Field<'_>; 6] = [
         ("source", &source),
         ("origin", &origin),
         ("authors", &With(|out| out.array(&change.authors))),
         ("patches", &change.patches),
         ("conflicts", &With(|out| pack_conflicts(&change.conflicts, doc, out))),
-    ]);
+        ("moves", &change.moves),
+    ];
+    out.object(if change.moves.is_empty() { &fields[..5] } else { &fields });
+}
+
+impl Pack for Move {
+    fn pack(&self, out: &mut Packer) {
+        out.object(&[("from", &self.from), ("to", &self.to)]);
+    }
 }
 
 impl Pack for Patch {
