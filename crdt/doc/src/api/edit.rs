@@ -385,6 +385,7 @@ impl<'a> Place<'a> {
         self.note_nodes(nodes);
         self.touch_log();
         self.write(Nodes::clear_content);
+        self.bury_homes();
     }
 
     /// Deletes the texts, their marks and the list placeholders at this place and below it.

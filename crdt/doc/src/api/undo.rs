@@ -12,10 +12,11 @@ use super::doc::Doc;
 use super::edit::{ListMut, Place, Priority, Restored, Spot, TreeMut, Tx};
 use crate::change::Origin;
 use crate::state::container::Container;
+use crate::state::generation::Generation;
 use crate::state::path::{ContainerType, Key, Path};
 use crate::undo::field::merges_with_itself;
 use crate::undo::ids::IdMap;
-use crate::undo::inverse::{ElementContent, Inverse};
+use crate::undo::inverse::{ElementContent, Existence, Inverse};
 use crate::undo::removed_fields::drop_removed_fields;
 use crate::undo::shared::{Direction, SharedRecords};
 use crate::undo::{Step, UndoLog, UndoOptions};
@@ -334,6 +335,11 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             }
         }
         Inverse::RestoreField(field) => tx.place(&ids.path(&field.path)).restore_field(*field, ids),
+        Inverse::Existence { path, edit: Existence::Resume(generation) }
+            if is_taken(tx, &path, generation, ids) =>
+        {
+            ids.restoration().note_yielded_key(path);
+        }
         Inverse::Existence { path, edit } => with_place(tx, &path, ids, |place| edit.run(place)),
         Inverse::RemoveElement { list, element } => {
             let element = ids.element(element);
@@ -382,6 +388,13 @@ fn note_rival(tx: &Tx<'_>, tombstone: &Path, ids: &mut IdMap) -> bool {
         ids.restoration().note_rival();
     }
     has_rival
+}
+
+/// Whether another replica has started another generation of the key whose register is at a path.
+fn is_taken(tx: &mut Tx<'_>, register: &Path, generation: Generation, ids: &IdMap) -> bool {
+    let place = tx.place(&ids.path(register));
+    let Some(Container::Generation(held)) = place.container() else { return false };
+    held.get() != Some(&generation) && place.state().is_shared(&place.path(), ids.authors())
 }
 
 /// Puts a removed element back at its place. It keeps its id, unless its list is a copy.

@@ -75,9 +75,9 @@ impl State {
         let Some(number) = self.nodes.number_of(node).filter(|_| self.nodes.has_moves()) else {
             return node.for_each_dot(f);
         };
-        let (guests, absentees) = self.nodes.guests_and_absentees(number);
+        let records = self.nodes.records_below(number);
         let mut left = DotRanges::new();
-        for part in absentees.into_iter().flat_map(|record| self.nodes.all_namesakes(record)) {
+        for part in records.absentees.into_iter().flat_map(|record| self.nodes.all_namesakes(record)) {
             self.nodes.get(part).for_each_dot(&mut |dot| left.insert_span(dot.into()));
         }
         node.for_each_dot(&mut |dot| {
@@ -85,7 +85,7 @@ impl State {
                 f(dot);
             }
         });
-        for (placements, _) in guests.into_iter().filter_map(|guest| self.nodes.entry_of(guest)) {
+        for (placements, _) in records.guests.into_iter().filter_map(|guest| self.nodes.entry_of(guest)) {
             placements.for_each_dot(f);
         }
     }

@@ -90,7 +90,7 @@ impl IdMap {
         let nodes = state.nodes();
         for ty in [ContainerType::Map, ContainerType::List] {
             let Some(original) = nodes.number_at(&list.child(Key::item(element, ty))) else { continue };
-            for record in nodes.guests_and_absentees(original).1 {
+            for record in nodes.records_below(original).absentees {
                 self.note_home(nodes.path(record), nodes.path(record));
             }
         }

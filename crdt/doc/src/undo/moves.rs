@@ -135,11 +135,11 @@ impl Departures {
             nodes.away_from(number, name).chain(nodes.guest(number, name)).collect();
         let stored = Key::all_named(name).filter_map(|key| nodes.number_at(&parent.child(key)));
         for container in stored.filter(|_| state.shown(parent, name).is_some()) {
-            let (mut guests, mut absentees) = nodes.guests_and_absentees(container);
-            records.append(&mut guests);
+            let mut below = nodes.records_below(container);
+            records.append(&mut below.guests);
             // An undo removes field by field what its step has created, but a redo only deletes what is there.
             if direction == Direction::Undo {
-                records.append(&mut absentees);
+                records.append(&mut below.absentees);
             }
         }
         records.iter().any(|record| !self.0.contains(record) && nodes.shown_in(*record).is_some())

@@ -4,6 +4,7 @@ use crdt_core::Dot;
 
 use super::{Destination, Place};
 use crate::derived::hash;
+use crate::state::container::Container;
 use crate::state::generation::Generation;
 use crate::state::nodes::NodeIdx;
 use crate::state::path::{ContainerType, Key, Name};
@@ -73,17 +74,40 @@ impl Place<'_> {
             return false;
         }
         let had_guest = self.delete_guest(name);
-        for key in self.view().keys_named(name).filter(|key| key.ty.nests()) {
-            self.at_key(key).evict_all();
+        for key in self.view().keys_named(name).filter(|key| key.ty.holds_texts()) {
+            let mut container = self.at_key(key);
+            container.forget_moves();
+            container.evict_all();
         }
         had_guest
     }
 
     /// Deletes the guests below this place, which is about to be cleared.
     pub(super) fn evict_all(&mut self) {
-        let (guests, _) = self.nodes().guests_and_absentees(self.node);
-        for guest in guests {
+        let below = self.nodes().records_below(self.node);
+        // These would escape to another of their slots once their homes are gone.
+        for resident in below.residents {
+            self.at_node(resident).forget_moves();
+        }
+        for guest in below.guests {
             self.at_node(guest).delete_record();
+        }
+    }
+
+    /// Gives a tombstone to each element below this cleared place that still stores a record which is away. That would
+    /// count as its content, with which a concurrent move in its list would bring it back.
+    pub(super) fn bury_homes(&mut self) {
+        for absentee in self.nodes().records_below(self.node).absentees {
+            let nodes = self.nodes();
+            let around = nodes.upwards(absentee).skip(1).take_while(|(node, _)| *node != self.node);
+            let Some((element, _)) = around.filter(|(_, parent)| nodes.is_list(*parent)).last() else {
+                continue;
+            };
+            let mut element = self.at_node(element);
+            let mut tombstone = element.beside(ContainerType::Deleted);
+            if tombstone.container().is_none() {
+                tombstone.mutate(Container::mark);
+            }
         }
     }
 

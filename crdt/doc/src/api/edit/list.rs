@@ -10,7 +10,7 @@ use crate::recorder::Subject;
 use crate::state::container::Container;
 use crate::state::nodes::{NodeIdx, Nodes, View};
 use crate::state::path::{ContainerType, Key, Name};
-use crate::undo::inverse::{ElementContent, Existence, Inverse};
+use crate::undo::inverse::{ElementContent, Existence, Inverse, Write};
 use crate::value::Scalar;
 
 /// A run of elements ends at this many values, or bytes of values, because a transfer cannot be divided within one.
@@ -349,6 +349,10 @@ impl ListMut<'_> {
         // A concurrent write of a plain element wins, whether it is here already or arrives later.
         if self.item(element, ContainerType::Register).container().is_none() {
             ListMut(Place { stamp: Hlc::ZERO, ..self.0.here() }).fill(element, holds);
+        } else if let ElementContent::Plain(value) = holds {
+            // That write may yet be removed, and the element must not be empty then.
+            let old = Write { event: element, stamp: Hlc::ZERO, value };
+            self.item(element, ContainerType::Register).revert_overwrite(Some(old), None, &[]);
         }
         // The slot precedes its placeholder, so that a delta cannot be split between them.
         let slot = self.0.state().next_event(2);
@@ -394,6 +398,10 @@ impl ListMut<'_> {
         self.0.undoable(|place| Inverse::restore_element(place.state(), &place.path(), element));
         self.delete_placeholders(element);
         self.clear_element(element);
+        // What is left belongs to records that were moved out. With that, a concurrent move would bring the element back.
+        if self.0.nodes().has_moves() && !self.0.node().types_of(&Name::Item(element)).is_empty() {
+            self.item(element, ContainerType::Deleted).mutate(Container::mark);
+        }
     }
 
     pub(super) fn delete_placeholders(&mut self, element: Dot) {

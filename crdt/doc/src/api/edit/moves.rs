@@ -152,9 +152,10 @@ impl Place<'_> {
         self.write_liveness(Liveness::Detached(self.nodes().witness_of(self.node)));
     }
 
-    /// Drops the moves of this deleted record, so that what is written here next is shown here.
+    /// Drops the moves of this record, which is deleted or at its home, so that it is an ordinary container again.
     pub(super) fn forget_moves(&mut self) {
         if self.nodes().is_record(self.node) {
+            self.pin_reverted();
             self.release_slots(&[]);
             self.write_entry(&mut |entry, cx| entry.clear(cx));
             self.settle_links();

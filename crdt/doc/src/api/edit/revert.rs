@@ -30,8 +30,11 @@ impl Place<'_> {
         if written.is_some() != new.is_some() {
             return;
         }
+        // The copy of another replica does not count, because that may have removed it again.
         let is_there = |old: &Write| {
-            candidates.iter().any(|(event, _, value)| Some(*event) != written && **value == old.value)
+            candidates
+                .iter()
+                .any(|(event, _, value)| Some(*event) != written && is_own(event) && **value == old.value)
         };
         let is_duplicate = new.is_none() && old.as_ref().is_some_and(is_there);
         match (old.filter(|_| !is_duplicate), written) {

@@ -8,6 +8,17 @@ use crate::state::moves::Address;
 use crate::state::nodes::{NodeIdx, Nodes};
 use crate::state::path::{ContainerType, Key, Name, Path};
 
+/// The records that have to do with a container, or with one that it stores.
+#[derive(Debug, Default)]
+pub(crate) struct RecordsBelow {
+    /// Those that are shown there, and stored elsewhere.
+    pub(crate) guests: Vec<NodeIdx>,
+    /// Those that are stored there, and are away.
+    pub(crate) absentees: Vec<NodeIdx>,
+    /// Those that are back at their homes there.
+    pub(crate) residents: Vec<NodeIdx>,
+}
+
 /// Single records.
 impl Nodes {
     /// Whether an app has asked for moves in this document.
@@ -165,23 +176,25 @@ impl Nodes {
         self.record_stored_at(node.parent, &node.key.name, node.key.ty).is_some()
     }
 
-    /// The guests of a container and of all that it stores, and the records that have left those. It does not look
-    /// inside either.
-    pub(crate) fn guests_and_absentees(&self, top: NodeIdx) -> (Vec<NodeIdx>, Vec<NodeIdx>) {
-        let (mut guests, mut absentees) = (Vec::new(), Vec::new());
-        let Some(links) = &self.links else { return (guests, absentees) };
+    /// The records below a container. It does not look inside those that are away.
+    pub(crate) fn records_below(&self, top: NodeIdx) -> RecordsBelow {
+        let mut found = RecordsBelow::default();
+        let Some(links) = &self.links else { return found };
         let mut pending = vec![top];
         while let Some(parent) = pending.pop() {
-            guests.extend(links.guests.all_in(parent).map(|(_, record)| record));
-            for child in self.get(parent).child_nodes() {
+            found.guests.extend(links.guests.all_in(parent).map(|(_, record)| record));
+            for child in self.get(parent).child_nodes().filter(|child| self.key(*child).ty.holds_texts()) {
                 if self.is_away(child) {
-                    absentees.push(child);
-                } else if self.table.node(child).branch().is_some() {
-                    pending.push(child);
+                    found.absentees.push(child);
+                    continue;
                 }
+                if self.is_record(child) {
+                    found.residents.push(child);
+                }
+                pending.push(child);
             }
         }
-        (guests, absentees)
+        found
     }
 
     /// The number of the node at a path, if it has one. All homes and all containers with slots do.
