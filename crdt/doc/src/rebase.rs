@@ -5,7 +5,7 @@
 //! [`Rescue::apply`](crate::Rescue::apply) then runs the approved ones as a new transaction.
 
 mod existence;
-mod moves;
+pub(crate) mod moves;
 
 use std::fmt;
 use std::ops::Range;
@@ -136,6 +136,7 @@ pub(crate) fn unsent_edits(stale: &State, onto: &State) -> Vec<RescuedEdit> {
     if !spans.is_empty() {
         finder.all(&spans);
         finder.records();
+        finder.deleted_before_moves();
     }
     finder.edits
 }

@@ -217,7 +217,7 @@ impl Recorder {
 
     /// Records the placeholders of the moved list elements that contain a node.
     pub(crate) fn moved_elements_above(&mut self, state: &State, node: NodeIdx) {
-        for (node, list) in state.nodes().upwards_in_record(node) {
+        for (node, list) in state.nodes().upwards(node) {
             if let Some(element) = state.nodes().key(node).item_name()
                 && let Some(moves) = state.nodes().get(list).moves()
                 && moves.moves(element).is_some()

@@ -1,5 +1,6 @@
 //! Maps, lists and texts that move to other lists and keys.
 
+mod crossings;
 mod random;
 
 use std::collections::BTreeMap;

@@ -107,7 +107,7 @@ impl MapMut<'_> {
     ///
     /// Both paths are JSON pointers that start at this map, and lead through the document as it is before the move.
     /// The last step of `to` is the index that the value will have, `-` for the end of a list, or a key, whose value
-    /// is replaced. If the map or list of that step is missing, it is created.
+    /// is replaced. If the map or list of that step is missing or null, it is created.
     ///
     /// | concurrently, another replica | result |
     /// |---|---|
@@ -189,7 +189,10 @@ impl MapMut<'_> {
 
     /// The container at some keys, or else an empty one in which `last` can be a step.
     fn parent_for(&mut self, keys: &[String], last: &str) -> Option<NodeIdx> {
-        if let Some(path) = self.container_at(keys) {
+        // Null stands for an optional list or map that is absent.
+        let is_null =
+            |path: &Path| path.is_register() && self.0.state().value_of(path) == Some(Scalar::Null.into());
+        if let Some(path) = self.container_at(keys).filter(|path| !is_null(path)) {
             return Some(self.0.at(&path).number());
         }
         let (key, above) = keys.split_last()?;

@@ -3,8 +3,10 @@
 use super::doc::Doc;
 use super::undo::run;
 use crate::change::Origin;
+use crate::rebase::moves::moved_by_others;
 use crate::rebase::{RescuedEdit, unsent_edits};
 use crate::state::State;
+use crate::state::path::Path;
 use crate::undo::ids::IdMap;
 
 /// A prepared rebase: the target document, and the edits to replay on it. [`Doc::rebase`] returns it. Also
@@ -13,11 +15,13 @@ use crate::undo::ids::IdMap;
 pub struct Rescue {
     onto: Doc,
     edits: Vec<RescuedEdit>,
+    /// The homes of the records that others have moved in the meantime.
+    moved: Vec<Path>,
 }
 
 impl Rescue {
     pub(super) fn new(stale: &State, onto: Doc) -> Self {
-        Rescue { edits: unsent_edits(stale, onto.state()), onto }
+        Rescue { edits: unsent_edits(stale, onto.state()), moved: moved_by_others(stale, onto.state()), onto }
     }
 
     /// The edits that the target document lacks, for review.
@@ -76,8 +80,9 @@ impl Rescue {
             self.edits.into_iter().partition(|edit| edit.has_place() && approve(edit));
         let mut ids = IdMap::for_rebase();
         doc.transact_with_inverses(now_ms, Origin::Local("rescue".into()), |tx| {
-            // Records leave first, because other edits may delete or reuse their old places.
-            for home in made.iter().filter_map(RescuedEdit::moved_record) {
+            // Records leave first, because other edits may delete or reuse their places. Those that others have moved
+            // return afterwards, or go back to where they came from, as in a merge.
+            for home in made.iter().filter_map(RescuedEdit::moved_record).chain(&self.moved) {
                 tx.place(home).lift();
             }
             for edit in made {

@@ -10,6 +10,7 @@
 //! | `relocation.rs` | how the records that a shape calls movable are moved there |
 //! | `pointer.rs` | `delete_value`, `move_element` and `hydrate`, and how to reach the map or list that holds a path |
 //! | `excerpt.rs`, `restore.rs` | a copy of a part of a document with its types and marks, and how it is written back |
+//! | `arrangement.rs` | where the containers of such a copy were |
 //! | `formatted.rs` | how to reach the text at a path, and to give it runs with marks |
 //! | `initial.rs`, `twins.rs` | `Doc::initialize`, and how it unites the records of two versions of an app |
 //! | `template.rs` | how content with which several replicas start a key counts once |
@@ -21,6 +22,8 @@
 //! | `text.rs` | `TextMut::set` and `diff_text` |
 //! | `diff.rs`, `long_diff.rs` | the diff of two sequences, and how long ones are divided for it |
 
+#[cfg(feature = "serde")]
+mod arrangement;
 #[cfg(feature = "serde")]
 mod carried;
 #[cfg(feature = "serde")]

@@ -66,7 +66,7 @@ impl ConflictFinder<'_> {
         let (latest_event, _, latest) = moves.first().filter(|_| !losers.is_empty())?;
         let rule = if latest.to == here {
             Rule::Later
-        } else if nodes.reverted_records().contains(&record) {
+        } else if nodes.has_yielded_to_cycle(record) {
             Rule::Circle
         } else {
             Rule::RemovalWins

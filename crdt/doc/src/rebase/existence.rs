@@ -41,6 +41,11 @@ impl Finder<'_> {
             self.stale.has_tombstone(&list, element)
                 && self.onto.place_of(&list, element).is_some_and(|(_, here)| here)
         };
+        if let Some((record, _)) = self.onto.nodes().record_on(path)
+            && self.has_deleted(&self.onto.nodes().path(record))
+        {
+            return true;
+        }
         // A record that is away does not go with the containers that store it.
         let start = match self.stale.nodes().record_on(path) {
             Some((record, _)) if self.stale.nodes().is_deleted_record(record) => return true,

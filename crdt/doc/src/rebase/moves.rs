@@ -30,6 +30,32 @@ impl Finder<'_> {
         }
     }
 
+    /// Finds the records that the stale document has deleted without knowing that they have moved.
+    pub(super) fn deleted_before_moves(&mut self) {
+        for home in moved_by_others(self.stale, self.onto) {
+            let is_recorded = self
+                .stale
+                .nodes()
+                .number_at(&home)
+                .is_some_and(|node| self.stale.nodes().is_deleted_record(node));
+            if !is_recorded
+                && self.has_deleted(&home)
+                && let Some(value) = self.onto.value_of(&home)
+            {
+                self.note(&home, Rescued::Dropped(value), RecordEdit::Delete.of(home.clone()));
+            }
+        }
+    }
+
+    /// Whether the stale document has deleted a container that the target still has.
+    pub(super) fn has_deleted(&self, home: &Path) -> bool {
+        let mut is_removed = false;
+        if !self.stale.shows(home) {
+            self.onto.for_each_event(home, &mut |event| is_removed |= self.stale.version().contains(event));
+        }
+        is_removed
+    }
+
     fn unsent_move(&self, record: NodeIdx, home: Path) -> Option<RescuedEdit> {
         let (stale, onto) = (self.stale, self.onto);
         let (placements, _) = stale.nodes().entry_of(record)?;
@@ -82,6 +108,19 @@ impl Finder<'_> {
             nodes.is_away(node) || nodes.is_live_record(node)
         })
     }
+}
+
+/// The homes of the records that `onto` shows in places of which `stale` knows nothing.
+pub(crate) fn moved_by_others(stale: &State, onto: &State) -> Vec<Path> {
+    let nodes = onto.nodes();
+    let mut homes = Vec::new();
+    for record in nodes.records().into_iter().filter(|record| nodes.is_away(*record)) {
+        let is_unseen = nodes.entry_of(record).is_some_and(|(moves, _)| !is_within(moves, stale.version()));
+        if is_unseen && nodes.shown_in(record).is_some() {
+            homes.push(nodes.path(record));
+        }
+    }
+    homes
 }
 
 impl RescuedEdit {

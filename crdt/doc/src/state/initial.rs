@@ -37,6 +37,9 @@ pub(crate) enum Edit {
     Acknowledge,
     #[cfg(feature = "serde")]
     DeleteCharacter,
+    /// Moves the container that is shown at the path from the element to the same place in its twin, which this is.
+    #[cfg(feature = "serde")]
+    MoveToTwin(Dot),
 }
 
 /// The family of the events with a purpose under a key of the map at `map`.

@@ -309,6 +309,7 @@ fn restore_into(state: &State, path: &Path, is_in_record: bool, all: &mut Vec<In
     if let Some(placeholder) = key.ty.placeholder().filter(|_| key.ty.nests() && key.item_name().is_none())
         && is_in_record
         && state.nodes().has_moves()
+        && !state.view_at(path).is_away()
         && state.view_at(path).has_visible_content()
     {
         all.push(Existence::Keep.at(path.beside(placeholder)));

@@ -1,6 +1,7 @@
 //! [`RecordEdit`]: the inverse of a step of a move to another list or key, or of the deletion of a moved record.
 
 use crdt_core::Dot;
+use crdt_core::context::DotRanges;
 use crdt_core::util::sorted::SortedSet;
 
 use super::ids::IdMap;
@@ -119,6 +120,18 @@ impl Departures {
             departures.retain(|record| !homeless.contains(record));
         }
         Departures(departures)
+    }
+
+    /// The events of the records that leave their homes.
+    pub(super) fn events(&self, state: &State) -> DotRanges {
+        let nodes = state.nodes();
+        let mut events = DotRanges::new();
+        for record in self.0.iter().filter(|record| !nodes.is_away(**record)) {
+            for part in nodes.all_namesakes(*record) {
+                state.for_each_event(&nodes.path(part), &mut |event| events.insert_span(event.into()));
+            }
+        }
+        events
     }
 
     /// Whether removing or restoring what has a name would damage a record that the step does not move.

@@ -2,6 +2,7 @@
 //! them. It leaves those as they are, because their fields belong together.
 
 use crdt_core::Dot;
+use crdt_core::context::DotRanges;
 use crdt_core::util::sorted::SortedSet;
 
 use super::ids::IdMap;
@@ -25,15 +26,20 @@ pub(crate) struct SharedRecords(SortedSet<(Path, Name)>);
 impl SharedRecords {
     /// Finds the records of a step, before any of its inverses has run.
     pub(crate) fn of(step: &[Inverse], direction: Direction, state: &State, ids: &IdMap) -> Self {
-        // A redo has to delete again what its undo has restored for others.
+        let mut shared = SharedRecords::default();
+        let mut departing = DotRanges::new();
+        if state.nodes().has_moves() {
+            let departures = Departures::of(step, state, ids);
+            shared.add_moved(step, &departures, direction, state, ids);
+            if direction == Direction::Redo {
+                departing = departures.events(state);
+            }
+        }
+        // A redo has to delete again what its undo has restored for others. What it moves away first is not in its way.
         let is_of_others = |event| match direction {
             Direction::Undo => ids.is_of_others(event),
-            Direction::Redo => is_foreign(event, ids.authors()),
+            Direction::Redo => is_foreign(event, ids.authors()) && !departing.contains(event),
         };
-        let mut shared = SharedRecords::default();
-        if state.nodes().has_moves() {
-            shared.add_moved(step, direction, state, ids);
-        }
         for_each_removal(step, &mut |inverse| {
             // A tree node keeps its content in the trash, so only the undo of its creation takes something away.
             let is_deliberate = matches!(inverse, Inverse::Stand { node, .. }
@@ -71,8 +77,14 @@ impl SharedRecords {
     }
 
     /// Adds the records that others have moved elsewhere, and those that they have moved something into or out of.
-    fn add_moved(&mut self, step: &[Inverse], direction: Direction, state: &State, ids: &IdMap) {
-        let departures = Departures::of(step, state, ids);
+    fn add_moved(
+        &mut self,
+        step: &[Inverse],
+        departures: &Departures,
+        direction: Direction,
+        state: &State,
+        ids: &IdMap,
+    ) {
         for_each_removal(step, &mut |inverse| {
             let Some(path) = target(inverse, state, ids) else { return };
             let Some((parent, key)) = path.parent() else { return };

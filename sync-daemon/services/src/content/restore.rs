@@ -1,5 +1,4 @@
 //! Restoring an old version of a document by new edits.
-mod moves;
 #[cfg(feature = "gateways")]
 mod yjs;
 
@@ -22,10 +21,7 @@ pub fn restore(doc: &mut AnyDoc, now: u64, old: &AnyDoc) -> Result<(), RestoreEr
     match (doc, old) {
         (AnyDoc::Doc(doc), AnyDoc::Doc(old)) => {
             let Some(excerpt) = old.excerpt("") else { return Ok(()) };
-            let restored = doc.transact(now, |tx| {
-                moves::move_back(tx, old);
-                tx.restore("", &excerpt)
-            });
+            let restored = doc.transact(now, |tx| tx.restore("", &excerpt));
             restored.map_err(|error| RestoreError::Failed(error.to_string()))
         }
         #[cfg(feature = "gateways")]

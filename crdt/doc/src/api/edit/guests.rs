@@ -51,6 +51,20 @@ impl Place<'_> {
         }
     }
 
+    /// Starts a generation of an empty key for the record with an id. Two records that users create under one key then
+    /// have different homes, and can move apart. Those with the same id merge as usual.
+    #[cfg(feature = "serde")]
+    pub(crate) fn dedicate_key(&mut self, key: &str, id: &crate::value::Scalar) {
+        let id = id.to_string();
+        // No other record would be created under this key.
+        if id.trim_matches('"') == key {
+            return;
+        }
+        let (current, greatest) = Generation::current_and_greatest(Some(self.node()), key);
+        let generation = greatest.for_content(0, hash(id.as_bytes())).restoring(current);
+        self.at_key(Key::generation_of(key)).set_generation(generation);
+    }
+
     /// Makes a key of this map ready for derived events, which know nothing of moves. Returns whether they would show.
     #[cfg(feature = "serde")]
     pub(super) fn prepare_derived_key(&mut self, key: &str) -> bool {

@@ -14,7 +14,7 @@ use crate::state::container::Container;
 use crate::state::generation::Generation;
 use crate::state::moves::{Address, Entry, Liveness, Placement, Witness};
 use crate::state::nodes::{Location, NodeIdx, Nodes, Slot};
-use crate::state::path::{Key, Name};
+use crate::state::path::{ContainerType, Key, Name};
 use crate::undo::moves::RecordEdit;
 
 /// Where in a list or map a record goes.
@@ -85,7 +85,13 @@ impl Place<'_> {
         self.undoable(|record| RecordEdit::put_back(record.state(), record.node));
         let record = self.node;
         if !self.nodes().is_away(record) {
-            self.attach();
+            // Whoever has seen a record has seen its id, or its marker in a list. So no deletion around its home needs to
+            // count, and one that knew nothing of the record does not.
+            match self.nodes().witness_of(record) {
+                Witness::Field(_) => self.detach(),
+                Witness::Marker if self.key().item_name().is_some() => self.detach(),
+                witness => self.write_liveness(Liveness::Attached(witness)),
+            }
         }
         self.nodes_mut().set_lifted(record, true);
         self.settle_links();
@@ -141,10 +147,6 @@ impl Place<'_> {
         self.write_liveness(Liveness::Detached(Witness::None));
         self.nodes_mut().set_lifted(record, true);
         self.settle_links();
-    }
-
-    fn attach(&mut self) {
-        self.write_liveness(Liveness::Attached(self.nodes().witness_of(self.node)));
     }
 
     /// Says that this record exists as it is now, whatever has become of its home.
@@ -223,7 +225,17 @@ impl Place<'_> {
             }
             Destination::Ready(name) => Some(Slot { parent, name: name.clone() }),
         };
-        let before = self.at_node(record).resolved_slot().filter(|before| Some(before) != ready.as_ref());
+        let mut before = self.at_node(record).resolved_slot();
+        let mut stamp = self.stamp;
+        // Reordering a list only amends the move that brought the record there. So it keeps the place to fall back to,
+        // and does not win over a later move to another list.
+        if self.is(ContainerType::List)
+            && before.as_ref().is_some_and(|before| before.parent == parent)
+            && let Some((earlier, origin)) = self.nodes().arrival_of(record)
+        {
+            (stamp, before) = (earlier, origin);
+        }
+        before.take_if(|before| Some(&*before) == ready.as_ref());
         self.at_node(record).release_slots(&[before.as_ref(), ready.as_ref()]);
 
         // Releasing slots may have shifted the positions in this list.
@@ -235,18 +247,19 @@ impl Place<'_> {
         // The move precedes its placeholder, so that a delta cannot be split between them.
         let placeholder = self.state().next_event(2);
         let to = ready.unwrap_or(Slot { parent, name: Name::Item(placeholder) });
-        self.at_node(record).write_placement(&to, before.as_ref());
+        Place { stamp, ..self.at_node(record) }.write_placement(&to, before.as_ref());
         if let Some(spot) = spot {
             self.touch_list(once(placeholder));
             self.here().into_text().put_placeholder(spot);
         }
         if to == self.nodes().home_of(record) {
-            // It is an ordinary container again, which needs its placeholder and goes with those around it.
+            // It needs its placeholder again, and a witness that the next deletion removes. It is not attached, because
+            // a concurrent move to the same key ends its home.
             let mut record = self.at_node(record);
             if record.key().item_name().is_none() && !record.view().has_visible_content() {
                 record.keep();
             }
-            record.attach();
+            record.detach();
         }
         self.at_node(record).release();
     }

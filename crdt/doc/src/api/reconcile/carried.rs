@@ -81,7 +81,7 @@ impl Carried {
         {
             found.extend(fields.iter().filter_map(|(key, old)| {
                 let keys = [&keys[..], std::slice::from_ref(key)].concat();
-                Some(Carried { keys, old: Excerpt(old.clone()), new: entries.get(key)?.clone() })
+                Some(Carried { keys, old: Excerpt::of(old.clone()), new: entries.get(key)?.clone() })
             }));
         }
         for (key, child) in children {

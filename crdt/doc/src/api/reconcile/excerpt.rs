@@ -4,6 +4,7 @@ use crdt_core::Dot;
 use crdt_core::tree::NodeId;
 use crdt_core::util::sorted::SortedMap;
 
+use super::arrangement::Arrangement;
 use crate::pointer::keys_of;
 use crate::read::tree::TreeView;
 use crate::state::State;
@@ -25,15 +26,25 @@ use crate::value::{Scalar, Value};
 /// # Ok::<(), crdt::doc::ValueError>(())
 /// ```
 #[derive(Clone, Debug)]
-pub struct Excerpt(pub(super) Part);
+pub struct Excerpt(pub(super) Part, pub(super) Arrangement);
 
 impl Excerpt {
     pub(crate) fn new(state: &State, pointer: &str) -> Option<Excerpt> {
-        Excerpt::below(state, Path::default(), &keys_of(pointer))
+        let path = Excerpt::path_below(state, Path::default(), &keys_of(pointer))?;
+        Some(Excerpt(Part::at(state, &path), Arrangement::of(state, path)))
+    }
+
+    /// An excerpt that is only ever restored as a copy.
+    pub(super) fn of(part: Part) -> Excerpt {
+        Excerpt(part, Arrangement::default())
     }
 
     /// The content that some keys lead to from the map at `path`.
-    pub(super) fn below(state: &State, mut path: Path, keys: &[String]) -> Option<Excerpt> {
+    pub(super) fn below(state: &State, path: Path, keys: &[String]) -> Option<Excerpt> {
+        Some(Excerpt::of(Part::at(state, &Excerpt::path_below(state, path, keys)?)))
+    }
+
+    fn path_below(state: &State, mut path: Path, keys: &[String]) -> Option<Path> {
         for key in keys {
             let name = match path.parent().map_or(ContainerType::Map, |(_, key)| key.ty) {
                 ContainerType::Map => Name::from(key.as_str()),
@@ -42,7 +53,7 @@ impl Excerpt {
             };
             path = state.shown_path(&path, &name)?;
         }
-        Some(Excerpt(Part::at(state, &path)))
+        Some(path)
     }
 }
 

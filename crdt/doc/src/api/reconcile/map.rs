@@ -61,6 +61,9 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, within: Withi
     map.delete(key);
     match new {
         Node::Map(entries, absent, _) if !entries.is_empty() => {
+            if let Some((_, id)) = id_of(new).filter(|_| map.0.state().nodes().has_moves()) {
+                map.0.dedicate_key(key, id);
+            }
             // Other apps may read a JSON object with an id as a struct.
             let is_struct = id_of(new).is_some() || matches!(absent, Absent::Keep { .. });
             if is_struct && !within.is_struct {

@@ -51,9 +51,20 @@ impl MapMut<'_> {
     /// ```
     pub fn restore(&mut self, path: &str, excerpt: &Excerpt) -> Result<(), ValueError> {
         self.0.state().check()?;
-        let (keys, then) = (keys_of(path), &excerpt.0);
+        let (mut keys, then) = (keys_of(path), &excerpt.0);
         let depth = self.0.depth() + keys.len();
         let fits = |is_element| depth + then.height(is_element) <= Doc::MAX_DEPTH;
+        if self.0.state().nodes().has_moves()
+            && fits(true)
+            && let Some(top) = self.container_at(&keys)
+        {
+            excerpt.1.restore(&mut self.0, &top);
+            // A record may have left a list on the way there.
+            if let Some(pointer) = self.0.state().pointer(&top) {
+                let all = keys_of(&pointer);
+                keys = all[all.len().saturating_sub(keys.len())..].to_vec();
+            }
+        }
         let mut is_written = false;
         match then {
             Part::Map(_) if keys.is_empty() && !fits(false) => {}

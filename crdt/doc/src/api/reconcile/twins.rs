@@ -13,7 +13,7 @@ use crate::api::edit::MapMut;
 use crate::derived::{Family, Purpose};
 use crate::state::State;
 use crate::state::container::Container;
-use crate::state::initial::{InitialContent, Withdrawal};
+use crate::state::initial::{Edit, InitialContent, Withdrawal};
 use crate::state::path::{ContainerType, Key, Name, Path};
 
 /// The copies that the list under a key lacks, and the withdrawals of what they supersede.
@@ -27,6 +27,7 @@ pub(super) fn copies(
     let list = map.child(Key::new(key, ContainerType::List));
     let record = |element| list.child(Key::item(element, ContainerType::Map));
     for twins in known.twins(map, key) {
+        copier.move_records(&record(twins.yielding), twins.yielding, twins.staying);
         copier.copy_map(&record(twins.yielding), &record(twins.staying));
     }
     (copier.copies, copier.superseded)
@@ -40,9 +41,38 @@ struct Copier<'a> {
 }
 
 impl Copier<'_> {
+    /// In a document with moves, the records of users move to the twin, so that they stay the same records.
+    fn move_records(&mut self, parent: &Path, yielding: Dot, staying: Dot) {
+        let keys = if parent.is_list() {
+            let elements = self.state.elements(parent).into_iter();
+            elements.filter_map(|element| self.state.shown(parent, &Name::Item(element))).collect()
+        } else {
+            self.state.keys_below(parent)
+        };
+        for key in keys {
+            let path = parent.child(key.clone());
+            if self.is_moved(parent, &key.name) {
+                self.superseded.push(Withdrawal { path, edit: Edit::MoveToTwin(staying), event: yielding });
+            } else if !parent.is_list() && matches!(key.ty, ContainerType::Map | ContainerType::List) {
+                self.move_records(&path, yielding, staying);
+            }
+        }
+    }
+
+    fn is_moved(&self, parent: &Path, name: &Name) -> bool {
+        let is_record_of_user =
+            |element: &Dot| is_user(element.replica) && self.state.container_kind(parent, *element).is_some();
+        self.state.has_guest(parent, name)
+            || self.state.nodes().has_moves()
+                && matches!(name, Name::Item(element) if is_record_of_user(element))
+    }
+
     fn copy_map(&mut self, from: &Path, to: &Path) {
         for child in self.state.keys_below(from) {
             let Some(key) = child.name.as_str() else { continue };
+            if self.is_moved(from, &self.state.current_name(from, key)) {
+                continue;
+            }
             if child.ty == ContainerType::Map {
                 self.copy_map(&from.child(child.clone()), &to.child(child.clone()));
             } else {
@@ -110,6 +140,7 @@ impl Copier<'_> {
         let mut part = Part::named(self.state, map, &Name::from(key))?;
         if let Part::List(elements) = &mut part {
             let is_edit = |event: Dot| is_user(event.replica);
+            elements.retain(|(id, _)| !self.is_moved(source, &Name::Item(*id)));
             elements.retain(|(id, _)| self.state.any_event_under(source, &Name::Item(*id), &is_edit));
         }
         Some(part)

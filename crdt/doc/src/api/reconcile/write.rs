@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{Shape, list, map, relocation};
 use crate::api::doc::Doc;
-use crate::api::edit::{ListMut, MapMut, TreeMut};
+use crate::api::edit::{ListMut, MapMut, Place, TreeMut};
 use crate::convert::node::{Absent, ListKind, MapKind, Node};
 use crate::convert::serialize::to_node;
 use crate::convert::{ValueError, ValueErrorKind};
@@ -182,11 +182,7 @@ struct Write<'a> {
 impl Write<'_> {
     fn in_map(self, map: &mut MapMut<'_>, keys: &[String]) -> Result<(), ValueError> {
         map.0.state().check()?;
-        let last_event = self.shape.has_movables().then(|| map.0.state().next_event(0));
         let result = self.in_intact_map(map, keys);
-        if last_event.is_some_and(|last| last != map.0.state().next_event(0)) {
-            map.enable_moves();
-        }
         map.0.state().check()?;
         result
     }
@@ -204,11 +200,22 @@ impl Write<'_> {
         result.map_err(|error| error.under(key))
     }
 
+    /// Enables moves if the shape asks for them, unless the write turns out to change nothing. All checks precede this.
+    fn enable_moves(&self, place: &mut Place<'_>, old: &dyn Fn(&Place<'_>) -> Option<Value>) {
+        let is_needed = self.shape.has_movables() && !place.state().nodes().has_moves();
+        if is_needed
+            && (self.mode != Mode::Reconcile || !old(place).is_some_and(|old| self.node.matches(&old)))
+        {
+            place.enable_moves();
+        }
+    }
+
     fn whole_map(self, map: &mut MapMut<'_>) -> Result<(), ValueError> {
         let Node::Map(entries, absent, _) = &self.node else { return Err(ValueErrorKind::NotAMap.into()) };
         let (state, path) = (map.0.state(), map.0.path());
         self.node.check_depth(map.0.depth())?;
         let old = if path.depth() == 0 { Some(state.value()) } else { state.value_of(&path) };
+        self.enable_moves(&mut map.0, &|_| old.clone());
         let is_replaced = old.as_ref().is_some_and(|old| !self.node.matches(old) && self.node.replaces(old));
         let old = if let Some(Value::Map(old)) = old { old } else { BTreeMap::new() };
         if self.mode == Mode::Reconcile && !is_replaced {
@@ -233,6 +240,7 @@ impl Write<'_> {
         if missing.last().is_some_and(|last| last == APPEND) {
             self.shape.check_element(&self.node).map_err(|error| error.under_all(missing))?;
         }
+        self.enable_moves(&mut map.0, &|map| map.view().entry_value(key));
         self.checked_entry(map, key, missing);
         Ok(())
     }
@@ -279,6 +287,9 @@ impl Write<'_> {
         let new = &self.node;
         new.check_depth(list.0.depth() + 1)?;
         self.shape.check_element(new)?;
+        self.enable_moves(&mut list.0, &|list| {
+            Some(list.view().element_value(list.view().element_at(index)?))
+        });
         if let Some(element) = list.element(index).filter(|_| self.mode != Mode::Insert) {
             let (old, ty) =
                 (list.0.state().element_value(&list.0.path(), element), list::element_type(list, element));

@@ -301,7 +301,8 @@ impl Nodes {
         let list = self.get(node.parent);
         let is_moved = |element: Dot| list.moves().is_some_and(|moves| moves.moves(element).is_some());
         let has_content = || !list.types_of(&node.key.name).without(ContainerType::Deleted).is_empty();
-        let hides_element = node.key.item_name().is_some_and(is_moved) && has_content();
+        // An undo may restore a record that has moved out of the element, and is stored in it.
+        let hides_element = node.key.item_name().is_some_and(is_moved) && (self.has_moves() || has_content());
         !hides_element && node.own_container().is_some_and(|container| container.is_within(stable))
     }
 

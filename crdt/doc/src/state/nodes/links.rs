@@ -59,7 +59,8 @@ struct Record {
     /// The slots that it may take, best first.
     choices: Vec<Choice>,
     liveness: Vec<Liveness>,
-    /// The index of the choice that it has taken. Past the end, that is its home.
+    /// The index of the choice that it has taken. The choices count a second time for their vacant keys, and past those
+    /// comes its home.
     chosen: usize,
     /// The location that the replicated state gives it.
     resolved: Location,
@@ -83,7 +84,7 @@ pub(super) struct Links {
     reserved: NameIndex,
     /// The records by the names that they watch. A key stands for all its generations.
     watchers: NameIndex,
-    /// The records of which a move is ignored, because it would close a cycle.
+    /// The records that have yielded to a cycle or taken a vacant key, which any other move may change.
     reverted: SortedSet<NodeIdx>,
     /// The records that the open transaction has taken out of their places, in order to put them somewhere else.
     lifted: SortedSet<NodeIdx>,

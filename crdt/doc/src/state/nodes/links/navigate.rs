@@ -1,6 +1,6 @@
 //! Goes up and down a document as it is shown, which differs from how it is stored wherever a record is away.
 
-use crdt_core::Dot;
+use crdt_core::{Dot, Hlc};
 
 use super::{Location, Record, Slot};
 use crate::state::generation::Generation;
@@ -37,9 +37,16 @@ impl Nodes {
         self.links.iter().flat_map(|links| links.records.keys().copied()).collect()
     }
 
-    /// The records of which a move is ignored, because it would close a cycle.
+    /// The records whose places depend on the moves of others, such as those that would close a cycle.
     pub(crate) fn reverted_records(&self) -> Vec<NodeIdx> {
         self.links.iter().flat_map(|links| links.reverted.iter().copied()).collect()
+    }
+
+    /// Whether the latest move of a record is ignored, although its destination exists.
+    pub(crate) fn has_yielded_to_cycle(&self, node: NodeIdx) -> bool {
+        let first =
+            self.record(node).filter(|record| record.chosen > 0).and_then(|record| record.choices.first());
+        self.is_live_record(node) && first.is_some_and(|choice| self.is_usable(node, &choice.slot))
     }
 
     pub(crate) fn is_record(&self, node: NodeIdx) -> bool {
@@ -98,6 +105,15 @@ impl Nodes {
                 Some(home)
             }
         }
+    }
+
+    /// The stamp of the move that has brought a record to its slot, and the slot that it left unless that was its home.
+    pub(crate) fn arrival_of(&self, node: NodeIdx) -> Option<(Hlc, Option<Slot>)> {
+        let record = self.record(node)?;
+        let [destination, origin] = record.choices.get(record.chosen..)?.first_chunk()?;
+        let (is_destination, stamp, _) = destination.rank;
+        let origin = Some(origin.slot.clone()).filter(|slot| *slot != self.home_of(node));
+        is_destination.then_some((stamp, origin))
     }
 
     /// The slots other than its home that a record may take.

@@ -68,7 +68,7 @@ impl<'a> Probe<'a> {
         self.see(home.parent, &home.key.name);
         match witness {
             Witness::None => true,
-            Witness::Content => home.has_dots(),
+            Witness::Content => home.has_dots() || home.key.ty.placeholder().is_some_and(has_beside),
             Witness::Marker if home.key.item_name().is_some() => has_beside(ContainerType::Present),
             Witness::Marker if home.key.is_text() => parent.has_empty_string(&home.key.name),
             Witness::Marker => home.key.ty.placeholder().is_some_and(has_beside),
@@ -111,6 +111,19 @@ impl<'a> Probe<'a> {
         let has_returned =
             !types.is_empty() && parent.moves().is_some_and(|list| list.moves(*element).is_some());
         (has_first_content || has_returned) && !types.contains(ContainerType::Deleted)
+    }
+
+    /// The current generation of the key of a slot, if that was started for a record which has gone elsewhere.
+    pub(super) fn vacant_key(&mut self, old: &Slot) -> Option<Slot> {
+        let map = self.table.get(old.parent);
+        let slot = Slot { parent: old.parent, name: View::of(map).current_name(old.name.as_str()?) };
+        let is_destination =
+            |record| self.links.records[&record].choices.first().is_some_and(|first| first.slot == slot);
+        let is_vacant = slot != *old
+            && slot.name.generation().is_replacement()
+            && map.types_of(&slot.name).is_empty()
+            && !self.links.reserved.at(slot.parent, &slot.name).any(is_destination);
+        (is_vacant && self.is_undeleted(slot.parent)).then_some(slot)
     }
 
     /// Whether a record would be visible in a slot, which may be its home.
@@ -157,6 +170,11 @@ impl Nodes {
         self.probe().is_some_and(|mut probe| probe.is_usable(record, slot))
     }
 
+    /// Whether neither a container nor one around it has been deleted.
+    pub(super) fn is_undeleted(&self, node: NodeIdx) -> bool {
+        self.probe().is_some_and(|mut probe| probe.is_undeleted(node))
+    }
+
     /// The best witness that a container has now.
     pub(crate) fn witness_of(&self, node: NodeIdx) -> Witness {
         let Some(mut probe) = self.probe() else { return Witness::None };
@@ -165,7 +183,8 @@ impl Nodes {
         if self.key(node).item_name().is_some() {
             candidates.push(Witness::Marker);
         }
-        for field in ID_FIELDS {
+        // A field `key` may also be a setting, which users remove.
+        for field in ID_FIELDS.into_iter().filter(|field| *field != "key") {
             let name = self.view(node).current_name(field);
             candidates.push(Witness::Field(Key::new(name, ContainerType::Register)));
         }

@@ -14,7 +14,7 @@ use crate::state::nodes::{NodeIdx, Table};
 const TOO_DEEP: usize = Reader::MAX_DEPTH + 1;
 
 impl Links {
-    /// Resolves the dirty records, and returns all whose location or depth may have changed.
+    /// Resolves the dirty records, and returns all whose location may have changed.
     pub(super) fn resolve(&mut self, table: &Table) -> SortedSet<NodeIdx> {
         let mut affected = std::mem::take(&mut self.dirty);
         // Any move may have broken the cycle for which another one was reverted.
@@ -51,13 +51,30 @@ impl Links {
         let record = &self.records[&node];
         let home = table.slot_of(node);
         let mut probe = Probe::new(table, self);
-        let mut chosen = if probe.exists(node) { first } else { record.choices.len() };
-        while record.choices.get(chosen).is_some_and(|choice| !probe.is_usable(node, &choice.slot)) {
+        let count = record.choices.len();
+        let mut found = None;
+        let mut chosen = if probe.exists(node) { first } else { 2 * count };
+        while chosen < 2 * count {
+            let slot = &record.choices[chosen % count].slot;
+            // Two users who exchange records can each reuse a key of one record, and leave another key vacant.
+            found = if chosen < count {
+                probe.is_usable(node, slot).then(|| slot.clone())
+            } else {
+                probe.vacant_key(slot)
+            };
+            if found.is_some() {
+                break;
+            }
             chosen += 1;
+            // Its home is better than the key of another.
+            if chosen == count && probe.is_usable(node, &home) {
+                chosen = 2 * count;
+            }
         }
-        let resolved = match record.choices.get(chosen) {
+        let takes_vacant_key = found.is_some() && chosen >= count;
+        let resolved = match found {
             _ if record.is_deleted() => Location::Nowhere,
-            Some(choice) if choice.slot != home => Location::Slot(choice.slot.clone()),
+            Some(slot) if slot != home => Location::Slot(slot),
             _ => Location::Home,
         };
         if resolved == Location::Home {
@@ -68,6 +85,9 @@ impl Links {
 
         for slot in &seen {
             self.watchers.set(slot.parent, &slot.name, node, true);
+        }
+        if takes_vacant_key {
+            self.reverted.insert(node);
         }
         let record = self.record_mut(node);
         record.chosen = chosen;
@@ -114,10 +134,14 @@ impl Links {
                 continue;
             };
             let mut probe = Probe::new(table, self);
-            let mut others = record.choices[record.chosen + 1..].iter();
+            let mut others = record.choices.iter().skip(record.chosen + 1);
             let can_leave = others.any(|choice| probe.is_usable(*node, &choice.slot))
                 || probe.is_usable(*node, &table.slot_of(*node));
-            loser = loser.max(Some((can_leave, record.choices[record.chosen].rank, *node)));
+            loser = loser.max(Some((
+                can_leave,
+                record.choices[record.chosen % record.choices.len()].rank,
+                *node,
+            )));
 
             // If that answer changes, another record may be the loser.
             for slot in probe.into_seen() {
@@ -130,7 +154,7 @@ impl Links {
         loser.map(|(.., node)| node)
     }
 
-    /// Updates the depths of some records, and adds the records inside those whose depth has changed.
+    /// Updates the depths of some records and of those inside them, and adds the records that cross the limit.
     fn update_depths(&mut self, table: &Table, affected: &mut SortedSet<NodeIdx>) {
         let mut pending: Vec<NodeIdx> = affected.iter().copied().collect();
         while let Some(node) = pending.pop() {
@@ -138,8 +162,11 @@ impl Links {
             if depth < TOO_DEEP {
                 self.greatest_depth = self.greatest_depth.max(depth);
             }
-            if std::mem::replace(&mut self.record_mut(node).depth, depth) != depth {
+            let old_depth = std::mem::replace(&mut self.record_mut(node).depth, depth);
+            if (old_depth == TOO_DEEP) != (depth == TOO_DEEP) {
                 affected.insert(node);
+            }
+            if old_depth != depth {
                 let home = table.slot_of(node);
                 pending.extend(self.watchers.at(home.parent, &home.name.without_generation()));
             }

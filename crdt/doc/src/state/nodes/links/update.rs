@@ -2,6 +2,7 @@
 
 use crdt_core::context::DotRanges;
 use crdt_core::dots::{Cx, DotStore, is_within};
+use crdt_core::util::sorted::SortedSet;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::{Choice, Links, Location, Record, Slot};
@@ -9,7 +10,7 @@ use crate::derived::hash;
 use crate::state::container::Container;
 use crate::state::list::List;
 use crate::state::moves::{Address, Entry, Moves, Placement};
-use crate::state::nodes::{NodeIdx, Nodes};
+use crate::state::nodes::{Bounds, NodeIdx, Nodes};
 use crate::state::path::{ContainerType, Key, Name};
 
 /// Is called with each record that has been resolved again and its new location, while it is still shown at the old one.
@@ -54,7 +55,19 @@ impl Nodes {
 
     /// Drops the entries of the records whose deletion is stable, and has left nothing that would show at their homes.
     pub(in crate::state::nodes) fn expire_entries(&mut self, stable: &VersionVector, cx: &mut Cx) {
+        // Only the entry of a deleted record says that the slots inside it are unusable.
+        let mut around_slots = SortedSet::default();
+        for record in self.links.iter().flat_map(|links| links.records.values()) {
+            for Choice { slot, .. } in &record.choices {
+                for (node, _) in self.table.upwards(slot.parent) {
+                    around_slots.insert(node);
+                }
+            }
+        }
         for record in self.records() {
+            if around_slots.contains(&record) {
+                continue;
+            }
             let is_settled = self
                 .entry_of(record)
                 .is_some_and(|(placements, liveness)| placements.is_bottom() && is_within(liveness, stable));
@@ -108,7 +121,16 @@ impl Nodes {
             return;
         }
         for (node, parent) in self.table.upwards(changed) {
-            links.wake(parent, &self.table.node(node).key.name);
+            let Key { name, ty } = &self.table.node(node).key;
+            if matches!(ty, ContainerType::EmptyList | ContainerType::EmptyMap) {
+                // A placeholder matters only as the witness of its own container, and not to all that is inside that.
+                let mut named = self.table.get(parent).children_in(Bounds::Named(name));
+                if named.any(|other| links.records.contains_key(&other.number)) {
+                    links.wake(parent, name);
+                }
+            } else {
+                links.wake(parent, name);
+            }
             let filled_siblings =
                 self.table.branch(parent).filled - u32::from(self.table.node(node).has_dots());
             if !has_flipped || filled_siblings > 0 {
@@ -191,12 +213,15 @@ impl Nodes {
 
         let liveness: Vec<_> = liveness.candidates().map(|(.., liveness)| liveness.clone()).collect();
         let stored_at = self.table.slot_of(node);
+        let was_undeleted = self.is_undeleted(node);
         let links = self.links_mut();
         let record = links.record_mut(node);
         record.choices = choices;
-        if record.liveness != liveness {
-            record.liveness = liveness;
-            // The slots and homes inside a record depend on whether it exists.
+        let old_liveness = std::mem::replace(&mut record.liveness, liveness);
+        // The slots and homes inside a record depend on whether it exists. Its first move leaves that as it was, and they
+        // go on watching the way to its home.
+        let is_first_move = old_liveness.is_empty() && was_undeleted && !record.is_deleted();
+        if old_liveness != record.liveness && !is_first_move {
             links.wake(stored_at.parent, &stored_at.name);
         }
         links.dirty.insert(node);
@@ -245,6 +270,10 @@ impl Nodes {
             return;
         }
         self.links_mut().reserved.set(slot.parent, &slot.name, node, is_reserved);
+        if slot.name.as_str().is_some() {
+            // The key may be vacant for another record now, or no longer be.
+            self.links_mut().wake(slot.parent, &slot.name);
+        }
         self.maybe_vacant.push(slot.parent);
         self.table.note_maybe_visible(slot.parent);
         self.update_placeholder(node, slot);
