@@ -3,6 +3,7 @@
 //! The records are lifted out first, and the rest is reconciled without them. Each is then put into its new place, and
 //! reconciled there in the same way.
 
+mod likeness;
 mod search;
 
 use crdt_core::util::sort::LeanSort;

@@ -10,8 +10,12 @@ use crdt_core::util::sorted::SortedMap;
 use super::super::Shape;
 use super::super::identity::{Identity, hash};
 use super::super::matching::{self, Sources};
+use super::likeness::Likeness;
 use crate::convert::node::{ListKind, MapKind, Node};
 use crate::value::Value;
+
+/// How many parts with one fingerprint are compared. It keeps the search fast among many equal values.
+const MAX_CANDIDATES: usize = 16;
 
 /// Parts of the two values are known by their addresses.
 fn address<T>(part: &T) -> usize {
@@ -73,6 +77,36 @@ impl<'a, T> Part<'a, T> {
         keys.push(key.to_owned());
         Part { value, keys, is_loose, is_entry: true }
     }
+
+    /// Its key, if it is in a map.
+    fn key(&self) -> Option<&String> {
+        self.keys.last().filter(|_| self.is_entry)
+    }
+
+    fn duplicate(&self) -> Self {
+        Part { keys: self.keys.clone(), ..*self }
+    }
+}
+
+impl Part<'_, Node> {
+    /// The parts in whose place a record could arrive.
+    fn children(&self) -> Vec<Self> {
+        let is_loose = holds_loosely(self.value);
+        match self.value {
+            _ if is_opaque(self.value) => Vec::new(),
+            Node::Scalar(..) => Vec::new(),
+            Node::List(items, _) => {
+                items.iter().enumerate().map(|(index, item)| self.element(index, item, is_loose)).collect()
+            }
+            Node::Map(entries, ..) => {
+                entries.iter().map(|(key, entry)| self.entry(key, entry, is_loose)).collect()
+            }
+        }
+    }
+
+    fn likeness_to(&self, old: &Part<'_, Value>) -> Option<Likeness> {
+        Likeness::of(old.value, self.value, old.key() == self.key())
+    }
 }
 
 pub(super) struct Search<'a> {
@@ -85,6 +119,8 @@ pub(super) struct Search<'a> {
     by_fingerprint: SortedMap<u64, Vec<usize>>,
     /// The parts that reconciling would create, and for which no source has been found yet.
     added: Vec<Part<'a, Node>>,
+    /// The added parts and all inside them, by fingerprint.
+    claims: SortedMap<u64, Vec<Part<'a, Node>>>,
 }
 
 impl<'a> Search<'a> {
@@ -97,6 +133,7 @@ impl<'a> Search<'a> {
             gone: Vec::new(),
             by_fingerprint: SortedMap::new(),
             added: Vec::new(),
+            claims: SortedMap::new(),
         };
         search.compare(Part::root(old), Part::root(new));
         search.match_records();
@@ -176,18 +213,20 @@ impl<'a> Search<'a> {
         fields.find_map(|field| self.identity.id(record, field))
     }
 
-    /// What a record is recognized by, best first: its id, or else its content or its key.
+    /// What a record is recognized by, best first: its id, or else its content and its key, or one of these.
     fn fingerprints<T>(&self, part: &Part<'_, T>, value: &Value) -> Vec<u64> {
         let id = self.id_of(part, value);
         let may_be_container = value.as_scalar().is_none() || value.as_str().is_some();
         if !part.is_loose || !may_be_container || !self.shape.is_movable(&part.keys, id.is_some()) {
             return Vec::new();
         }
-        let key = part.keys.last().filter(|_| part.is_entry && value.as_map().is_some());
-        match id {
-            Some(id) => vec![hash(("id", id))],
-            None => [self.identity.hash(value)].into_iter().chain(key.map(hash)).collect(),
+        if let Some(id) = id {
+            return vec![hash(("id", id))];
         }
+        let content = self.identity.hash(value);
+        let mut fingerprints = vec![hash((content, part.key())), content];
+        fingerprints.extend(part.key().filter(|_| value.as_map().is_some()).map(hash));
+        fingerprints
     }
 
     /// Offers a deleted part, and all inside it, as sources. Outer ones come first.
@@ -210,38 +249,65 @@ impl<'a> Search<'a> {
 
     /// Finds the sources of the added parts, from the outside in.
     fn match_records(&mut self) {
+        if self.by_fingerprint.is_empty() {
+            return;
+        }
+        for index in 0..self.added.len() {
+            self.add_claims(&self.added[index].duplicate());
+        }
         let mut next = 0;
-        while let Some(Part { value, keys, is_loose, is_entry }) = self.added.get_mut(next) {
-            let new =
-                Part { value: *value, keys: std::mem::take(keys), is_loose: *is_loose, is_entry: *is_entry };
+        while let Some(new) = self.added.get(next).map(Part::duplicate) {
             next += 1;
-            if self.by_fingerprint.is_empty() {
-                return;
-            }
             match self.source_of(&new) {
                 Some(source) => self.add_move(source, new),
-                None => self.add_children(&new),
+                None => self.added.extend(new.children()),
             }
         }
     }
 
+    fn add_claims(&mut self, part: &Part<'a, Node>) {
+        for fingerprint in self.fingerprints(part, &part.value.to_value()) {
+            self.claims.entry(fingerprint).or_default().push(part.duplicate());
+        }
+        for child in part.children() {
+            self.add_claims(&child);
+        }
+    }
+
+    /// The deleted part that is most like an added one, and that no other added part is more like.
     fn source_of(&self, new: &Part<'a, Node>) -> Option<usize> {
+        let is_free = |index: &&usize| {
+            let old = &self.gone[**index];
+            old.is_loose && self.found.move_from(old.value).is_none()
+        };
         for fingerprint in self.fingerprints(new, &new.value.to_value()) {
-            for index in self.by_fingerprint.get(&fingerprint).into_iter().flatten() {
+            let candidates = self.by_fingerprint.get(&fingerprint).into_iter().flatten();
+            let mut source = None;
+            let mut best = None;
+            for index in candidates.filter(is_free).take(MAX_CANDIDATES) {
                 let old = &self.gone[*index];
-                if old.is_loose
-                    && self.found.move_from(old.value).is_none()
-                    && is_same_type(old.value, new.value)
-                {
-                    return Some(*index);
+                let likeness = new.likeness_to(old);
+                if likeness > best && likeness >= self.best_claim(fingerprint, old) {
+                    source = Some(*index);
+                    best = likeness;
                 }
+            }
+            if source.is_some() {
+                return source;
             }
         }
         None
     }
 
+    /// The greatest likeness of a deleted part to an added one that has no source yet.
+    fn best_claim(&self, fingerprint: u64, old: &Part<'a, Value>) -> Option<Likeness> {
+        let claims = self.claims.get(&fingerprint)?.iter().take(MAX_CANDIDATES);
+        let open = claims.filter(|new| self.found.move_to(new.value).is_none());
+        open.filter_map(|new| new.likeness_to(old)).max()
+    }
+
     fn add_move(&mut self, source: usize, new: Part<'a, Node>) {
-        let old = Part { keys: self.gone[source].keys.clone(), ..self.gone[source] };
+        let old = self.gone[source].duplicate();
         let number = self.found.sources.len();
         self.found.sources.push(old.keys.clone());
         self.found.moves.insert(address(old.value), number);
@@ -252,21 +318,6 @@ impl<'a> Search<'a> {
             inner.is_loose = false;
         }
         self.compare(old, new);
-    }
-
-    fn add_children(&mut self, new: &Part<'a, Node>) {
-        let is_loose = holds_loosely(new.value);
-        match new.value {
-            _ if is_opaque(new.value) => {}
-            Node::Scalar(..) => {}
-            Node::List(items, _) => {
-                self.added
-                    .extend(items.iter().enumerate().map(|(index, item)| new.element(index, item, is_loose)));
-            }
-            Node::Map(entries, ..) => {
-                self.added.extend(entries.iter().map(|(key, entry)| new.entry(key, entry, is_loose)));
-            }
-        }
     }
 }
 
@@ -281,16 +332,4 @@ fn is_opaque(node: &Node) -> bool {
 
 fn holds_loosely(node: &Node) -> bool {
     !matches!(node, Node::List(_, ListKind::Tuple) | Node::Map(_, _, MapKind::Variant))
-}
-
-/// A column and a card may have the same id, so most fields of the one with fewer have to be in the other.
-fn is_same_type(old: &Value, new: &Node) -> bool {
-    match (old, new) {
-        _ if new.matches(old) => true,
-        (Value::Map(before), Node::Map(after, ..)) if !new.replaces(old) => {
-            let shared = after.keys().filter(|key| before.contains_key(*key)).count();
-            4 * shared >= 3 * before.len().min(after.len())
-        }
-        _ => false,
-    }
 }
