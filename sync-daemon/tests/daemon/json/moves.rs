@@ -80,6 +80,22 @@ fn typing_follows_what_a_json_patch_moves() {
 }
 
 #[test]
+fn typing_follows_a_card_that_one_patch_moves_and_replaces() {
+    let replace =
+        |path, rank| json!({"op": "replace", "path": path, "value": {"id": 1, "body": "milk", "rank": rank}});
+    let rank = json!({"op": "replace", "path": "/done/0/rank", "value": 2});
+    for operations in [
+        json!([moving("/todo/0", "/done/-"), replace("/done/0", 2)]),
+        json!([replace("/todo/0", 2), moving("/todo/0", "/done/-")]),
+        json!([replace("/todo/0", 1), moving("/todo/0", "/done/-"), rank]),
+    ] {
+        let edit = |doc: &mut AnyDoc| patch(doc, operations.clone()).unwrap();
+        let merged = while_typing(&mut with_moves(board()), "/todo/0/body", edit);
+        assert_eq!(merged["done"], json!([{"id": 1, "body": "oat milk", "rank": 2}]), "{operations}");
+    }
+}
+
+#[test]
 fn the_destination_is_resolved_after_the_removal() {
     let mut doc = with_moves(json!({"list": [card("milk"), ["a"], ["b"]]}));
     let edit = |doc: &mut AnyDoc| patch(doc, json!([moving("/list/0", "/list/1/0")])).unwrap();

@@ -65,7 +65,7 @@ fn set_texts(target: &mut dyn Target, path: &Pointer, value: &NewValue) -> Resul
 struct Writer<'a> {
     target: &'a mut dyn Target,
     options: &'a JsonOptions,
-    /// The values of the outermost drafts without an origin, by their paths.
+    /// The values of the outermost drafts with new content, by their paths.
     new_values: SortedMap<PointerBuf, NewValue>,
     /// The origins of the values that go to another list or key without being copied.
     moved: SortedSet<PointerBuf>,
@@ -88,23 +88,37 @@ impl Writer<'_> {
             }
             Some(origin) if origin.is_copy => self.target.copy(&origin.path)?,
             None if parent.is_none_or(|parent| parent.origin().is_some()) => {
-                let value = match draft.to_json(&InView::new(self.target, self.options))? {
-                    Json::Object(entries) if path.is_root() => convert::to_map(entries),
-                    json => convert::to_value(json),
-                };
-                let value = rich::split(value, path, old_path, self.target, self.options)?;
-                if !self.options.is_empty() {
-                    let is_element = matches!(parent, Some(Draft::List(_)));
-                    self.target.check(path, &value.plain, is_element, self.options)?;
-                }
-                self.new_values.insert(path.to_buf(), value);
+                self.prepare_value(draft, path, old_path, parent)?;
             }
             _ => {}
+        }
+        if let Draft::Rewritten(origin, _) = draft {
+            self.prepare_value(draft, path, Some(&origin.path), parent)?;
         }
         for (key, child) in draft.children() {
             let old_path = draft.stored_child(&key);
             self.prepare(child, &path.with_trailing_token(key), old_path.as_deref(), Some(draft))?;
         }
+        Ok(())
+    }
+
+    fn prepare_value(
+        &mut self,
+        draft: &Draft,
+        path: &Pointer,
+        old_path: Option<&Pointer>,
+        parent: Option<&Draft>,
+    ) -> Result<(), JsonError> {
+        let value = match draft.to_json(&InView::new(self.target, self.options))? {
+            Json::Object(entries) if path.is_root() => convert::to_map(entries),
+            json => convert::to_value(json),
+        };
+        let value = rich::split(value, path, old_path, self.target, self.options)?;
+        if !self.options.is_empty() {
+            let is_element = matches!(parent, Some(Draft::List(_)));
+            self.target.check(path, &value.plain, is_element, self.options)?;
+        }
+        self.new_values.insert(path.to_buf(), value);
         Ok(())
     }
 
@@ -126,6 +140,7 @@ impl Writer<'_> {
         }
         match draft {
             Draft::Stored(_) | Draft::New(_) => Ok(()),
+            Draft::Rewritten(..) => self.write_new(draft, path),
             Draft::Map(map) => map.entries.iter().try_for_each(|(key, entry)| {
                 let path = path.with_trailing_token(key);
                 match entry {

@@ -1,5 +1,6 @@
 //! [`Draft`]: a document as an edit leaves it, with references to the stored parts that the edit has not opened.
 
+use crdt::doc::Value;
 use crdt::sorted::{Entry, SortedMap};
 use json_patch::jsonptr::index::Index;
 use json_patch::jsonptr::{Pointer, PointerBuf, Token};
@@ -14,6 +15,8 @@ pub(super) enum Draft {
     Stored(Origin),
     /// A new value.
     New(Json),
+    /// New content for a stored value that can move, and that stays the same record if it does.
+    Rewritten(Origin, Json),
     Map(MapDraft),
     List(ListDraft),
 }
@@ -95,6 +98,9 @@ impl Draft {
 
     /// Turns the draft of an object or array into a [`Draft::Map`] or [`Draft::List`].
     pub(super) fn open(&mut self, doc: &dyn Source) -> Result<&mut Draft, JsonError> {
+        if let Draft::Rewritten(origin, json) = self {
+            *self = Draft::by_entries(doc, origin, json.take())?;
+        }
         if let Draft::Stored(origin) = self {
             let (outline, origin) = (doc.outline(&origin.path), Some(origin.clone()));
             *self = match outline {
@@ -125,9 +131,25 @@ impl Draft {
         Ok(self)
     }
 
+    /// New content for a stored value, as changes of its entries if both are maps.
+    fn by_entries(doc: &dyn Source, origin: &Origin, json: Json) -> Result<Draft, JsonError> {
+        let new = match json {
+            Json::Object(new) if doc.outline(&origin.path) == Outline::Map => new,
+            json => return Ok(Draft::New(json)),
+        };
+        let mut entries = SortedMap::new();
+        if let Some(Value::Map(old)) = doc.value(&origin.path)? {
+            entries.extend(old.into_keys().map(|key| (key, None)));
+        }
+        for (key, json) in new {
+            entries.insert(key, Some(Draft::New(json)));
+        }
+        Ok(Draft::Map(MapDraft { origin: Some(origin.clone()), entries }))
+    }
+
     pub(super) fn origin(&self) -> Option<&Origin> {
         match self {
-            Draft::Stored(origin) => Some(origin),
+            Draft::Stored(origin) | Draft::Rewritten(origin, _) => Some(origin),
             Draft::New(_) => None,
             Draft::Map(MapDraft { origin, .. }) | Draft::List(ListDraft { origin, .. }) => origin.as_ref(),
         }
@@ -159,7 +181,7 @@ impl Draft {
             origin.is_duplicate = true;
         }
         match self {
-            Draft::Stored(_) | Draft::New(_) => {}
+            Draft::Stored(_) | Draft::New(_) | Draft::Rewritten(..) => {}
             Draft::Map(map) => {
                 for entry in map.entries.values_mut().flatten() {
                     entry.mark_duplicate();
@@ -175,7 +197,7 @@ impl Draft {
 
     fn origin_mut(&mut self) -> Option<&mut Origin> {
         match self {
-            Draft::Stored(origin) => Some(origin),
+            Draft::Stored(origin) | Draft::Rewritten(origin, _) => Some(origin),
             Draft::New(_) => None,
             Draft::Map(MapDraft { origin, .. }) | Draft::List(ListDraft { origin, .. }) => origin.as_mut(),
         }
@@ -184,7 +206,7 @@ impl Draft {
     /// The drafts of the entries or elements that have one, with their keys.
     pub(super) fn children(&self) -> Vec<(Token<'_>, &Draft)> {
         match self {
-            Draft::Stored(_) | Draft::New(_) => Vec::new(),
+            Draft::Stored(_) | Draft::New(_) | Draft::Rewritten(..) => Vec::new(),
             Draft::Map(map) => {
                 map.entries.iter().filter_map(|(key, draft)| Some((key.into(), draft.as_ref()?))).collect()
             }
@@ -203,7 +225,7 @@ impl Draft {
         let mut stored = stored.map(convert::to_json).unwrap_or_default();
         match self {
             Draft::Stored(_) => Ok(stored),
-            Draft::New(json) => Ok(json.clone()),
+            Draft::New(json) | Draft::Rewritten(_, json) => Ok(json.clone()),
             Draft::Map(map) => {
                 let mut entries = stored.as_object_mut().map(std::mem::take).unwrap_or_default();
                 for (key, draft) in &map.entries {

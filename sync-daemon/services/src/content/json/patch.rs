@@ -245,7 +245,11 @@ impl Patcher<'_> {
             return self.add_json(path, json);
         }
         self.check_new(json, path)?;
-        *self.root.find(self.doc, path)? = Draft::New(json.clone());
+        let draft = self.root.find(self.doc, path)?;
+        *draft = match draft.origin().filter(|origin| origin.can_move(self.doc)) {
+            Some(origin) => Draft::Rewritten(origin.clone(), json.clone()),
+            None => Draft::New(json.clone()),
+        };
         Ok(())
     }
 

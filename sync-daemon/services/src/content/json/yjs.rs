@@ -143,7 +143,8 @@ impl<'r, 'a> Shown<'r, 'a> {
         };
         let stored = |path: PointerBuf| self.value(&path)?.ok_or_else(|| not_found(&path));
         match draft {
-            Draft::Stored(_) | Draft::New(_) => stored(path.clone()),
+            Draft::Stored(_) => stored(path.clone()),
+            Draft::New(json) | Draft::Rewritten(_, json) => Ok(convert::to_value(json.clone())),
             Draft::Map(map) => {
                 let keys: Vec<&str> = match self.at(path).and_then(Value::as_map) {
                     Some(entries) => entries.keys().map(String::as_str).collect(),
