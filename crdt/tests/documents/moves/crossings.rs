@@ -137,3 +137,52 @@ fn a_card_moves_into_an_optional_list_that_is_null() {
     move_value(&mut a, 2_000, "/todo/0", "/done/-");
     assert_eq!(merged(&mut a, &mut b), json!({"todo": [], "done": [card(1)]}));
 }
+
+#[test]
+fn a_card_moves_while_it_exchanges_an_optional_field() {
+    let (mut a, mut b) = documents(&json!({"todo": [{"id": 1, "name": "tent", "due": 5}], "done": []}));
+    write(&mut a, 2_000, &json!({"todo": [], "done": [{"id": 1, "name": "tent", "closed": 6}]}));
+    set(&mut b, 2_000, "/todo/0/name", "large tent");
+    assert_eq!(merged(&mut a, &mut b)["done"], json!([{"id": 1, "name": "large tent", "closed": 6}]));
+}
+
+#[test]
+fn a_deleted_or_new_column_is_not_taken_for_the_card_with_its_id() {
+    let board = |column: u32, name: &str| json!({"columns": [{"id": column, "name": "Trip", "cards": [{"id": 1, "name": name}]}]});
+    for (old, new) in [(1, 2), (2, 1)] {
+        let (mut a, mut b) = documents(&board(old, "tent"));
+        write(&mut a, 2_000, &board(new, "tent"));
+        set(&mut b, 3_000, "/columns/0/cards/0/name", "large tent");
+        assert_eq!(merged(&mut a, &mut b), board(new, "large tent"));
+    }
+}
+
+#[test]
+fn equal_entries_are_told_apart_by_their_keys() {
+    for key in ["y", "renamed"] {
+        let (mut a, mut b) = documents(&json!({"a": {"x": {"n": 1}, "y": {"n": 1}}, "b": {}, "c": {}}));
+        let moved = json!({"a": {}, "b": {key: {"n": 1}}, "c": {"x": {"n": 1}}});
+        a.transact(2_000, |tx| tx.reconcile_with("", &moved, &Shape::new().movable("/*/*"))).unwrap();
+        set(&mut b, 2_000, "/a/x/n", 5);
+        assert_eq!(merged(&mut a, &mut b), json!({"a": {}, "b": {key: {"n": 1}}, "c": {"x": {"n": 5}}}));
+    }
+}
+
+#[test]
+fn a_restore_moves_a_card_back_into_a_deleted_column() {
+    let mut board = json!({"columns": [{"id": "a", "cards": [card(1), card(2)]}, {"id": "b", "cards": []}]});
+    let (mut a, mut b) = documents(&board);
+    let excerpt = a.excerpt("").unwrap();
+    move_value(&mut a, 2_000, "/columns/0/cards/0", "/columns/1/cards/0");
+    delete(&mut a, 2_000, "/columns/0");
+    sync(&mut a, &mut b);
+
+    a.transact(3_000, |tx| tx.restore("", &excerpt)).unwrap();
+    let restored = a.version().clone();
+    a.transact(4_000, |tx| tx.restore("", &excerpt)).unwrap();
+    assert_eq!(*a.version(), restored);
+
+    set(&mut b, 3_000, "/columns/0/cards/0/done", true);
+    board["columns"][0]["cards"][0]["done"] = true.into();
+    assert_eq!(merged(&mut a, &mut b), board);
+}

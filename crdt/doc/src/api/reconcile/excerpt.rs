@@ -117,6 +117,19 @@ impl Part {
         }
     }
 
+    /// The part that some keys lead to, through maps and lists.
+    pub(super) fn below(&self, keys: &[String]) -> Option<&Part> {
+        let mut part = self;
+        for key in keys {
+            part = match part {
+                Part::Map(entries) => entries.get(key)?,
+                Part::List(elements) => &elements.get(key.parse::<usize>().ok()?)?.1,
+                _ => return None,
+            };
+        }
+        Some(part)
+    }
+
     pub(super) fn ty(&self) -> ContainerType {
         match self {
             Part::Leaf(ty, _) => *ty,

@@ -7,15 +7,17 @@ use std::collections::VecDeque;
 use crdt_core::Dot;
 use crdt_core::util::sorted::{SortedMap, SortedSet};
 
+use super::arrangement::Waiting;
 use super::excerpt::{self, Entries, Excerpt, Part, RichText, Row};
 use super::pointer::{Parent, Slot, with_slot};
 use super::{list, map, matching, tree};
 use crate::api::doc::Doc;
-use crate::api::edit::{ListMut, MapMut, TextMut, TreeMut};
+use crate::api::edit::{Destination, ListMut, MapMut, TextMut, TreeMut};
 use crate::convert::node::{Node, ScalarKind};
 use crate::convert::{ValueError, ValueErrorKind};
 use crate::pointer::keys_of;
 use crate::state::container::Container;
+use crate::state::nodes::NodeIdx;
 use crate::state::path::{ContainerType, Key, Name};
 use crate::value::{Scalar, Value};
 
@@ -52,19 +54,51 @@ impl MapMut<'_> {
     pub fn restore(&mut self, path: &str, excerpt: &Excerpt) -> Result<(), ValueError> {
         self.0.state().check()?;
         let (mut keys, then) = (keys_of(path), &excerpt.0);
-        let depth = self.0.depth() + keys.len();
-        let fits = |is_element| depth + then.height(is_element) <= Doc::MAX_DEPTH;
+        let mut waiting = Vec::new();
         if self.0.state().nodes().has_moves()
-            && fits(true)
+            && self.0.depth() + keys.len() + then.height(true) <= Doc::MAX_DEPTH
             && let Some(top) = self.container_at(&keys)
         {
-            excerpt.1.restore(&mut self.0, &top);
+            waiting = excerpt.1.restore(&mut self.0, &top);
             // A record may have left a list on the way there.
             if let Some(pointer) = self.0.state().pointer(&top) {
                 let all = keys_of(&pointer);
                 keys = all[all.len().saturating_sub(keys.len())..].to_vec();
             }
         }
+        let mut result = self.restore_part(&keys, then);
+        for Waiting { record, keys: inner } in waiting {
+            let keys = [&keys[..], &inner].concat();
+            match then.below(&inner) {
+                Some(part) if result.is_ok() && self.replace_copy(&keys, record) => {
+                    result = self.restore_part(&keys, part);
+                }
+                _ => self.0.at_node(record).release(),
+            }
+        }
+        result
+    }
+
+    /// Puts a lifted record in place of the copy that has been written at some keys. Returns whether it could.
+    fn replace_copy(&mut self, keys: &[String], record: NodeIdx) -> bool {
+        let Some((last, above)) = keys.split_last() else { return false };
+        let Some(parent) = self.container_at(above) else { return false };
+        let mut parent = self.0.at(&parent);
+        let destination = match (parent.view().ty(), last.parse()) {
+            (ContainerType::List, Ok(index)) => {
+                ListMut(parent.here()).delete(index);
+                Destination::Index(index)
+            }
+            (ContainerType::Map, _) => Destination::Key(last),
+            _ => return false,
+        };
+        parent.put_record(record, destination);
+        true
+    }
+
+    fn restore_part(&mut self, keys: &[String], then: &Part) -> Result<(), ValueError> {
+        let depth = self.0.depth() + keys.len();
+        let fits = |is_element| depth + then.height(is_element) <= Doc::MAX_DEPTH;
         let mut is_written = false;
         match then {
             Part::Map(_) if keys.is_empty() && !fits(false) => {}
@@ -73,7 +107,7 @@ impl MapMut<'_> {
                 is_written = true;
             }
             _ if keys.is_empty() => return Err(ValueErrorKind::NotAMap.into()),
-            _ => with_slot(self, &keys, Parent::AsItIs, &mut |slot| {
+            _ => with_slot(self, keys, Parent::AsItIs, &mut |slot| {
                 is_written = fits(matches!(slot, Slot::Element(..)));
                 if is_written {
                     restore_slot(slot, then);
@@ -81,7 +115,7 @@ impl MapMut<'_> {
             })?,
         }
         let too_deep = ValueError::from(ValueErrorKind::TooDeep { limit: Doc::MAX_DEPTH });
-        if is_written { Ok(()) } else { Err(too_deep.under_all(&keys)) }
+        if is_written { Ok(()) } else { Err(too_deep.under_all(keys)) }
     }
 }
 
