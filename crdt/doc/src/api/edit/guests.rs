@@ -88,10 +88,11 @@ impl Place<'_> {
             return false;
         }
         let had_guest = self.delete_guest(name);
+        for resident in self.nodes().residents_named(self.node, name) {
+            self.at_node(resident).forget_moves();
+        }
         for key in self.view().keys_named(name).filter(|key| key.ty.holds_texts()) {
-            let mut container = self.at_key(key);
-            container.forget_moves();
-            container.evict_all();
+            self.at_key(key).evict_all();
         }
         had_guest
     }

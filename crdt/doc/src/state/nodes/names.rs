@@ -92,7 +92,7 @@ impl Nodes {
 
     /// The gap before the first child whose name is not less than `name`.
     #[inline]
-    fn start_of_name(&self, parent: NodeIdx, name: &Name) -> Position {
+    pub(super) fn start_of_name(&self, parent: NodeIdx, name: &Name) -> Position {
         self.table.gap_before_name(&self.table.branch(parent).children, name)
     }
 
@@ -127,7 +127,12 @@ impl Nodes {
 
     /// The nodes with a name that starts at a gap.
     #[inline]
-    fn named(&self, parent: NodeIdx, start: Position, name: &Name) -> impl Iterator<Item = NodeIdx> {
+    pub(super) fn named(
+        &self,
+        parent: NodeIdx,
+        start: Position,
+        name: &Name,
+    ) -> impl Iterator<Item = NodeIdx> {
         let later = self.table.branch(parent).children.iter_from(start);
         later.take_while(move |node| self.key(*node).name == *name)
     }

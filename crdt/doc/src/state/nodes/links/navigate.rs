@@ -192,6 +192,12 @@ impl Nodes {
         self.record_stored_at(node.parent, &node.key.name, node.key.ty).is_some()
     }
 
+    /// The records that are at their home under a name, including those that are empty or hidden by another value.
+    pub(crate) fn residents_named(&self, parent: NodeIdx, name: &Name) -> Vec<NodeIdx> {
+        let named = self.named(parent, self.start_of_name(parent, name), name);
+        named.filter(|node| self.is_record(*node) && !self.is_away(*node)).collect()
+    }
+
     /// The records below a container. It does not look inside those that are away.
     pub(crate) fn records_below(&self, top: NodeIdx) -> RecordsBelow {
         let mut found = RecordsBelow::default();
