@@ -216,6 +216,7 @@ impl Recorder {
     }
 
     /// Records the placeholders of the moved list elements that contain a node.
+    #[inline]
     pub(crate) fn moved_elements_above(&mut self, state: &State, node: NodeIdx) {
         for (node, list) in state.nodes().upwards(node) {
             if let Some(element) = state.nodes().key(node).item_name()

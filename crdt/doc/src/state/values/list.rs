@@ -68,10 +68,16 @@ impl Arrangement {
     }
 
     fn finish(mut self) -> Vec<Value> {
+        // The values that were taken own nothing, and calling their destructor would be a tenth of the whole read.
+        for value in self.values.drain(self.in_place..) {
+            match value {
+                Value::Scalar(Scalar::Null) => std::mem::forget(value),
+                _ => drop(value),
+            }
+        }
         if self.in_place == 0 {
             return self.others;
         }
-        self.values.truncate(self.in_place);
         self.values.append(&mut self.others);
         self.values
     }
