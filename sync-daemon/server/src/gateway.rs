@@ -156,7 +156,7 @@ mod tests {
             }
             let update = [1, 1, client_of_yjs, 0, 4, 1, 1, b't', 1, b'a', 0];
             let take = move |doc: &mut AnyDoc, _| doc.as_yjs_mut().map(|doc| doc.take(&update));
-            documents.edit_any(&doc, Kind::YJS, take).await.unwrap();
+            documents.edit_any(&doc, Kind::YJS, take).await.unwrap().into_value();
             let saved = when_saved(&documents, &doc).await.unwrap();
             assert_eq!(tokio::time::timeout(SEARCH * 10, saved).await, Ok(!fails));
         }

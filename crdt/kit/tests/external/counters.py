@@ -41,7 +41,8 @@ class Counter:
 
     def effect(self, op):
         for replica, count in op.items():
-            self.counts[replica] = max(count, self.counts.get(replica, 0))
+            if count > self.counts.get(replica, 0):
+                self.counts[replica] = count
 
     def reborn(self, replica):
         self.replica = replica

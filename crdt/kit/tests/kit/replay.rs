@@ -148,6 +148,7 @@ fn every_frozen_document_is_a_seed() {
     doc.keep_history();
     let mut large = Doc::new(ReplicaId::from_u128(1));
     large.transact(0, |tx| tx.list("numbers").push_all(0..1_000));
+    large.transact(0, |tx| tx.enable_moves());
     for saved in [whole, doc.save_shallow(), doc.save(), large.save()] {
         newest = newest.max(saved[4]);
     }
