@@ -344,7 +344,7 @@ impl Place<'_> {
 
     /// Makes a key of this map hold a text, list or map that stays while it is empty. Values of other types
     /// under the key are dropped. Returns the place of the container.
-    pub(super) fn create_key(&mut self, key: &str, ty: ContainerType) -> Place<'_> {
+    pub(crate) fn create_key(&mut self, key: &str, ty: ContainerType) -> Place<'_> {
         let container = self.child(Key::new(key, ty)).node;
         // A record that is away needs no placeholder to stay.
         if self.nodes().is_away(container) {

@@ -34,7 +34,13 @@ pub(super) fn shown_type(map: &MapMut<'_>, key: &str) -> Option<ContainerType> {
 /// Fills an empty map that no other replica can have created too.
 pub(super) fn fill(map: &mut MapMut<'_>, entries: &Entries) {
     for (key, new) in entries {
-        create(map, key, new);
+        match new {
+            // The map has no string that would have to be converted first.
+            Node::Scalar(Scalar::Str(text), ScalarKind::Text) => {
+                map.0.create_key(key, ContainerType::Text).into_text().insert(0, text);
+            }
+            _ => create(map, key, new),
+        }
     }
 }
 
