@@ -6,23 +6,21 @@ import { DecorationSet, type EditorView } from 'prosemirror-view'
 import { checkIndex, checkOptions, checkPresence, wrongType } from './check.js'
 import type { Neighbour } from './handles/cursors.js'
 import type { TextHandle } from './handles/text.js'
-import { Binding, pluginKey, type PluginState, type Shown } from './prosemirror/binding.js'
+import { Binding, bindingOf, pluginKey, type PluginState, type Shown } from './prosemirror/binding.js'
 import { checkText } from './prosemirror/content.js'
 import { EditLog } from './prosemirror/edits.js'
 import type { UniqueIds } from './prosemirror/ids.js'
-import { checkStorable } from './prosemirror/storable.js'
+import { unknownBlocks } from './prosemirror/stand-ins.js'
+import { checkStorable, storableSlice } from './prosemirror/storable.js'
 import { SurrogateKeys } from './surrogates.js'
 import type { Cursor, Presence } from './types.js'
 
 export { getContent, initializeContent, setContent, type Content } from './prosemirror/content.js'
+export { withPlaceholders } from './prosemirror/placeholders.js'
 
 export interface CollaborationOptions {
   /** With it, the editor shows the carets of peers, and they see this user's. */
   presence?: Presence | undefined
-}
-
-function bindingOf(state: EditorState): Binding | undefined {
-  return [...(pluginKey.getState(state)?.bindings.values() ?? [])].at(-1)
 }
 
 /** Inserts text as ProseMirror does for a key, so that input rules see it. */
@@ -106,6 +104,15 @@ export function collaboration(
   const bindings = new Map<EditorView, Binding>()
   const edits = new EditLog()
 
+  const refuseHiddenContent = (view: EditorView, event: Event): boolean => {
+    if (bindings.get(view)?.selectsHiddenContent !== true) return false
+    event.preventDefault()
+    console.warn(
+      'The selection cannot be cut or dragged, because it has content that the schema of this editor does not know.',
+    )
+    return true
+  }
+
   const surrogates = new SurrogateKeys()
   const plugin = new Plugin<PluginState>({
     key: pluginKey,
@@ -154,20 +161,25 @@ export function collaboration(
     props: {
       decorations: (state) => pluginKey.getState(state)?.carets,
       editable: () => text.path !== undefined,
+      transformPasted: storableSlice,
       handleKeyDown(view, event) {
         const isMisdirected =
           ['Backspace', 'Delete', 'Enter'].includes(event.key) && bindings.get(view)?.isDisplaced === true
         return isMisdirected || runFor(event, commandForKey(event), view)
       },
       handleKeyPress: (view, event) => surrogates.handle(event, typeText.bind(undefined, view)),
+      // Dragged blocks are moved, but dragged text is deleted and inserted again.
+      handleDrop: (view, event, _slice, isMove) =>
+        isMove && view.state.selection.$from.parent.inlineContent && refuseHiddenContent(view, event),
       handleDOMEvents: {
         beforeinput: (view, event) =>
           runFor(event, { historyUndo: undo, historyRedo: redo }[event.inputType], view),
+        cut: refuseHiddenContent,
         focus(view) {
           bindings.get(view)?.sync()
         },
       },
     },
   })
-  return [plugin]
+  return [plugin, unknownBlocks()]
 }

@@ -7,6 +7,8 @@ import { checkPresence } from './check.js'
 import type { TextHandle } from './handles/text.js'
 import { collaboration, redo, undo } from './prosemirror.js'
 import type { UniqueIds } from './prosemirror/ids.js'
+import { UnknownContent } from './tiptap/placeholders.js'
+import { trackPositions } from './tiptap/positions.js'
 import type { Presence } from './types.js'
 
 export {
@@ -18,6 +20,7 @@ export {
   setContent,
   type Content,
 } from './prosemirror.js'
+export { UnknownContent }
 
 export interface CollaborationOptions {
   /** The text that holds the editor's content, such as `doc.text('body')`. It is required. */
@@ -68,6 +71,10 @@ export const Collaboration = Extension.create<CollaborationOptions>({
 
   addCommands: () => ({ undo: historyCommand(undo), redo: historyCommand(redo) }),
 
+  onBeforeCreate() {
+    trackPositions(this.editor)
+  },
+
   addExtensions() {
     const { text, presence } = this.options
     if (text === undefined) {
@@ -77,6 +84,7 @@ export const Collaboration = Extension.create<CollaborationOptions>({
     }
     checkPresence(presence)
     return [
+      UnknownContent,
       Extension.create({
         name: 'collaborationPlugins',
         priority: 1000,

@@ -2,14 +2,15 @@
 import { pause, resetClock } from './editors/environment.mjs'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BlockNoteEditor, createExtension } from '@blocknote/core'
+import { BlockNoteEditor, BlockNoteSchema, createExtension, defaultBlockSpecs } from '@blocknote/core'
 import { collaboration, redo, undo } from '@sync-daemon/crdt/prosemirror'
 import { addColumnAfter, addRowAfter } from '@tiptap/pm/tables'
 import { duplicateIds, locate, nodesOf } from './editors/documents.mjs'
 import { assertSame, assertValid, exchange, ORDERS, replica, replicaId, settle } from './editors/replicas.mjs'
 
-function createEditor(text) {
+function createEditor(text, options) {
   return BlockNoteEditor.create({
+    ...options,
     disableExtensions: ['history'],
     // BlockNote's undo() and redo() look for their commands under this key.
     extensions: [createExtension({ key: 'yUndo', prosemirrorPlugins: collaboration(text), undoCommand: undo, redoCommand: redo })],
@@ -29,9 +30,9 @@ function outline(blocks) {
 class User {
   #element = document.body.appendChild(document.createElement('div'))
 
-  constructor(doc) {
+  constructor(doc, options) {
     this.doc = doc
-    this.editor = createEditor(doc.text('body'))
+    this.editor = createEditor(doc.text('body'), options)
     this.editor.mount(this.#element)
   }
 
@@ -218,3 +219,24 @@ scenario('BlockNote can tell remote changes from local ones', async (ada, bob) =
   bob.after('one').type('?').editor.undo()
   assert.deepEqual(sources, ['yjs-remote', 'local', 'undo-redo'])
 })
+
+for (const [key, id, side] of [['Backspace', 'b', 'start'], ['Delete', 'a', 'end']]) {
+  test(`${key} beside an unknown block only selects it`, async t => {
+    const schema = BlockNoteSchema.create({ blockSpecs: { paragraph: defaultBlockSpecs.paragraph } })
+    const users = [new User(replica(1)), new User(replica(2), { schema })]
+    t.after(() => users.forEach(user => user.close()))
+    const [ada, old] = users
+    await settle()
+    ada.editor.replaceBlocks(ada.editor.document, [{ id: 'a', content: 'a' }, { type: 'video' }, { id: 'b', content: 'b' }])
+    await exchange([ada.doc, old.doc])
+    old.editor.setTextCursorPosition(id, side)
+    const press = () => {
+      old.editor.prosemirrorView.dom.dispatchEvent(new KeyboardEvent('keydown', { key, bubbles: true, cancelable: true }))
+      return exchange([ada.doc, old.doc])
+    }
+    await press()
+    assert.match(ada.shown, /^a video:_ b/)
+    await press()
+    assert.doesNotMatch(ada.shown, /video/)
+  })
+}

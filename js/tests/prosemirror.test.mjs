@@ -180,7 +180,7 @@ test('plain text and invalid descriptions show all their characters, and can be 
     [{ type: 'heading', attrs: { level: 'x y' } }, 'heading("ab")'],
     [{ type: 'horizontal_rule' }, 'horizontal_rule, paragraph("ab")'],
     [{ type: 'paragraph', parents: [{ type: 'list_item' }] }, 'paragraph("ab")'],
-    [{ type: 'heading', parents: [{ type: 'bullet_list' }, { type: 'list_item' }] }, 'bullet_list(list_item(paragraph, heading("ab")))'],
+    [{ type: 'heading', parents: [{ type: 'bullet_list' }, { type: 'list_item' }] }, 'bullet_list(list_item(paragraph("ab")))'],
     [{ type: 'paragraph', parents: deep }, `${'blockquote('.repeat(100)}paragraph("ab")${')'.repeat(100)}`],
   ]
   for (const [description, expected] of cases) {
@@ -201,12 +201,13 @@ test('edits keep what the schema does not know, and links that run scripts are n
   const editor = new Editor(doc)
   assert.equal(editor.shown, 'paragraph("ab\ufffccd"), heading("ef")')
   editor.select(2).type('x').select(1, 5).run(toggleMark(marks.em)).select(9).run(setBlockType(nodes.heading, { level: 2 })).select(2).run(wrapIn(nodes.blockquote))
-  const parents = [{ id: 'a', joins: true, type: 'callout' }, { id: 'b', joins: true, type: 'blockquote' }]
+  const parents = [{ id: 'a', joins: true, type: 'callout' }, { id: 'b', type: 'blockquote' }]
+  const copies = [{ id: 'd', type: 'callout' }, { id: 'd', start: true, type: 'blockquote' }]
   assert.deepEqual(spansOf(text.spans(0, 5).concat(text.spans(7, 8))), [
-    ['\n', { '$:parents': parents, $block: { id: 'c', type: 'poem', attrs: { metre: 5 }, depth: 2, parents } }],
+    ['\n', { '$:parents': parents, $block: { id: 'c', type: 'poem', attrs: { metre: 5 }, depth: 2, parents: copies } }],
     ['axb', { em: true, highlight: 'yellow' }],
     ['\ufffc', { $node: { type: 'mention' }, em: true }],
-    ['\n', { '$:attrs.level': 2, $block: { id: 'd', type: 'heading', attrs: { id: 'top', level: 2 } } }],
+    ['\n', { '$:attrs.level': 2, $block: { id: 'e', type: 'heading', attrs: { id: 'top', level: 2 } } }],
   ])
 })
 
@@ -322,6 +323,10 @@ test('the structural edits of the first release count after those of this one', 
   const split = new Editor(written(nodes.bullet_list.create(null, item('a', 'b'))))
   split.text.insert(1, '\n', { $block: '{"type":"paragraph","parents":[{"type":"bullet_list"},{"type":"list_item","start":true}]}' }, { $block: 'none' })
   assert.equal(split.shown, 'bullet_list(list_item(paragraph), list_item(paragraph("a"), paragraph("b")))')
+
+  const lifted = new Editor(written(nodes.bullet_list.create(null, [item('a'), item('b'), item('c')])))
+  lifted.text.mark(2, 3, '$block', '{"type":"paragraph"}', 'none')
+  assert.equal(lifted.shown, 'bullet_list(list_item(paragraph("a"))), paragraph("b"), bullet_list(list_item(paragraph("c")))')
 
   const list = order => JSON.stringify({ type: 'paragraph', parents: [{ type: 'ordered_list', attrs: { order } }, { type: 'list_item', start: true }] })
   const editor = new Editor(stored([list(1), 'item']))

@@ -1,10 +1,12 @@
-// Three users edit at random with Tiptap's stock extensions, and get each other's edits late and out of order.
+// Three users edit at random with Tiptap's stock extensions, and get each other's edits late and out of order. Eve has an older app.
 // SEEDS=n runs n seeds, SEED=k runs one, and STEPS=n sets their length. A shorter run is the beginning of a longer one.
 import { pause } from './editors/environment.mjs'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isFromCollaboration } from '@sync-daemon/crdt/tiptap'
 import { Mapping } from '@tiptap/pm/transform'
+import { assertMadeByUsers, births } from './editors/births.mjs'
+import { columns, Columns } from './editors/custom-nodes.mjs'
 import { bullets, details, duplicateIds, outline, p, table, tableProblems, tasks } from './editors/documents.mjs'
 import { Intent } from './editors/intent.mjs'
 import { caretPositions, COMMANDS } from './editors/random-commands.mjs'
@@ -23,7 +25,11 @@ const STARTS = [
   `${table('x|x|x', 'x|x|x', 'x|x|x')}${p('x')}`,
   p('xxx', 'xxx', 'xxx', 'xxx'),
   `${tasks(p('xx') + tasks('xx'), 'xx')}<blockquote>${p('xx', 'xx')}</blockquote>${bullets('xx', 'xx')}${p('x')}`,
+  `${details('x', 'x')}${columns(p('x'), p('x'))}<img src="map.png">${p('x')}`,
+  `${bullets(p('x') + bullets('x', 'x'), 'x', 'x')}${columns(bullets('x', 'x'), details('x', 'x'))}${p('x')}`,
 ]
+
+const OLDER = { without: ['details', 'detailsSummary', 'detailsContent', 'columns', 'column', 'image', 'textAlign'] }
 
 /** Returns a function that gives a new character at each call, the most legible ones first. */
 function characters() {
@@ -85,6 +91,7 @@ class Session {
       assertValid(user.state.doc)
       this.#intent.received(before, user.state.doc)
       this.#intent.check(user.state.doc)
+      assertMadeByUsers(user.state.doc)
     }
   }
 
@@ -116,7 +123,7 @@ class Session {
     const copied = isHistory ? undefined : inserted.find(character => before.textContent.includes(character))
     assert.ok(copied === undefined, `"${copied}" was inserted again, and concurrent edits would not follow it.`)
     if (isHistory) this.#intent.reverted(user, before, after)
-    else assertShows(after, produced)
+    else assertShows(after, produced, user.isOlder)
     assertValid(after)
     this.#intent.check(after)
     if (!after.eq(before)) await user.assertReopens()
@@ -147,11 +154,12 @@ class Session {
 }
 
 /** Stock commands can leave a ragged table or the same id on two blocks, and the binding may repair that. */
-function assertShows(shown, produced) {
+function assertShows(shown, produced, isOlder) {
   const message = 'The editor shows another document than its transactions have produced.'
   // An inline node that a code block could not show appears again when the block becomes another.
   if (tableProblems(produced).length > 0 || produced.textContent.includes('\ufffc')) return
-  if (duplicateIds(produced).length === 0) assertSame(shown, produced, message)
+  // The kind of placeholder for a container follows its children.
+  if (duplicateIds(produced).length === 0 && !isOlder) assertSame(shown, produced, message)
   else assert.ok(outline(shown) === outline(produced), `${message}\n  expected: ${outline(produced)}`)
 }
 
@@ -171,7 +179,8 @@ for (const seed of SEEDS) {
     const random = seeded(Math.imul(seed, 0x9e3779b1))
     const nextCharacter = characters()
     const html = STARTS[seed % STARTS.length].replace(/(?<=>)x+(?=<)/g, text => text.replace(/x/g, nextCharacter))
-    await withUsers([1, 2, 3], html, { hasIds: true, starterKit: { trailingNode: {} } }, async (...users) => {
+    const options = { hasIds: true, starterKit: { trailingNode: {} }, extensions: [...Columns, births()], older: OLDER }
+    await withUsers([1, 2, 3], html, options, async (...users) => {
       const session = new Session(users, random, nextCharacter)
       let step = 0
       try {

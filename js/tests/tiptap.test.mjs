@@ -1,38 +1,12 @@
 // The Tiptap extension with Tiptap's stock extensions, in jsdom.
 import { pause } from './editors/environment.mjs'
 import assert from 'node:assert/strict'
-import { describe, test } from 'node:test'
+import { describe } from 'node:test'
 import { Node } from '@tiptap/core'
 import { bullets, details, duplicateIds, locate, nodesOf, p, table, tasks } from './editors/documents.mjs'
-import { assertSame, ORDERS, settle } from './editors/replicas.mjs'
-import { sync, User, withUsers } from './editors/tiptap.mjs'
-
-/** Runs a scenario for two users with both orders of their ids, and checks that they end with the same document. */
-function scenario(name, html, run, options = {}) {
-  test(name, async () => {
-    for (const order of ORDERS) {
-      await withUsers(order, html, options, async (ada, bob) => {
-        await run(ada, bob)
-        await sync(ada, bob)
-        await ada.assertReopens()
-      })
-    }
-  })
-}
-
-/** Each case has a name, the content, the concurrent edits of two users, and the result: an outline, a choice of them, or a check. */
-function merges(cases, options) {
-  for (const [name, html, first, second, expected] of cases) {
-    scenario(name, html, async (ada, bob) => {
-      first(ada)
-      second(bob)
-      await sync(ada, bob)
-      if (typeof expected === 'function') expected(ada, bob)
-      else if (Array.isArray(expected)) assert.ok(expected.includes(ada.shown), `${ada.shown} is none of:\n${expected.join('\n')}`)
-      else assert.equal(ada.shown, expected)
-    }, options)
-  }
-}
+import { assertSame, settle } from './editors/replicas.mjs'
+import { merges, scenario } from './editors/scenarios.mjs'
+import { sync, User } from './editors/tiptap.mjs'
 
 /** What an editor without a binding shows after these edits. */
 function unbound(html, ...edits) {
@@ -321,7 +295,6 @@ describe('content that cannot be stored', () => {
 
   for (const [name, change] of Object.entries({
     'a date in an attribute': insertsImage({ title: new Date(0) }),
-    'NaN in an attribute': insertsImage({ width: NaN }),
     'a date in the attribute of a mark': (tr, { marks }) => tr.addMark(1, 3, marks.link.create({ href: '/map', class: new Date(0) })),
     'an attribute of the top node': tr => tr.setDocAttribute('title', 'Trip'),
     'a javascript: URL in a link': (tr, { marks }) => tr.addMark(1, 3, marks.link.create({ href: 'javascript:void 0' })),

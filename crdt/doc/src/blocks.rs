@@ -5,26 +5,44 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `format`, `schema` | the stored attributes, and what an editor knows |
+//! | `format`, `node`, `description`, `order` | the stored attributes and the JSON in them |
+//! | `view`, `anchors`, `deleted` | read marks, place them, and find the blocks that deleted characters were in |
+//! | `schema`, `placeholders` | what an editor knows, and how it carries the rest |
 //! | `pieces` | cuts the text at markers, slots and the remains of deleted blocks |
-//! | `lines` | follows moves and joins, which gives the blocks without children in order |
-//! | `tree`, `table` | nests those, and makes each table a rectangle |
-//! | `outline` | keeps that tree up to date for an editor |
-//! | `deleted` | finds the blocks that deleted characters were in |
-//! | `inline`, `json` | converts the content of a block, and a whole document |
+//! | `slots`, `lines` | follow moves and joins, which gives the blocks without children in order |
+//! | `containers`, `gather` | find the ancestors of those, and bring the lines of each together |
+//! | `tree`, `table`, `layout` | nest them, and make each table a rectangle |
+//! | `first_form` | translates what the first release writes and reads |
+//! | `sections`, `outline` | keep the result up to date for an editor, one part at a time |
+//! | `inline`, `inline_node` | the content of a block, and the nodes in it |
+//! | `edit`, `json` | convert an editor's edit, and a whole document |
 //! | `write` | edits the text so that it reads as a given tree |
 
+mod anchors;
+mod containers;
 mod deleted;
+mod description;
+mod edit;
 mod error;
+mod first_form;
 mod format;
+mod gather;
 mod inline;
+mod inline_node;
 mod json;
+mod layout;
 mod lines;
+mod node;
+mod order;
 mod outline;
 mod pieces;
+mod placeholders;
 mod schema;
+mod sections;
+mod slots;
 mod table;
 mod tree;
+mod view;
 mod write;
 
 use crdt_core::{Replicated, VersionVector};
@@ -37,12 +55,14 @@ use crate::derived::{Family, Purpose};
 use crate::pointer::keys_of;
 use crate::read::spans::TextSpan;
 use crate::value::Value;
-use pieces::View;
-use write::Wanted;
+use edit::Edit;
+use view::View;
 
 pub use error::BlocksError;
 #[doc(hidden)]
-pub use outline::{Outline, Runs, Splice};
+pub use inline::Runs;
+#[doc(hidden)]
+pub use outline::{Outline, Splice};
 
 impl Doc {
     /// The rich text at a JSON pointer or root key, as the JSON of a ProseMirror document. `None` if nothing was ever
@@ -69,10 +89,10 @@ impl Doc {
     /// # Errors
     /// Those of [`set_blocks`](TextMut::set_blocks), and a text inside a list or tree.
     pub fn initialize_blocks(&mut self, pointer: &str, content: &Json) -> Result<bool, BlocksError> {
-        self.initialize_text(pointer, &Outline::default(), &json::to_edit(content, &Outline::default())?)
+        self.initialize_text(pointer, json::to_edit(content, &Outline::default())?)
     }
 
-    fn initialize_text(&mut self, pointer: &str, empty: &Outline, edit: &Json) -> Result<bool, BlocksError> {
+    fn initialize_text(&mut self, pointer: &str, edit: Edit) -> Result<bool, BlocksError> {
         let keys = keys_of(pointer);
         let Some((key, maps)) = keys.split_last() else { return Err(BlocksError::NotInMap) };
         if self.text(pointer).is_some() || self.get(pointer).is_some_and(|value| value != "".into()) {
@@ -82,8 +102,8 @@ impl Doc {
         if above.any(|value| value.is_some_and(|value| !matches!(value, Value::Map(_)))) {
             return Err(BlocksError::NotInMap);
         }
-        // Only an invalid edit can make the write fail, and the closure below cannot return an error.
-        Wanted::parse(edit, empty)?;
+        // The edit has been checked, so writing it to an empty text cannot fail.
+        let (empty, edit) = (Outline::default(), Edit { is_initial: true, ..edit });
         fn descend(map: &mut MapMut<'_>, keys: &[String], edit: &dyn Fn(&mut MapMut<'_>)) {
             match keys.split_first() {
                 Some((key, rest)) => descend(&mut map.map(key), rest, edit),
@@ -92,7 +112,7 @@ impl Doc {
         }
         let family = Family::new(Purpose::InitialBlocks, keys.join("/").as_bytes());
         let events = derive(family, &VersionVector::new(), &|tx| {
-            descend(tx, maps, &|map| drop(write::write(&mut map.text(key), empty, edit)));
+            descend(tx, maps, &|map| drop(write::write(&mut map.text(key), &empty, edit.clone())));
         });
         let is_new = !events.is_known_to(self.version());
         self.apply(&events).map_err(|_| BlocksError::Stale)?;
@@ -106,7 +126,7 @@ impl Outline {
     /// # Errors
     /// Those of `initialize_blocks`.
     pub fn initialize(&self, doc: &mut Doc, pointer: &str, edit: &str) -> Result<bool, BlocksError> {
-        doc.initialize_text(pointer, self, &outline::parse(edit)?)
+        doc.initialize_text(pointer, Edit::parse(edit, self.schema())?)
     }
 }
 
@@ -122,7 +142,7 @@ impl TextMut<'_> {
     /// See [`BlocksError`]; the text is then unchanged.
     pub fn set_blocks(&mut self, content: &Json) -> Result<(), BlocksError> {
         let outline = Outline::of(View::editing(self));
-        write::write(self, &outline, &json::to_edit(content, &outline)?)
+        write::write(self, &outline, json::to_edit(content, &outline)?)
     }
 
     /// Whether [`set_blocks`](Self::set_blocks) accepts this content.
@@ -131,8 +151,7 @@ impl TextMut<'_> {
     /// Those of `set_blocks`.
     #[doc(hidden)]
     pub fn check_blocks(content: &Json) -> Result<(), BlocksError> {
-        let empty = Outline::default();
-        Wanted::parse(&json::to_edit(content, &empty)?, &empty).map(drop)
+        json::to_edit(content, &Outline::default()).map(drop)
     }
 }
 
@@ -140,5 +159,5 @@ impl TextMut<'_> {
 pub(crate) fn value_of(doc: &Doc, pointer: &str) -> Option<Value> {
     let view = View::of(doc, pointer)?;
     let has_block = |span: TextSpan<'_>| span.attributes().get(format::BLOCK).is_some();
-    view.spans(0..usize::MAX).any(has_block).then(|| Value::from_json(&json::of_text(view)).ok())?
+    view.structure(0..usize::MAX).any(has_block).then(|| Value::from_json(&json::of_text(view)).ok())?
 }

@@ -105,6 +105,10 @@ impl ConflictFinder<'_> {
         if !recorder.moved().is_empty() {
             self.add_new_move_conflicts(recorder.moved(), found);
         }
+        // The marks of a transaction have seen all others.
+        if recorder.new_events().is_empty() {
+            return;
+        }
         for (text, changes) in recorder.new_marks() {
             found.extend(self.new_mark_conflicts(&nodes.path(text), changes));
         }

@@ -56,6 +56,7 @@ pub use patch::TextPatch;
 use representation::{Materialized, Representation};
 pub use rope::metrics::Extent;
 use rope::metrics::Unit;
+pub(crate) use rope::metrics::byte_of_char;
 use rope::view::{Pieces, View};
 pub(crate) use sequence::chunk::small;
 
@@ -417,18 +418,33 @@ impl Text {
         self.pending().place_of(core, core.replicas.id(dot)?)
     }
 
+    /// How many characters from this one on are known to adjoin, and to be all visible or all deleted. It is at least 1.
+    pub(crate) fn run_len(&self, dot: Dot) -> usize {
+        if self.compact().is_some() {
+            return 1;
+        }
+        let core = self.core();
+        core.replicas.id(dot).map_or(1, |id| self.pending().run_len(core, id))
+    }
+
     /// The visible characters of a range as runs without anything in between, not even deleted characters.
     pub(crate) fn stretches(&self, range: Range<usize>) -> SmallVec<[Span; 2]> {
         let core = self.core();
         let mut runs: SmallVec<[Span; 2]> = SmallVec::new();
         let mut last = None;
-        for id in range.map_while(|pos| self.pending().id_at(core, pos)) {
+        let mut pos = range.start;
+        while pos < range.end {
+            let Some(id) = self.pending().id_at(core, pos) else { break };
+            let rest = range.end - pos;
+            let len = if rest == 1 { 1 } else { self.pending().run_len(core, id).min(rest) };
             let dot = core.dot(id);
+            let to = dot.seq + (len as u64 - 1);
             match runs.last_mut().filter(|_| last.is_some_and(|last| self.pending().adjoin(core, last, id))) {
-                Some(run) => run.to = dot.seq,
-                None => runs.push(Span { replica: dot.replica, after: dot.seq - 1, to: dot.seq }),
+                Some(run) => run.to = to,
+                None => runs.push(Span { replica: dot.replica, after: dot.seq - 1, to }),
             }
-            last = Some(id);
+            last = Some(id.plus(len as u64 - 1));
+            pos += len;
         }
         runs
     }

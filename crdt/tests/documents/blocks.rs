@@ -1,6 +1,6 @@
 //! Rich text with blocks, through the JSON of ProseMirror. The tests of the npm package drive it with real editors.
 
-use crdt::doc::{BlocksError, Expand, UndoManager, UndoOptions};
+use crdt::doc::{BlocksError, Expand, Outline, UndoManager, UndoOptions};
 use crdt::{Delta, Doc, ReplicaId, Replicated};
 use proptest::prelude::*;
 use serde_json::{Value as Json, json};
@@ -87,6 +87,40 @@ fn typing_stays_in_its_block() {
         &typed,
         &[p("three"), list(&["two too", "one"])],
     );
+}
+
+#[test]
+fn a_container_is_shown_once() {
+    let details = |lines: &[&str]| node("details", lines.iter().map(|text| p(text)));
+    assert_merges(
+        &[details(&["one"]), p("end")],
+        &[details(&["one", "two", "three"]), p("end")],
+        &[details(&["one"]), p("below"), p("end")],
+        &[details(&["one", "two", "three"]), p("below"), p("end")],
+    );
+}
+
+#[test]
+fn the_content_and_the_attributes_of_an_inline_node_merge() {
+    let page = |text: &str, attrs: Json| {
+        let note = with_attrs(node("note", [json!({"type": "text", "text": text})]), attrs);
+        [node("paragraph", [note])]
+    };
+    assert_merges(
+        &page("one two", json!({"a": 0, "b": 0})),
+        &page("one, two", json!({"a": 1, "b": 0})),
+        &page("one two 😀", json!({"a": 0})),
+        &page("one, two 😀", json!({"a": 1})),
+    );
+}
+
+#[test]
+fn a_placeholder_is_written_as_what_it_carries() {
+    let video = json!({"type": "video", "attrs": {"url": "talk.mp4"}});
+    let placeholder = json!({"type": "crdtUnknownBlock", "attrs": {"stored": video.to_string()}});
+    let mut doc = replica(1);
+    doc.transact(0, |tx| tx.text("body").set_blocks(&node("doc", [placeholder]))).unwrap();
+    assert_eq!(doc.blocks("body"), Some(node("doc", [video])));
 }
 
 #[test]
@@ -372,7 +406,95 @@ fn an_undo_returns_a_block_to_a_table_that_a_merge_has_divided() {
     write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
 }
 
+/// The rows that an editor has, which reads only the changed range of the text again.
+struct Follower {
+    outline: Outline,
+    rows: Vec<String>,
+    /// Each character with its id and attributes, once for each of its UTF-16 code units.
+    units: Vec<String>,
+}
+
+impl Follower {
+    fn of(doc: &Doc) -> Follower {
+        let mut follower = Follower { outline: Outline::default(), rows: Vec::new(), units: Vec::new() };
+        follower.follow(doc);
+        follower
+    }
+
+    fn follow(&mut self, doc: &Doc) {
+        let mut units = Vec::new();
+        for span in doc.spans("body").unwrap() {
+            for (pos, letter) in span.range().zip(span.to_string().chars()) {
+                let unit = format!("{:?} {}", doc.text("body").unwrap().dot_at(pos), span.attributes());
+                units.extend(std::iter::repeat_n(unit, letter.len_utf16()));
+            }
+        }
+        let head = units.iter().zip(&self.units).take_while(|(new, old)| new == old).count();
+        let tail =
+            units.iter().rev().zip(self.units.iter().rev()).take_while(|(new, old)| new == old).count();
+        let splice = self.outline.refresh(doc, Some("body"), head, tail);
+        let read = splice.from..splice.from + splice.inserted;
+        let contents = self.outline.content(doc, "body", read.clone());
+        let rows =
+            read.zip(contents).map(|(row, runs)| format!("{:?} {runs:?}", self.outline.description(row)));
+        self.rows.splice(splice.from..splice.from + splice.removed, rows);
+        self.units = units;
+    }
+}
+
 proptest! {
+    #[test]
+    fn reading_only_what_has_changed_gives_the_same_rows(
+        start in any_document(),
+        edits in prop::collection::vec((0..2_usize, 0..8_usize, 0..8_usize, any_document()), 1..8),
+        marks in prop::collection::vec((0..24_usize, any_attribute()), 0..4),
+    ) {
+        let mut reader = replica(1);
+        set(&mut reader, &start);
+        let mut writers = [2, 3].map(|id| reader.fork(ReplicaId::from_u128(id)));
+        let mut follower = Follower::of(&reader);
+        for (writer, from, to, other) in edits {
+            // Moves one node at the top level, and puts other content in its place.
+            let mut blocks = writers[writer].blocks("body").unwrap()["content"].as_array().unwrap().clone();
+            let (from, to) = (from % blocks.len(), to % (blocks.len() + 2));
+            let moved = std::mem::replace(&mut blocks[from], other["content"][0].clone());
+            if to < blocks.len() {
+                blocks.insert(to, moved);
+            }
+            set(&mut writers[writer], &node("doc", blocks));
+            reader.merge(&writers[writer]).unwrap();
+            follower.follow(&reader);
+            prop_assert_eq!(&follower.rows, &Follower::of(&reader).rows);
+        }
+        for (at, (key, value)) in marks {
+            reader.transact(2_000, |tx| tx.text("body").mark(at..at + 2, key, value, Expand::None));
+            follower.follow(&reader);
+            prop_assert_eq!(&follower.rows, &Follower::of(&reader).rows);
+        }
+    }
+
+    #[test]
+    fn any_marks_of_an_inline_node_can_be_read_and_written_over(
+        marks in prop::collection::vec((0..4_usize, -1..3_i64, 0..4_u32, "[ab]{0,3}", any::<bool>()), 0..6),
+    ) {
+        let page = |text: &str| node("doc", [node("paragraph", [node("note", [json!({"type": "text", "text": text})])])]);
+        let mut doc = replica(1);
+        set(&mut doc, &page("ab"));
+        for (key, order, depth, letters, is_text) in marks {
+            let runs = json!([[[order], letters, depth, depth, {"type": if is_text { "text" } else { "box" }}], 7]);
+            let snapshot = json!({"type": "note", "attrs": order, "content": runs});
+            let (key, value) = match key {
+                0 => ("$node.base", snapshot),
+                1 => ("$node", json!({"type": "note", "content": runs, "copy": snapshot})),
+                2 => ("$node.attrs.a", runs),
+                _ => ("$node.content.a", runs),
+            };
+            doc.transact(0, |tx| tx.text("body").mark(1..2, key, value.to_string(), Expand::None));
+        }
+        doc.transact(0, |tx| tx.text("body").set_blocks(&page("xyz"))).unwrap();
+        prop_assert_eq!(letters_in(&doc.blocks("body").unwrap()), ['x', 'y', 'z']);
+    }
+
     #[test]
     fn any_document_can_be_written_over_any_merge_and_undone(documents in prop::collection::vec(any_document(), 5)) {
         write_over_a_merge_and_undo(&documents);

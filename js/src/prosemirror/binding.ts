@@ -10,6 +10,7 @@ import type { TextHandle } from '../handles/text.js'
 import type { Cursor, Presence, Unsubscribe } from '../types.js'
 import { caretDecorations } from './carets.js'
 import { Decoder } from './codec.js'
+import { CutBlocks, hasHiddenContent } from './cut.js'
 import { DisplacedCaret, typedText } from './displaced.js'
 import { followDrag } from './drag.js'
 import type { EditLog } from './edits.js'
@@ -26,6 +27,7 @@ import {
   saveSelection,
   type SavedSelection,
 } from './selection.js'
+import { updateStandIns } from './stand-ins.js'
 import { mappingBetween, transactionTo } from './steps.js'
 import { write } from './writer.js'
 
@@ -47,6 +49,10 @@ export interface BindingOptions {
 }
 
 export const pluginKey = new PluginKey<PluginState>('collaboration')
+
+export function bindingOf(state: EditorState): Binding | undefined {
+  return [...(pluginKey.getState(state)?.bindings.values() ?? [])].at(-1)
+}
 
 /** An edit can change how concurrent edits around it are shown, and then that difference is written too. */
 const MAX_PASSES = 3
@@ -70,6 +76,7 @@ export class Binding {
   readonly #origin = `prosemirror-${String(++editorCount)}`
   readonly #history: History
   readonly #displaced = new DisplacedCaret()
+  readonly #cut = new CutBlocks()
   readonly #subscriptions: Unsubscribe[]
   /** The editor's document when it last agreed with the text. */
   #agreed: Node | undefined
@@ -101,7 +108,7 @@ export class Binding {
     this.#presence = presence
     this.#edits = edits
     this.#rendering = new Rendering(decoder, doc, ids ?? idsOfBlockNote(schema))
-    this.#mirror = new Mirror(text, decoder.describeSchema())
+    this.#mirror = new Mirror(text, schema)
     this.#history = new History(text, this.#origin)
     this.#subscriptions = [
       text.engine.onCommit(({ changes }) => {
@@ -126,6 +133,15 @@ export class Binding {
   /** Whether the caret's block has just been deleted, so that the user's next key was not meant for where it is now. */
   get isDisplaced(): boolean {
     return this.#displaced.isAt(this.#view.state.selection)
+  }
+
+  /** Whether the selection has unknown content that the clipboard cannot carry. */
+  get selectsHiddenContent(): boolean {
+    const { doc, selection } = this.#view.state
+    return (
+      doc === this.#render() &&
+      selection.ranges.some(({ $from, $to }) => hasHiddenContent(this.#rendering, $from.pos, $to.pos))
+    )
   }
 
   attach(): void {
@@ -276,7 +292,7 @@ export class Binding {
     for (let pass = 0; pass < MAX_PASSES; pass++) {
       const changes = this.#changes
       const edit = () => {
-        write(this.#mirror, this.#rendering, doc, pass === 0 ? steps : undefined)
+        write(this.#mirror, this.#rendering, doc, pass === 0 ? steps : undefined, this.#cut)
       }
       this.#text.engine.transact(edit, origin)
       if (this.#render().content.eq(doc.content)) {
@@ -295,6 +311,7 @@ export class Binding {
     if (this.#needsSync && view.state.doc !== this.#agreed && this.#agreed !== undefined) return
     const [rendering, doc, { state }] = [this.#rendering, this.#render(), view]
     const tr = state.doc === doc || state.doc.content.eq(doc.content) ? state.tr : transactionTo(state, doc)
+    updateStandIns(tr, doc)
     const undone = this.#undoing?.selection
     if (undone !== undefined) restoreSelection(tr.scrollIntoView(), undone, this.#mirror, rendering)
     else if (this.#agreed === undefined) tr.setSelection(Selection.atStart(tr.doc))
@@ -345,14 +362,14 @@ export class Binding {
   #shareSelection(): void {
     const { doc, selection } = this.#view.state
     if (doc !== this.#agreed || doc !== this.#rendering.doc || this.#mirror.isStale) return
+    // Showing a change has led to another round, which comes here again.
+    if (this.#needsSync) return
     this.#syncedState = this.#view.state
     this.#selection = saveSelection(selection, this.#mirror, this.#rendering)
-    this.#surroundings = saveSurroundings(
-      selection.$head,
-      this.#view.composing,
-      this.#mirror,
-      this.#rendering,
-    )
+    const isCaret = selection.empty && selection.$head.parent.isTextblock && !this.#view.composing
+    this.#surroundings = isCaret
+      ? new Map([[selection.head, this.#selection?.head]])
+      : saveSurroundings(selection.$head, this.#view.composing, this.#mirror, this.#rendering)
     if (this.#presence !== undefined && this.#view.hasFocus())
       publishSelection(this.#mirror, this.#presence, ...offsetsOf(selection, this.#rendering))
   }

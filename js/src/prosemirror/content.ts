@@ -8,9 +8,10 @@ import { Decoder } from './codec.js'
 import { isFields } from './format.js'
 import { idsOfBlockNote } from './ids.js'
 import { Mirror } from './mirror.js'
+import { checkSchema } from './placeholders.js'
 import { Rendering } from './rendering.js'
+import { editOf, rowsOf } from './rows.js'
 import { checkStorable } from './storable.js'
-import { replacement } from './writer.js'
 
 /** The JSON of a ProseMirror node. */
 export interface Content {
@@ -32,10 +33,9 @@ function withMirror<Result>(
   work: (mirror: Mirror, decoder: Decoder, empty: Node) => Result,
 ): Result {
   checkText(text)
-  if (!isFields(schema) || !('topNodeType' in schema))
-    throw wrongType('schema', 'a ProseMirror schema', schema)
+  checkSchema(schema)
   const decoder = new Decoder(schema)
-  const mirror = new Mirror(text, decoder.describeSchema())
+  const mirror = new Mirror(text, schema)
   try {
     return work(mirror, decoder, schema.topNodeType.create())
   } finally {
@@ -56,19 +56,29 @@ function parse(content: object, empty: Node): Node {
   return doc
 }
 
+function render(mirror: Mirror, decoder: Decoder, empty: Node): Rendering {
+  const rendering = new Rendering(decoder, empty, idsOfBlockNote(decoder.schema))
+  rendering.update(mirror.read())
+  return rendering
+}
+
+/** The edit that replaces this many lines with a document. */
+function replacement(doc: Node, lines: number, decoder: Decoder): object {
+  return editOf(0, lines, rowsOf(doc, 0, doc.content.size), decoder.rejected)
+}
+
 /** The JSON of the document that an editor with this schema shows for a text. */
 export function getContent(text: TextHandle, schema: Schema): Content {
-  return withMirror(text, schema, (mirror, decoder, empty) => {
-    const rendering = new Rendering(decoder, empty, idsOfBlockNote(schema))
-    rendering.update(mirror.read())
-    return rendering.doc.toJSON() as Content
-  })
+  return withMirror(text, schema, render).doc.toJSON() as Content
 }
 
 /** Changes a text to the JSON of a document. Blocks, rows, columns and characters that the two have in common stay. */
 export function setContent(text: TextHandle, schema: Schema, content: object): void {
-  withMirror(text, schema, (mirror, _decoder, empty) => {
-    mirror.write(replacement(parse(content, empty), mirror.read().length))
+  withMirror(text, schema, (mirror, decoder, empty) => {
+    const wanted = parse(content, empty)
+    const { doc, lines } = render(mirror, decoder, empty)
+    // What the schema shows may differ from what is stored, and sending it back must not change that.
+    if (lines.length === 0 || !doc.eq(wanted)) mirror.write(replacement(wanted, lines.length, decoder))
   })
 }
 
@@ -77,7 +87,7 @@ export function setContent(text: TextHandle, schema: Schema, content: object): v
  * appears once, however many devices do so before they sync.
  */
 export function initializeContent(text: TextHandle, schema: Schema, content: object): boolean {
-  return withMirror(text, schema, (mirror, _decoder, empty) =>
-    mirror.initialize(replacement(parse(content, empty), 0)),
+  return withMirror(text, schema, (mirror, decoder, empty) =>
+    mirror.initialize(replacement(parse(content, empty), 0, decoder)),
   )
 }

@@ -16,8 +16,14 @@ export type Fields = Record<string, unknown>
 
 /** A block without children. It never changes once it is read. */
 export interface Line {
-  /** The JSON of the block and its ancestors. */
-  description: string | undefined
+  /** How many ancestors it shares with the line before it. */
+  continues: number
+  /** The JSON of its other ancestors, outermost first. */
+  opens: readonly string[]
+  /** The JSON of the block. */
+  block: string
+  /** Whether it has an ancestor that the schema cannot show. Those are not among `opens`. */
+  isInHidden: boolean
   spans: Span[]
   /** The code units of its text, and one more for its start. */
   length: number
@@ -28,18 +34,11 @@ export interface StoredNode extends Fields {
   type: string
 }
 
-export interface StoredBlock {
-  /** Undefined if the block has no valid description. */
-  leaf: StoredNode | undefined
-  /** The ancestors, outermost first. One with `start: true` does not continue that of the previous block. */
-  parents: StoredNode[]
-}
-
 export function isFields(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-function isStoredNode(value: unknown): value is StoredNode {
+export function isStoredNode(value: unknown): value is StoredNode {
   return isFields(value) && typeof value.type === 'string'
 }
 
@@ -57,12 +56,4 @@ export function parseFields(json: unknown): Fields | undefined {
 export function parseNode(json: unknown): StoredNode | undefined {
   const fields = parseFields(json)
   return isStoredNode(fields) ? fields : undefined
-}
-
-export function parseBlock(json: unknown): StoredBlock {
-  const { parents, ...leaf } = parseFields(json) ?? {}
-  return {
-    leaf: isStoredNode(leaf) ? leaf : undefined,
-    parents: Array.isArray(parents) ? parents.filter(isStoredNode) : [],
-  }
 }

@@ -2,17 +2,36 @@
 //
 // An offset counts the code units of the lines in the order in which they are shown, with one before each line.
 
+import type { Schema } from 'prosemirror-model'
+
 import { fromBase64 } from '../base64.js'
 import { RawOutline } from '../generated/bindings.js'
 import { positionOf, type Neighbour } from '../handles/cursors.js'
 import type { TextHandle } from '../handles/text.js'
-import type { Change, Cursor, Span } from '../types.js'
+import type { Attributes, Change, Cursor } from '../types.js'
 import type { Line } from './format.js'
+import { describeSchema } from './schema.js'
+
+/** The last of its nodes is the block. */
+type PackedRow = [
+  continues: number,
+  nodes: string[],
+  isInHidden: boolean,
+  texts: string[],
+  attributes: Attributes[],
+]
 
 interface Refreshed {
   from: number
   removed: number
-  rows: { description: string; spans: Span[] }[]
+  rows: PackedRow[]
+}
+
+function lineOf([continues, nodes, isInHidden, texts, attributes]: PackedRow): Line {
+  const block = nodes.pop() ?? ''
+  const spans = texts.map((text, index) => ({ text, attributes: attributes[index] ?? {} }))
+  const length = texts.reduce((sum, text) => sum + text.length, 1)
+  return { continues, opens: nodes, block, isInHidden, spans, length }
 }
 
 export class Mirror {
@@ -27,10 +46,9 @@ export class Mirror {
   /** The revision at which the text was read inside a transaction, whose patches come later or never. */
   #uncommitted: number | undefined
 
-  /** `schema` is what `Decoder.describeSchema` returns. */
-  constructor(text: TextHandle, schema: string) {
+  constructor(text: TextHandle, schema: Schema) {
     this.#text = text
-    this.#outline = new RawOutline(schema)
+    this.#outline = new RawOutline(describeSchema(schema))
   }
 
   destroy(): void {
@@ -77,11 +95,7 @@ export class Mirror {
     const { engine, address, length } = this.#text
     const { start, end } = length === this.#length ? this.#unchanged : { start: 0, end: 0 }
     const { from, removed, rows } = this.#outline.refresh(engine.raw, address, start, end) as Refreshed
-    const lines = rows.map(({ description, spans }) => ({
-      description,
-      spans,
-      length: spans.reduce((sum, span) => sum + span.text.length, 1),
-    }))
+    const lines = rows.map(lineOf)
     if (removed > 0 || lines.length > 0)
       this.#lines = this.#lines.slice(0, from).concat(lines, this.#lines.slice(from + removed))
     this.#length = length
@@ -91,7 +105,7 @@ export class Mirror {
     return this.#lines
   }
 
-  /** Replaces lines, which must be up to date. `write/wanted.rs` in the Rust library describes the edit. */
+  /** Replaces lines, which must be up to date. `blocks/edit.rs` in the Rust library describes the edit. */
   write(edit: object): void {
     const { engine, address } = this.#text
     this.#outline.write(engine.raw, address, JSON.stringify(edit))

@@ -1,12 +1,14 @@
 // The ProseMirror document that shows a text, and the correspondence between its positions and the offsets of the lines.
 
-import { Fragment, Slice, type Node } from 'prosemirror-model'
+import { Fragment, Slice, type ContentMatch, type Node, type NodeType } from 'prosemirror-model'
 
-import type { Span } from '../types.js'
-import { Builder } from './builder.js'
-import { characterOf, type Decoder } from './codec.js'
-import { LINE_FEED, NODE, type Line } from './format.js'
+import { Builder, type Placed } from './builder.js'
+import type { Decoder } from './codec.js'
+import { LINE_FEED, parseNode, type Line } from './format.js'
 import { withUniqueIds, type UniqueIds } from './ids.js'
+import { holding } from './placeholders.js'
+import type { Branch, Item } from './shapes.js'
+import { createStandIn } from './stand-ins.js'
 
 /** A block without blocks inside it. Each code unit of its text and each inline node is one code unit of its line. */
 export interface Block {
@@ -17,9 +19,24 @@ export interface Block {
   offset: number
   /** The number of the line that starts with it. A block that the schema requires, or that holds stray text, has none. */
   row: number | undefined
+  /** Whether its node at the top level has exactly the blocks and containers that are stored. */
+  isExact: boolean
 }
 
-/** Beyond this many changed lines, one new document is cheaper than replacing each block. */
+/** A line, or its stray text, on its way to being a block. */
+interface Leaf extends Pick<Block, 'offset' | 'row'> {
+  node: Node | undefined
+  line: Line
+}
+
+/** How many lines, offsets and nodes at the top level some lines take. */
+interface Extent {
+  rows: number
+  length: number
+  tops: number
+}
+
+/** Beyond this many changed lines, building their nodes again is cheaper than replacing each block. */
 const MAX_REPLACED_BLOCKS = 16
 
 export function isLeafBlock(node: Node): boolean {
@@ -46,6 +63,56 @@ export function lengthOf({ node }: Pick<Block, 'node'>, end = node.content.size)
   return length
 }
 
+function extentOf(lines: readonly Line[], from: number, to: number): Extent {
+  const extent = { rows: to - from, length: 0, tops: 0 }
+  for (let row = from; row < to; row++) {
+    const { length, continues } = lines[row] as Line
+    extent.length += length
+    if (continues === 0) extent.tops++
+  }
+  return extent
+}
+
+function hasSameStructure(a: Line, b: Line): boolean {
+  return a.block === b.block && a.continues === b.continues && a.opens.join() === b.opens.join()
+}
+
+/** The blocks of nodes that start at a position of the document. Their lines end at `endOffset`. */
+function blocksOf(
+  nodes: Fragment,
+  placed: readonly Placed<Leaf>[],
+  start: number,
+  endOffset: number,
+): Block[] {
+  const blocks: Block[] = []
+  let index = 0
+  const collect = (node: Node, position: number): void => {
+    if (!isLeafBlock(node)) {
+      node.forEach((child, offset) => {
+        collect(child, position + 1 + offset)
+      })
+      return
+    }
+    const next = placed[index]
+    if (next?.node === node) {
+      blocks.push({ node, position, offset: next.leaf.offset, row: next.leaf.row, isExact: next.isExact })
+      index++
+    } else {
+      // A block that only the schema requires shares the offset at which the previous one ends.
+      const offset = next === undefined ? endOffset : next.leaf.offset - Number(next.leaf.row !== undefined)
+      blocks.push({ node, position, offset, row: undefined, isExact: false })
+    }
+  }
+  nodes.forEach((top, offset) => {
+    const first = blocks.length
+    collect(top, start + offset)
+    const own = blocks.slice(first)
+    if (own.every((block) => block.isExact)) return
+    for (const block of own) block.isExact = false
+  })
+  return blocks
+}
+
 export class Rendering {
   readonly #decoder: Decoder
   readonly #ids: UniqueIds | undefined
@@ -56,7 +123,8 @@ export class Rendering {
   #blocks: Block[] = []
   /** Whether a line had no place of its own in the document. */
   #hasOverflow = false
-  #isExact = true
+  /** Whether each stored node at the top level is one node there, which can be built by itself. */
+  #isRegular = false
 
   constructor(decoder: Decoder, top: Node, ids?: UniqueIds) {
     this.#decoder = decoder
@@ -78,31 +146,35 @@ export class Rendering {
     return this.#lines
   }
 
-  /** Whether each line is one block, with the ancestors that it names. */
-  get isExact(): boolean {
-    return this.#isExact
+  get decoder(): Decoder {
+    return this.#decoder
   }
 
   /** Whether a block starts a node at the top level, both here and among the lines. */
   startsTopLevel({ position, row }: Block): boolean {
     const $block = this.#doc.resolve(position)
-    const [outermost] = this.#decoder.block(this.#lines[row ?? -1]?.description).parents
     return (
       row !== undefined &&
       position === ($block.depth > 0 ? $block.before(1) + $block.depth : position) &&
-      outermost?.isStart !== false
+      this.#lines[row]?.continues === 0
     )
   }
 
   /** Shows these lines. The result depends only on them and on the schema. */
   update(lines: readonly Line[]): void {
-    if (lines !== this.#lines && !this.#replaceBlocks(lines)) this.#build(lines)
+    if (lines !== this.#lines && !this.#replaceBlocks(lines) && !this.#replaceNodes(lines)) this.#build(lines)
     this.#lines = lines
   }
 
   /** Takes an equal document in place of its own. The two then share their nodes, which makes the next comparison fast. */
   adopt(doc: Node): void {
     this.#doc = doc
+  }
+
+  /** How many blocks start before a position. */
+  countBefore(position: number): number {
+    const index = lastIndexWhere(this.#blocks, (block) => block.position < position)
+    return (this.#blocks[index] as Block).position < position ? index + 1 : 0
   }
 
   /** A position between blocks counts as the start of the next one. */
@@ -129,142 +201,172 @@ export class Rendering {
     return position
   }
 
-  /** Handles the usual change, which stays inside text blocks. If it returns false, the document must be built again. */
+  /** Handles the usual change, which stays inside text blocks. Returns false if it is another. */
   #replaceBlocks(lines: readonly Line[]): boolean {
     if (lines.length !== this.#lines.length || this.#hasOverflow) return false
-    let [end, replaced] = [0, 0]
-    for (const [index, line] of lines.entries()) {
-      const [old, start] = [this.#lines[index] as Line, end]
-      end += line.length
+    const changes: { index: number; leaf: Node; growth: number }[] = []
+    let end = 0
+    for (let row = 0; row < lines.length; row++) {
+      const [old, line, start] = [this.#lines[row] as Line, lines[row] as Line, end]
+      end += old.length
       if (line === old) continue
-      if (++replaced > MAX_REPLACED_BLOCKS || line.description !== old.description) return false
-      const [before, leaf] = [this.#leaves.get(old), this.#leafOf(line)]
-      const found = lastIndexWhere(this.#blocks, (block) => block.offset <= start + 1)
-      const block = this.#blocks[found] as Block
-      if (leaf?.isTextblock !== true || block.node !== before) return false
-      if (this.#ids !== undefined && this.#doc.nodeAt(block.position)?.sameMarkup(before) !== true)
-        return false
-      this.#doc = this.#doc.replace(
-        block.position,
-        block.position + before.nodeSize,
-        new Slice(Fragment.from(leaf), 0, 0),
-      )
+      if (changes.length === MAX_REPLACED_BLOCKS || !hasSameStructure(line, old)) return false
+      const index = lastIndexWhere(this.#blocks, (block) => block.offset <= start + 1)
+      const [{ node, position }, leaf] = [this.#blocks[index] as Block, this.#leafOf(line)]
+      if (leaf?.isTextblock !== true || node !== this.#leaves.get(old)) return false
+      if (this.#ids !== undefined && this.#doc.nodeAt(position)?.sameMarkup(node) !== true) return false
+      changes.push({ index, leaf, growth: line.length - old.length })
+    }
+    for (const { index, leaf, growth } of changes) {
+      const block = this.#blocks[index] as Block
+      const slice = new Slice(Fragment.from(leaf), 0, 0)
+      this.#doc = this.#doc.replace(block.position, block.position + block.node.nodeSize, slice)
+      this.#shift(index + 1, leaf.nodeSize - block.node.nodeSize, growth, 0)
       block.node = leaf
-      const growth = leaf.nodeSize - before.nodeSize
-      for (const later of this.#blocks.slice(found + 1)) {
-        later.position += growth
-        later.offset += line.length - old.length
-      }
     }
     return true
   }
 
-  #build(lines: readonly Line[]): void {
-    const { doc, placed } = this.#place(lines)
-    const length = lines.reduce((sum, line) => sum + line.length, 0)
-    this.#doc = this.#ids === undefined ? doc : withUniqueIds(doc, this.#ids)
-    this.#blocks = []
-    let index = 0
-    doc.descendants((node, position) => {
-      if (!isLeafBlock(node)) return true
-      const next = placed[index]
-      // The builder copies a node to drop the marks that its parent does not allow.
-      const isPlaced =
-        next?.node === node ||
-        (next !== undefined &&
-          next.node.marks.length > 0 &&
-          next.node.attrs === node.attrs &&
-          next.node.content === node.content)
-      if (next !== undefined && isPlaced) this.#blocks.push({ ...(placed[index++] as Block), node, position })
-      else
-        this.#blocks.push({
-          node,
-          position,
-          offset: next === undefined ? length : next.offset - Number(next.row !== undefined),
-          row: undefined,
-        })
-      return false
-    })
-    this.#isExact &&= !this.#hasOverflow && this.#blocks.length === lines.length
+  /** Builds only the nodes at the top level in which lines have changed. Returns false if the others may change too. */
+  #replaceNodes(lines: readonly Line[]): boolean {
+    if (!this.#isRegular || lines.length === 0) return false
+    const [old, doc] = [this.#lines, this.#doc]
+    const shorter = Math.min(old.length, lines.length)
+    const isInside = (line: Line | undefined) => line !== undefined && line.continues > 0
+    let [from, tail] = [0, 0]
+    while (from < shorter && old[from] === lines[from]) from++
+    while (from + tail < shorter && old[old.length - 1 - tail] === lines[lines.length - 1 - tail]) tail++
+    while (isInside(old[from]) || isInside(lines[from])) from--
+    while (isInside(lines[lines.length - tail])) tail--
+
+    const before = extentOf(lines, 0, from)
+    const [removed, added] = [
+      extentOf(old, from, old.length - tail),
+      extentOf(lines, from, lines.length - tail),
+    ]
+    const builder = this.#builder(doc.contentMatchAt(before.tops))
+    for (const item of this.#itemsOf(lines.slice(from, from + added.rows), before)) {
+      if (builder.add(item) !== undefined || !builder.isRegular) return false
+    }
+    const nodes = builder.finish(false)
+    if (!doc.canReplace(before.tops, before.tops + removed.tops, nodes)) return false
+
+    const $top = doc.resolve(0)
+    const [start, end] = [$top.posAtIndex(before.tops), $top.posAtIndex(before.tops + removed.tops)]
+    const [first, next] = [this.countBefore(start), this.countBefore(end)]
+    this.#shift(next, nodes.size - (end - start), added.length - removed.length, added.rows - removed.rows)
+    const blocks = blocksOf(nodes, builder.placed, start, before.length + added.length)
+    this.#blocks = this.#blocks.slice(0, first).concat(blocks, this.#blocks.slice(next))
+    this.#setContent(doc.content.cut(0, start).append(nodes).append(doc.content.cut(end)))
+    return true
   }
 
-  /** Builds the document, and lists the blocks that come from the lines. */
-  #place(lines: readonly Line[]): { doc: Node; placed: Block[] } {
-    const builder = new Builder(this.#doc)
-    const placed: Block[] = []
-    let end = 0
-    for (const [index, line] of lines.entries()) {
-      const offset = end + 1
-      end += line.length
-      const { parents } = this.#decoder.block(line.description)
-      let row: number | undefined = index
-      const add = (node: Node | undefined) =>
-        node !== undefined &&
-        builder.add(node, parents) &&
-        placed.push({ node, position: 0, offset, row }) > 0
-      const leaf = this.#leafOf(line)
-      if (add(leaf)) {
-        if (leaf?.isTextblock === true || line.spans.length === 0) continue
-        // Text in a block such as a rule gets a block of its own.
-        row = undefined
-      }
-      if (!this.#decoder.plainTypes.some((type) => add(this.#fill(type.create(), line.spans))))
-        return this.#placeOverflow(lines, line)
+  #shift(first: number, positions: number, offsets: number, rows: number): void {
+    for (let index = first; index < this.#blocks.length; index++) {
+      const block = this.#blocks[index] as Block
+      block.position += positions
+      block.offset += offsets
+      if (block.row !== undefined) block.row += rows
     }
+  }
+
+  #build(lines: readonly Line[]): void {
+    const { contentMatch } = this.#doc.type
+    const builder = this.#builder(contentMatch)
+    for (const item of this.#itemsOf(lines, { rows: 0, length: 0 })) {
+      const overflow = builder.add(item)
+      if (overflow === undefined) continue
+      this.#buildOverflowing(lines, overflow.row ?? lines.indexOf(overflow.line))
+      return
+    }
+    // An empty document needs a place for the caret, even if its schema does not.
+    if (lines.length === 0 && contentMatch.validEnd) {
+      const line = { continues: 0, opens: [], block: '', isInHidden: false, spans: [], length: 0 }
+      builder.add({ node: undefined, line, offset: 0, row: undefined })
+    }
+    const nodes = builder.finish(true)
     this.#hasOverflow = false
-    if (placed.length === 0 && this.#doc.type.contentMatch.validEnd)
-      builder.add(this.#decoder.plainTypes[0].create(), [])
-    this.#isExact = builder.isExact
-    return { doc: builder.finish(), placed }
+    this.#isRegular = builder.isRegular
+    this.#blocks = blocksOf(nodes, builder.placed, 0, extentOf(lines, 0, lines.length).length)
+    this.#setContent(nodes)
   }
 
   /** The schema allows no more blocks, so a line and all after it continue the line before, with line feeds between them. */
-  #placeOverflow(lines: readonly Line[], first: Line): { doc: Node; placed: Block[] } {
-    const kept = lines.slice(0, Math.max(0, lines.indexOf(first) - 1))
+  #buildOverflowing(lines: readonly Line[], first: number): void {
+    const kept = lines.slice(0, Math.max(0, first - 1))
     const [previous, ...rest] = lines.slice(kept.length)
-    if (previous === undefined || (rest.length === 0 && previous.description === undefined)) {
+    if (previous === undefined || (rest.length === 0 && previous.block === '')) {
       throw new TypeError('collaboration needs a schema whose document can hold a block of text')
     }
     const spans = previous.spans.concat(
       rest.flatMap((line) => [{ text: LINE_FEED, attributes: {} }, ...line.spans]),
     )
     const length = rest.reduce((sum, line) => sum + line.length, previous.length)
-    const isText = rest.length > 0 && this.#decoder.block(previous.description).leaf?.isTextblock === true
-    const result = this.#place([
-      ...kept,
-      { ...previous, description: isText ? previous.description : undefined, spans, length },
-    ])
+    const isText = rest.length > 0 && this.#decoder.block(previous.block)?.isTextblock === true
+    this.#build([...kept, { ...previous, block: isText ? previous.block : '', spans, length }])
     this.#hasOverflow = true
-    return result
+    this.#isRegular = false
+    for (const block of this.#blocks) block.isExact = false
+  }
+
+  #setContent(content: Fragment): void {
+    const doc = this.#doc.copy(content)
+    this.#doc = this.#ids === undefined ? doc : withUniqueIds(doc, this.#ids)
+    // An id that was changed to be unique depends on the nodes before it.
+    this.#isRegular &&= this.#doc === doc
+  }
+
+  #builder(match: ContentMatch): Builder<Leaf> {
+    return new Builder<Leaf>(this.#doc, match, this.#decoder.plainTypes, ({ line }, type) =>
+      this.#asPlain(line, type),
+    )
+  }
+
+  /** The stored tree of some lines, which come after those of `before`. */
+  #itemsOf(lines: readonly Line[], before: Omit<Extent, 'tops'>): Item<Leaf>[] {
+    const top: Item<Leaf>[] = []
+    const open: Branch<Leaf>[] = []
+    const append = (item: Item<Leaf>) => {
+      const parent = open.at(-1)
+      if (parent !== undefined) parent.node = holding(parent.node, item.node)
+      const siblings = parent?.children ?? top
+      siblings.push(item)
+    }
+    let [row, offset] = [before.rows, before.length + 1]
+    for (const line of lines) {
+      while (open.length > line.continues) open.pop()
+      for (const json of line.opens) {
+        const branch: Branch<Leaf> = { node: this.#decoder.container(json), children: [] }
+        append(branch)
+        open.push(branch)
+      }
+      const node = this.#leafOf(line)
+      const hasStrayText = node?.isTextblock === false && line.spans.length > 0
+      append({ node, line: hasStrayText ? { ...line, spans: [] } : line, offset, row })
+      // Text in a block such as a rule gets a block of its own.
+      if (hasStrayText) append({ node: undefined, line, offset, row: undefined })
+      row++
+      offset += line.length
+    }
+    return top
   }
 
   #leafOf(line: Line): Node | undefined {
-    if (!this.#leaves.has(line)) {
-      const leaf = this.#decoder.block(line.description).leaf ?? this.#decoder.plainTypes[0].create()
-      this.#leaves.set(line, this.#fill(leaf, leaf.isTextblock ? line.spans : []))
-    }
-    return this.#leaves.get(line)
+    let leaf = this.#leaves.get(line)
+    if (leaf !== undefined) return leaf
+    const empty = this.#decoder.block(line.block)
+    if (empty === undefined) leaf = this.#asPlain(line, this.#decoder.plainTypes[0])
+    else leaf = this.#decoder.fill(empty, empty.isTextblock ? line.spans : [])
+    this.#leaves.set(line, leaf)
+    return leaf
   }
 
-  /** A new block like `empty` with this content; undefined if that is not valid. An inline node that it cannot hold shows as its character. */
-  #fill(empty: Node, spans: readonly Span[]): Node | undefined {
-    const { type } = empty
-    const children: Node[] = []
-    let match = type.contentMatch
-    const append = (child: Node) => {
-      children.push(child)
-      match = match.matchType(child.type) ?? match
-    }
-    for (const { text, attributes } of spans) {
-      const marks = this.#decoder.marks(attributes, type)
-      const inline = this.#decoder.inline(attributes[NODE])
-      for (const part of inline === undefined ? [text] : text) {
-        const isNode =
-          inline !== undefined && part === characterOf(inline) && match.matchType(inline.type) !== null
-        append(isNode ? inline.mark(marks) : type.schema.text(part, marks))
-      }
-    }
-    const content = Fragment.fromArray(children)
-    return type.validContent(content) ? type.create(empty.attrs, content, empty.marks) : undefined
+  #asPlain({ block, spans }: Line, type: NodeType): Node | undefined {
+    const stored = spans.length === 0 ? parseNode(block) : undefined
+    if (stored?.atom === true) return createStandIn(type, stored.type)
+    // It keeps the attributes that the two types share, such as an id.
+    const own = this.#decoder.block(block)
+    const retyped = own && this.#decoder.block(JSON.stringify({ type: type.name, attrs: own.attrs }))
+    return this.#decoder.fill(retyped ?? type.create(), spans)
   }
 }

@@ -33,7 +33,8 @@ export function saveSelection(
   const offsets = offsetsOf(selection, rendering)
   const cursor = (offset: number, other: number) =>
     mirror.exactCursor(offset, offset < other ? 'next' : 'previous')
-  const [anchor, head] = [cursor(offsets[0], offsets[1]), cursor(offsets[1], offsets[0])]
+  const anchor = cursor(offsets[0], offsets[1])
+  const head = offsets[0] === offsets[1] ? anchor : cursor(offsets[1], offsets[0])
   const { $from, $to } = selection
   const spansBlocks = $from.parent.isTextblock && $to.parent.isTextblock && !$from.sameParent($to)
   const around = spansBlocks
@@ -64,7 +65,8 @@ export function keepSelection(
   mirror: Mirror,
   rendering: Rendering,
 ): void {
-  const [anchor, head] = [mirror.position(saved.anchor), mirror.position(saved.head)]
+  const anchor = mirror.position(saved.anchor)
+  const head = saved.head === saved.anchor ? anchor : mirror.position(saved.head)
   if (anchor === undefined || head === undefined) return
   const isInside = (offset = -1) => Math.min(anchor, head) < offset && offset < Math.max(anchor, head)
   const [oldAnchor = 0, oldHead = 0] = saved.offsets

@@ -1,6 +1,6 @@
-// Refuses content that other editors would not get as it is.
+// Refuses content that other editors would not get as it is, and takes it out of what users paste.
 
-import type { Attrs, Node } from 'prosemirror-model'
+import { Fragment, Slice, type Attrs, type Mark, type Node } from 'prosemirror-model'
 
 import { isPlainObject } from '../check.js'
 import { runsScript } from './codec.js'
@@ -11,11 +11,10 @@ import { changedRange } from './kept.js'
 const MAX_DEPTH = 50
 const LONE_SURROGATE = /\p{Surrogate}/u
 
-/** As in JSON, a property that is undefined is left out. */
+/** As in JSON, a property that is undefined is left out, and a number that is not finite is null. */
 function isJson(value: unknown, depth: number): boolean {
   if (typeof value === 'string') return !LONE_SURROGATE.test(value)
-  if (typeof value === 'number') return Number.isFinite(value)
-  if (value === null || typeof value === 'boolean') return true
+  if (value === null || typeof value === 'number' || typeof value === 'boolean') return true
   if (depth >= MAX_DEPTH) return false
   if (Array.isArray(value)) return Array.from(value).every((item) => isJson(item, depth + 1))
   return (
@@ -68,4 +67,48 @@ export function checkStorable(doc: Node, before: Node): void {
   const range = changedRange(before, doc)
   if (range !== undefined)
     checkContent(doc, range.from - 1, range.to + doc.content.size - before.content.size + 1, 0)
+}
+
+/** The attributes with defaults for the values that cannot be stored; undefined if all can. */
+function mendedAttrs({ type, attrs }: Node | Mark): Attrs | undefined {
+  let mended: Record<string, unknown> | undefined
+  for (const [name, value] of Object.entries<unknown>(attrs)) {
+    const isOdd =
+      typeof value === 'number' ? !Number.isFinite(value) : value !== undefined && !isJson(value, 0)
+    if (!isOdd && !runsScript({ [name]: value })) continue
+    const standard: unknown = type.spec.attrs?.[name]?.default
+    mended ??= { ...attrs }
+    mended[name] = value instanceof Date ? value.toJSON() : isJson(standard, 0) ? standard : ''
+  }
+  return mended
+}
+
+function storableMark(mark: Mark): Mark {
+  const attrs = mendedAttrs(mark)
+  return attrs === undefined ? mark : mark.type.create(attrs)
+}
+
+/** A node that needs no change stays the same object, by which the writer recognizes a dragged one. */
+function storableNode(node: Node): Node {
+  const marks = node.marks.filter((mark) => !runsScript(mark.attrs)).map(storableMark)
+  const marked = node.marks.every((mark, index) => mark === marks[index]) ? node : node.mark(marks)
+  if (node.text !== undefined)
+    return LONE_SURROGATE.test(node.text)
+      ? node.type.schema.text(node.text.replace(/\p{Surrogate}/gu, '\ufffd'), marks)
+      : marked
+  const [attrs, content] = [mendedAttrs(node), storableContent(node.content)]
+  return attrs === undefined ? marked.copy(content) : node.type.create(attrs, content, marks)
+}
+
+function storableContent(content: Fragment): Fragment {
+  const children: Node[] = []
+  content.forEach((child) => children.push(storableNode(child)))
+  return children.every((child, index) => child === content.child(index))
+    ? content
+    : Fragment.fromArray(children)
+}
+
+/** A user cannot mend what another page has put on the clipboard, so one odd attribute must not refuse all of it. */
+export function storableSlice({ content, openStart, openEnd }: Slice): Slice {
+  return new Slice(storableContent(content), openStart, openEnd)
 }

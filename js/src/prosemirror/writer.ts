@@ -2,64 +2,25 @@
 
 import type { Node } from 'prosemirror-model'
 
+import type { CutBlocks } from './cut.js'
 import { changedRange, keptBy, type Kept, type Step } from './kept.js'
 import type { Mirror } from './mirror.js'
-import { isLeafBlock, lastIndexWhere, lengthOf, type Block, type Rendering } from './rendering.js'
+import { lastIndexWhere, lengthOf, type Block, type Rendering } from './rendering.js'
+import { editOf, rowsOf, type Row } from './rows.js'
 
-/** A block of the new document. `write/wanted.rs` in the Rust library describes the fields of `json`. */
-interface Row {
-  node: Node
-  position: number
-  json: {
-    continues: number
-    opens: object[]
-    node: object
-    content?: unknown
-    was?: number
-    kept?: number[][]
-  }
+interface Range {
+  from: number
+  to: number
 }
 
-function markupOf({ type, attrs, marks }: Node): object {
-  const hasAttrs = Object.values(attrs).some((value) => value !== undefined)
-  return { type: type.name, attrs: hasAttrs ? attrs : undefined, marks: marks.length > 0 ? marks : undefined }
+function succeed(row: Row, { node, offset, isExact }: Block, isMoved: boolean, isWhole: boolean): void {
+  const hasSameContent = isExact && isWhole && row.node.content.eq(node.content)
+  row.was = { offset, isMoved, hasSameMarkup: row.node.sameMarkup(node), hasSameContent }
 }
 
-/** The blocks that start in a range, without their content. */
-function rowsOf(doc: Node, from: number, to: number): Row[] {
-  const rows: Row[] = []
-  const collect = (parent: Node, start: number, depth: number, opens: object[]): void => {
-    parent.nodesBetween(
-      Math.max(0, from - start),
-      Math.min(parent.content.size, to - start),
-      (node, offset, _parent, index) => {
-        const [position, opened] = [start + offset, index === 0 ? opens : []]
-        if (!isLeafBlock(node)) {
-          collect(node, position + 1, depth + 1, [...opened, markupOf(node)])
-        } else if (position >= from) {
-          const markup = { ...markupOf(node), atom: node.isTextblock ? undefined : true }
-          rows.push({
-            node,
-            position,
-            json: { continues: depth - opened.length, opens: opened, node: markup },
-          })
-        }
-        return false
-      },
-    )
-  }
-  collect(doc, 0, 0, [])
-  return rows
-}
-
-/** Notes on the rows which blocks they were and which text they keep. Returns those whose content has stayed as a whole. */
-function addHints(
-  rows: readonly Row[],
-  blocks: readonly Block[],
-  kept: readonly Kept[],
-  isExact: boolean,
-): Set<Row> {
-  const unchanged = new Set<Row>()
+/** Notes on the rows which blocks they were and which text they keep. Returns the blocks of which the steps have left nothing. */
+function followSteps(rows: readonly Row[], blocks: readonly Block[], kept: readonly Kept[]): Block[] {
+  const gone = new Set(blocks.filter((block) => block.row !== undefined))
   const rowAt = (position: number) => rows[lastIndexWhere(rows, (row) => row.position <= position)]
   let first = 0
   for (const block of blocks) {
@@ -67,51 +28,61 @@ function addHints(
     while ((kept[first]?.to ?? Infinity) <= block.position) first++
     for (let index = first, range; (range = kept[index]) !== undefined && range.from < end; index++) {
       const [from, to] = [Math.max(range.from, start), Math.min(range.to, end)]
-      const successor =
-        range.from <= block.position && block.row !== undefined
-          ? rowAt(block.position + range.shift)
-          : undefined
+      const keepsStart = range.from <= block.position && block.row !== undefined
+      const successor = keepsStart ? rowAt(block.position + range.shift) : undefined
       if (successor?.position === block.position + range.shift) {
-        successor.json.was = block.offset
-        if (isExact && to === end && successor.node.content === block.node.content) {
-          unchanged.add(successor)
-          break
-        }
+        succeed(successor, block, false, to === end)
+        gone.delete(block)
       }
       const row = from < to ? rowAt(from + range.shift - 1) : undefined
       if (row === undefined) continue
       const before = lengthOf(block, from - start)
-      const hint = [
-        block.offset + before,
-        lengthOf(row, from + range.shift - row.position - 1),
-        lengthOf(block, to - start) - before,
-      ]
-      ;(row.json.kept ??= []).push(hint)
+      const at = lengthOf(row, from + range.shift - row.position - 1)
+      row.kept ??= []
+      row.kept.push([block.offset + before, at, lengthOf(block, to - start) - before])
+      gone.delete(block)
     }
   }
-  return unchanged
+  return [...gone]
 }
 
-function rowsToJson(rows: readonly Row[], unchanged: ReadonlySet<Row> = new Set()): object[] {
-  return rows.map((row) =>
-    unchanged.has(row)
-      ? { ...row.json, kept: undefined }
-      : { ...row.json, content: (row.node.content.toJSON() as unknown) ?? [] },
+/** The items by their objects. One that shares its object with another, as the cells of a new table do, is undefined. */
+function byIdentity<Item>(items: readonly Item[], nodeOf: (item: Item) => Node): Map<Node, Item | undefined> {
+  const found = new Map<Node, Item | undefined>()
+  for (const item of items) {
+    const node = nodeOf(item)
+    // A plugin that gives a dropped block a new id keeps its text.
+    const object = node.firstChild ?? node
+    found.set(object, found.has(object) ? undefined : item)
+  }
+  return found
+}
+
+function isNew({ was, kept }: Row): boolean {
+  return was === undefined && kept === undefined
+}
+
+/** A move deletes nodes and inserts the same objects elsewhere. Notes that on the rows, and returns the blocks that are still gone. */
+function followNodes(rows: readonly Row[], gone: readonly Block[], doc: Node): Block[] {
+  const [first, last] = [gone[0], gone.at(-1)]
+  if (first === undefined || last === undefined) return []
+  // The blocks have equal nodes, but only the document has the editor's own.
+  const own = new Map(
+    rowsOf(doc, first.position, last.position + 1).map(({ position, node }) => [position, node]),
   )
-}
-
-/** The edit that replaces this many lines with a document. */
-export function replacement(doc: Node, lines: number): object {
-  return { from: 0, to: lines, rows: rowsToJson(rowsOf(doc, 0, doc.content.size)) }
+  const added = byIdentity(rows.filter(isNew), (row) => row.node)
+  const rest = new Set(gone)
+  for (const [object, block] of byIdentity(gone, ({ position, node }) => own.get(position) ?? node)) {
+    const row = added.get(object)
+    if (row === undefined || block === undefined || !row.node.content.eq(block.node.content)) continue
+    succeed(row, block, true, true)
+    rest.delete(block)
+  }
+  return [...rest]
 }
 
 /** Writes a change inside one block, such as a keystroke. Returns false if it is another, or needs more than a splice. */
-function writeInline(
-  mirror: Mirror,
-  rendering: Rendering,
-  doc: Node,
-  { from, to }: { from: number; to: number },
-): boolean {
+function writeInline(mirror: Mirror, rendering: Rendering, doc: Node, { from, to }: Range): boolean {
   const growth = doc.content.size - rendering.doc.content.size
   const block = rendering.blocks[lastIndexWhere(rendering.blocks, (other) => other.position < from)] as Block
   const [start, $from] = [block.position + 1, doc.resolve(from)]
@@ -133,35 +104,46 @@ function writeInline(
   return mirror.splice(rendering.offsetAt(from), rendering.offsetAt(to), inserted.toJSON() ?? [])
 }
 
+/** The numbers of the blocks that an edit of a range replaces. */
+function windowOf(rendering: Rendering, range: Range): Range {
+  const { blocks, doc } = rendering
+  // The block after the change is included, because its ancestors may start with it now. Other nodes at the top level are not.
+  const [$from, $to] = [doc.resolve(range.from), doc.resolve(Math.min(range.to, doc.content.size))]
+  let from = Math.max(rendering.countBefore(range.from) - 1, rendering.countBefore($from.before(1)))
+  let to = Math.min(rendering.countBefore(range.to + 1) + 1, rendering.countBefore($to.after(1)))
+  // Where the document differs from the lines, only whole nodes at the top level correspond to whole ones among them.
+  const isEdge = (block: Block | undefined) =>
+    block === undefined || block.isExact || rendering.startsTopLevel(block)
+  // The block before may be one that only the schema requires, and what follows it must not be stored without it.
+  while (from > 0 && !(isEdge(blocks[from]) && blocks[from - 1]?.row !== undefined)) from--
+  while (!isEdge(blocks[to])) to++
+  return { from, to }
+}
+
 /** Changes the text from the rendered document to another, to which these steps may have led. */
-export function write(mirror: Mirror, rendering: Rendering, doc: Node, steps?: readonly Step[]): void {
-  const { blocks, lines, isExact } = rendering
+export function write(
+  mirror: Mirror,
+  rendering: Rendering,
+  doc: Node,
+  steps?: readonly Step[],
+  cut?: CutBlocks,
+): void {
+  const { blocks, lines, decoder } = rendering
   const kept = steps === undefined ? [] : keptBy(steps)
   const range = changedRange(rendering.doc, doc, kept)
   if (range === undefined) return
   const isOneReplacement = kept.length === 2 && kept[0]?.to === range.from && kept[1]?.from === range.to
   if (isOneReplacement && writeInline(mirror, rendering, doc, range)) return
 
-  // The block after the change is included, because its ancestors may start with it now.
-  let first = lastIndexWhere(blocks, (block) => block.position < range.from)
-  let end = Math.min(blocks.length, lastIndexWhere(blocks, (block) => block.position <= range.to) + 2)
-  // Where the document differs from the lines, only whole nodes at the top level correspond to whole ones among them.
-  const isEdge = (index: number) =>
-    isExact || index === 0 || index === blocks.length || rendering.startsTopLevel(blocks[index] as Block)
-  while (!isEdge(first)) first--
-  while (!isEdge(end)) end++
-
-  const [head, tail] = [blocks[first] as Block, blocks[end - 1] as Block]
+  const { from, to } = windowOf(rendering, range)
+  const [previous, next] = [blocks[from - 1], blocks[to]]
   const growth = doc.content.size - rendering.doc.content.size
-  const rows = rowsOf(
-    doc,
-    first === 0 ? 0 : head.position,
-    end === blocks.length ? doc.content.size : tail.position + tail.node.nodeSize + growth,
-  )
-  const unchanged = addHints(rows, blocks.slice(first, end), kept, isExact)
-  mirror.write({
-    from: first === 0 ? 0 : head.row,
-    to: blocks[end]?.row ?? lines.length,
-    rows: rowsToJson(rows, unchanged),
-  })
+  const start = previous === undefined ? 0 : previous.position + previous.node.nodeSize
+  const rows = rowsOf(doc, start, next === undefined ? doc.content.size : next.position + growth)
+  const gone = followNodes(rows, followSteps(rows, blocks.slice(from, to), kept), rendering.doc)
+  const edited = rows.findLast((row) => row.position < range.from)
+  if (edited !== undefined) edited.editStart = range.from - edited.position - 1
+  cut?.note(rows.filter(isNew), gone, rendering)
+  const firstRow = from === 0 ? 0 : (blocks[from]?.row ?? lines.length)
+  mirror.write(editOf(firstRow, next?.row ?? lines.length, rows, decoder.rejected))
 }

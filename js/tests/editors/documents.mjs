@@ -40,7 +40,8 @@ export function duplicateIds(doc) {
 export function outline(node) {
   if (node.isText) return node.marks.reduce((text, mark) => `${mark.type.name}<${text}>`, node.text.replaceAll('\n', '\\n'))
   const { name, spec, schema } = node.type
-  const changed = Object.entries(node.attrs).filter(([key, value]) => key !== 'id' && value !== spec.attrs[key].default)
+  if (node.attrs.stored !== undefined) return `?${JSON.parse(node.attrs.stored).type}${node.isLeaf ? '' : `(${node.children.map(outline).join(' ')})`}`
+  const changed = Object.entries(node.attrs).filter(([key, value]) => !['id', 'birth'].includes(key) && value !== spec.attrs[key].default)
   const attrs = changed.length === 0 ? '' : `{${changed.map(([key, value]) => `${key}=${value}`).join(' ')}}`
   if (isCell(node)) {
     const lines = node.children.map(child => outline(child).replace(/^(?:p|tableParagraph)\((.*)\)$/, '$1') || '_')

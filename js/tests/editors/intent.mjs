@@ -75,7 +75,8 @@ export class Intent {
     for (const { node, cell } of blocksOf(doc)) {
       for (const character of charactersOf(node).filter(character => !this.#characters.has(character))) {
         this.#characters.set(character, { typist, removers: new Set(), restorers: new Set() })
-        this.#cells.unite([cellKey(cell), character])
+        // UniqueID may have given the cell another id meanwhile, and the typist has seen the text that is in it.
+        this.#cells.unite([cellKey(cell), ...(cell === undefined ? [character] : charactersOf(node))])
       }
     }
   }
@@ -103,7 +104,7 @@ export class Intent {
       this.#blocks.unite([...keys, ...successors.flatMap(blockKeys)])
 
       const kept = keys.filter(key => key !== ANYWHERE && cellsByKey.has(key))
-      if (successors.length === 0 && kept.length === 0) gone.push(node)
+      if (kept.length === 0) gone.push(node)
       for (const key of kept) this.#moved(cellKey(cell), cellKey(cellsByKey.get(key)))
     }
 

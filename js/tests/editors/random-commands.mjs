@@ -8,6 +8,7 @@ const inside = (...names) => (doc, position) => ancestorAt(doc, position, node =
 const inTable = inside('table')
 const outsideTables = (doc, position) => !inTable(doc, position)
 const inMergedCell = (doc, position) => ancestorAt(doc, position, node => isCell(node) && node.attrs.colspan * node.attrs.rowspan > 1) !== undefined
+const atEnd = (doc, position) => doc.resolve(position).end() === position
 const atStart = (doc, position) => doc.resolve(position).parentOffset === 0
 
 /** The positions in text blocks. */
@@ -15,7 +16,8 @@ export function caretPositions(doc) {
   return nodesOf(doc, node => node.isTextblock).flatMap(({ node, pos }) => Array.from({ length: node.content.size + 1 }, (_, offset) => pos + 1 + offset))
 }
 
-const stock = (name, ...parameters) => ({ editor }) => void editor.commands[name](...parameters)
+// An older app lacks some commands.
+const stock = (name, ...parameters) => ({ editor }) => void editor.commands[name]?.(...parameters)
 
 function type(user, { random, nextCharacter }) {
   const text = Array.from({ length: 1 + random(2) }, nextCharacter).join('')
@@ -85,7 +87,11 @@ function moveBlock(user, context) {
   return `${node.type.name} from ${pos} to ${target}`
 }
 
-const insertBelow = content => ({ editor, state }) => void editor.commands.insertContentAt(state.selection.$from.after(1), content)
+const insertBelow = content => ({ editor, state }) => {
+  if (content.type in state.schema.nodes) editor.commands.insertContentAt(state.selection.$from.after(1), content)
+}
+
+const COLUMN = { type: 'column', content: [{ type: 'paragraph' }] }
 
 function tick(user) {
   const { node, pos } = ancestorAt(user.state.doc, user.state.selection.from, node => node.type.name === 'taskItem')
@@ -139,6 +145,7 @@ export const COMMANDS = [
   ['type', 22, anywhere, type],
   ['type', 8, inTable, type],
   ['Enter', 8, anywhere, user => void user.press('Enter')],
+  ['Enter at the end', 5, atEnd, user => void user.press('Enter')],
   ['Backspace', 7, atStart, backspace],
   ['delete a range', 5, anywhere, deleteRange],
   ['delete a block', 2, anywhere, deleteBlock],
@@ -161,7 +168,8 @@ export const COMMANDS = [
   ['tick', 2, inside('taskItem'), tick],
   ['insert a mention', 1, anywhere, stock('insertContent', { type: 'mention', attrs: { id: 'ada' } })],
   ['insert an image', 1, anywhere, insertBelow({ type: 'image', attrs: { src: 'tent.png' } })],
-  ['insert a paragraph', 1, anywhere, insertBelow({ type: 'paragraph' })],
+  ['insert columns', 1, anywhere, insertBelow({ type: 'columns', content: [COLUMN, COLUMN] })],
+  ['insert a paragraph', 4, anywhere, insertBelow({ type: 'paragraph' })],
   ['insert a table', 1, outsideTables, stock('insertTable', { rows: 2, cols: 2 })],
   ...['addRowBefore', 'addRowAfter', 'addColumnBefore', 'addColumnAfter', 'toggleHeaderRow', 'toggleHeaderColumn', 'deleteTable'].map(name => [name, 1, inTable, stock(name)]),
   ...['deleteRow', 'deleteColumn'].map(name => [name, 2, inTable, stock(name)]),

@@ -49,7 +49,9 @@ export class User {
     const binding = doc === undefined ? [] : [Collaboration.configure({ text: doc.text('body') })]
     this.#options = options
     this.doc = doc
-    this.editor = new Editor({ element: this.#element, extensions: [...stockExtensions(options), ...(options.extensions ?? []), ...binding] })
+    this.isOlder = options.without !== undefined
+    this.extensions = [...stockExtensions(options), ...(options.extensions ?? [])].filter(({ name }) => !options.without?.includes(name))
+    this.editor = new Editor({ element: this.#element, extensions: [...this.extensions, ...binding] })
   }
 
   get state() {
@@ -184,21 +186,24 @@ export class User {
   }
 }
 
-/** Exchanges all edits, and checks that the users see the same valid document. */
+/** Exchanges all edits, and checks that the users of one schema see the same valid document. */
 export async function sync(...users) {
   await exchange(users.map(user => user.doc))
   for (const user of users) {
     assertValid(user.state.doc)
-    assertSame(user.state.doc, users[0].state.doc, 'Two users see different documents.')
+    if (user.isOlder === users[0].isOlder) assertSame(user.state.doc, users[0].state.doc, 'Two users see different documents.')
   }
 }
 
-/** Runs a scenario with a user for each replica number. All start with `html`. With `hasIds`, UniqueID numbers their blocks. */
-export async function withUsers(numbers, html, { hasIds, ...options }, scenario) {
+/**
+ * Runs a scenario with a user for each replica number. All start with `html`. With `hasIds`, UniqueID numbers their blocks. The last
+ * user also gets the options in `older`, of which `without` names the extensions that this user lacks.
+ */
+export async function withUsers(numbers, html, { hasIds, older, ...options }, scenario) {
   resetClock()
   let lastId = 0
   if (hasIds) options.generateID = () => `id-${++lastId}`
-  const users = numbers.map(number => new User(replica(number), options))
+  const users = numbers.map(number => new User(replica(number), number === numbers.at(-1) ? { ...options, ...older } : options))
   try {
     await settle()
     if (html !== undefined) users[0].fill(html)

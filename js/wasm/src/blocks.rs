@@ -6,13 +6,24 @@ use wasm_bindgen::prelude::*;
 
 use crate::doc::RawDoc;
 use crate::error::{Result, error, range_error};
-use crate::pack::{Packer, With};
+use crate::pack::{Pack, Packer, With};
 
 #[wasm_bindgen]
 pub struct RawOutline(Outline);
 
 fn refused(cause: BlocksError) -> JsValue {
     if cause == BlocksError::TooDeep { range_error(cause) } else { error(cause) }
+}
+
+/// Packs a `PackedRow` of `js/src/prosemirror/mirror.ts`.
+fn pack_row((continues, nodes, is_in_hidden): (usize, Vec<String>, bool), runs: &Runs<'_>, out: &mut Packer) {
+    let texts = With(|out| out.array(runs.iter().map(|(text, _)| text)));
+    let attributes = With(|out| {
+        out.array_of(runs, |(_, attributes), out| {
+            out.entries(attributes.iter().map(|(key, value)| (key, &**value)))
+        });
+    });
+    out.array([&continues as &dyn Pack, &nodes, &is_in_hidden, &texts, &attributes]);
 }
 
 #[wasm_bindgen]
@@ -30,15 +41,7 @@ impl RawOutline {
                 .map(|pointer| self.0.content(doc, pointer, from..from + inserted))
                 .unwrap_or_default();
             let row = |(row, runs): (usize, &Runs<'_>), out: &mut Packer| {
-                let spans = With(|out| {
-                    out.array_of(runs, |(text, attributes), out| {
-                        out.object(&[
-                            ("text", text),
-                            ("attributes", &With(|out| out.entries(attributes.iter().copied()))),
-                        ]);
-                    });
-                });
-                out.object(&[("description", &self.0.description(row)), ("spans", &spans)]);
+                pack_row(self.0.description(row), runs, out)
             };
             let rows = With(|out| out.array_of((from..).zip(&content), row));
             Packer::build(|out| out.object(&[("from", &from), ("removed", &removed), ("rows", &rows)]))

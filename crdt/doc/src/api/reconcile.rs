@@ -85,3 +85,5 @@ pub use shape::Shape;
 pub use text::{diff_lines, diff_text};
 
 pub(crate) use diff::longest_ascending;
+#[cfg(feature = "json")]
+pub(crate) use {diff::Hunk, long_diff::long_hunks};

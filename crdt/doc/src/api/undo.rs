@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crdt_core::{Dot, Span};
 
 use super::doc::Doc;
-use super::edit::{ListMut, Place, Priority, Restored, Spot, TreeMut, Tx};
+use super::edit::{ListMut, Place, Restored, Spot, TreeMut, Tx};
 use crate::change::Origin;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
@@ -251,11 +251,12 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             ids.note_own_marks(before.event.into());
             with_place(tx, &path, ids, |place| reformat(&mut place.into_text(), &before, ids));
         }),
-        Inverse::Marks { path, marks } => with_place(tx, &path, ids, |place| {
-            let mut text = place.into_text();
-            for (key, value, start, end) in marks {
-                text.put_mark(key, value, (ids.anchor(start), ids.anchor(end)), Priority::Now);
+        Inverse::Marks { path, mut marks } => with_place(tx, &path, ids, |place| {
+            for (_, _, start, end) in &mut marks {
+                *start = ids.anchor(*start);
+                *end = ids.anchor(*end);
             }
+            place.into_text().put_marks(marks);
         }),
         Inverse::Put { path, value } => with_place(tx, &path, ids, |mut place| match value {
             Some(value) => place.put(value),

@@ -26,3 +26,7 @@ messages! { BlocksError {
 pub(super) fn invalid(reason: impl Into<String>) -> BlocksError {
     BlocksError::Invalid(reason.into())
 }
+
+pub(super) fn parse_json(json: &str) -> Result<serde_json::Value, BlocksError> {
+    serde_json::from_str(json).map_err(|error| invalid(error.to_string()))
+}

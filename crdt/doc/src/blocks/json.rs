@@ -1,61 +1,67 @@
 //! Converts a whole document to and from the JSON of ProseMirror.
 
+use std::sync::Arc;
+
 use crdt_core::util::sorted::SortedSet;
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Map, Value as Json};
 
+use super::edit::{Edit, GivenRow, check_attrs, given_node};
 use super::error::{BlocksError, invalid};
-use super::format::{ATOM, ATTRS, MARKS, MAX_PARENTS, TYPE};
-use super::inline::{list_in, push_json, type_of};
-use super::outline::{Outline, Runs};
-use super::pieces::View;
-use super::tree::ROOT;
-
-const CONTENT: &str = "content";
-const MAX_ATTRIBUTE_DEPTH: usize = 64;
+use super::format::{ATOM, ATTRS, CONTENT, MARKS, MAX_PARENTS, TYPE};
+use super::inline::{Content, Runs, list_in, push_json, type_of};
+use super::node::Node;
+use super::outline::Outline;
+use super::placeholders;
+use super::schema::Schema;
+use super::tree::{ROOT, Source, Tree};
+use super::view::View;
 
 pub(super) fn of_text(view: View<'_>) -> Json {
-    fn convert<'a>(outline: &Outline, node: usize, rows: &mut dyn Iterator<Item = Runs<'a>>) -> Json {
-        let branch = &outline.tree()[node];
-        let mut content: Vec<Json> =
-            branch.children.iter().map(|child| convert(outline, *child, rows)).collect();
-        if content.is_empty() {
-            rows.next()
-                .iter()
-                .flatten()
-                .for_each(|(text, attributes)| push_json(&mut content, text, attributes));
-        }
-        let mut json = branch.node.markup();
-        if branch.node.kind().is_empty() {
-            json.insert(TYPE.to_owned(), if node == ROOT { "doc" } else { outline.schema().plain() }.into());
-        }
-        json.extend((!content.is_empty()).then(|| (CONTENT.to_owned(), content.into())));
-        Json::Object(json)
-    }
     let outline = Outline::of(view);
-    convert(&outline, ROOT, &mut outline.runs(view, 0..outline.rows().len()).into_iter())
+    let layout = outline.layout(view, &outline.sections().numbers());
+    of_node(&layout.tree, ROOT, &mut outline.runs(view, 0..outline.row_count()).into_iter())
+}
+
+/// `rows` has the content of the node's rows, and of those after it.
+fn of_node<'a>(tree: &Tree<Source>, node: usize, rows: &mut dyn Iterator<Item = Runs<'a>>) -> Json {
+    let branch = &tree[node];
+    let mut content: Vec<Json> = branch.children.iter().map(|child| of_node(tree, *child, rows)).collect();
+    if content.is_empty() {
+        for (text, attributes) in rows.next().unwrap_or_default() {
+            push_json(&mut content, &text, &attributes);
+        }
+    }
+    let mut json = branch.node.markup();
+    if branch.node.kind().is_empty() {
+        json.insert(TYPE.to_owned(), if node == ROOT { "doc" } else { "paragraph" }.into());
+    }
+    if !content.is_empty() {
+        json.insert(CONTENT.to_owned(), content.into());
+    }
+    Json::Object(json)
 }
 
 /// The edit that replaces all rows with a document.
-pub(super) fn to_edit(document: &Json, outline: &Outline) -> Result<Json, BlocksError> {
+pub(super) fn to_edit(document: &Json, outline: &Outline) -> Result<Edit, BlocksError> {
     type_of(document)?;
     if document[ATTRS].as_object().is_some_and(|attrs| attrs.values().any(|value| !value.is_null())) {
         return Err(invalid("the attributes of the top node cannot be stored"));
     }
-    let stored = (0..outline.rows().len()).filter(|row| outline.ranges(*row).any(|range| !range.is_empty()));
-    let textblocks = stored.map(|row| outline.node_of(row).kind()).chain(["paragraph", "heading"]).collect();
-    let mut rows = Rows { textblocks, opened: Vec::new(), all: Vec::new() };
+    let textblocks = outline.text_types().chain(["paragraph", "heading", placeholders::TEXTBLOCK]).collect();
+    let mut rows = Rows { textblocks, opened: Vec::new(), all: Vec::new(), schema: Schema::default() };
     let blocks = list_in(document, CONTENT)?;
     blocks.iter().try_for_each(|block| rows.survey(block, 0))?;
     blocks.iter().try_for_each(|block| rows.add(block, 0))?;
-    Ok(json!({ "from": 0, "to": outline.rows().len(), "rows": rows.all }))
+    Edit::new(0..outline.row_count(), rows.all, rows.schema)
 }
 
 struct Rows<'a> {
     /// The types whose content is inline.
     textblocks: SortedSet<&'a str>,
     /// The containers that start with the next row.
-    opened: Vec<Json>,
-    all: Vec<Json>,
+    opened: Vec<Arc<Node>>,
+    all: Vec<GivenRow>,
+    schema: Schema,
 }
 
 impl<'a> Rows<'a> {
@@ -65,14 +71,10 @@ impl<'a> Rows<'a> {
         if depth == 0 && kind == "text" {
             return Err(invalid("text must be inside a block, such as a paragraph"));
         }
-        for part in list_in(node, MARKS)?.iter().chain([node]) {
-            if !part[ATTRS].is_null() && !part[ATTRS].is_object() {
-                return Err(invalid("`attrs` is not an object"));
-            }
-            // The text in the innermost block is one level further down.
-            if depth > MAX_PARENTS + 1 || !fits(&part[ATTRS], MAX_ATTRIBUTE_DEPTH) {
-                return Err(BlocksError::TooDeep);
-            }
+        check_attrs(node)?;
+        // The text in the innermost block is one level further down.
+        if depth > MAX_PARENTS + 1 {
+            return Err(BlocksError::TooDeep);
         }
         for child in list_in(node, CONTENT)? {
             self.textblocks.extend((child[TYPE] == "text").then_some(kind));
@@ -87,22 +89,18 @@ impl<'a> Rows<'a> {
         let mut markup: Map<String, Json> =
             present.map(|field| (field.to_owned(), node[field].clone())).collect();
         if !is_textblock && !content.is_empty() {
-            self.opened.push(markup.into());
+            self.opened.push(given_node(markup.into())?);
             return content.iter().try_for_each(|child| self.add(child, depth + 1));
         }
         markup.extend((!is_textblock).then(|| (ATOM.to_owned(), true.into())));
-        let opened = std::mem::take(&mut self.opened);
-        self.all.push(
-            json!({ "continues": depth - opened.len(), "opens": opened, "node": markup, CONTENT: content }),
-        );
+        let opens = std::mem::take(&mut self.opened);
+        self.all.push(GivenRow {
+            continues: depth - opens.len(),
+            opens,
+            node: Some(given_node(markup.into())?),
+            content: Some(Content::parse(content, &self.schema)?),
+            ..GivenRow::default()
+        });
         Ok(())
-    }
-}
-
-fn fits(json: &Json, depth: usize) -> bool {
-    match json {
-        Json::Array(items) => depth > 0 && items.iter().all(|item| fits(item, depth - 1)),
-        Json::Object(fields) => depth > 0 && fields.values().all(|field| fits(field, depth - 1)),
-        _ => true,
     }
 }

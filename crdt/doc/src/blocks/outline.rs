@@ -1,23 +1,31 @@
-//! [`Outline`]: the tree of a rich text, which an editor keeps up to date.
+//! [`Outline`]: the rows of a rich text, which an editor keeps up to date.
 
+use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::Arc;
 
-use crdt_core::util::sorted::SortedMap;
-use serde_json::Value as Json;
+use smallvec::SmallVec;
 
-use super::error::{BlocksError, invalid};
-use super::format::{NODE, Node, PARENTS};
-use super::lines::{Line, Lines};
-use super::pieces::{Kind, Piece, Pieces, View};
+use super::containers::ChangedFields;
+use super::error::{BlocksError, parse_json};
+use super::first_form;
+use super::format::{ATOM, ATTRS, MARKS, TYPE};
+use super::inline::{Runs, read_runs};
+use super::layout::{Layout, Stored};
+use super::node::Node;
+use super::pieces::{Kind, Piece, Pieces, Reread};
 use super::schema::Schema;
-use super::table::{self, Column};
-use super::tree::{ROOT, Source, Tree, nest};
+use super::sections::{Section, Sections, name_of};
+use super::slots::sequence;
+use super::view::View;
 use crate::api::doc::Doc;
 use crate::text::Side;
-use crate::value::Scalar;
 
-/// The content of a row, as pieces of text with their inline attributes.
-pub type Runs<'a> = Vec<(String, Vec<(&'a str, &'a Scalar)>)>;
+/// The fields of a node that an editor gets.
+const SHOWN_FIELDS: [&str; 4] = [TYPE, ATTRS, MARKS, ATOM];
+
+/// How often a change may turn out to affect further sections, before all are laid out at once.
+const MAX_WIDENINGS: usize = 3;
 
 /// Rows that replace others.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +38,54 @@ pub struct Splice {
     pub inserted: usize,
 }
 
+impl Splice {
+    /// The range in which two lists differ.
+    fn between<T: PartialEq>(old: &[T], new: &[T]) -> Splice {
+        let is_same = |(a, b): &(&T, &T)| a == b;
+        let from = old.iter().zip(new).take_while(is_same).count();
+        let same_end = old[from..].iter().rev().zip(new[from..].iter().rev()).take_while(is_same).count();
+        Splice { from, removed: old.len() - from - same_end, inserted: new.len() - from - same_end }
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Row {
+    pieces: SmallVec<[usize; 1]>,
+    /// How many ancestors it shares with the row before it.
+    continues: usize,
+    /// Its other ancestors, outermost first, and then its block.
+    nodes: SmallVec<[Arc<Node>; 1]>,
+    /// Whether it also has an ancestor that the editor cannot show.
+    is_in_hidden: bool,
+}
+
+impl Row {
+    fn new(layout: &Layout, row: usize) -> Row {
+        let (tree, leaf) = (&layout.tree, layout.rows[row]);
+        let mut nodes = SmallVec::from_buf([Arc::clone(&tree[leaf].node)]);
+        for above in tree.opened_by(leaf) {
+            nodes.insert(0, Arc::clone(&tree[above].node));
+        }
+        let continues = tree.ancestors(leaf).count() + 1 - nodes.len();
+        let is_in_hidden = tree.ancestors(leaf).chain([leaf]).any(|node| !tree[node].data.unknown.is_empty());
+        Row { pieces: SmallVec::from_slice(layout.pieces_of(row)), continues, nodes, is_in_hidden }
+    }
+}
+
+/// Rows are equal if an editor cannot tell them apart.
+impl PartialEq for Row {
+    fn eq(&self, other: &Row) -> bool {
+        let looks_same = |(a, b): (&Arc<Node>, &Arc<Node>)| {
+            Arc::ptr_eq(a, b) || SHOWN_FIELDS.iter().all(|field| a.get(field) == b.get(field))
+        };
+        self.pieces == other.pieces
+            && self.continues == other.continues
+            && self.is_in_hidden == other.is_in_hidden
+            && self.nodes.len() == other.nodes.len()
+            && self.nodes.iter().zip(&other.nodes).all(looks_same)
+    }
+}
+
 /// What the JavaScript package needs to bind an editor. It may change in any release.
 ///
 /// A *row* is a block without children. An *offset* counts the UTF-16 code units of the rows in the order in which they
@@ -38,66 +94,18 @@ pub struct Splice {
 pub struct Outline {
     schema: Schema,
     pieces: Pieces,
-    layout: Layout,
+    fields: ChangedFields,
+    /// The pieces in the order that the moves give them.
+    sequence: Vec<usize>,
+    sections: Sections,
+    rows: Vec<Row>,
+    row_of_piece: Vec<Option<usize>>,
     /// The offset before each row, and that of the end.
     offsets: Vec<usize>,
-}
-
-#[derive(Clone, Default, Debug)]
-struct Layout {
-    lines: Lines,
-    tree: Tree<Source>,
-    /// The node of each row.
-    rows: Vec<usize>,
-    row_of_piece: Vec<Option<usize>>,
-    /// The columns of each table.
-    columns: SortedMap<usize, Vec<Column>>,
-    is_outdated: bool,
-}
-
-impl Layout {
-    fn new(pieces: &[Piece], view: View<'_>, schema: &Schema) -> Layout {
-        let lines = Lines::new(pieces, view);
-        let mut tree = nest(&lines, pieces, schema);
-        let mut columns = SortedMap::new();
-        for node in tree.numbers().rev() {
-            // Only a faulty program puts text directly in a table, and that is then shown as it is stored.
-            let has_text =
-                |child: &usize| tree[*child].data.line.is_some_and(|line| lines.all[line].has_text(pieces));
-            if tree[node].children.iter().any(has_text) {
-                continue;
-            }
-            table::remove_if_hollow(&mut tree, node);
-            if tree.is_table(node) {
-                columns
-                    .insert(node, table::arrange(&mut tree, node, &|line| lines.all[line].is_blank(pieces)));
-            }
-        }
-        let rows = tree.leaves(ROOT);
-        let mut row_of_piece = vec![None; pieces.len()];
-        let mut is_outdated = false;
-        for (row, node) in rows.iter().enumerate() {
-            let Some(line) = tree[*node].data.line.map(|line| &lines.all[line]) else { continue };
-            line.pieces.iter().for_each(|piece| row_of_piece[*piece] = Some(row));
-            is_outdated |= line.is_outdated;
-        }
-        Layout { lines, tree, rows, row_of_piece, columns, is_outdated }
-    }
-
-    fn pieces_of(&self, node: usize) -> &[usize] {
-        self.tree[node].data.line.map_or(&[], |line| &self.lines.all[line].pieces)
-    }
-
-    /// Whether a row looks like one of another layout, apart from its content.
-    fn is_like(&self, node: usize, other: &Layout, other_node: usize) -> bool {
-        let (a, b) = (&self.tree, &other.tree);
-        a[node].node.has_same_markup(&b[other_node].node)
-            && a.opened_by(node).count() == b.opened_by(other_node).count()
-            && a.ancestors(node).count() == b.ancestors(other_node).count()
-            && a.ancestors(node)
-                .zip(b.ancestors(other_node))
-                .all(|(x, y)| a[x].node.has_same_markup(&b[y].node))
-    }
+    /// Whether the text is one section because some of it lacks ids.
+    is_indivisible: bool,
+    /// The sections that were laid out last, with their layout. The next edit is likely to need it.
+    recent: (Range<usize>, Layout),
 }
 
 impl Outline {
@@ -106,57 +114,123 @@ impl Outline {
     /// # Errors
     /// The schema is not JSON.
     pub fn new(schema: &str) -> Result<Outline, BlocksError> {
-        Ok(Outline { schema: Schema::new(parse(schema)?), ..Outline::default() })
+        Ok(Outline { schema: Schema::new(parse_json(schema)?), ..Outline::default() })
     }
 
     pub(super) fn of(view: View<'_>) -> Outline {
         let mut outline = Outline::default();
-        outline.read(Some(view), 0, 0);
+        outline.read(view, 0, 0);
         outline
     }
 
     /// Reads a text again, of which `head` code units at the start and `tail` at the end have not changed.
     pub fn refresh(&mut self, doc: &Doc, pointer: Option<&str>, head: usize, tail: usize) -> Splice {
-        let view = pointer.and_then(|pointer| View::of(doc, pointer));
-        let (head, tail) = view.map_or((0, 0), |View { text, .. }| {
-            (text.utf16_to_char(head), text.len() - text.utf16_to_char(text.len_utf16().saturating_sub(tail)))
-        });
-        self.read(view, head, tail)
+        let Some(view) = pointer.and_then(|pointer| View::of(doc, pointer)) else {
+            let removed = self.rows.len();
+            *self = Outline { schema: self.schema.clone(), ..Outline::default() };
+            return Splice { from: 0, removed, inserted: 0 };
+        };
+        let text = view.text;
+        let tail_start = text.utf16_to_char(text.len_utf16().saturating_sub(tail));
+        self.read(view, text.utf16_to_char(head), text.len() - tail_start)
     }
 
-    fn read(&mut self, view: Option<View<'_>>, head: usize, tail: usize) -> Splice {
-        let old_count = self.pieces.all().len();
+    fn read(&mut self, view: View<'_>, head: usize, tail: usize) -> Splice {
         let reread = self.pieces.read(view, head, tail);
-        let pieces = self.pieces.all();
-        let blanks_matter = !self.layout.columns.is_empty() || self.layout.lines.has_duplicates;
-        let splice = if reread.has_same_heads && !(reread.has_other_blanks && blanks_matter) {
-            let rows = || self.layout.row_of_piece[reread.pieces.clone()].iter().flatten().copied();
-            let (from, end) =
-                rows().min().zip(rows().max()).map_or((0, 0), |(first, last)| (first, last + 1));
-            Splice { from, removed: end - from, inserted: end - from }
-        } else {
-            let layout = view.map(|view| Layout::new(pieces, view, &self.schema)).unwrap_or_default();
-            let (old, new) = (std::mem::replace(&mut self.layout, layout), &self.layout);
-            let old_number = |piece: &usize| match *piece {
-                piece if piece < reread.pieces.start => Some(piece),
-                piece if piece < reread.pieces.end => None,
-                piece => Some(piece + old_count - pieces.len()),
-            };
-            let is_same = |(a, b): &(&usize, &usize)| {
-                new.pieces_of(**b).iter().map(old_number).eq(old.pieces_of(**a).iter().copied().map(Some))
-                    && old.is_like(**a, new, **b)
-            };
-            let from = old.rows.iter().zip(&new.rows).take_while(is_same).count();
-            let same_end =
-                old.rows[from..].iter().rev().zip(new.rows[from..].iter().rev()).take_while(is_same).count();
-            Splice {
-                from,
-                removed: old.rows.len() - from - same_end,
-                inserted: new.rows.len() - from - same_end,
-            }
-        };
+        let splice = self.retyped_rows(&reread).unwrap_or_else(|| self.restructure(view, &reread));
         self.update_offsets(splice);
         splice
+    }
+
+    /// The rows whose content has changed; `None` if the structure may have changed too.
+    fn retyped_rows(&self, reread: &Reread) -> Option<Splice> {
+        if !reread.has_same_heads {
+            return None;
+        }
+        let own = &self.row_of_piece[reread.pieces.clone()];
+        let from = own.iter().flatten().min().map_or(0, |first| *first);
+        let end = own.iter().flatten().max().map_or(0, |last| last + 1);
+        let heeds_blanks =
+            || own.contains(&None) || self.sections.heed_blanks(self.sections.around_rows(from..end));
+        if reread.has_other_blanks && heeds_blanks() {
+            return None;
+        }
+        Some(Splice { from, removed: end - from, inserted: end - from })
+    }
+
+    /// Lays out again the sections that a change affects.
+    fn restructure(&mut self, view: View<'_>, reread: &Reread) -> Splice {
+        let old_len = self.sequence.len();
+        let mut changed = self.reorder(reread);
+        let mut widenings = 0;
+        let (layout, sections) = loop {
+            let old = self.sections.pieces(&changed);
+            let own = &self.sequence[old.start..old.end + self.sequence.len() - old_len];
+            let (layout, sections) = Layout::new(self.stored(view), own);
+            let needed = self.sections.with_dependents(changed.clone(), &sections);
+            if needed == changed {
+                break (layout, if self.is_indivisible { vec![Section::union(sections)] } else { sections });
+            }
+            widenings += 1;
+            changed = if widenings < MAX_WIDENINGS { needed } else { self.sections.numbers() };
+        };
+
+        let old_rows = self.sections.rows(&changed);
+        let rows: Vec<Row> = (0..layout.rows.len()).map(|row| Row::new(&layout, row)).collect();
+        let mut splice = Splice::between(&self.rows[old_rows.clone()], &rows);
+        splice.from += old_rows.start;
+        self.rows.splice(old_rows, rows);
+        self.recent = (changed.start..changed.start + sections.len(), layout);
+        self.sections.replace(changed, sections);
+        self.row_of_piece = vec![None; self.pieces.all().len()];
+        for (number, row) in self.rows.iter().enumerate() {
+            for piece in &row.pieces {
+                self.row_of_piece[*piece] = Some(number);
+            }
+        }
+        splice
+    }
+
+    /// Brings the sequence, the changed fields and the numbers of the pieces up to date. Returns the sections in which
+    /// something has changed.
+    fn reorder(&mut self, reread: &Reread) -> Range<usize> {
+        let pieces = self.pieces.all();
+        let mut old = std::mem::replace(&mut self.sequence, sequence(pieces));
+        for piece in &mut old {
+            *piece = reread.renumber(*piece);
+        }
+        for row in &mut self.rows {
+            for piece in &mut row.pieces {
+                *piece = reread.renumber(*piece);
+            }
+        }
+        let mut names = Vec::new();
+        if reread.has_fields {
+            let old = std::mem::replace(&mut self.fields, ChangedFields::of(pieces));
+            names.extend(old.differences(&self.fields).map(|id| name_of(id)));
+        }
+
+        let was_indivisible = self.is_indivisible;
+        let unchecked = if was_indivisible { pieces } else { &pieces[reread.pieces.clone()] };
+        self.is_indivisible =
+            unchecked.iter().any(|piece| piece.head.kind != Kind::Slot && first_form::lacks_ids(&piece.head));
+        if was_indivisible || self.is_indivisible {
+            return self.sections.numbers();
+        }
+
+        // A piece without a marker may continue the line before it, so the range must start and end at markers.
+        let Splice { from, removed, inserted } = Splice::between(&old, &self.sequence);
+        let lacks_marker = |piece: &&usize| pieces[**piece].head.kind != Kind::Marked;
+        let following = self.sequence[from + inserted..].iter().take_while(lacks_marker).count();
+        let mut changed =
+            self.sections.with_names(self.sections.around_pieces(from..from + removed + following), names);
+        let starts_without_marker = |sections: &Range<usize>| {
+            self.sequence.get(self.sections.pieces(sections).start).filter(lacks_marker).is_some()
+        };
+        if changed.start > 0 && starts_without_marker(&changed) {
+            changed.start -= 1;
+        }
+        changed
     }
 
     fn update_offsets(&mut self, Splice { from, removed, inserted }: Splice) {
@@ -164,29 +238,25 @@ impl Outline {
             self.offsets.push(0);
         }
         let (mut end, old_end) = (self.offsets[from], self.offsets[from + removed]);
-        let ends = (from..from + inserted).map(|row| {
+        let mut ends = Vec::with_capacity(inserted);
+        for row in from..from + inserted {
             end += 1 + self.pieces_of(row).map(|piece| piece.content16().len()).sum::<usize>();
-            end
-        });
-        let ends: Vec<usize> = ends.collect();
+            ends.push(end);
+        }
         self.offsets.splice(from + 1..from + removed + 1, ends);
-        self.offsets[from + inserted + 1..].iter_mut().for_each(|offset| *offset = *offset - old_end + end);
+        for offset in &mut self.offsets[from + inserted + 1..] {
+            *offset = *offset - old_end + end;
+        }
     }
 
-    /// The JSON of a row with its ancestors, of which those that start with it have `start`.
-    pub fn description(&self, row: usize) -> String {
-        let (tree, Some(leaf)) = (self.tree(), self.rows().get(row).copied()) else { return String::new() };
-        let opened = tree.opened_by(leaf).count();
-        let parent = |(level, above): (usize, usize)| {
-            let mut markup = tree[above].node.markup();
-            markup.extend((level < opened).then(|| ("start".to_owned(), true.into())));
-            Json::Object(markup)
+    /// How many ancestors a row shares with the one before it, the JSON of its other ancestors and of its block, and
+    /// whether it has hidden ones.
+    pub fn description(&self, row: usize) -> (usize, Vec<String>, bool) {
+        let Some(Row { continues, nodes, is_in_hidden, .. }) = self.rows.get(row) else {
+            return Default::default();
         };
-        let mut parents: Vec<Json> = tree.ancestors(leaf).enumerate().map(parent).collect();
-        parents.reverse();
-        let mut markup = tree[leaf].node.markup();
-        markup.extend((!parents.is_empty()).then(|| (PARENTS.to_owned(), parents.into())));
-        Json::Object(markup).to_string()
+        let nodes = nodes.iter().map(|node| node.format(&|field| SHOWN_FIELDS.contains(&field)));
+        (*continues, nodes.collect(), *is_in_hidden)
     }
 
     /// The content of each of these rows.
@@ -195,18 +265,11 @@ impl Outline {
     }
 
     pub(super) fn runs<'a>(&self, view: View<'a>, rows: Range<usize>) -> Vec<Runs<'a>> {
-        let mut all = vec![Runs::new(); rows.len()];
-        let ranges =
-            rows.enumerate().flat_map(|(index, row)| self.ranges(row).map(move |range| (index, range)));
-        view.visit(&ranges.collect::<Vec<_>>(), |index, range, attributes| {
-            let inline: Vec<_> =
-                attributes.iter().filter(|(key, _)| !key.starts_with('$') || *key == NODE).collect();
-            match all[index].last_mut() {
-                Some((text, previous)) if *previous == inline => text.extend(view.text.chunks_in(range)),
-                _ => all[index].push((view.text.slice(range), inline)),
-            }
-        });
-        all
+        let mut ranges = Vec::with_capacity(rows.len());
+        for (index, row) in rows.clone().enumerate() {
+            ranges.extend(self.pieces_of(row).map(|piece| (index, piece.content())));
+        }
+        read_runs(view, &ranges, rows.len())
     }
 
     /// The index of an offset, and the side of its neighbour that a cursor can take there: `wanted`, unless that
@@ -237,11 +300,10 @@ impl Outline {
         let next =
             Some(before).filter(|next| side == Side::Before && pieces.get(*next).is_some_and(starts_here));
         let mut nearest = next.into_iter().chain((0..before).rev()).chain(before..pieces.len());
-        let Some((found, row)) = nearest.find_map(|piece| Some((piece, self.layout.row_of_piece[piece]?)))
-        else {
+        let Some((found, row)) = nearest.find_map(|piece| Some((piece, self.row_of_piece[piece]?))) else {
             return 0;
         };
-        let earlier = self.layout.pieces_of(self.rows()[row]).iter().take_while(|piece| **piece != found);
+        let earlier = self.rows[row].pieces.iter().take_while(|piece| **piece != found);
         let content = pieces[found].content16();
         let within = index.min(content.end).saturating_sub(content.start);
         self.offsets[row] + 1 + earlier.map(|piece| pieces[*piece].content16().len()).sum::<usize>() + within
@@ -249,30 +311,33 @@ impl Outline {
 
     /// The row that an offset is in or at the end of, and the code units of its content before the offset.
     pub(super) fn row_at(&self, offset: usize) -> Option<(usize, usize)> {
-        let starts = &self.offsets[..self.rows().len()];
+        let starts = &self.offsets[..self.rows.len()];
         let row = starts.partition_point(|start| *start < offset).saturating_sub(1);
         Some((row, offset.saturating_sub(starts.get(row)? + 1)))
+    }
+
+    fn stored<'a>(&'a self, view: View<'a>) -> Stored<'a> {
+        Stored { view, pieces: self.pieces.all(), fields: &self.fields, schema: &self.schema }
+    }
+
+    /// The layout of some sections. The text must be as it was read.
+    pub(super) fn layout(&self, view: View<'_>, sections: &Range<usize>) -> Cow<'_, Layout> {
+        if self.recent.0 == *sections {
+            return Cow::Borrowed(&self.recent.1);
+        }
+        Cow::Owned(Layout::new(self.stored(view), &self.sequence[self.sections.pieces(sections)]).0)
     }
 
     pub(super) fn schema(&self) -> &Schema {
         &self.schema
     }
 
-    pub(super) fn tree(&self) -> &Tree<Source> {
-        &self.layout.tree
+    pub(super) fn sections(&self) -> &Sections {
+        &self.sections
     }
 
-    /// The node of each row.
-    pub(super) fn rows(&self) -> &[usize] {
-        &self.layout.rows
-    }
-
-    pub(super) fn node_of(&self, row: usize) -> &Node {
-        &self.tree()[self.rows()[row]].node
-    }
-
-    pub(super) fn line_of(&self, row: usize) -> Option<&Line> {
-        self.tree()[*self.rows().get(row)?].data.line.map(|line| &self.layout.lines.all[line])
+    pub(super) fn sequence(&self) -> &[usize] {
+        &self.sequence
     }
 
     pub(super) fn pieces(&self) -> &[Piece] {
@@ -280,38 +345,24 @@ impl Outline {
     }
 
     pub(super) fn pieces_of(&self, row: usize) -> impl Iterator<Item = &Piece> {
-        self.line_of(row).into_iter().flat_map(|line| &line.pieces).map(|piece| &self.pieces.all()[*piece])
+        self.rows[row].pieces.iter().map(|piece| &self.pieces.all()[*piece])
     }
 
-    /// Where the content of a row is in the text.
-    pub(super) fn ranges(&self, row: usize) -> impl Iterator<Item = Range<usize>> {
-        self.pieces_of(row).map(Piece::content)
+    pub(super) fn is_shown(&self, piece: usize) -> bool {
+        self.row_of_piece[piece].is_some()
     }
 
-    /// The place of a piece after the moves.
-    pub(super) fn rank(&self, piece: usize) -> usize {
-        self.layout.lines.ranks[piece]
+    /// The types of the rows that have text.
+    pub(super) fn text_types(&self) -> impl Iterator<Item = &str> {
+        let has_text = |row: &usize| self.pieces_of(*row).any(|piece| !piece.content().is_empty());
+        (0..self.rows.len()).filter(has_text).filter_map(|row| Some(self.rows[row].nodes.last()?.kind()))
     }
 
-    /// The empty lines that are not shown.
-    pub(super) fn hidden_lines(&self) -> impl Iterator<Item = &Line> {
-        self.layout.lines.all.iter().filter(|line| self.layout.row_of_piece[line.pieces[0]].is_none())
-    }
-
-    pub(super) fn columns(&self, table: usize) -> &[Column] {
-        self.layout.columns.get(&table).map_or(&[], Vec::as_slice)
-    }
-
-    /// Whether some rows are described without their ids.
-    pub(super) fn is_outdated(&self) -> bool {
-        self.layout.is_outdated
+    pub(super) fn row_count(&self) -> usize {
+        self.rows.len()
     }
 
     pub(super) fn text_len(&self) -> usize {
         self.pieces.text_len()
     }
-}
-
-pub(super) fn parse(json: &str) -> Result<Json, BlocksError> {
-    serde_json::from_str(json).map_err(|error| invalid(error.to_string()))
 }

@@ -5,69 +5,12 @@ use std::sync::Arc;
 
 use smol_str::SmolStr;
 
-use super::format::{
-    AT, BLOCK, Description, INTO, MARKER, NODE, PARENTS, SLOT, SLOT_CHAR, WAS, parse_parents, split_field_key,
-};
-use crate::api::doc::Doc;
-use crate::api::edit::TextMut;
-use crate::read::spans::{Attributes, Spans};
-use crate::state::marks::{Index, Placed, Rank};
-use crate::text::Text;
+use super::description::{Description, parse_parents};
+use super::format::{AT, BLOCK, INTO, MARKER, NODE, PARENTS, SLOT, SLOT_CHAR, WAS, split_field_key};
+use super::view::{View, string_of};
+use crate::read::spans::Attributes;
+use crate::text::byte_of_char;
 use crate::value::Scalar;
-
-/// A text with its marks.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct View<'a> {
-    pub(super) text: &'a Text,
-    index: Option<&'a Index>,
-}
-
-impl<'a> View<'a> {
-    pub(super) fn of(doc: &'a Doc, pointer: &str) -> Option<Self> {
-        doc.state().rich_text(pointer).map(|(text, index)| View { text, index })
-    }
-
-    pub(super) fn editing(text: &'a TextMut<'_>) -> Self {
-        View { text, index: text.marks() }
-    }
-
-    pub(super) fn spans(self, range: Range<usize>) -> Spans<'a> {
-        Spans::new(self.text, self.index, range)
-    }
-
-    /// The marks that touch a range, also those on deleted characters alone.
-    pub(super) fn marks(self, from: Rank, to: Rank) -> impl Iterator<Item = Placed<'a>> {
-        self.index.into_iter().flat_map(move |index| index.touching(from, to, self.text))
-    }
-
-    /// Calls a function for each part of these numbered ranges that has uniform attributes. Ranges with only a marker
-    /// between them share one search for marks.
-    pub(super) fn visit(
-        self,
-        ranges: &[(usize, Range<usize>)],
-        mut visit: impl FnMut(usize, Range<usize>, &Attributes<'a>),
-    ) {
-        for mut run in ranges.chunk_by(|(_, a), (_, b)| (a.end..=a.end + 1).contains(&b.start)) {
-            for span in self.spans(run[0].1.start..run[run.len() - 1].1.end) {
-                let Range { start, end } = span.range();
-                for (number, range) in run.iter().take_while(|(_, range)| range.start < end) {
-                    let part = range.start.max(start)..range.end.min(end);
-                    if !part.is_empty() {
-                        visit(*number, part, span.attributes());
-                    }
-                }
-                run = &run[run.iter().take_while(|(_, range)| range.end <= end).count()..];
-            }
-        }
-    }
-}
-
-pub(super) fn string_of<'a>(attributes: &Attributes<'a>, key: &str) -> Option<&'a str> {
-    match attributes.get(key) {
-        Some(Scalar::Str(value)) => Some(value),
-        _ => None,
-    }
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
@@ -90,12 +33,14 @@ pub(super) struct Head {
     pub(super) description: Description,
     /// The family of the block to which it was joined, or empty.
     pub(super) into: SmolStr,
+    /// Whether a changed field of a container covers it.
+    pub(super) holds_fields: bool,
 }
 
 impl Head {
     fn new(kind: Kind, attributes: &Attributes<'_>) -> Head {
         let structural = attributes.iter().filter_map(|(key, value)| match value {
-            Scalar::Str(value) if key.starts_with('$') && key != NODE => Some((key.into(), value.clone())),
+            Scalar::Str(value) if !key.starts_with(NODE) => Some((key.into(), value.clone())),
             _ => None,
         });
         let source = string_of(attributes, if kind == Kind::Marked { BLOCK } else { WAS });
@@ -116,17 +61,30 @@ impl Head {
                 _ => {}
             }
         }
-        Head { kind, attributes, description, into }
+        let head = Head { kind, attributes, description, into, holds_fields: false };
+        let holds_fields = head.fields().any(|(id, ..)| !id.is_empty());
+        Head { holds_fields, ..head }
     }
 
     /// Text that is shown with the piece before it.
     fn stray(at: Option<&str>) -> Head {
         let attributes = at.map(|at| (AT.into(), at.to_owned())).into_iter().collect();
-        Head { kind: Kind::Stray, attributes, description: Description::default(), into: SmolStr::default() }
+        Head {
+            kind: Kind::Stray,
+            attributes,
+            description: Description::default(),
+            into: SmolStr::default(),
+            holds_fields: false,
+        }
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
         self.attributes.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
+    }
+
+    /// Whether a mark overrides a field of its block.
+    pub(super) fn has_changed(&self, name: &str) -> bool {
+        self.fields().any(|(id, field, _)| id.is_empty() && field == name)
     }
 
     /// The changed fields that cover this piece, each as the id of a container or none, the field, and its JSON.
@@ -164,9 +122,24 @@ impl Piece {
 pub(super) struct Reread {
     /// The pieces that were read.
     pub(super) pieces: Range<usize>,
+    /// How many they have replaced.
+    removed: usize,
+    /// Whether any of the old or new ones holds a changed field of a container.
+    pub(super) has_fields: bool,
     pub(super) has_same_heads: bool,
     /// Whether a piece has got its first character or lost its last.
     pub(super) has_other_blanks: bool,
+}
+
+impl Reread {
+    /// The number that a piece has now. One that was replaced gets a number that no piece has.
+    pub(super) fn renumber(&self, piece: usize) -> usize {
+        match piece.checked_sub(self.pieces.start) {
+            None => piece,
+            Some(offset) if offset < self.removed => usize::MAX,
+            Some(offset) => self.pieces.end + (offset - self.removed),
+        }
+    }
 }
 
 #[derive(Clone, Default, Debug)]
@@ -185,9 +158,9 @@ impl Pieces {
     }
 
     /// Reads a text again, of which `head` characters at the start and `tail` at the end have not changed.
-    pub(super) fn read(&mut self, view: Option<View<'_>>, head: usize, tail: usize) -> Reread {
+    pub(super) fn read(&mut self, view: View<'_>, head: usize, tail: usize) -> Reread {
         let (old_len, old_len16) = self.all.last().map_or((0, 0), |last| (last.range.end, last.range16.end));
-        let (len, len16) = view.map_or((0, 0), |view| (view.text.len(), view.text.len_utf16()));
+        let (len, len16) = (view.text.len(), view.text.len_utf16());
         let head = head.min(len).min(old_len);
         let tail = tail.min(len.min(old_len) - head);
         // The range to read starts and ends at markers that have not changed.
@@ -199,16 +172,25 @@ impl Pieces {
         let from = self.all.get(first).map_or(0, |piece| piece.range.start);
         let to = self.all.get(last).map_or(len, |piece| piece.range.start + len - old_len);
 
-        let read = view.map_or_else(Vec::new, |view| Self::scan(view, from..to));
+        let mut read = Self::scan(view, from..to);
         for Piece { range, range16, .. } in &mut self.all[last..] {
             *range = range.start + len - old_len..range.end + len - old_len;
             *range16 = (range16.start + len16).saturating_sub(old_len16)
                 ..(range16.end + len16).saturating_sub(old_len16);
         }
-        let pairs = || self.all[first..last].iter().zip(&read);
         let is_same =
             |(a, b): (&Piece, &Piece)| a.head.kind == b.head.kind && a.head.attributes == b.head.attributes;
+        // The block before a new one has been read only to find its end. It may be the last cell of a large table.
+        let is_untouched =
+            |&(a, b): &(&Piece, &Piece)| a.range.end <= head && a.range == b.range && is_same((a, b));
+        let untouched = self.all[first..last].iter().zip(&read).take_while(is_untouched).count();
+        read.drain(..untouched);
+        let first = first + untouched;
+
+        let pairs = || self.all[first..last].iter().zip(&read);
         let reread = Reread {
+            removed: last - first,
+            has_fields: self.all[first..last].iter().chain(&read).any(|piece| piece.head.holds_fields),
             pieces: first..first + read.len(),
             has_same_heads: last - first == read.len() && pairs().all(is_same),
             has_other_blanks: pairs().any(|(a, b)| a.content().is_empty() != b.content().is_empty()),
@@ -236,13 +218,18 @@ fn heads(view: View<'_>, range: Range<usize>) -> Vec<(usize, Head)> {
     let mut heads: Vec<(usize, Head)> = Vec::new();
     // The attributes of the latest character that is not a slot, and of the start of its piece.
     let (mut previous_was, mut at) = (None, None);
-    for span in view.spans(range) {
+    let text = view.text.slice(range.clone());
+    let mut rest = text.as_str();
+    for span in view.structure(range) {
+        let (own, later) = rest.split_at(byte_of_char(rest, span.range().len()));
+        rest = later;
         let attributes = span.attributes();
         let was = string_of(attributes, WAS);
-        let has_markers = attributes.get(NODE).is_none() || attributes.get(BLOCK).is_some();
+        let is_literal = attributes.get(NODE).is_some() && attributes.get(BLOCK).is_none();
+        let has_markers = !is_literal && own.as_bytes().contains(&(MARKER as u8));
         let has_slots = string_of(attributes, SLOT).is_some();
         let mut needs_look = true;
-        for (pos, character) in span.range().zip(span.chunks().flat_map(str::chars)) {
+        for (pos, character) in span.range().zip(own.chars()) {
             let kind = match character {
                 MARKER if has_markers => Kind::Marked,
                 SLOT_CHAR if has_slots => Kind::Slot,

@@ -6,7 +6,9 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted::{SortedMap, SortedSet};
 use serde_json::{Value as Json, json};
 
-use super::format::{ATOM, ID, Node, TYPE};
+use super::format::{ATOM, ID, TYPE};
+use super::node::Node;
+use super::order::{Order, order_in};
 use super::tree::{Source, Tree};
 
 /// The field of a row with its order. A table has the field `order.ID` for each column that was moved.
@@ -25,13 +27,6 @@ const MAX_COLSPAN: u64 = 1_000;
 const MAX_PLACES_FOR_EACH_CELL: usize = 1_000;
 const MAX_EMPTY_PLACES: usize = 100_000;
 
-/// A sort key that leaves room between any two.
-pub(super) type Order = Vec<i64>;
-
-pub(super) fn order_in(json: Option<&Json>) -> Option<Order> {
-    json?.as_array()?.iter().map(Json::as_i64).collect()
-}
-
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Column {
     pub(super) id: String,
@@ -41,15 +36,24 @@ pub(super) struct Column {
 }
 
 impl Column {
+    fn parse(json: &Json) -> Option<Column> {
+        Some(Column {
+            id: json[0].as_str()?.to_owned(),
+            order: order_in(json.get(1))?,
+            is_kept: json[2] == true,
+        })
+    }
+
+    fn listed_in(cell: &Node) -> &[Json] {
+        cell.get(COLUMNS).and_then(Json::as_array).map_or(&[], Vec::as_slice)
+    }
+
     pub(super) fn all_of(cell: &Node) -> Vec<Column> {
-        let parse = |json: &Json| {
-            Some(Column {
-                id: json[0].as_str()?.to_owned(),
-                order: order_in(json.get(1))?,
-                is_kept: json[2] == true,
-            })
-        };
-        cell.get(COLUMNS).and_then(Json::as_array).into_iter().flatten().filter_map(parse).collect()
+        Column::listed_in(cell).iter().filter_map(Column::parse).collect()
+    }
+
+    pub(super) fn any_in(cell: &Node) -> bool {
+        Column::listed_in(cell).iter().any(|json| Column::parse(json).is_some())
     }
 
     pub(super) fn to_json(columns: &[Column]) -> Json {
@@ -110,7 +114,6 @@ pub(super) fn arrange(
     table: usize,
     is_blank: &dyn Fn(usize) -> bool,
 ) -> Vec<Column> {
-    add_missing_fields(tree, table);
     let mut cells = Vec::new();
     for (row, node) in
         tree[table].children.iter().flat_map(|row| tree[*row].children.iter().map(|cell| (*row, *cell)))
@@ -189,51 +192,8 @@ fn remove(tree: &mut Tree<Source>, node: usize) {
     tree[parent].children.retain(|child| *child != gone);
 }
 
-/// Rows and cells in the first stored form have only their places.
-fn add_missing_fields(tree: &mut Tree<Source>, table: usize) {
-    let rows = tree[table].children.clone();
-    let cells = || rows.iter().flat_map(|row| &tree[*row].children);
-    let needs_columns = cells().any(|cell| Column::all_of(&tree[*cell].node).is_empty());
-    let mut columns = if needs_columns {
-        sorted(tree, table, cells().flat_map(|cell| Column::all_of(&tree[*cell].node)))
-    } else {
-        Vec::new()
-    };
-    let positions = if needs_columns { positions(tree, table) } else { Vec::new() };
-    let assume = |tree: &mut Tree<Source>, index: usize, node: Node| {
-        tree[index].node = Arc::new(node);
-        tree[index].data.stored = Some(Arc::clone(&tree[index].node));
-    };
-    let has_orders = rows.iter().any(|row| tree[*row].node.get(ORDER).is_some());
-    let mut previous: Order = Vec::new();
-    for (index, row) in rows.into_iter().enumerate() {
-        match order_in(tree[row].node.get(ORDER)) {
-            Some(order) => previous = order,
-            None if has_orders => assume(tree, row, tree[row].node.with(ORDER, previous.clone())),
-            None => assume(tree, row, tree[row].node.with(ORDER, vec![index])),
-        }
-        for (cell, first) in
-            tree[row].children.clone().into_iter().zip(positions.get(index).into_iter().flatten())
-        {
-            if Column::all_of(&tree[cell].node).is_empty() {
-                let end = first + spans_of(&tree[cell].node).1;
-                for added in columns.len()..end {
-                    let after =
-                        columns.last().and_then(|last| last.order.first()).map_or(0, |n| n.saturating_add(1));
-                    columns.push(Column { id: added.to_string(), order: vec![after], is_kept: true });
-                }
-                let node = tree[cell]
-                    .node
-                    .with(COLUMNS, Column::to_json(&columns[*first..end]))
-                    .with(KEEPS_ROW, true);
-                assume(tree, cell, node);
-            }
-        }
-    }
-}
-
 /// Each column once, in order.
-fn sorted(tree: &Tree<Source>, table: usize, all: impl Iterator<Item = Column>) -> Vec<Column> {
+pub(super) fn sorted(tree: &Tree<Source>, table: usize, all: impl Iterator<Item = Column>) -> Vec<Column> {
     let mut orders: SortedMap<String, Order> = SortedMap::new();
     all.for_each(|column| _ = orders.entry(column.id).or_insert(column.order));
     let column = |(id, order): (String, Order)| Column {

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use crdt_core::util::sorted::SortedMap;
-
 use crate::state::State;
-use crate::state::marks::{Index, Rank, Sweep, winners};
+use crate::state::marks::{Index, Mark, Rank, Sweep, winners};
 use crate::text::Text;
 use crate::value::{Scalar, Value};
 
@@ -16,10 +14,6 @@ use crate::value::{Scalar, Value};
 pub struct Attributes<'a>(Vec<(&'a str, &'a Scalar)>);
 
 impl<'a> Attributes<'a> {
-    fn of(shown: &SortedMap<&'a str, &'a Scalar>) -> Attributes<'a> {
-        Attributes(shown.iter().map(|(key, value)| (*key, *value)).collect())
-    }
-
     /// The value of a key.
     pub fn get(&self, key: &str) -> Option<&'a Scalar> {
         self.0.iter().find(|(k, _)| *k == key).map(|(_, value)| *value)
@@ -116,10 +110,23 @@ impl<'a> Spans<'a> {
 
     /// The characters in `range` that exist, of a text with these marks.
     pub(crate) fn new(text: &'a Text, index: Option<&'a Index>, range: Range<usize>) -> Self {
+        Spans::matching(text, index, range, &|_| true)
+    }
+
+    /// Like [`new`](Self::new), with only the attributes of the marks that pass a test.
+    pub(crate) fn matching(
+        text: &'a Text,
+        index: Option<&'a Index>,
+        range: Range<usize>,
+        is_wanted: &dyn Fn(&Mark) -> bool,
+    ) -> Self {
         let range = range.start.min(text.len())..range.end.min(text.len());
         let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
-        let marks = index.into_iter().flat_map(|index| index.between(from, to, text));
-        Spans { text, sweep: Sweep::new(marks, range) }
+        let sweep = match index {
+            Some(index) => Sweep::new(index.matching(from, to, text, is_wanted), range),
+            None => Sweep::new(std::iter::empty(), range),
+        };
+        Spans { text, sweep }
     }
 
     /// The spans as a Quill delta.
@@ -143,7 +150,7 @@ impl<'a> Iterator for Spans<'a> {
         if self.sweep.is_done() {
             return None;
         }
-        let (from, attributes) = (self.sweep.at(), Attributes::of(self.sweep.shown()));
+        let (from, attributes) = (self.sweep.at(), Attributes(self.sweep.shown().to_vec()));
         while !self.sweep.step() && !self.sweep.is_done() {}
         Some(TextSpan { text: self.text, range: from..self.sweep.at(), attributes })
     }

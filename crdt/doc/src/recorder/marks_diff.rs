@@ -74,7 +74,7 @@ fn note_all<'a>(text: &'a Text, index: &'a Index, range: Range<usize>, found: &m
     let marks = index.between(Rank::before(range.start), Rank::behind(range.end), text);
     let mut sweep = Sweep::new(marks, range);
     while !sweep.is_done() {
-        let (from, shown) = (sweep.at(), sweep.shown().clone());
+        let (from, shown) = (sweep.at(), sweep.shown().to_vec());
         sweep.step();
         for (key, value) in shown {
             found.entry(key).or_default().push((from..sweep.at(), Some(value)));

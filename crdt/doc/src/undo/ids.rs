@@ -104,6 +104,10 @@ impl IdMap {
         self.characters.now(dot)
     }
 
+    pub(crate) fn has_restored_characters(&self) -> bool {
+        !self.characters.runs.is_empty()
+    }
+
     pub(crate) fn anchor(&self, anchor: Cursor) -> Cursor {
         Cursor::new(anchor.anchor().map(|dot| self.character(dot)), anchor.side())
     }

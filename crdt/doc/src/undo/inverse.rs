@@ -13,10 +13,10 @@ use crate::state::State;
 use crate::state::authorship::is_foreign;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
-use crate::state::marks::{Index, Rank, Style};
+use crate::state::marks::{Index, Placed, Rank, Style};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::tree::Spot as NodeSpot;
-use crate::text::{Cursor, Text};
+use crate::text::{Cursor, Text, byte_of_char};
 use crate::value::Scalar;
 
 /// An edit that reverts another one. It refers to ids instead of positions, so it stays valid whatever other
@@ -94,10 +94,8 @@ impl Write {
 }
 
 /// The positions within a range at which marks start or end, sorted.
-fn ends_within(text: &Text, index: Option<&Index>, range: Range<usize>) -> Vec<usize> {
-    let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
-    let marks = index.into_iter().flat_map(|index| index.between(from, to, text));
-    let ends = marks.flat_map(|placed| [placed.start.pos, placed.end.pos]);
+fn ends_within(marks: &[Placed<'_>], range: Range<usize>) -> Vec<usize> {
+    let ends = marks.iter().flat_map(|placed| [placed.start.pos, placed.end.pos]);
     let mut ends: Vec<usize> =
         ends.filter(|pos| range.start < *pos && *pos < range.end).map(|pos| pos - range.start).collect();
     ends.lean_sort_unstable();
@@ -232,19 +230,33 @@ impl Inverse {
         range: Range<usize>,
     ) -> impl DoubleEndedIterator<Item = Inverse> + use<> {
         let whole = text.slice(range.clone());
-        let mut chars = whole.chars();
+        let mut rest = whole.as_str();
         let mut left = range.start.checked_sub(1).and_then(|pos| text.dot_at(pos));
         let mut pos = range.start;
-        let spans = cut(text.stretches(range.clone()), ends_within(text, index, range));
-        let pieces = spans.into_iter().map(|span| {
+        let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
+        let marks: Vec<Placed<'_>> =
+            index.map(|index| index.between(from, to, text).collect()).unwrap_or_default();
+        let spans = cut(text.stretches(range.clone()), ends_within(&marks, range));
+        let mut waiting = marks.iter().peekable();
+        let mut covering: Vec<&Placed<'_>> = Vec::new();
+        let mut pieces = Vec::with_capacity(spans.len());
+        for span in spans {
+            while let Some(placed) = waiting.next_if(|placed| placed.start.pos <= pos) {
+                covering.push(placed);
+            }
+            covering.retain(|placed| placed.end.pos > pos);
+            let mut style = Style::default();
+            for placed in &covering {
+                style.add(placed);
+            }
+            let (own, later) = rest.split_at(byte_of_char(rest, span.len() as usize));
             let first = Dot::new(span.replica, span.after + 1);
-            let before = left.replace(Dot::new(span.replica, span.to));
-            let style = Style::of(index.into_iter().flat_map(|index| index.at(pos, text)));
-            let text = chars.by_ref().take(span.len() as usize).collect();
+            pieces.push(Inverse::Insert { path: path.clone(), first, left, text: own.into(), style });
+            left = Some(Dot::new(span.replica, span.to));
             pos += span.len() as usize;
-            Inverse::Insert { path: path.clone(), first, left: before, text, style }
-        });
-        pieces.collect::<Vec<_>>().into_iter()
+            rest = later;
+        }
+        pieces.into_iter()
     }
 
     /// The inverse that restores all visible content at a path and below it; `None` if there is none.
@@ -488,6 +500,29 @@ impl Inverses {
 const MAX_GROWN: usize = 4096;
 
 impl Inverses {
+    /// Makes the undo of the mark that an event has just written leave this value.
+    #[cfg(feature = "json")]
+    pub(crate) fn revert_mark_to(&mut self, event: Dot, value: &str) {
+        if let Some(Inverse::Reformat { before, .. }) = self.all.last_mut()
+            && before.event == event
+        {
+            for run in &mut before.runs {
+                run.value = value.into();
+            }
+        }
+    }
+
+    /// Lets the last insertion include the events from `from` up to `next`, which have left no visible character. The
+    /// next insertion then continues it, and an undo deletes both at once.
+    #[cfg(feature = "json")]
+    pub(crate) fn pass_over(&mut self, from: Dot, next: Dot) {
+        if let Some(Inverse::Delete { first, len, .. }) = self.all.last_mut()
+            && (first.replica, first.seq + *len) == (from.replica, from.seq)
+        {
+            *len += next.seq - from.seq;
+        }
+    }
+
     pub(crate) fn note(&mut self, inverse: Inverse) {
         self.grown = true;
         if let (

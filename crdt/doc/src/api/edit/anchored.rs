@@ -3,7 +3,7 @@
 use crdt_core::{Dot, Hlc};
 use smol_str::SmolStr;
 
-use super::TextMut;
+use super::{Priority, TextMut};
 use crate::state::marks::{Index, Mark};
 use crate::text::Cursor;
 use crate::undo::inverse::Inverse;
@@ -37,7 +37,32 @@ impl TextMut<'_> {
     pub(crate) fn mark_new(&mut self, key: &str, value: Scalar, (start, end): (Cursor, Cursor)) {
         let last = self.marks().map_or(Hlc::ZERO, Index::last);
         let stamp = self.edit.stamp.with_room().following(last);
+        let event = self.next_event();
         self.add_mark(Mark { key: key.into(), value, start, end, stamp }, Vec::new());
+        self.pass_over(event);
+    }
+
+    /// Writes a mark whose undo leaves the value `old`, even where the key has had none.
+    pub(crate) fn change_mark(
+        &mut self,
+        key: &str,
+        [old, new]: [&str; 2],
+        anchors: (Cursor, Cursor),
+        priority: Priority,
+    ) {
+        let event = self.next_event();
+        self.put_mark(key.into(), new.into(), anchors, priority);
+        if let Some(inverses) = self.edit.recorder.as_mut().and_then(|recorder| recorder.inverses()) {
+            inverses.revert_mark_to(event, old);
+        }
+    }
+
+    /// Notes that the events from this one on need no undo.
+    fn pass_over(&mut self, from: Dot) {
+        let next = self.next_event();
+        if let Some(inverses) = self.edit.recorder.as_mut().and_then(|recorder| recorder.inverses()) {
+            inverses.pass_over(from, next);
+        }
     }
 
     /// Makes edits that an undo leaves alone.
@@ -52,9 +77,11 @@ impl TextMut<'_> {
 
     /// Makes edits that together change nothing visible, and so need no patches.
     pub(crate) fn unobserved<R>(&mut self, edits: impl FnOnce(&mut Self) -> R) -> R {
+        let first = self.next_event();
         let recorder = self.edit.recorder.take();
         let result = edits(self);
         self.edit.recorder = recorder;
+        self.pass_over(first);
         result
     }
 

@@ -151,8 +151,43 @@ impl TextMut<'_> {
         &mut self,
         key: SmolStr,
         value: Scalar,
+        anchors: (Cursor, Cursor),
+        priority: Priority,
+    ) {
+        self.write_mark(key, value, anchors, priority, true);
+    }
+
+    /// Writes marks with [`Priority::Now`]. Where they follow each other in unmarked text, one search serves them all.
+    pub(crate) fn put_marks(&mut self, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)>) {
+        let may_meet_others = self.may_meet_others(&marks).unwrap_or(true);
+        for (key, value, start, end) in marks {
+            self.write_mark(key, value, (start, end), Priority::Now, may_meet_others);
+        }
+    }
+
+    /// Whether new marks may overlap each other or a mark of their key. `None` if a search is not worthwhile.
+    fn may_meet_others(&self, marks: &[(SmolStr, Scalar, Cursor, Cursor)]) -> Option<bool> {
+        let [(first_key, _, first, _), _, ..] = marks else { return None };
+        let from = Rank::of(first, self)?;
+        let mut to = from;
+        for (key, _, start, end) in marks {
+            let (start, end) = (Rank::of(start, self)?, Rank::of(end, self)?);
+            if key != first_key || start.cmp(&to, self).is_lt() || end.cmp(&start, self).is_lt() {
+                return Some(true);
+            }
+            to = end;
+        }
+        let mut rivals = self.marks()?.matching(from, to, self, &|mark| mark.key == *first_key);
+        Some(rivals.any(|placed| placed.meets(&from, &to, self)))
+    }
+
+    fn write_mark(
+        &mut self,
+        key: SmolStr,
+        value: Scalar,
         (start, end): (Cursor, Cursor),
         priority: Priority,
+        may_meet_others: bool,
     ) {
         let [start, end] = [start, end].map(|end| match end.anchor() {
             Some(dot) if is_expired(self.edit.state.removals(), self, dot) => self.beside_shown(end),
@@ -163,8 +198,9 @@ impl TextMut<'_> {
         let (Some(from), Some(to)) = (Rank::of(&start, text), Rank::of(&end, text)) else { return };
         let no_marks = Index::default();
         let index = state.mark_index(self.node).unwrap_or(&no_marks);
-        let met: Vec<Placed<'_>> =
-            index.between(from, to, text).filter(|placed| placed.mark.key == key).collect();
+        let searched = if may_meet_others { index } else { &no_marks };
+        let of_key = searched.matching(from, to, text, &|mark| mark.key == key);
+        let met: Vec<Placed<'_>> = of_key.filter(|placed| placed.meets(&from, &to, text)).collect();
         let nothing = value == Scalar::Null && met.iter().all(|placed| placed.mark.shown().is_none());
         if nothing || from.cmp(&to, text).is_ge() {
             return;
@@ -173,7 +209,8 @@ impl TextMut<'_> {
         {
             let event = state.next_event(1);
             let (written, range) = ((key.clone(), value.clone()), ((start, from), (end, to)));
-            let before = Box::new(Reformat::new(written, event, &met, range, (text, index)));
+            let before = Reformat::new(written, event, &met, range, (text, searched));
+            let before = Box::new(Reformat { seen: index.last(), ..before });
             recorder.inverse(Inverse::Reformat { path: state.nodes().path(self.node), before });
         }
         let within = met.iter().filter(|placed| placed.is_within(&from, &to, text));

@@ -6,9 +6,9 @@ use similar::{Algorithm, DiffTag};
 
 /// A range of the old sequence, and the range of the new one that replaces it. One of them may be empty.
 #[derive(Clone, Debug)]
-pub(super) struct Hunk {
-    pub(super) old: Range<usize>,
-    pub(super) new: Range<usize>,
+pub(crate) struct Hunk {
+    pub(crate) old: Range<usize>,
+    pub(crate) new: Range<usize>,
 }
 
 impl Hunk {

@@ -22,7 +22,7 @@ const MAX_ANCHOR_DISTANCE: usize = 32;
 type Run = (u64, usize);
 
 /// The hunks in which two sequences differ, in order.
-pub(super) fn long_hunks(old: &[u64], new: &[u64]) -> Vec<Hunk> {
+pub(crate) fn long_hunks(old: &[u64], new: &[u64]) -> Vec<Hunk> {
     let mut found = Vec::new();
     divide(old, new, &Hunk::whole(old, new), &RUNS, &mut found);
     found

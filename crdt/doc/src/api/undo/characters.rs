@@ -1,7 +1,9 @@
 //! Deletes the characters that a step has inserted, and restores those that it has deleted.
 
+use std::ops::Range;
+
+use crdt_core::Dot;
 use crdt_core::util::sort::LeanSort;
-use crdt_core::{Dot, Span};
 
 use super::marks;
 use crate::api::edit::{TextMut, Tx};
@@ -12,18 +14,32 @@ use crate::undo::ids::IdMap;
 /// Deletes those characters that are still there, adjoining ones together.
 pub(super) fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {
     let mut text = tx.place(path).into_text();
-    let span = Span { replica: first.replica, after: first.seq - 1, to: first.seq + len - 1 };
-    let dots = (span.after + 1..=span.to).map(|seq| ids.character(Dot::new(span.replica, seq)));
-    let visible = dots.filter_map(|dot| text.place_of(dot)).filter(|(_, visible)| *visible);
-    let mut at: Vec<usize> = visible.map(|(pos, _)| pos).collect();
-    at.lean_sort_unstable();
-    while let Some(last) = at.pop() {
-        let mut from = last;
-        while at.last().is_some_and(|before| before + 1 == from) {
-            from -= 1;
-            at.pop();
+    let mut ranges: Vec<Range<usize>> = Vec::new();
+    let mut offset = 0;
+    while offset < len {
+        let current = |more: u64| ids.character(Dot::new(first.replica, first.seq + offset + more));
+        let dot = current(0);
+        let Some((pos, is_visible)) = text.place_of(dot) else {
+            offset += 1;
+            continue;
+        };
+        let mut count = (text.run_len(dot) as u64).min(len - offset);
+        // An undo may have restored a part of the run under other ids.
+        if ids.has_restored_characters() {
+            let is_elsewhere = |more: &u64| current(*more) != Dot::new(dot.replica, dot.seq + more);
+            count = (1..count).find(is_elsewhere).unwrap_or(count);
         }
-        text.delete(from..last + 1);
+        if is_visible {
+            ranges.push(pos..pos + count as usize);
+        }
+        offset += count;
+    }
+    ranges.lean_sort_unstable_by_key(|range| range.start);
+    while let Some(mut range) = ranges.pop() {
+        while let Some(before) = ranges.pop_if(|before| before.end == range.start) {
+            range.start = before.start;
+        }
+        text.delete(range);
     }
 }
 

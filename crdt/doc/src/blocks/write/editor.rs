@@ -4,10 +4,12 @@ use super::{marks, write};
 use crate::api::doc::Doc;
 use crate::api::edit::TextMut;
 use crate::blocks::deleted::deleted_neighbour;
-use crate::blocks::error::{BlocksError, invalid};
+use crate::blocks::edit::Edit;
+use crate::blocks::error::{BlocksError, invalid, parse_json};
 use crate::blocks::inline::Content;
-use crate::blocks::outline::{Outline, parse};
-use crate::blocks::pieces::{Kind, View};
+use crate::blocks::outline::Outline;
+use crate::blocks::pieces::Kind;
+use crate::blocks::view::View;
 use crate::read::cursor::Cursor;
 
 impl Outline {
@@ -16,7 +18,7 @@ impl Outline {
     /// # Errors
     /// The edit is not valid; the text is then unchanged.
     pub fn write(&self, text: &mut TextMut<'_>, edit: &str) -> Result<(), BlocksError> {
-        write(text, self, &parse(edit)?)
+        write(text, self, Edit::parse(edit, self.schema())?)
     }
 
     /// Whether a cursor is in a deleted block, and so has no place that is shown. It must belong to this text.
@@ -43,7 +45,7 @@ impl Outline {
         to: usize,
         nodes: &str,
     ) -> Result<bool, BlocksError> {
-        let nodes = parse(nodes)?;
+        let nodes = parse_json(nodes)?;
         let content = Content::parse(
             nodes.as_array().ok_or_else(|| invalid("the content is not a list"))?,
             self.schema(),

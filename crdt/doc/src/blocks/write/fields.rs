@@ -9,97 +9,17 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted::{SortedMap, SortedSet};
 use serde_json::Value as Json;
 
-use super::anchors::{add_late_end, exactly, put};
+use super::ancestors::{hidden_parents, named_parents, wanted_parents};
+use super::scope::Scope;
 use super::wanted::{Plan, Wanted};
 use crate::api::edit::{Priority, TextMut};
-use crate::blocks::format::{
-    BLOCK, Description, ID, JOINS, Node, PARENTS, Parent, field_key, parents_to_json, split_time,
-};
-use crate::blocks::outline::Outline;
+use crate::blocks::anchors::{exactly, put};
+use crate::blocks::description::parents_to_json;
+use crate::blocks::first_form::{MAX_FOLLOWING_ROWS, needs_rewriting, rewritten, without_starts};
+use crate::blocks::format::{AT, BLOCK, ID, JOINS, PARENTS, field_key, split_time};
+use crate::blocks::node::attr_field;
 use crate::blocks::pieces::{Kind, Piece};
-use crate::blocks::tree::{ROOT, Source, Tree};
-
-/// The descriptions in a larger container do not follow its attributes, so that changing one stays a small edit.
-const MAX_FOLLOWING_ROWS: usize = 16;
-
-/// The stored ancestors of a node, outermost first.
-fn parents<T>(
-    tree: &Tree<T>,
-    node: usize,
-    parts: impl Fn(usize) -> (Arc<Node>, Vec<Arc<Node>>),
-) -> Vec<Parent> {
-    let opened = tree.opened_by(node).count();
-    let unknown =
-        |nodes: Vec<Arc<Node>>| nodes.into_iter().rev().map(|node| Parent { node, is_start: false });
-    let mut parents: Vec<Parent> = unknown(parts(node).1).collect();
-    for (level, above) in tree.ancestors(node).enumerate() {
-        let (node, outer) = parts(above);
-        parents.push(Parent {
-            is_start: level < opened && (tree[above].parent != ROOT || !node.is(JOINS)),
-            node,
-        });
-        parents.extend(unknown(outer));
-    }
-    parents.reverse();
-    parents
-}
-
-pub(super) fn stored_parents(outline: &Outline, node: usize) -> Vec<Parent> {
-    let tree = outline.tree();
-    parents(tree, node, |node| {
-        (
-            Arc::clone(tree[node].data.stored.as_ref().unwrap_or(&tree[node].node)),
-            tree[node].data.unknown.clone(),
-        )
-    })
-}
-
-/// The ancestors that a node names. They differ from [`stored_parents`] where two containers are shown as one, or one as two.
-fn named_parents(outline: &Outline, node: usize) -> Vec<Parent> {
-    let (tree, mut parents) = (outline.tree(), stored_parents(outline, node));
-    let mut outwards = parents.iter_mut().rev();
-    for child in std::iter::once(node).chain(tree.ancestors(node)) {
-        let Source { stored_parent, unknown, .. } = &tree[child].data;
-        if let Some((parent, named)) = outwards.next().zip(stored_parent.as_ref())
-            && parent.node.id() != named.id()
-        {
-            parent.node = Arc::clone(named);
-        }
-        outwards.by_ref().take(unknown.len()).for_each(drop);
-    }
-    parents
-}
-
-pub(super) fn wanted_parents(tree: &Tree<Plan>, node: usize) -> Vec<Parent> {
-    parents(tree, node, |node| (Arc::clone(&tree[node].node), tree[node].data.unknown.clone()))
-}
-
-/// Gives the rows in the first stored form their ids and ends. It changes nothing that is shown, and no position.
-pub(super) fn upgrade(text: &mut TextMut<'_>, outline: &Outline) {
-    let rows = if outline.is_outdated() { outline.rows() } else { &[] };
-    for (row, node) in rows.iter().enumerate() {
-        let Some(line) = outline.line_of(row).filter(|line| line.is_outdated) else { continue };
-        let Piece { range, head, .. } = &outline.pieces()[line.pieces[0]];
-        let marker = exactly(text, &(range.start..range.start + 1));
-        text.without_undo(|text| {
-            put(
-                text,
-                BLOCK,
-                Some(&Description::format(&line.node, &stored_parents(outline, *node))),
-                marker,
-                Priority::Lowest,
-            );
-            for (_, field, _) in head.fields().filter(|(id, ..)| id.is_empty()) {
-                put(text, &field_key("", field), None, marker, Priority::Lowest);
-            }
-        });
-        outline
-            .ranges(row)
-            .last()
-            .into_iter()
-            .for_each(|last| add_late_end(text, last.end, line.node.family()));
-    }
-}
+use crate::blocks::tree::{ROOT, Tree};
 
 /// A field that gets another value. An empty string removes it.
 struct Change {
@@ -112,15 +32,13 @@ struct Change {
 
 /// Gives the wanted nodes all their fields, and writes those that differ from the stored ones. Returns for each node
 /// whether it has such a field.
-pub(super) fn write(text: &mut TextMut<'_>, outline: &Outline, wanted: &mut Wanted) -> Vec<bool> {
+pub(super) fn write(text: &mut TextMut<'_>, scope: &Scope<'_>, wanted: &mut Wanted) -> Vec<bool> {
     let tree = &mut wanted.tree;
-    let mut holders: SortedMap<(&str, &str), Vec<usize>> = SortedMap::new();
-    for (index, piece) in outline.pieces().iter().enumerate() {
-        piece
-            .head
-            .fields()
-            .filter(|(id, ..)| !id.is_empty())
-            .for_each(|(id, field, _)| holders.entry((id, field)).or_default().push(index));
+    let mut writer = FieldWriter { text, scope, holders: SortedMap::new() };
+    for (index, piece) in scope.pieces().iter().enumerate().filter(|(_, piece)| piece.head.holds_fields) {
+        for (id, field, _) in piece.head.fields() {
+            writer.holders.entry((id, field)).or_default().push(index);
+        }
     }
     let mut has_changed = vec![false; tree.numbers().end];
     // Whether the descriptions in a node may be out of date.
@@ -128,76 +46,143 @@ pub(super) fn write(text: &mut TextMut<'_>, outline: &Outline, wanted: &mut Want
     let mut last_child = vec![None; tree.numbers().end];
     for node in tree.numbers() {
         let previous = last_child[tree[node].parent].replace(node);
-        complete(tree, node, previous, outline);
-        let changes = changes(tree, node, outline);
-        let (branch, is_leaf) = (&tree[node], tree[node].children.is_empty());
-        let is_stored = branch.data.origin.is_some_and(|origin| outline.tree()[origin].data.stored.is_some());
+        complete(tree, node, previous, scope);
+        decide_joins(tree, node, previous, wanted.is_initial);
+        let changes = changes(tree, node, scope);
+        let is_stored =
+            tree[node].data.origin.is_some_and(|origin| scope.tree()[origin].data.stored.is_some());
         has_changed[node] = !changes.is_empty();
-        is_touched[node] = is_touched[branch.parent] || !is_stored;
+        is_touched[node] = is_touched[tree[node].parent] || !is_stored;
 
-        if is_leaf {
-            let line = branch.data.row.and_then(|row| outline.line_of(row));
-            let Some(first) = line
-                .map(|line| line.pieces[0])
-                .filter(|first| outline.pieces()[*first].head.kind == Kind::Marked)
-            else {
-                continue;
-            };
-            let Piece { range, head, .. } = &outline.pieces()[first];
-            // A line of a plain text stays one until it needs a description.
-            let is_described = head.get(BLOCK).is_some();
-            let has_other_starts = || {
-                let starts =
-                    |parents: &[Parent]| parents.iter().map(|parent| parent.is_start).collect::<Vec<_>>();
-                branch.data.is_given
-                    && starts(&head.description.parents) != starts(&wanted_parents(tree, node))
-            };
-            if has_changed[node] || is_described && (is_touched[node] || has_other_starts()) {
-                let description = Description::format(&branch.node, &wanted_parents(tree, node));
-                if head.get(BLOCK) != Some(&description) {
-                    put(
-                        text,
-                        BLOCK,
-                        Some(&description),
-                        exactly(text, &(range.start..range.start + 1)),
-                        Priority::Lowest,
-                    );
-                }
-            }
-            changes.iter().for_each(|change| write_change(text, outline, "", change, vec![first]));
-        } else if !is_stored {
-            // A cell that is added again has its former id, and must not get its former fields.
-            let id = branch.node.id();
-            for ((_, field), pieces) in holders.range((id, "")..).take_while(|((other, _), _)| *other == id) {
-                for piece in pieces {
-                    put(
-                        text,
-                        &field_key(id, field),
-                        None,
-                        exactly(text, &outline.pieces()[*piece].range),
-                        Priority::Now,
-                    );
-                }
-            }
+        if tree[node].children.is_empty() {
+            writer.write_leaf(tree, node, &changes, is_touched[node]);
+            continue;
+        }
+        if !is_stored {
+            writer.remove_fields(tree[node].node.id());
         } else if has_changed[node] {
-            let lines =
-                tree.leaves(node).into_iter().filter_map(|leaf| outline.line_of(tree[leaf].data.row?));
-            let own: Vec<usize> = lines.flat_map(|line| line.pieces.iter().copied()).collect();
-            is_touched[node] |=
-                own.len() <= MAX_FOLLOWING_ROWS || changes.iter().any(|change| !change.field.contains('.'));
+            let own = writer.kept_pieces(tree, node);
+            let is_structural = changes.iter().any(|change| !change.field.contains('.'));
+            is_touched[node] |= is_structural || own.len() <= MAX_FOLLOWING_ROWS;
             for change in &changes {
-                let others = holders.get(&(branch.node.id(), &change.field)).into_iter().flatten();
-                write_change(
-                    text,
-                    outline,
-                    branch.node.id(),
-                    change,
-                    own.iter().chain(others).copied().collect(),
-                );
+                let id = tree[node].node.id();
+                let hosts = [&own, writer.holders_of(id, &change.field)].concat();
+                write_change(writer.text, scope, id, change, hosts);
             }
+        }
+        if !wanted.is_initial {
+            writer.hold_long_attrs(tree, node, is_stored, &changes);
         }
     }
     has_changed
+}
+
+struct FieldWriter<'a, 'text> {
+    text: &'a mut TextMut<'text>,
+    scope: &'a Scope<'a>,
+    /// The pieces that have a mark for each field of each container.
+    holders: SortedMap<(&'a str, &'a str), Vec<usize>>,
+}
+
+impl FieldWriter<'_, '_> {
+    fn holders_of<'k>(&'k self, id: &'k str, field: &'k str) -> &'k [usize] {
+        self.holders.get(&(id, field)).map_or(&[], Vec::as_slice)
+    }
+
+    /// The pieces of the stored lines that stay in a container.
+    fn kept_pieces(&self, tree: &Tree<Plan>, container: usize) -> Vec<usize> {
+        let lines =
+            tree.leaves(container).into_iter().filter_map(|leaf| self.scope.line_of(tree[leaf].data.row?));
+        lines.flat_map(|line| line.pieces.iter().copied()).collect()
+    }
+
+    /// The piece with the marker that a leaf keeps.
+    fn marked_piece(&self, leaf: &Plan) -> Option<usize> {
+        let first = self.scope.line_of(leaf.row?)?.pieces[0];
+        (self.scope.pieces()[first].head.kind == Kind::Marked).then_some(first)
+    }
+
+    /// Writes on the marker of a leaf, if it keeps one. A new marker gets a complete description instead.
+    fn write_leaf(&mut self, tree: &Tree<Plan>, leaf: usize, changes: &[Change], is_touched: bool) {
+        let (node, plan) = (&tree[leaf].node, &tree[leaf].data);
+        let Some(first) = self.marked_piece(plan) else { return };
+        let Piece { range, head, .. } = &self.scope.pieces()[first];
+        let marker = range.start..range.start + 1;
+        // The edit may have made the leaf the first in one of its containers, or a later one.
+        let opened = plan.origin.map_or(0, |origin| self.scope.tree().opened_by(origin).count());
+        if is_touched || !changes.is_empty() || plan.is_given && opened != tree.opened_by(leaf).count() {
+            let parents = wanted_parents(tree, leaf);
+            let is_moved = head.get(AT).is_some();
+            // A line of a plain text stays one until it needs a description.
+            if head
+                .get(BLOCK)
+                .map_or(!changes.is_empty(), |stored| needs_rewriting(stored, node, &parents, is_moved))
+            {
+                // The upgrade of a line has removed its changed fields.
+                let has_fields =
+                    plan.row.and_then(|row| self.scope.line_of(row)).is_some_and(|line| !line.is_outdated);
+                let is_changed = |field: &str| {
+                    has_fields && head.has_changed(field)
+                        || changes.iter().any(|change| change.field == field)
+                };
+                let description = rewritten(node, parents, &is_changed);
+                put(self.text, BLOCK, Some(&description), exactly(self.text, &marker), Priority::Lowest);
+            }
+        }
+        for change in changes {
+            write_change(self.text, self.scope, "", change, vec![first]);
+        }
+        for (key, value) in &plan.held {
+            self.text
+                .without_undo(|text| put(text, key, Some(value), exactly(text, &marker), Priority::Lowest));
+        }
+    }
+
+    /// A cell that is added again has its former id, and must not get its former fields.
+    fn remove_fields(&mut self, id: &str) {
+        for ((_, field), pieces) in self.holders.range((id, "")..).take_while(|((other, _), _)| *other == id)
+        {
+            for piece in pieces {
+                let anchors = exactly(self.text, &self.scope.pieces()[*piece].range);
+                put(self.text, &field_key(id, field), None, anchors, Priority::Now);
+            }
+        }
+    }
+
+    /// Sees to it that each long attribute of a container is in a mark on one of its markers, so that descriptions can
+    /// leave it out.
+    fn hold_long_attrs(&self, tree: &mut Tree<Plan>, container: usize, is_stored: bool, changes: &[Change]) {
+        let node = Arc::clone(&tree[container].node);
+        for name in node.long_attrs() {
+            let field = attr_field(&name);
+            let is_changed = changes.iter().any(|change| change.field == field);
+            let leaves = tree.leaves(container);
+            let has_marker = |leaf: &usize| self.marked_piece(&tree[*leaf].data).is_some();
+            // Descriptions that have copies already keep them, until one more would be needed.
+            if is_stored && !is_changed && !node.is_held(&name) && leaves.iter().all(has_marker) {
+                continue;
+            }
+            let holders = if is_stored { self.holders_of(node.id(), &field) } else { &[] };
+            let mut markers = leaves.iter().filter_map(|leaf| self.marked_piece(&tree[*leaf].data));
+            if !markers.any(|piece| is_changed || holders.contains(&piece)) {
+                let Some(host) = leaves.iter().find(|leaf| has_marker(leaf) || tree[**leaf].data.is_given)
+                else {
+                    continue;
+                };
+                let key = field_key(node.id(), &field);
+                let time = latest_time(self.scope.pieces(), holders, &key).saturating_add(1);
+                let value = format!("{time} {}", node.attr(&name).unwrap_or(&Json::Null));
+                tree[*host].data.held.push((key, value));
+            }
+            Arc::make_mut(&mut tree[container].node).hold(&name);
+        }
+    }
+}
+
+/// The latest time in the marks that these pieces have for a field of a container.
+fn latest_time(pieces: &[Piece], holders: &[usize], key: &str) -> u64 {
+    let values = holders.iter().filter_map(|piece| pieces[*piece].head.get(key));
+    values.map(|value| split_time(value).0).max().unwrap_or(0)
 }
 
 /// Changed fields, each as the id of its container, its name and the value of its mark.
@@ -205,42 +190,30 @@ pub(super) type Fields<'a> = SortedSet<(&'a str, &'a str, &'a str)>;
 
 /// The changed fields that the outline has read, of the containers that the edit leaves as they were.
 pub(super) fn lasting_fields<'a>(
-    outline: &'a Outline,
+    scope: &'a Scope<'a>,
     tree: &Tree<Plan>,
     has_changed: &[bool],
 ) -> Fields<'a> {
     let containers = tree.numbers().filter(|node| !has_changed[*node] && !tree[*node].children.is_empty());
-    let stored = containers.filter_map(|node| outline.tree()[tree[node].data.origin?].data.stored.as_ref());
+    let stored = containers.filter_map(|node| scope.tree()[tree[node].data.origin?].data.stored.as_ref());
     let ids: SortedSet<&str> = stored.map(|node| node.id()).collect();
-    outline
+    scope
         .pieces()
         .iter()
+        .filter(|piece| piece.head.holds_fields)
         .flat_map(|piece| piece.head.fields())
         .filter(|(id, ..)| ids.contains(id))
         .collect()
 }
 
 /// Replaces the node that an edit has given with the one to store. Its parent and its previous sibling are complete.
-fn complete(tree: &mut Tree<Plan>, node: usize, previous: Option<usize>, outline: &Outline) {
-    let stored = outline.tree();
-    let parent = tree[node].parent;
-    let parent_origin = if parent == ROOT { Some(ROOT) } else { tree[parent].data.origin };
-    let unknown_if_here = |origin: usize| {
-        (Some(stored[origin].parent) == parent_origin).then(|| stored[origin].data.unknown.clone())
-    };
-    let unknown = match tree[node].data.origin {
-        Some(origin) => unknown_if_here(origin),
-        // A new node stays inside the unknown ancestors of what it wraps, or else of the node before it.
-        None => tree[node]
-            .children
-            .first()
-            .and_then(|child| unknown_if_here(tree[*child].data.origin?))
-            .or_else(|| Some(tree[previous?].data.unknown.clone())),
-    };
+fn complete(tree: &mut Tree<Plan>, node: usize, previous: Option<usize>, scope: &Scope<'_>) {
+    let stored = scope.tree();
+    let unknown = hidden_parents(tree, node, previous, scope);
     let branch = &mut tree[node];
-    branch.data.unknown = unknown.unwrap_or_default();
+    branch.data.unknown = unknown;
     branch.node = match branch.data.origin.map(|origin| &stored[origin].node) {
-        Some(shown) if branch.data.is_given => Arc::new(outline.schema().update(shown, &branch.node)),
+        Some(shown) if branch.data.is_given => Arc::new(scope.schema().update(shown, &branch.node)),
         // A cell outside the edit may have got another origin, which gives it only its id.
         Some(shown) if shown.id() == branch.node.id() => Arc::clone(&branch.node),
         Some(shown) => Arc::new(branch.node.with(ID, shown.id())),
@@ -249,24 +222,29 @@ fn complete(tree: &mut Tree<Plan>, node: usize, previous: Option<usize>, outline
     for (field, value) in &branch.data.fields {
         Arc::make_mut(&mut branch.node).set(field, value.clone());
     }
+}
+
+/// A new list joins one that another user makes before it. A container that this user leaves behind an equal one does not.
+fn decide_joins(tree: &mut Tree<Plan>, node: usize, previous: Option<usize>, is_initial: bool) {
     if tree[node].children.is_empty() {
         return;
     }
     let (own, previous) = (&tree[node].node, previous.map(|previous| &tree[previous].node));
     if tree[node].data.origin.is_none() {
-        // An item of a list is its first child or follows another item, and never joins one.
-        if previous.map_or(parent == ROOT, |previous| previous.kind() != own.kind()) && !tree.is_table(node) {
+        // Initial content has the flag on other containers too, as it has in the released packages.
+        let is_first = previous.map_or(tree[node].parent == ROOT, |previous| previous.kind() != own.kind());
+        if is_first && (own.is_list() || is_initial && !tree.is_table(node)) {
             tree[node].node = Arc::new(own.with(JOINS, true));
         }
     } else if own.is(JOINS) && previous.is_some_and(|previous| previous.has_same_markup(own)) {
-        tree[node].node = Arc::new(own.with(JOINS, false));
+        Arc::make_mut(&mut tree[node].node).take(JOINS);
         tree[node].data.is_given = true;
     }
 }
 
-fn changes(tree: &Tree<Plan>, node: usize, outline: &Outline) -> Vec<Change> {
+fn changes(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>) -> Vec<Change> {
     let (branch, mut changes) = (&tree[node], Vec::new());
-    let Some((origin, shown)) = branch.data.origin.map(|origin| (origin, &outline.tree()[origin])) else {
+    let Some((origin, shown)) = branch.data.origin.map(|origin| (origin, &scope.tree()[origin])) else {
         return changes;
     };
     let Some(stored) = &shown.data.stored else { return changes };
@@ -278,7 +256,7 @@ fn changes(tree: &Tree<Plan>, node: usize, outline: &Outline) -> Vec<Change> {
                 changes.push(Change {
                     old: json(old),
                     new: json(new),
-                    is_repair: shown.node.get(&field) == new,
+                    is_repair: field == JOINS || shown.node.get(&field) == new,
                     field,
                 });
             }
@@ -286,31 +264,26 @@ fn changes(tree: &Tree<Plan>, node: usize, outline: &Outline) -> Vec<Change> {
     }
     let parent = branch.data.unknown.last().unwrap_or(&tree[branch.parent].node).id();
     if shown.data.stored_parent.as_ref().map_or("", |parent| parent.id()) != parent {
-        let [old, new] = [named_parents(outline, origin), wanted_parents(tree, node)]
-            .map(|parents| parents_to_json(&parents).to_string());
+        let [old, new] = [named_parents(scope, origin), wanted_parents(tree, node)]
+            .map(|parents| parents_to_json(&without_starts(parents)).to_string());
         changes.push(Change {
             field: PARENTS.to_owned(),
             old,
             new,
-            is_repair: outline.tree()[shown.parent].node.id() == parent,
+            is_repair: scope.tree()[shown.parent].node.id() == parent,
         });
     }
     changes
 }
 
 /// Writes a field over the starts of these pieces, with one mark for each run of them.
-fn write_change(text: &mut TextMut<'_>, outline: &Outline, id: &str, change: &Change, mut hosts: Vec<usize>) {
-    let (key, pieces) = (field_key(id, &change.field), outline.pieces());
+fn write_change(text: &mut TextMut<'_>, scope: &Scope<'_>, id: &str, change: &Change, mut hosts: Vec<usize>) {
+    let (key, pieces) = (field_key(id, &change.field), scope.pieces());
     hosts.lean_sort_unstable();
     let (old, new) = if id.is_empty() {
         (change.old.clone(), change.new.clone())
     } else {
-        let last = hosts
-            .iter()
-            .filter_map(|piece| pieces[*piece].head.get(&key))
-            .map(|value| split_time(value).0)
-            .max()
-            .unwrap_or(0);
+        let last = latest_time(pieces, &hosts, &key);
         let time = last.saturating_add(1).max(if change.is_repair { 0 } else { text.time() });
         (format!("{last} {}", change.old), format!("{time} {}", change.new))
     };
@@ -319,9 +292,7 @@ fn write_change(text: &mut TextMut<'_>, outline: &Outline, id: &str, change: &Ch
         let end = if last.head.kind == Kind::Marked { last.range.start + 1 } else { last.range.end };
         let anchors = exactly(text, &(pieces[run[0]].range.start..end));
         // An undo must leave the old value here, because a description may have copied the new one by then.
-        if outline.is_outdated() || run.iter().any(|piece| pieces[*piece].head.get(&key) != Some(&old)) {
-            text.without_undo(|text| put(text, &key, Some(&old), anchors, Priority::Lowest));
-        }
-        put(text, &key, Some(&new), anchors, if change.is_repair { Priority::Lowest } else { Priority::Now });
+        let priority = if change.is_repair { Priority::Lowest } else { Priority::Now };
+        text.change_mark(&key, [&old, &new], anchors, priority);
     }
 }

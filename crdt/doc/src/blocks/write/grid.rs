@@ -4,14 +4,13 @@ use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted::{SortedMap, SortedSet};
 
 use super::ascending::heaviest;
-use super::characters::Matcher;
+use super::characters::{Characters, wanted_key};
 use super::identity::Ids;
+use super::scope::Scope;
 use super::wanted::Wanted;
-use crate::blocks::outline::Outline;
-use crate::blocks::table::{
-    COLUMNS, Column, KEEPS_ROW, ORDER, Order, cell_id, order_in, positions, spans_of,
-};
-use crate::blocks::tree::{Tree, is_cell};
+use crate::blocks::order::{Order, between, order_in};
+use crate::blocks::table::{COLUMNS, Column, KEEPS_ROW, ORDER, cell_id, positions, spans_of};
+use crate::blocks::tree::Tree;
 
 /// How much speaks for each pair of a wanted and a stored row, or column.
 type Votes = SortedMap<(usize, usize), u64>;
@@ -45,57 +44,57 @@ impl Cells {
     }
 }
 
-pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, matcher: &Matcher<'_>, ids: &mut Ids) {
+pub(super) fn identify(wanted: &mut Wanted, scope: &Scope<'_>, characters: &Characters<'_>, ids: &mut Ids) {
     let touched: SortedSet<usize> =
         wanted.given.iter().flat_map(|leaf| wanted.tree.ancestors(*leaf)).collect();
     let tables: Vec<usize> = touched.into_iter().filter(|node| wanted.tree.is_table(*node)).collect();
     if tables.is_empty() {
         return;
     }
-    let row_of: SortedMap<usize, usize> = outline.rows().iter().copied().zip(0..).collect();
+    let row_of: SortedMap<usize, usize> = scope.rows().iter().copied().zip(0..).collect();
     let mut claimed: SortedSet<usize> =
         wanted.tree.numbers().filter_map(|node| wanted.tree[node].data.origin).collect();
     for table in tables {
         let cells = Cells::of(&wanted.tree, table);
-        let sources = sources(wanted, outline, &cells);
+        let sources = sources(wanted, scope, &cells);
         let origin = wanted.tree[table].data.origin.or_else(|| {
             let mut votes: SortedMap<usize, u64> = SortedMap::new();
             for (_, cell, weight) in &sources {
-                outline
+                scope
                     .tree()
                     .ancestors(*cell)
                     .nth(1)
                     .into_iter()
                     .for_each(|table| *votes.entry(table).or_default() += weight);
             }
-            let is_free = |table: &usize| !claimed.contains(table) && !outline.columns(*table).is_empty();
+            let is_free = |table: &usize| !claimed.contains(table) && !scope.columns(*table).is_empty();
             let elected =
                 votes.into_iter().filter(|(table, _)| is_free(table)).max_by_key(|(_, votes)| *votes);
             // A table in a blank cell that was dropped is still among the nodes, but its leaves are no rows.
-            let is_unmatched = |leaf: &usize| row_of.get(leaf).is_some_and(|row| matcher.is_unmatched(*row));
+            let is_unmatched =
+                |leaf: &usize| row_of.get(leaf).is_some_and(|row| characters.is_unmatched(*row));
             // A table whose text has all changed, or that has none, is known by its size.
             let has_been_replaced = |table: &usize| {
-                (outline.tree()[*table].children.len(), outline.columns(*table).len())
+                (scope.tree()[*table].children.len(), scope.columns(*table).len())
                     == (cells.height, cells.width)
-                    && outline.tree().leaves(*table).iter().all(is_unmatched)
+                    && scope.tree().leaves(*table).iter().all(is_unmatched)
             };
             elected
                 .map(|(table, _)| table)
-                .or_else(|| outline.tree().numbers().filter(is_free).find(has_been_replaced))
+                .or_else(|| scope.tree().numbers().filter(is_free).find(has_been_replaced))
         });
         claimed.extend(origin);
         wanted.tree[table].data.origin = origin;
 
-        let stored = origin.map_or(Cells { all: Vec::new(), height: 0, width: 0 }, |origin| {
-            Cells::of(outline.tree(), origin)
-        });
+        let stored = origin
+            .map_or(Cells { all: Vec::new(), height: 0, width: 0 }, |origin| Cells::of(scope.tree(), origin));
         let places: SortedMap<usize, (usize, usize)> =
             stored.all.iter().map(|(cell, y, x)| (*cell, (*y, *x))).collect();
         let [mut row_votes, mut column_votes] = [Votes::new(), Votes::new()];
         for (index, cell, weight) in sources {
             let ((own, y, x), Some((old_y, old_x))) = (cells.all[index], places.get(&cell)) else { continue };
             // A merged cell may have lost its first row or column.
-            let weight = if spans_of(&wanted.tree[own].node) == spans_of(&outline.tree()[cell].node) {
+            let weight = if spans_of(&wanted.tree[own].node) == spans_of(&scope.tree()[cell].node) {
                 4 * weight
             } else {
                 weight
@@ -103,11 +102,10 @@ pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, matcher: &Matcher
             *row_votes.entry((y, *old_y)).or_default() += weight;
             *column_votes.entry((x, *old_x)).or_default() += weight;
         }
-        let keys = cells.keys(|cell| {
-            wanted.tree.leaves(cell).iter().map(|leaf| Matcher::wanted_key(wanted, *leaf)).collect()
-        });
+        let keys = cells
+            .keys(|cell| wanted.tree.leaves(cell).iter().map(|leaf| wanted_key(wanted, *leaf)).collect());
         let old_keys = stored.keys(|cell| {
-            outline.tree().leaves(cell).iter().map(|leaf| matcher.stored_key(row_of[leaf])).collect()
+            scope.tree().leaves(cell).iter().map(|leaf| characters.stored_key(row_of[leaf])).collect()
         });
         let rows = align(row_votes, &keys[0], &old_keys[0]);
         let columns = align(column_votes, &keys[1], &old_keys[1]);
@@ -118,25 +116,23 @@ pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, matcher: &Matcher
             wanted.tree[*cell].data.origin =
                 rows[*y].zip(columns[*x]).and_then(|place| stored_cells.get(&place).copied());
         }
-        place_rows(wanted, outline, table, &rows, ids);
-        let columns = place_columns(wanted, outline, table, &columns, ids);
-        place_cells(wanted, outline, &cells, &columns);
+        place_rows(wanted, scope, table, &rows, ids);
+        let columns = place_columns(wanted, scope, table, &columns, ids);
+        place_cells(wanted, scope, &cells, &columns);
     }
 }
 
 /// For each leaf that comes from a cell: the number of its own cell, that stored cell, and its weight.
-fn sources(wanted: &Wanted, outline: &Outline, cells: &Cells) -> Vec<(usize, usize, u64)> {
+fn sources(wanted: &Wanted, scope: &Scope<'_>, cells: &Cells) -> Vec<(usize, usize, u64)> {
     let mut sources = Vec::new();
     for (index, (cell, ..)) in cells.all.iter().enumerate() {
         for leaf in wanted.tree.leaves(*cell) {
-            let (plan, stored) = (&wanted.tree[leaf].data, outline.tree());
+            let (plan, stored) = (&wanted.tree[leaf].data, scope.tree());
             let Some(row) = plan.source() else { continue };
             let inner = wanted.tree.ancestors(leaf).take_while(|above| above != cell);
-            let level = inner.filter(|above| is_cell(&wanted.tree[*above].node)).count();
-            let source = stored
-                .ancestors(outline.rows()[row])
-                .filter(|above| is_cell(&stored[*above].node))
-                .nth(level);
+            let level = inner.filter(|above| wanted.tree[*above].node.is_cell()).count();
+            let source =
+                stored.ancestors(scope.rows()[row]).filter(|above| stored[*above].node.is_cell()).nth(level);
             sources.extend(source.map(|source| (index, source, plan.weight())));
         }
     }
@@ -173,13 +169,13 @@ fn align(votes: Votes, keys: &[String], old_keys: &[String]) -> Vec<Option<usize
 
 fn place_rows(
     wanted: &mut Wanted,
-    outline: &Outline,
+    scope: &Scope<'_>,
     table: usize,
     origins: &[Option<usize>],
     ids: &mut Ids,
 ) {
-    let stored = wanted.tree[table].data.origin.map_or(&[][..], |origin| &outline.tree()[origin].children);
-    let orders = origins.iter().map(|origin| order_in(outline.tree()[stored[(*origin)?]].node.get(ORDER)));
+    let stored = wanted.tree[table].data.origin.map_or(&[][..], |origin| &scope.tree()[origin].children);
+    let orders = origins.iter().map(|origin| order_in(scope.tree()[stored[(*origin)?]].node.get(ORDER)));
     let orders = fill_orders(orders.collect(), ids.tag());
     for ((row, origin), order) in wanted.tree[table].children.clone().into_iter().zip(origins).zip(orders) {
         let branch = &mut wanted.tree[row];
@@ -188,11 +184,11 @@ fn place_rows(
         if !branch.children.is_empty() {
             branch.data.origin = origin
                 .map(|origin| stored[origin])
-                .filter(|origin| !outline.tree()[*origin].children.is_empty());
+                .filter(|origin| !scope.tree()[*origin].children.is_empty());
             branch.data.id = branch
                 .data
                 .origin
-                .map_or_else(|| ids.next(), |origin| outline.tree()[origin].node.id().to_owned());
+                .map_or_else(|| ids.next(), |origin| scope.tree()[origin].node.id().to_owned());
         }
     }
 }
@@ -200,13 +196,13 @@ fn place_rows(
 /// Returns the columns, of which the new ones are kept by their cells.
 fn place_columns(
     wanted: &mut Wanted,
-    outline: &Outline,
+    scope: &Scope<'_>,
     table: usize,
     origins: &[Option<usize>],
     ids: &mut Ids,
 ) -> Vec<Column> {
     let plan = &mut wanted.tree[table].data;
-    let stored = plan.origin.map_or(&[][..], |origin| outline.columns(origin));
+    let stored = plan.origin.map_or(&[][..], |origin| scope.columns(origin));
     let origins = || origins.iter().map(|origin| stored.get((*origin)?));
     let orders =
         fill_orders(origins().map(|origin| origin.map(|column| column.order.clone())).collect(), ids.tag());
@@ -222,14 +218,14 @@ fn place_columns(
     origins().zip(orders).map(column).collect()
 }
 
-fn place_cells(wanted: &mut Wanted, outline: &Outline, cells: &Cells, columns: &[Column]) {
+fn place_cells(wanted: &mut Wanted, scope: &Scope<'_>, cells: &Cells, columns: &[Column]) {
     let origins = cells.all.iter().filter_map(|(cell, ..)| wanted.tree[*cell].data.origin);
-    let taken = origins.map(|origin| outline.tree()[origin].node.id().to_owned()).collect();
+    let taken = origins.map(|origin| scope.tree()[origin].node.id().to_owned()).collect();
     let mut placed: Vec<(Vec<Column>, bool)> = Vec::new();
     let (mut kept_rows, mut kept_columns) = (vec![false; cells.height], vec![false; cells.width]);
     for (cell, y, x) in &cells.all {
         let (branch, row) = (&wanted.tree[*cell], &wanted.tree[wanted.tree[*cell].parent].data);
-        let stored = branch.data.origin.map(|origin| &*outline.tree()[origin].node);
+        let stored = branch.data.origin.map(|origin| &*scope.tree()[origin].node);
         let before = stored.map(Column::all_of).unwrap_or_default();
         let as_before =
             |column: &Column| before.iter().find(|other| other.id == column.id).unwrap_or(column).clone();
@@ -268,21 +264,4 @@ fn fill_orders(given: Vec<Option<Order>>, tag: i64) -> Vec<Order> {
         );
     }
     orders
-}
-
-/// An order between two others. It ends with the tag of its author and a count, so that the rows which one user adds in
-/// a row stay together.
-fn between(lower: Option<&Order>, upper: Option<&Order>, tag: i64) -> Order {
-    let lower = lower.map_or(&[][..], Vec::as_slice);
-    let fits = |order: &Order| order.as_slice() > lower && upper.is_none_or(|upper| order < upper);
-    let counted = match lower {
-        [start @ .., own, count] if *own == tag => Some([start, &[tag, count.saturating_add(1)]].concat()),
-        _ => None,
-    };
-    let following = lower.first().map(|first| vec![first.saturating_add(1), tag, 0]);
-    let nested = (!lower.is_empty()).then(|| [lower, &[tag, 0]].concat());
-    [counted, following, nested].into_iter().flatten().find(fits).unwrap_or_else(|| {
-        let next = upper.and_then(|upper| upper.get(lower.len())).map_or(0, |next| next.saturating_sub(1));
-        [lower, &[next, tag, 0]].concat()
-    })
 }

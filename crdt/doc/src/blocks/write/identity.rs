@@ -2,17 +2,20 @@
 
 use crdt_core::Dot;
 
+use super::scope::Scope;
 use super::wanted::Wanted;
-use crate::blocks::format::{FAMILY, id_of};
-use crate::blocks::outline::Outline;
-use crate::blocks::tree::{ROOT, is_cell};
-use crate::derived::hash;
+use crate::blocks::format::{FAMILY, digest, id_of, tag_of};
+use crate::blocks::tree::ROOT;
 
 /// The id of the first block of a text. It is the same for everyone, so users who only open an empty text together do
 /// not get an empty paragraph each from an editor that writes one.
 const FIRST_ID: &str = "0";
 
-/// The ids for one edit, which start with that of its first event.
+/// That is 42 bits. If the blocks of a page come from 10,000 edits, two of those share a prefix with a chance of 1 in
+/// 88,000. Their text is shown all the same.
+const PREFIX_LEN: usize = 7;
+
+/// The ids for one edit, which are derived from its first event.
 pub(super) struct Ids {
     event: Dot,
     prefix: String,
@@ -20,24 +23,32 @@ pub(super) struct Ids {
 }
 
 impl Ids {
-    pub(super) fn new(event: Dot) -> Ids {
-        Ids { event, prefix: id_of(event), count: 0 }
+    pub(super) fn new(event: Dot, is_initial: bool) -> Ids {
+        if is_initial {
+            return Ids { event, prefix: id_of(event) + ".", count: 1 };
+        }
+        // Each description repeats several ids, so they are a good part of what an edit sends.
+        let mut prefix = digest(id_of(event).as_bytes());
+        prefix.truncate(PREFIX_LEN);
+        Ids { event, prefix, count: 0 }
     }
 
     pub(super) fn next(&mut self) -> String {
+        let id =
+            if self.count == 0 { self.prefix.clone() } else { format!("{}{:x}", self.prefix, self.count) };
         self.count += 1;
-        format!("{}.{:x}", self.prefix, self.count)
+        id
     }
 
     /// A number that stands for the author.
     pub(super) fn tag(&self) -> i64 {
-        (hash(self.event.replica.as_bytes()) >> 40) as i64
+        tag_of(self.event)
     }
 }
 
-pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, ids: &mut Ids) {
-    identify_leaves(wanted, outline, ids);
-    identify_containers(wanted, outline);
+pub(super) fn identify(wanted: &mut Wanted, scope: &Scope<'_>, ids: &mut Ids) {
+    identify_leaves(wanted, scope, ids);
+    identify_containers(wanted, scope);
     for node in wanted.tree.numbers() {
         let plan = &mut wanted.tree[node].data;
         if plan.origin.is_none() && plan.id.is_empty() {
@@ -47,7 +58,7 @@ pub(super) fn identify(wanted: &mut Wanted, outline: &Outline, ids: &mut Ids) {
 }
 
 /// A block goes with the start of its text. After Enter at the start of a paragraph, the empty one is the new one.
-fn identify_leaves(wanted: &mut Wanted, outline: &Outline, ids: &mut Ids) {
+fn identify_leaves(wanted: &mut Wanted, scope: &Scope<'_>, ids: &mut Ids) {
     let first = wanted.window.start;
     // For each stored row: its first kept character, and the leaf that has it.
     let mut starts: Vec<Option<(usize, usize)>> = vec![None; wanted.window.len()];
@@ -63,9 +74,9 @@ fn identify_leaves(wanted: &mut Wanted, outline: &Outline, ids: &mut Ids) {
             Some(kept) if starts[kept.row - first] == Some((kept.range.start, *leaf)) => Some(kept.row),
             _ => plan.row.filter(|row| starts[row - first].is_none()),
         };
-        plan.origin = plan.row.map(|row| outline.rows()[row]);
+        plan.origin = plan.row.map(|row| scope.rows()[row]);
         if plan.origin.is_none() {
-            plan.id = if outline.rows().is_empty() && *leaf == wanted.given[0] {
+            plan.id = if scope.is_text_empty() && *leaf == wanted.given[0] {
                 FIRST_ID.to_owned()
             } else {
                 ids.next()
@@ -78,29 +89,29 @@ fn identify_leaves(wanted: &mut Wanted, outline: &Outline, ids: &mut Ids) {
             plan.kept.first().filter(|_| plan.origin.is_none()).and_then(|kept| starts[kept.row - first]);
         if let Some((_, head)) = head {
             let row = wanted.tree[head].data.row.or(wanted.tree[head].data.source());
-            let family = row.map(|row| outline.node_of(row).family().into());
+            let family = row.map(|row| scope.node_of(row).family().into());
             wanted.tree[*leaf].data.fields.push((FAMILY.to_owned(), family));
         }
     }
 }
 
 /// A container continues the innermost one of its type that its first leaf was in, unless another does.
-fn identify_containers(wanted: &mut Wanted, outline: &Outline) {
-    let (tree, stored) = (&mut wanted.tree, outline.tree());
+fn identify_containers(wanted: &mut Wanted, scope: &Scope<'_>) {
+    let (tree, stored) = (&mut wanted.tree, scope.tree());
     let mut is_claimed = vec![false; stored.numbers().end];
     tree.numbers().filter_map(|node| tree[node].data.origin).for_each(|origin| is_claimed[origin] = true);
     // Tables, rows and cells are known by their places.
     let mut is_settled: Vec<bool> =
         (0..tree.numbers().end).map(|node| tree.is_table(node) || !tree[node].data.id.is_empty()).collect();
     let is_in_grid = |node: usize| {
-        is_cell(&stored[node].node)
-            || [node, stored[node].parent].iter().any(|table| !outline.columns(*table).is_empty())
+        stored[node].node.is_cell()
+            || [node, stored[node].parent].iter().any(|table| !scope.columns(*table).is_empty())
     };
     let leaves = tree.leaves(ROOT);
-    for is_certain in [true, false] {
+    for is_in_place in [true, false] {
         for leaf in &leaves {
             let Some(mut below) =
-                tree[*leaf].data.origin.filter(|_| tree[*leaf].data.is_certain == is_certain)
+                tree[*leaf].data.origin.filter(|_| tree[*leaf].data.is_in_place == is_in_place)
             else {
                 continue;
             };

@@ -4,12 +4,13 @@ use std::ops::Range;
 
 use crdt_core::util::sorted::SortedMap;
 
-use super::anchors::block_end;
 use crate::api::edit::{Priority, TextMut};
-use crate::blocks::format::{LITERAL, MARKER, NODE, Node};
+use crate::blocks::anchors::{block_end, exactly, put};
+use crate::blocks::format::{LITERAL, MARKER, NODE, tag_of};
 use crate::blocks::inline::{Content, Run, split_key};
-use crate::blocks::pieces::{View, string_of};
+use crate::blocks::inline_node::{InlineNode, Role};
 use crate::blocks::schema::Schema;
+use crate::blocks::view::{View, string_of};
 use crate::read::spans::Attributes;
 use crate::state::marks::Expand;
 use crate::text::Side;
@@ -36,9 +37,12 @@ pub(super) fn write(text: &mut TextMut<'_>, schema: &Schema, rows: &[Row<'_>]) {
         .iter()
         .enumerate()
         .flat_map(|(index, row)| row.ranges.iter().map(move |range| (index, range.clone())));
+    // The marks for the inline nodes that were there before, each with its character.
+    let mut changes = Vec::new();
+    let tag = tag_of(text.next_event());
     // The current row and run, and the place in the content.
     let (mut current, mut run, mut at) = (0, 0, 0);
-    View::editing(text).visit(&ranges.collect::<Vec<_>>(), |index, mut rest, attributes| {
+    View::editing(text).visit(&ranges.collect::<Vec<_>>(), |index, mut rest, _, attributes| {
         if index != current {
             (current, run, at) = (index, 0, 0);
         }
@@ -53,10 +57,28 @@ pub(super) fn write(text: &mut TextMut<'_>, schema: &Schema, rows: &[Row<'_>]) {
                     _ => writes.push((range.clone(), value)),
                 }
             }
+            if let Some(wanted) = own.node.as_deref().filter(|wanted| *wanted != LITERAL)
+                && attributes.get(NODE).is_some()
+            {
+                changes.push((
+                    range.clone(),
+                    InlineNode::writes(attributes, wanted, own.edit_start, schema, tag),
+                ));
+            }
             (rest.start, at) = (range.end, at + len);
             run += usize::from(at == own.range.end);
         }
     });
+    for (range, writes) in changes {
+        for (key, value, role) in writes {
+            let (value, anchors) = (value.as_deref(), exactly(text, &range));
+            match role {
+                Role::Change => put(text, &key, value, anchors, Priority::Now),
+                Role::Copy => put(text, &key, value, anchors, Priority::Lowest),
+                Role::Record => text.without_undo(|text| put(text, &key, value, anchors, Priority::Lowest)),
+            }
+        }
+    }
     for ((index, key), writes) in writes {
         let row = &rows[index];
         for (range, value) in writes {
@@ -86,35 +108,23 @@ fn differences(stored: &Attributes<'_>, run: &Run, chars: &[char], schema: &Sche
     for (key, value) in
         stored.iter().filter(|(key, _)| !key.starts_with('$') && schema.knows_mark(split_key(key).0))
     {
-        if !run.marks.iter().any(|mark| mark.key == key || mark.is_stored_as(key, value)) {
+        if !run.marks.iter().any(|mark| mark.key == key || mark.is_stored_as(key, value, schema)) {
             writes.push((key.to_owned(), Scalar::Null));
         }
     }
-    for mark in
-        run.marks.iter().filter(|mark| !stored.iter().any(|(key, value)| mark.is_stored_as(key, value)))
+    for mark in run
+        .marks
+        .iter()
+        .filter(|mark| !stored.iter().any(|(key, value)| mark.is_stored_as(key, value, schema)))
     {
-        writes.push((mark.key.clone(), mark.value.clone()));
+        writes.push((mark.key.clone(), mark.value_over(stored.get(&mark.key), schema)));
     }
-    let node = match (run.node.as_deref(), string_of(stored, NODE)) {
-        (None, _) => None,
-        (Some(wanted), Some(stored)) if wanted == stored => None,
-        // The character of an unknown node is shown as text, and stays that node.
-        (Some(LITERAL), Some(_)) if !chars.contains(&MARKER) => None,
-        (Some(wanted), Some(stored)) => updated(stored, wanted, schema),
-        (Some(wanted), None) => Some(wanted.to_owned()),
-    };
-    writes.extend(node.map(|node| (NODE.to_owned(), node.into())));
+    let Some(wanted) = run.node.as_deref() else { return writes };
+    // An editor without placeholders shows an unknown node as its character, and that stays the node.
+    let becomes_text =
+        wanted == LITERAL && chars.contains(&MARKER) && string_of(stored, NODE) != Some(LITERAL);
+    if becomes_text || stored.get(NODE).is_none() {
+        writes.push((NODE.to_owned(), wanted.into()));
+    }
     writes
-}
-
-/// An inline node with the attributes that only the stored one has; `None` if that is the stored one.
-fn updated(stored: &str, wanted: &str, schema: &Schema) -> Option<String> {
-    let [stored, given] =
-        [stored, wanted].map(|json| serde_json::from_str(json).ok().and_then(Node::from_json));
-    let Some((stored, given)) = stored.zip(given).filter(|(a, b)| a.kind() == b.kind()) else {
-        return Some(wanted.to_owned());
-    };
-    let mut node = schema.update(&stored, &given);
-    node.set("content", given.get("content").cloned());
-    (node != stored).then(|| node.into_json().to_string())
 }

@@ -5,20 +5,23 @@ use std::ops::Range;
 use crdt_core::util::sort::LeanSort;
 use crdt_core::util::sorted::SortedMap;
 
-use super::anchors::{blocks, coalesce, put};
-use super::fields::stored_parents;
+use super::ancestors::stored_parents;
+use super::scope::Scope;
 use super::sequence::{Leaf, Part};
 use super::wanted::Wanted;
 use crate::api::edit::{Priority, TextMut};
-use crate::blocks::format::{ATOM, Description, Node, WAS};
+use crate::blocks::anchors::{blocks, coalesce, put};
+use crate::blocks::description::Description;
+use crate::blocks::first_form::without_starts;
+use crate::blocks::format::{ATOM, WAS};
 use crate::blocks::lines::Line;
-use crate::blocks::outline::Outline;
+use crate::blocks::node::Node;
 use crate::blocks::pieces::{Kind, Piece};
 
 /// Writes the marks, and returns the ranges to delete, in order.
 pub(super) fn mark(
     text: &mut TextMut<'_>,
-    outline: &Outline,
+    scope: &Scope<'_>,
     wanted: &Wanted,
     leaves: &[Leaf],
 ) -> Vec<Range<usize>> {
@@ -32,14 +35,13 @@ pub(super) fn mark(
     kept.values_mut().for_each(|parts| parts.lean_sort_by_key(|(part, _)| part.range.start));
     let parts_in = |piece: usize| kept.get(&piece).map_or(&[][..], Vec::as_slice);
 
-    let shown =
-        wanted.window.clone().filter_map(|row| Some((outline.line_of(row)?, Some(outline.rows()[row]))));
+    let shown = wanted.window.clone().filter_map(|row| Some((scope.line_of(row)?, Some(scope.rows()[row]))));
     let mut deleted = Vec::new();
-    for (line, node) in shown.chain(outline.hidden_lines().map(|line| (line, None))) {
+    for (line, node) in shown.chain(scope.hidden_lines().map(|line| (line, None))) {
         let keeps_marker = parts_in(line.pieces[0]).first().is_some_and(|(part, _)| part.at.is_none());
-        let row = Row { outline, line, node, keeps_marker };
+        let row = Row { scope, line, node, keeps_marker };
         for index in line.pieces.iter().copied() {
-            let (piece, parts) = (&outline.pieces()[index], parts_in(index));
+            let (piece, parts) = (&scope.pieces()[index], parts_in(index));
             let remains = match parts.first() {
                 Some((_, block)) => row.for_kept(piece, index == line.pieces[0], block),
                 None => row.for_deleted(piece),
@@ -61,7 +63,7 @@ pub(super) fn mark(
 
 /// A stored line, which decides what its pieces need as their `$was`.
 struct Row<'a> {
-    outline: &'a Outline,
+    scope: &'a Scope<'a>,
     line: &'a Line,
     /// Its node, unless it is hidden.
     node: Option<usize>,
@@ -92,7 +94,7 @@ impl Row<'_> {
     }
 
     fn describe(&self, into: Option<&str>) -> String {
-        let shown = self.node.map(|node| stored_parents(self.outline, node));
+        let shown = self.node.map(|node| without_starts(stored_parents(self.scope, node)));
         Description::format_remains(&self.line.node, shown.as_ref().unwrap_or(&self.line.parents), into)
     }
 }

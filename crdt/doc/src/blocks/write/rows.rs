@@ -5,36 +5,39 @@ use std::ops::Range;
 use crdt_core::Dot;
 use smol_str::SmolStr;
 
-use super::anchors::{add_end, before, block_end, boundary, coalesce, put};
-use super::fields::{Fields, lasting_fields, stored_parents, wanted_parents};
+use super::ancestors::{stored_parents, wanted_parents};
+use super::fields::{Fields, lasting_fields};
+use super::scope::Scope;
 use super::sequence::{Leaf, Part};
 use super::wanted::{Plan, Wanted};
 use super::{marks, remains};
 use crate::api::edit::{Priority, TextMut};
-use crate::blocks::format::{AT, ATOM, BLOCK, Description, MARKER, SLOT, SLOT_CHAR, WAS, split_field_key};
-use crate::blocks::outline::Outline;
-use crate::blocks::pieces::{Kind, string_of};
-use crate::blocks::tree::{ROOT, Tree, is_cell};
+use crate::blocks::anchors::{add_end, before, block_end, blocks, boundary, coalesce, put};
+use crate::blocks::description::Description;
+use crate::blocks::format::{AT, ATOM, BLOCK, MARKER, SLOT, SLOT_CHAR, WAS, split_field_key};
+use crate::blocks::pieces::Kind;
+use crate::blocks::tree::Tree;
+use crate::blocks::view::string_of;
 use crate::text::{Cursor, Side};
 use crate::value::Scalar;
 
 /// `has_changed` tells for each node whether one of its fields has.
 pub(super) fn write(
     text: &mut TextMut<'_>,
-    outline: &Outline,
+    scope: &Scope<'_>,
     wanted: &Wanted,
     leaves: &[Leaf],
     has_changed: &[bool],
 ) {
     let tree = &wanted.tree;
     // Marks come first, while all positions are still those of the outline.
-    let deleted = remains::mark(text, outline, wanted, leaves);
-    mark_moves(text, tree, leaves);
+    let deleted = remains::mark(text, scope, wanted, leaves);
+    mark_moves(text, leaves);
 
     let needs_marker = |index: usize| {
         let (leaf, plan) = (&leaves[index], &tree[leaves[index].node].data);
         let first = leaf.parts.first();
-        let is_plain_start = first.is_some_and(|part| outline.pieces()[part.piece].head.kind == Kind::Stray)
+        let is_plain_start = first.is_some_and(|part| scope.pieces()[part.piece].head.kind == Kind::Stray)
             && plan.row.is_some();
         !leaf.has_marker()
             && (has_changed[leaf.node]
@@ -61,15 +64,19 @@ pub(super) fn write(
         }
         is_next_active = is_active(index) || (is_needed && leaf.parts.is_empty());
     }
-    deleted.into_iter().rev().for_each(|range| text.delete(range));
+    let previous = scope.previous_piece();
+    let last = previous.and_then(|piece| text.dot_at(piece.range.end - 1));
+    for range in deleted.into_iter().rev() {
+        text.delete(range);
+    }
 
     let mut writer = Writer {
         text,
-        outline,
+        scope,
         tree,
-        lasting: lasting_fields(outline, tree, has_changed),
-        last: None,
-        slot: None,
+        lasting: lasting_fields(scope, tree, has_changed),
+        last,
+        slot: previous.and_then(|piece| piece.head.get(AT)),
         end: None,
         is_covered: false,
         on_undo: Vec::new(),
@@ -93,11 +100,11 @@ pub(super) fn write(
         })
     });
     let rows: Vec<_> = rows.collect();
-    marks::write(text, outline.schema(), &rows);
+    marks::write(text, scope.schema(), &rows);
     text.mark_on_undo(on_undo);
 }
 
-fn mark_moves(text: &mut TextMut<'_>, tree: &Tree<Plan>, leaves: &[Leaf]) {
+fn mark_moves(text: &mut TextMut<'_>, leaves: &[Leaf]) {
     let moved = leaves
         .iter()
         .flat_map(|leaf| leaf.parts.iter().filter(|part| part.moves).map(|part| (part, leaf.node)));
@@ -106,33 +113,21 @@ fn mark_moves(text: &mut TextMut<'_>, tree: &Tree<Plan>, leaves: &[Leaf]) {
         a.slot == b.slot && (a.range.end == b.range.start || (a.piece == b.piece && leaf == other))
     };
     for run in moved.chunk_by(is_one_range) {
-        let ((first, _), (last, leaf)) = (run[0], run[run.len() - 1]);
-        // What others add at the end of a container that moves must go with it.
-        let parent = tree[leaf].parent;
-        let has_moved_parent = parent != ROOT
-            && !is_cell(&tree[parent].node)
-            && run.iter().any(|(_, node)| {
-                tree.opened_by(*node).any(|above| above == parent && tree[above].data.origin.is_some())
-            });
-        let end = if has_moved_parent {
-            text.cursor(last.range.end, Side::Before)
+        let (first, last) = (run[0].0, run[run.len() - 1].0);
+        let (slot, anchors) = (first.slot.as_deref(), blocks(text, &(first.range.start..last.range.end)));
+        if first.is_in_place {
+            // The user has not asked for this move, so it gives way to any other.
+            text.without_undo(|text| put(text, AT, slot, anchors, Priority::Lowest));
         } else {
-            block_end(text, last.range.end)
-        };
-        put(
-            text,
-            AT,
-            first.slot.as_deref(),
-            (text.cursor(first.range.start, Side::Before), end),
-            Priority::Now,
-        );
+            put(text, AT, slot, anchors, Priority::Now);
+        }
     }
 }
 
 /// Goes through the leaves in the order of their lines, and inserts what they lack.
 struct Writer<'a, 'text> {
     text: &'a mut TextMut<'text>,
-    outline: &'a Outline,
+    scope: &'a Scope<'a>,
     tree: &'a Tree<Plan>,
     lasting: Fields<'a>,
     /// The last character so far, and the slot at which it is shown.
@@ -190,13 +185,17 @@ impl<'a> Writer<'a, '_> {
 
     /// The character behind which something goes that is shown after the last one.
     fn next_place(&mut self) -> Option<Dot> {
+        if self.end.is_some() {
+            return self.end;
+        }
         let pos = self.last.and_then(|last| self.text.position_of(last)).map_or(0, |pos| pos + 1);
-        self.end.or_else(|| boundary(self.text, pos))
+        boundary(self.text, pos)
     }
 
     fn insert_slot(&mut self, part: &Part) {
         let left = self.next_place();
-        let slot = self.text.insert_exactly(left, &SLOT_CHAR.to_string());
+        // The slot outlasts an undo, because others may have put their blocks there by then.
+        let slot = self.text.without_undo(|text| text.insert_exactly(left, &SLOT_CHAR.to_string()));
         self.text.mark_new(SLOT, part.slot.as_deref().unwrap_or_default().into(), around(slot));
         self.set(AT, self.slot, around(slot));
         self.remove_outdated_fields(around(slot));
@@ -237,15 +236,20 @@ impl<'a> Writer<'a, '_> {
 
     fn describe(&mut self, node: usize, marker: Dot, end: Cursor, is_split: bool) {
         let (leaf, parents) = (&self.tree[node].node, wanted_parents(self.tree, node));
-        self.text.mark_new(BLOCK, Description::format(leaf, &parents).into(), around(marker));
+        let description = Description::format(leaf, &parents);
+        self.text.mark_new(BLOCK, description.as_str().into(), around(marker));
+        for (key, value) in &self.tree[node].data.held {
+            self.text.mark_new(key, value.as_str().into(), around(marker));
+        }
         if !leaf.is(ATOM) {
             let remains = match self.tree[node].data.origin {
                 // The remains of a block become what they were.
                 Some(origin) => Description::format_remains(
-                    &self.outline.tree()[origin].node,
-                    &stored_parents(self.outline, origin),
+                    &self.scope.tree()[origin].node,
+                    &stored_parents(self.scope, origin),
                     None,
                 ),
+                None if !is_split && leaf.long_attrs().is_empty() => description,
                 None => Description::format_remains(leaf, &parents, is_split.then(|| leaf.family())),
             };
             self.on_undo.push((WAS.into(), remains.into(), before(Some(marker)), end));

@@ -7,9 +7,9 @@ use smallvec::SmallVec;
 
 use super::ascending::heaviest;
 use super::identity::Ids;
+use super::scope::Scope;
 use super::wanted::{Plan, Wanted};
-use crate::blocks::format::AT;
-use crate::blocks::outline::Outline;
+use crate::blocks::format::{AT, SLOT, digest};
 use crate::blocks::pieces::Kind;
 use crate::blocks::tree::{ROOT, Tree};
 
@@ -24,6 +24,8 @@ pub(super) struct Part {
     /// The slot at which they will be shown.
     pub(super) slot: Option<String>,
     pub(super) moves: bool,
+    /// Whether the user has left it where it is shown. A move then only stores the order that a merge has given it.
+    pub(super) is_in_place: bool,
     /// Whether that slot has to be inserted, directly after the part or leaf before this one.
     pub(super) opens_slot: bool,
 }
@@ -40,19 +42,19 @@ impl Leaf {
     }
 }
 
-pub(super) fn plan(wanted: &Wanted, outline: &Outline, ids: &mut Ids) -> Vec<Leaf> {
+pub(super) fn plan(wanted: &Wanted, scope: &Scope<'_>, ids: &mut Ids) -> Vec<Leaf> {
     let mut order = Vec::new();
-    add_leaves(&wanted.tree, ROOT, outline, &mut order);
+    add_leaves(&wanted.tree, ROOT, scope, &mut order);
     let mut leaves: Vec<Leaf> = order
         .into_iter()
-        .map(|node| Leaf { node, parts: parts_of(&wanted.tree[node].data, outline) })
+        .map(|node| Leaf { node, parts: parts_of(&wanted.tree[node].data, scope) })
         .collect();
 
     // Parts of a leaf that no marker or description divides cannot be shown apart.
     let is_attached = |a: &Part, b: &Part| {
         a.piece == b.piece
-            || (outline.pieces()[b.piece].head.kind == Kind::Stray
-                && outline.rank(b.piece) == outline.rank(a.piece) + 1)
+            || (scope.pieces()[b.piece].head.kind == Kind::Stray
+                && scope.rank(b.piece) == scope.rank(a.piece) + 1)
     };
     let mut units: Vec<(&mut [Part], u64)> = Vec::new();
     for leaf in &mut leaves {
@@ -61,28 +63,57 @@ pub(super) fn plan(wanted: &Wanted, outline: &Outline, ids: &mut Ids) -> Vec<Lea
     }
     let places: Vec<_> = units
         .iter()
-        .map(|(unit, weight)| (Some((outline.rank(unit[0].piece), unit[0].range.start)), *weight))
+        .map(|(unit, weight)| (Some((scope.rank(unit[0].piece), unit[0].range.start)), *weight))
         .collect();
-    // The slot of the previous unit if that moves too, and where that unit ends.
-    let mut open: Option<(String, usize)> = None;
+    let mut previous: Option<&Part> = None;
     for ((unit, _), stays) in units.into_iter().zip(heaviest(&places)) {
-        // A slot shows its text in the order of the text.
-        let shared = open.take().filter(|(_, end)| *end <= unit[0].range.start);
         if !stays {
-            unit[0].opens_slot = shared.is_none();
-            let slot = shared.map_or_else(|| ids.next(), |(slot, _)| slot);
-            unit.iter_mut().for_each(|part| (part.slot, part.moves) = (Some(slot.clone()), true));
-            open = Some((slot, unit[unit.len() - 1].range.end));
+            // A slot shows its text in the order of the text.
+            let first = &unit[0];
+            let shares = |last: &&Part| {
+                last.moves && last.is_in_place == first.is_in_place && last.range.end <= first.range.start
+            };
+            let shared = previous.filter(shares).and_then(|last| last.slot.clone());
+            let opens_slot = shared.is_none();
+            let slot = shared.or_else(|| common_slot(previous, first, scope)).unwrap_or_else(|| ids.next());
+            unit[0].opens_slot = opens_slot;
+            for part in unit.iter_mut() {
+                part.slot = Some(slot.clone());
+                part.moves = true;
+            }
         }
+        previous = unit.last();
     }
     leaves
 }
 
+/// All users who edit near a gathered container store its order. They must use one slot for that, or what each of them
+/// adds behind the moved lines would end up in another place than those.
+fn common_slot(previous: Option<&Part>, part: &Part, scope: &Scope<'_>) -> Option<String> {
+    if !part.is_in_place {
+        return None;
+    }
+    let mut place = String::new();
+    for part in previous.into_iter().chain([part]) {
+        let id = scope.pieces()[part.piece].head.description.leaf.id();
+        if id.is_empty() {
+            return None;
+        }
+        place.extend([id, " ", part.slot.as_deref().unwrap_or_default(), " "]);
+    }
+    let slot = digest(place.as_bytes());
+    let is_used = scope
+        .pieces()
+        .iter()
+        .any(|piece| piece.head.kind == Kind::Slot && piece.head.get(SLOT) == Some(&slot));
+    (!is_used).then_some(slot)
+}
+
 /// The places of cells do not depend on the order of their lines, so the cells of a table keep the order that they have.
-fn add_leaves(tree: &Tree<Plan>, node: usize, outline: &Outline, order: &mut Vec<usize>) {
+fn add_leaves(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>, order: &mut Vec<usize>) {
     if !tree.is_table(node) {
         order.extend((tree[node].children.is_empty() && node != ROOT).then_some(node));
-        return tree[node].children.iter().for_each(|child| add_leaves(tree, *child, outline, order));
+        return tree[node].children.iter().for_each(|child| add_leaves(tree, *child, scope, order));
     }
     let cells_of =
         |row: &usize| if tree[*row].children.is_empty() { vec![*row] } else { tree[*row].children.clone() };
@@ -92,28 +123,36 @@ fn add_leaves(tree: &Tree<Plan>, node: usize, outline: &Outline, order: &mut Vec
             let origin = tree[*leaf].data.origin;
             *leaf == cell
                 || origin.is_some_and(|origin| {
-                    outline.tree().ancestors(origin).any(|above| Some(above) == tree[cell].data.origin)
+                    scope.tree().ancestors(origin).any(|above| Some(above) == tree[cell].data.origin)
                 })
         };
         let lines = tree
             .leaves(cell)
             .into_iter()
             .filter(has_stayed)
-            .filter_map(|leaf| outline.line_of(tree[leaf].data.row?));
-        let rank = lines.map(|line| 1 + outline.rank(line.pieces[0])).min();
+            .filter_map(|leaf| scope.line_of(tree[leaf].data.row?));
+        let rank = lines.map(|line| 1 + scope.rank(line.pieces[0])).min();
         cells.push((rank.or(cells.last().map(|(rank, _)| *rank)).unwrap_or(0), cell));
     }
     cells.lean_sort_by_key(|(rank, _)| *rank);
-    cells.into_iter().for_each(|(_, cell)| add_leaves(tree, cell, outline, order));
+    cells.into_iter().for_each(|(_, cell)| add_leaves(tree, cell, scope, order));
 }
 
-fn parts_of(plan: &Plan, outline: &Outline) -> SmallVec<[Part; 2]> {
-    let pieces = outline.pieces();
+fn parts_of(plan: &Plan, scope: &Scope<'_>) -> SmallVec<[Part; 2]> {
+    let pieces = scope.pieces();
+    let own = plan.row.and_then(|row| scope.line_of(row)).map_or(&[][..], |line| &line.pieces);
     let part = |piece: usize, range: Range<usize>, at: Option<usize>| {
         let slot = pieces[piece].head.get(AT).map(str::to_owned);
-        Part { piece, range, at, slot, moves: false, opens_slot: false }
+        Part {
+            piece,
+            range,
+            at,
+            slot,
+            moves: false,
+            is_in_place: plan.is_in_place && own.contains(&piece),
+            opens_slot: false,
+        }
     };
-    let own = plan.row.and_then(|row| outline.line_of(row)).map_or(&[][..], |line| &line.pieces);
     let marked = own.first().filter(|first| pieces[**first].head.kind == Kind::Marked);
     let mut parts: SmallVec<_> = marked
         .map(|first| part(*first, pieces[*first].range.start..pieces[*first].content().start, None))
@@ -137,7 +176,7 @@ fn parts_of(plan: &Plan, outline: &Outline) -> SmallVec<[Part; 2]> {
         add(own, 0..usize::MAX, 0);
     }
     for kept in &plan.kept {
-        add(outline.line_of(kept.row).map_or(&[], |line| &line.pieces), kept.range.clone(), kept.at);
+        add(scope.line_of(kept.row).map_or(&[], |line| &line.pieces), kept.range.clone(), kept.at);
     }
     parts
 }

@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 
-use crate::blocks::error::{BlocksError, invalid};
-use crate::blocks::format::{MAX_PARENTS, Node};
-use crate::blocks::inline::{Content, list_in};
-use crate::blocks::outline::Outline;
+use super::scope::Scope;
+use crate::blocks::edit::{Edit, GivenRow};
+use crate::blocks::error::BlocksError;
+use crate::blocks::format::ATOM;
+use crate::blocks::inline::Content;
+use crate::blocks::node::Node;
 use crate::blocks::tree::{ROOT, Tree};
 
 /// Characters of a stored row that stay, and where they are in the wanted content.
@@ -20,7 +22,7 @@ pub(super) struct Kept {
 }
 
 #[derive(Default, Debug)]
-pub(in crate::blocks) struct Plan {
+pub(super) struct Plan {
     /// Whether the edit names the node. The others are as the outline has them.
     pub(super) is_given: bool,
     /// The node of the outline that this one continues.
@@ -29,19 +31,21 @@ pub(in crate::blocks) struct Plan {
     pub(super) id: String,
     /// The fields that its place in the tree gives it.
     pub(super) fields: Vec<(String, Option<Json>)>,
-    /// Its ancestors below its parent that the schema does not know.
+    /// Its ancestors below its parent that the editor cannot show.
     pub(super) unknown: Vec<Arc<Node>>,
 
     /// For a leaf: the stored row that it continues.
     pub(super) row: Option<usize>,
+    /// The marks that its marker gets for the long attributes of its ancestors, as keys and values.
+    pub(super) held: Vec<(String, String)>,
     /// Its content, unless that is all of the stored row.
     pub(super) content: Option<Content>,
     /// Sorted by their places in the content.
     pub(super) kept: Vec<Kept>,
     /// What the editor has said about those: an offset in the outline, one in the content, and a length.
     pub(super) hints: Vec<[usize; 3]>,
-    /// Whether it is certain where the leaf comes from. Otherwise only its content suggests it.
-    pub(super) is_certain: bool,
+    /// Whether the editor has left the leaf, or some of its text, where it was. Otherwise it may have moved.
+    pub(super) is_in_place: bool,
 }
 
 impl Plan {
@@ -50,54 +54,60 @@ impl Plan {
         self.kept.first().map(|kept| kept.row).or(self.row)
     }
 
+    /// The characters that the edit gives the leaf.
+    pub(super) fn chars(&self) -> &[char] {
+        self.content.as_ref().map_or(&[], |content| &content.chars)
+    }
+
     /// How much the leaf counts when leaves disagree about what has stayed.
     pub(super) fn weight(&self) -> u64 {
-        if self.is_certain { 1 << 20 } else { 1 }
+        if self.is_in_place { 1 << 20 } else { 1 }
     }
 }
 
 #[derive(Debug)]
-pub(in crate::blocks) struct Wanted {
+pub(super) struct Wanted {
     pub(super) tree: Tree<Plan>,
     /// The stored rows that the edit replaces.
     pub(super) window: Range<usize>,
     /// The leaves that it gives, in order.
     pub(super) given: Vec<usize>,
+    /// See [`Edit::is_initial`].
+    pub(super) is_initial: bool,
     /// The containers of the last leaf, outermost first.
     open: Vec<usize>,
 }
 
 impl Wanted {
-    /// Reads an edit, `{"from", "to", "rows"}`, which replaces a range of rows. Each new row has these fields:
-    ///
-    /// | field | value |
-    /// |---|---|
-    /// | `continues` | how many ancestors it shares with the row before it |
-    /// | `opens` | its other ancestors, outermost first |
-    /// | `node`, `content` | the block and its inline nodes; without `content`, that of `was` stays |
-    /// | `was` | the offset of the stored row that it was, if the editor knows |
-    /// | `kept` | the text that the editor knows to have stayed, as [`Plan::hints`] |
-    pub(in crate::blocks) fn parse(edit: &Json, outline: &Outline) -> Result<Wanted, BlocksError> {
-        let count = outline.rows().len();
-        let window = number(&edit["from"]).zip(number(&edit["to"])).map(|(from, to)| from..to);
-        let window = window
-            .filter(|window| window.start <= window.end && window.end <= count)
-            .ok_or(BlocksError::Stale)?;
-        let mut wanted =
-            Wanted { tree: Tree::default(), window: window.clone(), given: Vec::new(), open: Vec::new() };
-        (0..window.start).for_each(|row| wanted.add_stored(outline, row));
-        let mut unclaimed = window.clone();
-        for row in list_in(edit, "rows")? {
-            let was = number(&row["was"]).and_then(|offset| outline.row_at(offset)).map(|(row, _)| row);
-            let was = was.filter(|row| unclaimed.contains(row)).inspect(|row| unclaimed.start = row + 1);
-            wanted.add_given(row, was, outline)?;
+    pub(super) fn new(edit: Edit, scope: &Scope<'_>) -> Result<Wanted, BlocksError> {
+        let window = scope.own_rows(&edit.window);
+        let mut wanted = Wanted {
+            tree: Tree::default(),
+            window: window.clone(),
+            given: Vec::new(),
+            open: Vec::new(),
+            is_initial: edit.is_initial,
+        };
+        for row in 0..window.start {
+            wanted.add_stored(scope, row);
         }
-        (window.end..count).for_each(|row| wanted.add_stored(outline, row));
+        let mut is_claimed = vec![false; window.end];
+        for given in edit.rows {
+            let was = given.was.and_then(|offset| scope.row_at(offset)).map(|(row, _)| row);
+            let was = was.filter(|row| window.contains(row) && !is_claimed[*row]);
+            if let Some(row) = was {
+                is_claimed[row] = true;
+            }
+            wanted.add_given(given, was, scope)?;
+        }
+        for row in window.end..scope.rows().len() {
+            wanted.add_stored(scope, row);
+        }
         Ok(wanted)
     }
 
-    fn add_stored(&mut self, outline: &Outline, row: usize) {
-        let (tree, leaf) = (outline.tree(), outline.rows()[row]);
+    fn add_stored(&mut self, scope: &Scope<'_>, row: usize) {
+        let (tree, leaf) = (scope.tree(), scope.rows()[row]);
         let opened: Vec<usize> = tree.opened_by(leaf).collect();
         self.open.truncate(tree.ancestors(leaf).count() - opened.len());
         for container in opened.into_iter().rev() {
@@ -105,32 +115,35 @@ impl Wanted {
                 .add(Arc::clone(&tree[container].node), Plan { origin: Some(container), ..Plan::default() });
             self.open.push(added);
         }
-        let plan = Plan { origin: Some(leaf), row: Some(row), is_certain: true, ..Plan::default() };
+        let plan = Plan { origin: Some(leaf), row: Some(row), is_in_place: true, ..Plan::default() };
         self.add(Arc::clone(&tree[leaf].node), plan);
     }
 
-    fn add_given(&mut self, json: &Json, was: Option<usize>, outline: &Outline) -> Result<(), BlocksError> {
-        let node = |json: &Json| {
-            Node::from_json(json.clone()).map(Arc::new).ok_or_else(|| invalid("a node has no `type`"))
-        };
-        self.open.truncate(number(&json["continues"]).unwrap_or(0));
-        for container in list_in(json, "opens")? {
-            let added = self.add(node(container)?, Plan { is_given: true, ..Plan::default() });
+    fn add_given(
+        &mut self,
+        given: GivenRow,
+        was: Option<usize>,
+        scope: &Scope<'_>,
+    ) -> Result<(), BlocksError> {
+        let GivenRow { continues, opens, node, content, is_moved, hints, .. } = given;
+        self.open.truncate(continues);
+        for container in opens {
+            let added = self.add(container, Plan { is_given: true, ..Plan::default() });
             self.open.push(added);
         }
-        if self.open.len() > MAX_PARENTS {
-            return Err(BlocksError::TooDeep);
-        }
-        let content = match (json.get("content"), was) {
-            (None, Some(_)) => None,
-            (None, None) => return Err(BlocksError::Stale),
-            _ => Some(Content::parse(list_in(json, "content")?, outline.schema())?),
+        let node = match (node, was) {
+            (Some(node), _) if content.is_some() || was.is_some() => node,
+            (None, Some(row)) => {
+                let stored = scope.node_of(row);
+                let mut node = Node::from_map(stored.markup());
+                node.set(ATOM, stored.get(ATOM).cloned());
+                Arc::new(node)
+            }
+            _ => return Err(BlocksError::Stale),
         };
-        let hint = |hint: &Json| Some([number(&hint[0])?, number(&hint[1])?, number(&hint[2])?]);
-        let hints = list_in(json, "kept")?.iter().filter_map(hint).collect();
-        let plan =
-            Plan { is_given: true, row: was, content, hints, is_certain: was.is_some(), ..Plan::default() };
-        let leaf = self.add(node(&json["node"])?, plan);
+        let is_in_place = was.is_some() && !is_moved;
+        let leaf =
+            self.add(node, Plan { is_given: true, row: was, content, hints, is_in_place, ..Plan::default() });
         self.given.push(leaf);
         Ok(())
     }
@@ -138,8 +151,4 @@ impl Wanted {
     fn add(&mut self, node: Arc<Node>, plan: Plan) -> usize {
         self.tree.add(self.open.last().copied().unwrap_or(ROOT), node, plan)
     }
-}
-
-fn number(json: &Json) -> Option<usize> {
-    json.as_u64().and_then(|number| u32::try_from(number).ok()).map(|number| number as usize)
 }

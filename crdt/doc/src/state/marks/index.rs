@@ -59,12 +59,15 @@ impl Rank {
     }
 
     pub(crate) fn cmp(&self, other: &Rank, text: &Text) -> Ordering {
+        if self.pos != other.pos {
+            return self.pos.cmp(&other.pos);
+        }
         let class = |spot: &Spot| match spot {
             Spot::First => 0,
             Spot::Amid(..) => 1,
             Spot::Last => 2,
         };
-        let coarse = (self.pos, class(&self.spot)).cmp(&(other.pos, class(&other.spot)));
+        let coarse = class(&self.spot).cmp(&class(&other.spot));
         match (self.spot, other.spot) {
             (Spot::Amid(a, side), Spot::Amid(b, other)) if coarse.is_eq() => {
                 let by_character = text.order(a, b).unwrap_or(Ordering::Equal);
@@ -120,6 +123,8 @@ struct Bucket {
     entries: Entries,
     /// The furthest end of its marks.
     reach: Cursor,
+    /// Where among its entries the last mark was added. The marks of a paste or a merge mostly follow each other.
+    recent: usize,
 }
 
 /// Sorted by start.
@@ -146,17 +151,23 @@ pub(crate) struct Index {
 impl Index {
     pub(crate) fn new(marks: Option<&Marks>, text: &Text) -> Index {
         let all: Vec<MarkEntry> = marks.into_iter().flat_map(Marks::all).collect();
-        let mut placed: Vec<Placed<'_>> = all.iter().filter_map(|made| Placed::new(made, text)).collect();
-        placed.lean_sort_by(|a, b| a.start.cmp(&b.start, text));
+        let placed: Vec<Placed<'_>> = all.iter().filter_map(|made| Placed::new(made, text)).collect();
         let last = placed.iter().map(|placed| placed.mark.stamp).max().unwrap_or_default();
-        let made = |placed: &Placed<'_>| (placed.dot, Arc::clone(placed.mark));
-        let marks = placed.chunks(MAX_BUCKET).map(|marks| Entries::Marks(marks.iter().map(made).collect()));
-        let mut buckets: Vec<Bucket> = marks.map(|marks| Bucket::of(marks, text)).collect();
+        let mut sorted: Vec<&Placed<'_>> = placed.iter().collect();
+        sorted.lean_sort_by(|a, b| a.start.cmp(&b.start, text));
+
+        let mut buckets = Vec::new();
+        for chunk in sorted.chunks(MAX_BUCKET) {
+            let marks = chunk.iter().map(|placed| (placed.dot, Arc::clone(placed.mark))).collect();
+            let furthest = chunk.iter().max_by(|a, b| a.end.cmp(&b.end, text)).unwrap_or(&chunk[0]);
+            buckets.push(Bucket { entries: Entries::Marks(marks), reach: furthest.mark.end, recent: 0 });
+        }
         while buckets.len() > 1 {
-            let above = buckets
-                .chunks(MAX_BUCKET)
-                .map(|buckets| Bucket::of(Entries::Buckets(buckets.to_vec()), text));
-            buckets = above.collect();
+            let mut below = std::mem::take(&mut buckets).into_iter();
+            while below.len() > 0 {
+                let children = below.by_ref().take(MAX_BUCKET).collect();
+                buckets.push(Bucket::of(Entries::Buckets(children), text));
+            }
         }
         Index { root: buckets.pop().unwrap_or_default(), last }
     }
@@ -175,7 +186,7 @@ impl Index {
     pub(crate) fn insert(&mut self, made: MarkEntry, text: &Text) {
         let Some(Placed { start, end, mark, .. }) = Placed::new(&made, text) else { return };
         self.last.observe(mark.stamp);
-        if let Some(rest) = self.root.insert(made, (start, end), text) {
+        if let Some(rest) = self.root.insert(made, (&start, &end), text) {
             let first = std::mem::take(&mut self.root);
             self.root = Bucket::of(Entries::Buckets(vec![first, rest]), text);
         }
@@ -198,8 +209,19 @@ impl Index {
         to: Rank,
         text: &Text,
     ) -> impl Iterator<Item = Placed<'a>> + use<'a> {
+        self.matching(from, to, text, &|_| true)
+    }
+
+    /// Like [`touching`](Self::touching), for the marks that pass a test. The others cost no search in the text.
+    pub(crate) fn matching<'a>(
+        &'a self,
+        from: Rank,
+        to: Rank,
+        text: &Text,
+        is_wanted: &dyn Fn(&Mark) -> bool,
+    ) -> impl Iterator<Item = Placed<'a>> + use<'a> {
         let mut found = Vec::new();
-        self.root.touching(&from, &to, text, &mut found);
+        self.root.touching((&from, Some(&to)), text, is_wanted, &mut found);
         found.into_iter()
     }
 
@@ -217,7 +239,7 @@ impl Index {
 /// An empty bucket.
 impl Default for Bucket {
     fn default() -> Self {
-        Bucket { entries: Entries::Marks(Vec::new()), reach: Cursor::new(None, Side::After) }
+        Bucket { entries: Entries::Marks(Vec::new()), reach: Cursor::new(None, Side::After), recent: 0 }
     }
 }
 
@@ -230,12 +252,18 @@ impl Bucket {
 
     /// Computes how far it reaches.
     fn measure(&mut self, text: &Text) {
-        let start = Cursor::new(None, Side::After);
-        let further = |a: Cursor, b: Cursor| if is_before(&a, &b, text) { b } else { a };
-        self.reach = match &self.entries {
-            Entries::Marks(marks) => marks.iter().map(|(_, mark)| mark.end).fold(start, further),
-            Entries::Buckets(buckets) => buckets.iter().map(|bucket| bucket.reach).fold(start, further),
-        };
+        let mut furthest = Rank::behind(0);
+        self.reach = Cursor::new(None, Side::After);
+        for entry in 0..self.len() {
+            let end = match &self.entries {
+                Entries::Marks(marks) => marks[entry].1.end,
+                Entries::Buckets(buckets) => buckets[entry].reach,
+            };
+            if let Some(rank) = Rank::of(&end, text).filter(|rank| rank.cmp(&furthest, text).is_gt()) {
+                furthest = rank;
+                self.reach = end;
+            }
+        }
     }
 
     fn len(&self) -> usize {
@@ -262,24 +290,54 @@ impl Bucket {
         }
     }
 
-    /// Adds a mark at these places; returns the part that had to be split off, which goes behind this bucket.
-    fn insert(&mut self, made: MarkEntry, at: (Rank, Rank), text: &Text) -> Option<Bucket> {
-        let (start, end) = &at;
-        if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(end, text).is_lt()) {
-            self.reach = made.1.end;
+    /// How many entries start before a place.
+    fn count_before(&self, at: &Rank, text: &Text) -> usize {
+        let (mut low, mut high) = (0, self.len());
+        // A binary search, which first tries the entries on both sides of the last insertion.
+        let mut guesses = [self.recent + 1, self.recent].into_iter();
+        while low < high {
+            let middle = guesses.find(|guess| (low..high).contains(guess)).unwrap_or(low.midpoint(high));
+            let order = match &self.entries {
+                Entries::Marks(marks) => starts(&marks[middle], at, text),
+                Entries::Buckets(buckets) => buckets[middle].starts(at, text),
+            };
+            if order.is_lt() {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
         }
-        match &mut self.entries {
+        low
+    }
+
+    /// Adds a mark at these places; returns the part that had to be split off, which goes behind this bucket.
+    fn insert(&mut self, made: MarkEntry, at: (&Rank, &Rank), text: &Text) -> Option<Bucket> {
+        let ((start, end), anchor) = (at, made.1.end);
+        let place = self.count_before(start, text);
+        let is_passed =
+            |reach: &Cursor| Rank::of(reach, text).is_none_or(|reach| reach.cmp(end, text).is_lt());
+        let reaches_further = match &mut self.entries {
             Entries::Marks(marks) => {
-                let place = marks.partition_point(|mark| starts(mark, start, text).is_lt());
+                self.recent = place;
                 marks.insert(place, made);
+                is_passed(&self.reach)
             }
             Entries::Buckets(buckets) => {
-                let place = buckets.partition_point(|bucket| bucket.starts(start, text).is_lt()).max(1);
-                let rest = buckets.get_mut(place - 1).and_then(|bucket| bucket.insert(made, at, text));
-                if let Some(rest) = rest {
-                    buckets.insert(place, rest);
+                self.recent = place.saturating_sub(1);
+                let child = buckets.get_mut(self.recent)?;
+                let was_furthest = child.reach == self.reach;
+                match child.insert(made, at, text) {
+                    // What the child has found out often settles the question without a search.
+                    None => child.reach == anchor && (was_furthest || is_passed(&self.reach)),
+                    Some(rest) => {
+                        buckets.insert(self.recent + 1, rest);
+                        is_passed(&self.reach)
+                    }
                 }
             }
+        };
+        if reaches_further {
+            self.reach = anchor;
         }
         if self.len() <= MAX_BUCKET {
             return None;
@@ -316,20 +374,38 @@ impl Bucket {
         was_here
     }
 
-    /// Finds the marks that start at or before `to`, and end at or behind `from`.
-    fn touching<'a>(&'a self, from: &Rank, to: &Rank, text: &Text, found: &mut Vec<Placed<'a>>) {
-        if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(from, text).is_lt()) {
+    /// Finds the wanted marks that end at or behind `from`, and start at or before `to`. That is `None` if all do.
+    fn touching<'a>(
+        &'a self,
+        (from, to): (&Rank, Option<&Rank>),
+        text: &Text,
+        is_wanted: &dyn Fn(&Mark) -> bool,
+        found: &mut Vec<Placed<'a>>,
+    ) {
+        let reaching = |end: &Cursor| Rank::of(end, text).filter(|end| end.cmp(from, text).is_ge());
+        if reaching(&self.reach).is_none() {
             return;
         }
         match &self.entries {
             Entries::Marks(marks) => {
-                let placed = marks.iter().filter_map(|made| Placed::new(made, text));
-                let starting = placed.take_while(|placed| placed.start.cmp(to, text).is_le());
-                found.extend(starting.filter(|placed| placed.end.cmp(from, text).is_ge()));
+                for (dot, mark) in marks.iter().filter(|(_, mark)| is_wanted(mark)) {
+                    let Some(end) = reaching(&mark.end) else { continue };
+                    let Some(start) = Rank::of(&mark.start, text) else { continue };
+                    if to.is_some_and(|to| start.cmp(to, text).is_gt()) {
+                        break;
+                    }
+                    found.push(Placed { dot: *dot, mark, start, end });
+                }
             }
             Entries::Buckets(buckets) => {
-                let starting = buckets.partition_point(|bucket| bucket.starts(to, text).is_le());
-                buckets.iter().take(starting).for_each(|bucket| bucket.touching(from, to, text, found));
+                let count = to.map_or(buckets.len(), |to| {
+                    buckets.partition_point(|bucket| bucket.starts(to, text).is_le())
+                });
+                for (number, bucket) in buckets[..count].iter().enumerate() {
+                    // Only the last of them can have marks that start too late.
+                    let to = to.filter(|_| number + 1 == count);
+                    bucket.touching((from, to), text, is_wanted, found);
+                }
             }
         }
     }
@@ -338,11 +414,6 @@ impl Bucket {
 /// Compares the start of a mark with a place.
 fn starts((_, mark): &MarkEntry, at: &Rank, text: &Text) -> Ordering {
     Rank::of(&mark.start, text).map_or(Ordering::Less, |start| start.cmp(at, text))
-}
-
-fn is_before(a: &Cursor, b: &Cursor, text: &Text) -> bool {
-    let ranks = Rank::of(a, text).zip(Rank::of(b, text));
-    ranks.is_some_and(|(a, b)| a.cmp(&b, text).is_lt())
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
 //! [`Sweep`]: walks along a text from one mark boundary to the next, and tracks the winning mark of each key.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use crdt_core::util::sort::LeanSort;
-use crdt_core::util::sorted::{SortedMap, SortedSet};
-use crdt_core::{Dot, Hlc};
 
 use super::index::Placed;
 use crate::value::Scalar;
@@ -20,9 +19,10 @@ pub(crate) struct Sweep<'a> {
     crossed: usize,
     at: usize,
     end: usize,
-    /// For each key the marks here, the winner last.
-    here: SortedMap<&'a str, SortedSet<(Hlc, Dot, usize)>>,
-    shown: SortedMap<&'a str, &'a Scalar>,
+    /// The numbers of the marks here, sorted by key, with the winner of each key first.
+    here: Vec<usize>,
+    /// Sorted by key.
+    shown: Vec<(&'a str, &'a Scalar)>,
 }
 
 impl<'a> Sweep<'a> {
@@ -38,8 +38,8 @@ impl<'a> Sweep<'a> {
             crossed: 0,
             at: range.start,
             end: range.end,
-            here: SortedMap::new(),
-            shown: SortedMap::new(),
+            here: Vec::new(),
+            shown: Vec::new(),
         };
         sweep.cross();
         sweep
@@ -55,7 +55,7 @@ impl<'a> Sweep<'a> {
     }
 
     /// The attributes of the next characters.
-    pub(crate) fn shown(&self) -> &SortedMap<&'a str, &'a Scalar> {
+    pub(crate) fn shown(&self) -> &[(&'a str, &'a Scalar)] {
         &self.shown
     }
 
@@ -63,7 +63,12 @@ impl<'a> Sweep<'a> {
     pub(crate) fn marks(
         &self,
     ) -> impl Iterator<Item = (&'a str, impl Iterator<Item = Placed<'a>> + '_)> + '_ {
-        self.here.iter().map(|(key, all)| (*key, all.iter().rev().map(|(_, _, mark)| self.marks[*mark])))
+        let by_key = self.here.chunk_by(|a, b| self.key_of(*a) == self.key_of(*b));
+        by_key.map(|all| (self.key_of(all[0]), all.iter().map(|mark| self.marks[*mark])))
+    }
+
+    fn key_of(&self, mark: usize) -> &'a str {
+        &self.marks[mark].mark.key
     }
 
     /// Moves to where the next mark starts or ends; returns whether the attributes change there.
@@ -74,33 +79,41 @@ impl<'a> Sweep<'a> {
 
     /// Applies what starts and ends here; returns whether the attributes change.
     fn cross(&mut self) -> bool {
-        let mut keys: SortedSet<&'a str> = SortedSet::new();
-        while let Some((pos, i)) = self.edges.get(self.crossed).copied().filter(|(pos, _)| *pos <= self.at) {
+        let first = self.crossed;
+        while let Some(&(_, mark)) = self.edges.get(self.crossed).filter(|(pos, _)| *pos <= self.at) {
             self.crossed += 1;
-            let Placed { dot, mark, start, .. } = self.marks[i];
-            let all = self.here.entry(&mark.key).or_default();
-            let entry = (mark.stamp, dot, i);
-            if pos == start.pos {
-                all.insert(entry)
-            } else {
-                all.remove(&entry)
-            };
-            keys.insert(&mark.key);
-        }
-        let mut changed = false;
-        for key in keys {
-            let winner = self.here.get(key).and_then(|all| all.last());
-            let value = winner.and_then(|(_, _, mark)| self.marks[*mark].mark.shown());
-            let before = match value {
-                Some(value) => self.shown.insert(key, value),
-                None => self.shown.remove(key),
-            };
-            changed |= before != value;
-            if winner.is_none() {
-                self.here.remove(key);
+            let priority = |mark: usize| (self.marks[mark].priority(), mark);
+            let place = self.here.binary_search_by(|&other| {
+                if other == mark {
+                    return Ordering::Equal;
+                }
+                self.key_of(other).cmp(self.key_of(mark)).then_with(|| priority(mark).cmp(&priority(other)))
+            });
+            // The first edge of a mark is its start, and the second is its end.
+            match place {
+                Err(place) => self.here.insert(place, mark),
+                Ok(place) => _ = self.here.remove(place),
             }
         }
-        changed
+        let mut has_changed = false;
+        for edge in first..self.crossed {
+            has_changed |= self.show_winner(self.key_of(self.edges[edge].1));
+        }
+        has_changed
+    }
+
+    /// Brings the value of a key up to date; returns whether it changes.
+    fn show_winner(&mut self, key: &'a str) -> bool {
+        let first = self.here.partition_point(|mark| self.key_of(*mark) < key);
+        let winner = self.here.get(first).filter(|mark| self.key_of(**mark) == key);
+        let value = winner.and_then(|mark| self.marks[*mark].mark.shown());
+        match (self.shown.binary_search_by(|(other, _)| (*other).cmp(key)), value) {
+            (Ok(place), Some(value)) => return std::mem::replace(&mut self.shown[place].1, value) != value,
+            (Ok(place), None) => _ = self.shown.remove(place),
+            (Err(place), Some(value)) => self.shown.insert(place, (key, value)),
+            (Err(_), None) => return false,
+        }
+        true
     }
 }
 
@@ -113,7 +126,7 @@ pub(crate) fn runs<'a>(
     let mut runs: Vec<(Range<usize>, &Scalar)> = Vec::new();
     let mut sweep = Sweep::new(marks.filter(|placed| placed.mark.key == key), range);
     while !sweep.is_done() {
-        let (from, value) = (sweep.at(), sweep.shown().get(key).copied());
+        let (from, value) = (sweep.at(), sweep.shown().first().map(|(_, value)| *value));
         while !sweep.step() && !sweep.is_done() {}
         runs.extend(value.map(|value| (from..sweep.at(), value)));
     }

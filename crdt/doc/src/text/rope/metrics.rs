@@ -132,12 +132,23 @@ impl fmt::Debug for Extent {
 }
 
 /// The byte at which the character after `chars` characters starts; the end if there are fewer.
-pub(in crate::text) fn byte_of_char(text: &str, chars: usize) -> usize {
+pub(crate) fn byte_of_char(text: &str, chars: usize) -> usize {
     // An ASCII prefix needs no scan of characters.
     match text.as_bytes().get(..chars) {
         Some(start) if start.is_ascii() => chars,
-        _ => text.char_indices().nth(chars).map_or(text.len(), |(byte, _)| byte),
+        _ => skip_chars(text, chars),
     }
+}
+
+fn skip_chars(text: &str, mut chars: usize) -> usize {
+    // Counting characters is much faster than decoding them, and `chars` bytes never hold too many.
+    let mut start = 0;
+    while chars > 32 && start < text.len() {
+        let end = start + boundary(&text[start..], chars);
+        chars -= text[start..end].chars().count();
+        start = end;
+    }
+    text[start..].char_indices().nth(chars).map_or(text.len(), |(byte, _)| start + byte)
 }
 
 /// Cuts a text into consecutive pieces, whose lengths are given in characters.

@@ -145,6 +145,18 @@ impl PendingEdit {
         }
     }
 
+    /// How many characters from this one on are known to adjoin, and to be all visible or all deleted. It is at least 1.
+    pub(in crate::text) fn run_len(&self, core: &Core, id: Id) -> usize {
+        let Some(found) = core.sequence.find(id) else { return 1 };
+        if let PendingEdit::Insert { place, .. } | PendingEdit::Delete { place, .. } = self
+            && (place.chunk, place.spot.run) == (found.chunk, found.spot.run)
+        {
+            // The pending edit divides this run.
+            return 1;
+        }
+        core.sequence.stretch(found).map_or(1, |stretch| stretch.len - found.spot.offset)
+    }
+
     /// Whether a pending insertion comes after a character.
     fn stands_behind(&self, core: &Core, of: Place) -> bool {
         matches!(self, PendingEdit::Insert { place, .. } if core.sequence.place_order(of, *place).is_lt())

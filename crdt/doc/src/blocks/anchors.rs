@@ -7,8 +7,8 @@ use std::ops::Range;
 
 use crdt_core::Dot;
 
+use super::format::END;
 use crate::api::edit::{Priority, TextMut};
-use crate::blocks::format::{Description, END, Node, WAS};
 use crate::state::marks::Rank;
 use crate::text::{Cursor, Side};
 use crate::value::Scalar;
@@ -20,12 +20,10 @@ pub(super) fn before(character: Option<Dot>) -> Cursor {
 }
 
 /// The first and last character of each end between two visible characters, in order.
-fn ends_at(text: &TextMut<'_>, pos: usize) -> Vec<(Dot, Dot)> {
-    let marks =
-        text.marks().into_iter().flat_map(|index| index.touching(Rank::behind(pos), Rank::before(pos), text));
-    let ends = marks
-        .filter(|placed| placed.mark.key == END)
-        .filter_map(|placed| Some((placed.start.deleted()?.0, placed.end.deleted()?.0)));
+pub(super) fn ends_at(text: &TextMut<'_>, pos: usize) -> Vec<(Dot, Dot)> {
+    let Some(index) = text.marks() else { return Vec::new() };
+    let marks = index.matching(Rank::behind(pos), Rank::before(pos), text, &|mark| mark.key == END);
+    let ends = marks.filter_map(|placed| Some((placed.start.deleted()?.0, placed.end.deleted()?.0)));
     ends.filter(|(first, last)| text.can_reference(*first) && text.can_reference(*last)).collect()
 }
 
@@ -38,19 +36,6 @@ pub(super) fn add_end(text: &mut TextMut<'_>, left: Dot) -> (Dot, Dot) {
         text.mark_new(END, true.into(), (before(Some(first)), before(Some(last))));
         (first, last)
     })
-}
-
-/// Gives a block that ends at a position an end, unless it has one. What users who have not seen that type there may
-/// land behind it, and so behind new blocks. It is marked as belonging to this family.
-pub(super) fn add_late_end(text: &mut TextMut<'_>, pos: usize, family: &str) {
-    let Some(left) =
-        pos.checked_sub(1).and_then(|left| text.dot_at(left)).filter(|_| ends_at(text, pos).is_empty())
-    else {
-        return;
-    };
-    let anchors = (before(Some(add_end(text, left).1)), text.cursor(pos, Side::Before));
-    let late = Description::format_remains(&Node::default(), &[], Some(family));
-    text.unobserved(|text| put(text, WAS, Some(&late), anchors, Priority::Lowest));
 }
 
 /// The character behind which a block goes that starts at a position. The block before it gets an end if it has none.
