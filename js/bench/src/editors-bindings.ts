@@ -5,9 +5,11 @@ import { pathToFileURL } from 'node:url'
 
 import type { AnyExtension } from '@tiptap/core'
 import { Collaboration as YjsCollaboration } from '@tiptap/extension-collaboration'
+import type { Schema } from '@tiptap/pm/model'
+import { yXmlFragmentToProseMirrorRootNode } from '@tiptap/y-tiptap'
 
 import { Doc } from '../../dist/node.js'
-import { Collaboration } from '../../dist/tiptap.js'
+import { Collaboration, getContent } from '../../dist/tiptap.js'
 
 // Tiptap comes from the npm package's folder, so that it shares ProseMirror with the binding. Yjs must be the copy that Tiptap loads.
 const yjsManifest = createRequire(new URL('../../package.json', import.meta.url)).resolve('yjs/package.json')
@@ -16,6 +18,8 @@ const Y = (await import(new URL('dist/yjs.mjs', pathToFileURL(yjsManifest)).href
 export interface Replica {
   extension: AnyExtension
   save(): Uint8Array
+  /** The JSON of the content, without an editor. */
+  read(schema: Schema): unknown
   /** Runs one edit, and returns its update. */
   record(edit: () => void): Uint8Array
   apply(update: Uint8Array): void
@@ -29,6 +33,7 @@ function crdt(saved?: Uint8Array): Replica {
   return {
     extension: Collaboration.configure({ text: doc.text('body') }),
     save: () => doc.save(),
+    read: (schema) => getContent(doc.text('body'), schema),
     record(edit) {
       const { version } = doc
       edit()
@@ -42,10 +47,14 @@ function crdt(saved?: Uint8Array): Replica {
 
 function yjs(saved?: Uint8Array): Replica {
   const doc = new Y.Doc()
+  // 15 of 16 random ids take five bytes. The others would make the size of the updates vary between runs.
+  doc.clientID = (doc.clientID | (1 << 28)) >>> 0
   if (saved !== undefined) Y.applyUpdate(doc, saved)
   return {
     extension: YjsCollaboration.configure({ document: doc }),
     save: () => Y.encodeStateAsUpdate(doc),
+    read: (schema): unknown =>
+      yXmlFragmentToProseMirrorRootNode(doc.getXmlFragment('default'), schema).toJSON(),
     record(edit) {
       const updates: Uint8Array[] = []
       const listener = doc.on('update', (update) => updates.push(update))

@@ -6,22 +6,35 @@ import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 
-import { Editor, type JSONContent } from '@tiptap/core'
+import { Editor, type AnyExtension, type JSONContent } from '@tiptap/core'
+import { TableKit } from '@tiptap/extension-table'
 import { StarterKit } from '@tiptap/starter-kit'
 
 import { BINDINGS, type Binding, type Replica } from './editors-bindings.js'
+import {
+  outlinePage,
+  pageWithTable,
+  restructurer,
+  STRUCTURAL_EDITS,
+  TABLE_COLUMNS,
+  TABLE_ROWS,
+} from './editors-structure.js'
 import { cpuTime } from './stopwatch.js'
 import { comparison, header, row } from './table.js'
 
 const KEYSTROKES = 50
 const ENTERS = 10
 const CODE_LINES = 3000
+const RESTRUCTURED_PARAGRAPHS = 200
+const LINES_BESIDE_TABLE = 50
+const READS = 10
 const WARM_UP_PARAGRAPHS = 200
 
-const USAGE = `Usage: npm run editors -- [--paragraphs 5000] [--runs 3]
+const USAGE = `Usage: npm run editors -- [--paragraphs 5000] [--runs 3] [--only PART]
 
   --paragraphs  the length of the document
-  --runs        how often each workload runs; the table has the fastest run`
+  --runs        how often each workload runs; the table has the fastest run
+  --only        one part of the table: paste, edit, code, table or structure`
 
 const ROWS = {
   type: 'Type a character',
@@ -33,6 +46,12 @@ const ROWS = {
   italic: 'Make all of it italic',
   undoItalic: 'Undo the italic',
   code: `Type a character in a code block of ${CODE_LINES.toLocaleString('en-US')} lines`,
+  tableEnter: `Press Enter beside a table of ${String(TABLE_ROWS)} × ${String(TABLE_COLUMNS)} cells, among ${String(2 * LINES_BESIDE_TABLE)} paragraphs`,
+  tableShow: 'Show that a peer has pressed Enter there',
+  bareEnter: 'Press Enter beside that table, between two paragraphs',
+  bareShow: 'Show that a peer has pressed Enter there',
+  read: `Load and read ${String(RESTRUCTURED_PARAGRAPHS)} paragraphs after ${STRUCTURAL_EDITS.toLocaleString('en-US')} structural edits, without an editor`,
+  sent: 'Kilobytes that those edits have sent',
 }
 
 type Row = keyof typeof ROWS
@@ -40,12 +59,22 @@ type Row = keyof typeof ROWS
 /** Times work that consists of `count` edits, and what it has deferred. */
 type Time = <Result>(row: Row, work: () => Result, count?: number) => Promise<Result>
 
-function readArguments(): { paragraphs: number; runs: number } {
+/** What one run of a part needs. */
+interface Run {
+  binding: Binding
+  paragraphs: number
+  time: Time
+  /** Records a figure that is not a time. */
+  note: (row: Row, figure: number) => void
+}
+
+function readArguments(): { paragraphs: number; runs: number; only: string | undefined } {
   try {
     const { values } = parseArgs({
       options: {
         paragraphs: { type: 'string', default: '5000' },
         runs: { type: 'string', default: '3' },
+        only: { type: 'string' },
         help: { type: 'boolean' },
       },
     })
@@ -55,7 +84,9 @@ function readArguments(): { paragraphs: number; runs: number } {
     }
     for (const name of ['paragraphs', 'runs'] as const)
       if (!/^[1-9]\d*$/.test(values[name])) throw new Error(`--${name} needs a positive integer`)
-    return { paragraphs: Number(values.paragraphs), runs: Number(values.runs) }
+    if (values.only !== undefined && !Object.hasOwn(PARTS, values.only))
+      throw new Error(`there is no part ${values.only}`)
+    return { paragraphs: Number(values.paragraphs), runs: Number(values.runs), only: values.only }
   } catch (error) {
     console.error(`${String(error)}\n\n${USAGE}`)
     process.exit(2)
@@ -82,9 +113,13 @@ function code(): JSONContent {
   return { type: 'doc', content: [{ type: 'codeBlock', content: [{ type: 'text', text }] }] }
 }
 
-function open({ extension }: Replica): Editor {
+function open({ extension }: Replica, ...others: AnyExtension[]): Editor {
   // Link would search the text for URLs, which costs both libraries the same.
-  const extensions = [StarterKit.configure({ undoRedo: false, trailingNode: false, link: false }), extension]
+  const extensions = [
+    StarterKit.configure({ undoRedo: false, trailingNode: false, link: false }),
+    ...others,
+    extension,
+  ]
   return new Editor({ element: document.createElement('div'), extensions })
 }
 
@@ -98,8 +133,7 @@ function placeCaretInMiddle(editor: Editor): void {
   editor.commands.setTextSelection(offset + Math.floor((node?.nodeSize ?? 0) / 2))
 }
 
-/** Returns the saved document. */
-async function timePasting(binding: Binding, paragraphs: number, time: Time): Promise<Uint8Array> {
+async function timePasting({ binding, paragraphs, time }: Run): Promise<void> {
   const replica = binding()
   const editor = open(replica)
   await setTimeout()
@@ -112,21 +146,27 @@ async function timePasting(binding: Binding, paragraphs: number, time: Time): Pr
   await time('undoPaste', () => editor.commands.undo())
   assert.equal(editor.state.doc.textContent, '')
   editor.destroy()
-  return saved
+
+  const reopened = await time('open', () => open(binding(saved)))
+  assert.equal(reopened.state.doc.childCount, paragraphs)
+  reopened.destroy()
 }
 
-async function timeEditing(
-  binding: Binding,
-  saved: Uint8Array,
-  paragraphs: number,
-  time: Time,
-): Promise<void> {
-  const [replica, editor] = await time('open', () => {
-    const loaded = binding(saved)
-    return [loaded, open(loaded)] as const
-  })
+/** A saved document with this content. */
+async function savedWith(binding: Binding, content: JSONContent): Promise<Uint8Array> {
+  const replica = binding()
+  const editor = open(replica, TableKit)
+  await setTimeout()
+  editor.commands.setContent(content)
+  editor.destroy()
+  return replica.save()
+}
+
+async function timeEditing({ binding, paragraphs, time }: Run): Promise<void> {
+  const replica = binding(await savedWith(binding, prose(paragraphs)))
+  const editor = open(replica)
+  await setTimeout()
   const opened = editor.state.doc
-  assert.equal(opened.childCount, paragraphs)
 
   await time('italic', () => editor.chain().selectAll().setItalic().run())
   assert.ok(!editor.state.doc.eq(opened))
@@ -169,17 +209,7 @@ async function timeTyping(row: Row, editor: Editor, time: Time): Promise<void> {
   assert.equal(editor.state.doc.content.size, size + KEYSTROKES)
 }
 
-async function runAll(binding: Binding, paragraphs: number, fastest: Map<Row, number>): Promise<void> {
-  const time: Time = async (row, work, count = 1) => {
-    await setTimeout()
-    const start = cpuTime()
-    const result = work()
-    await setTimeout()
-    fastest.set(row, Math.min((cpuTime() - start) / count, fastest.get(row) ?? Infinity))
-    return result
-  }
-  await timeEditing(binding, await timePasting(binding, paragraphs, time), paragraphs, time)
-
+async function timeCode({ binding, time }: Run): Promise<void> {
   const editor = open(binding())
   await setTimeout()
   editor.commands.setContent(code())
@@ -187,7 +217,74 @@ async function runAll(binding: Binding, paragraphs: number, fastest: Map<Row, nu
   editor.destroy()
 }
 
-const { paragraphs, runs } = readArguments()
+async function timeTables(run: Run): Promise<void> {
+  await timeTable(run, LINES_BESIDE_TABLE, 'tableEnter', 'tableShow')
+  await timeTable(run, 1, 'bareEnter', 'bareShow')
+}
+
+async function timeTable({ binding, time }: Run, lines: number, own: Row, shown: Row): Promise<void> {
+  const saved = await savedWith(binding, pageWithTable(lines))
+  const [replica, peerReplica] = [binding(saved), binding(saved)]
+  const [editor, peer] = [open(replica, TableKit), open(peerReplica, TableKit)]
+  await setTimeout()
+  // Half of the edits are directly before the table, and half directly behind it.
+  const pressEnter = (index: number) => {
+    const { doc } = editor.state
+    const { node, offset } = doc.childAfter(Math.floor(doc.content.size / 2))
+    const position = index % 2 === 0 ? offset - 1 : offset + (node?.nodeSize ?? 0) + 1
+    return replica.record(() => editor.chain().setTextSelection(position).splitBlock().run())
+  }
+  const pressAll = () => Array.from({ length: KEYSTROKES }, (_, index) => pressEnter(index))
+  const updates = await time(own, pressAll, KEYSTROKES)
+  const show = () => {
+    for (const update of updates) peerReplica.apply(update)
+  }
+  await time(shown, show, KEYSTROKES)
+  assert.equal(peer.state.doc.childCount, 1 + 2 * lines + KEYSTROKES)
+  editor.destroy()
+  peer.destroy()
+}
+
+async function timeRestructured({ binding, time, note }: Run): Promise<void> {
+  const replica = binding(await savedWith(binding, outlinePage(RESTRUCTURED_PARAGRAPHS)))
+  const editor = open(replica)
+  await setTimeout()
+  const restructure = restructurer(editor)
+  let bytes = 0
+  for (let edit = 0; edit < STRUCTURAL_EDITS; edit++) bytes += replica.record(restructure).length
+  note('sent', bytes / 1000)
+
+  const saved = replica.save()
+  const readAll = () => Array.from({ length: READS }, () => binding(saved).read(editor.schema))
+  const [content] = await time('read', readAll, READS)
+  assert.deepEqual(content, editor.getJSON())
+  editor.destroy()
+}
+
+const PARTS = {
+  paste: timePasting,
+  edit: timeEditing,
+  code: timeCode,
+  table: timeTables,
+  structure: timeRestructured,
+}
+
+async function runAll(binding: Binding, paragraphs: number, fastest: Map<Row, number>): Promise<void> {
+  const note = (row: Row, figure: number) => fastest.set(row, Math.min(figure, fastest.get(row) ?? Infinity))
+  const time: Time = async (row, work, count = 1) => {
+    await setTimeout()
+    const start = cpuTime()
+    const result = work()
+    await setTimeout()
+    note(row, (cpuTime() - start) / count)
+    return result
+  }
+  for (const [name, part] of Object.entries(PARTS)) {
+    if (only === undefined || only === name) await part({ binding, paragraphs, time, note })
+  }
+}
+
+const { paragraphs, runs, only } = readArguments()
 const columns = Object.entries(BINDINGS).map(([name, binding]) => ({
   name,
   binding,
@@ -207,6 +304,7 @@ console.log(
   ]),
 )
 for (const [key, title] of Object.entries(ROWS) as [Row, string][]) {
+  if (columns.some(({ fastest }) => !fastest.has(key))) continue
   console.log(
     row([
       title,
