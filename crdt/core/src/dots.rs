@@ -374,6 +374,23 @@ fn stays(dot: Dot, other_has: bool, other_seen: &CausalContext) -> bool {
     other_has || !other_seen.contains(dot)
 }
 
+/// Returns false only if the context has none of these sorted dots. When many replicas write one register at once, each
+/// delta has a short context, and searching for its spans saves a pass over all the values.
+#[inline]
+fn may_have_seen_any<V>(context: &CausalContext, values: &[(Dot, V)]) -> bool {
+    const VALUES_PER_SEARCH: usize = 8;
+    let searches = values.len() / VALUES_PER_SEARCH;
+    if searches == 0 {
+        return true;
+    }
+    context.iter_ranges().enumerate().any(|(nth, span)| {
+        let next = values.partition_point(|(dot, _)| (dot.replica, dot.seq) <= (span.replica, span.after));
+        let is_seen =
+            values.get(next).is_some_and(|(dot, _)| dot.replica == span.replica && dot.seq <= span.to);
+        is_seen || nth >= searches
+    })
+}
+
 /// The entries whose dot is in one of the spans. Costs the spans and what is returned.
 #[doc(hidden)]
 pub fn within<V>(
@@ -474,13 +491,15 @@ impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
         let new = other.iter().filter(|(dot, _)| !self.has(*dot) && !ours.contains(*dot));
         let mut new: List<V> = new.map(|(dot, value)| (dot, value.clone())).collect();
         let (mut values, mut unread) = self.values.take();
-        values.retain(|(dot, _)| {
-            let stays = stays(*dot, other.has(*dot), theirs);
-            if !stays {
-                changes.remove(*dot);
-            }
-            stays
-        });
+        if may_have_seen_any(theirs, &values) {
+            values.retain(|(dot, _)| {
+                let stays = stays(*dot, other.has(*dot), theirs);
+                if !stays {
+                    changes.remove(*dot);
+                }
+                stays
+            });
+        }
         new.iter().for_each(|(dot, _)| changes.add(*dot));
         if new.len() == 1 {
             let entry = new.remove(0);

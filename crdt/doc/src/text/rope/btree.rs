@@ -195,8 +195,9 @@ impl BTree {
         while at != NONE {
             let node = &mut self.nodes[at as usize];
             let slot = node.slot(child);
-            for (counts, by) in node.counts.iter_mut().zip(count.0) {
-                counts[slot] = f(counts[slot], by);
+            // A build for size would not inline a zip of the two arrays.
+            for unit in 0..UNITS {
+                node.counts[unit][slot] = f(node.counts[unit][slot], count.0[unit]);
             }
             (child, at) = (at, node.parent);
         }
