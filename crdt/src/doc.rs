@@ -32,8 +32,6 @@
 //! strand the rights of the previous one. A bounded counter also cannot be removed, as every container can.
 //! Keep it in a typed document, or in a [`Replica`](crate::replica::Replica) with a permanent id.
 
-#[doc(hidden)]
-pub use crdt_doc::DerivedPurpose;
 #[cfg(feature = "json")]
 #[doc(inline)]
 pub use crdt_doc::blocks::BlocksError;
@@ -52,6 +50,8 @@ pub use crdt_doc::{
     Subscription, TextMut, TextSpan, TreeMut, TreePatch, TreeView, Tx, UndoManager, UndoOptions, Value,
     diff_text, is_derived_id, patches_to_delta_utf16, schema,
 };
+#[doc(hidden)]
+pub use crdt_doc::{DerivedPurpose, LazyValue};
 #[cfg(feature = "serde")]
 #[doc(inline)]
 pub use crdt_doc::{

@@ -44,11 +44,11 @@ export function checkOptions<Options extends object>(
   options: Options,
   names: readonly (keyof Options & string)[],
 ): Options {
-  const expected = `{ ${names.join(', ')} }`
-  if (!isPlainObject(options)) throw wrongType('options', `an object such as ${expected}`, options)
+  const expected = () => `{ ${names.join(', ')} }`
+  if (!isPlainObject(options)) throw wrongType('options', `an object such as ${expected()}`, options)
   const unknown = Object.keys(options).find((name) => !(names as readonly string[]).includes(name))
   if (unknown !== undefined)
-    throw new TypeError(`there is no option ${JSON.stringify(unknown)}; the options are ${expected}`)
+    throw new TypeError(`there is no option ${JSON.stringify(unknown)}; the options are ${expected()}`)
   return options
 }
 
@@ -123,9 +123,15 @@ export function checkValue(value: unknown, name: string, depth = 0): Value {
   if (depth > MAX_DEPTH)
     throw new RangeError(`the value contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
   if (Array.isArray(value)) {
-    return Array.from(value, (element, index) =>
-      isAlwaysValid(element) ? element : checkValue(element, `${name}[${String(index)}]`, depth + 1),
-    )
+    // `Array.from` would take longer than the rest of a small insertion.
+    const elements: Value[] = []
+    for (const element of value as unknown[]) {
+      const index = elements.length
+      elements.push(
+        isAlwaysValid(element) ? element : checkValue(element, `${name}[${String(index)}]`, depth + 1),
+      )
+    }
+    return elements
   }
   if (!isPlainObject(value)) throw wrongType(name, 'JSON, a bigint or a Uint8Array', value)
   const copy = {}

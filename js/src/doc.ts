@@ -138,6 +138,11 @@ export class Doc extends MapHandle {
     return this.engine.transact(edits, originOf(options), true)
   }
 
+  /** Like `transact`, but returns the delta of these edits, for `apply` on another replica. It cannot be nested in a transaction. */
+  deltaOf(edits: () => unknown, options: TransactOptions = {}): Uint8Array {
+    return this.engine.deltaOf(edits, originOf(options))
+  }
+
   /** Calls the listener after each transaction, undo and merge that has changed something visible or caused a conflict. */
   onChange(listener: (change: Change) => void): Unsubscribe {
     return this.engine.onChange(listener)

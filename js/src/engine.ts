@@ -62,8 +62,8 @@ export class Engine {
     return !this.#isInTransaction && !this.#isNotifying
   }
 
-  /** Runs the edits in a transaction. One that begins inside another is a part of it. */
-  transact<Result>(edits: () => Result, origin = '', isFallible = false): Result {
+  /** Runs the edits in a transaction. One that begins inside another is a part of it. `onEnd` runs before any listener. */
+  transact<Result>(edits: () => Result, origin = '', isFallible = false, onEnd?: () => void): Result {
     checkFunction(edits, 'the transaction')
     if (Symbol.toStringTag in edits && edits[Symbol.toStringTag] === 'AsyncFunction')
       throw new TypeError(NOT_ASYNC)
@@ -79,8 +79,19 @@ export class Engine {
     } finally {
       this.#isInTransaction = false
       this.raw.end(hasFailed)
+      onEnd?.()
       this.updated('local')
     }
+  }
+
+  /** Runs a transaction, and returns its delta. The edits that listeners then make are not part of it. */
+  deltaOf(edits: () => unknown, origin: string): Uint8Array {
+    let delta!: Uint8Array
+    this.raw.beginDelta()
+    this.transact(edits, origin, false, () => {
+      delta = this.raw.endDelta()
+    })
+    return delta
   }
 
   /** Runs a function that may only read. An edit in it throws. */

@@ -21,7 +21,7 @@ export const Tag = {
   Array: 8,
   /** A count, and a string and a value for each entry. */
   Object: 9,
-  // The others name the containers of a schema, and only go in.
+  // The next four name the containers of a schema, and only go in.
   /** A string. */
   Text: 10,
   /** The `Leaf` as a byte, a count, and the scalars that are written to it. */
@@ -30,6 +30,8 @@ export const Tag = {
   Map: 12,
   /** A count, and a length for the depth and a `Map` for the data of each node. */
   Tree: 13,
+  /** It only comes out: a count, and the parts that a schema expects. Each field follows its number, and each entry its key. */
+  LaidOut: 14,
 } as const
 
 /** Up to this length, a loop copies ASCII faster than a call of the encoder. */
@@ -133,7 +135,14 @@ export function setEntry(object: Record<string, unknown>, key: string, value: un
   else object[key] = value
 }
 
-class Unpacker {
+/** Reads the values of one schema. */
+export interface TypedReader<Content> {
+  read(stored: unknown): Content
+  /** Reads what follows the tag `LaidOut`. Objects, records and lists have it. */
+  unpack?(from: Unpacker): Content
+}
+
+export class Unpacker {
   readonly #view: DataView
   readonly #strings: string
   #at: number
@@ -160,14 +169,14 @@ class Unpacker {
       case Tag.Bigint:
         return this.#view.getBigInt64(this.#take(8), true)
       case Tag.String:
-        return this.#string()
+        return this.string()
       case Tag.Bytes: {
-        const length = this.#length()
+        const length = this.length()
         return new Uint8Array(this.#view.buffer, this.#take(length), length).slice()
       }
       case Tag.Array: {
         const elements = []
-        for (let count = this.#length(); count > 0; count--) elements.push(this.value(depth))
+        for (let count = this.length(); count > 0; count--) elements.push(this.value(depth))
         return elements
       }
       case Tag.Object:
@@ -177,11 +186,22 @@ class Unpacker {
     }
   }
 
+  /** Whether the next value is an object, record or list that fits its schema. */
+  get isLaidOut(): boolean {
+    return this.#view.getUint8(this.#at) === Tag.LaidOut
+  }
+
+  typed<Content>(reader: TypedReader<Content>): Content {
+    if (!this.isLaidOut || reader.unpack === undefined) return reader.read(this.value())
+    this.#take(1)
+    return reader.unpack(this)
+  }
+
   #object(depth: number): object {
     const object = {}
     const keys = (this.#keys[depth] ??= [])
-    for (let index = 0, count = this.#length(); index < count; index++) {
-      let key = this.#string()
+    for (let index = 0, count = this.length(); index < count; index++) {
+      let key = this.string()
       const previous = keys[index]
       if (previous === key) key = previous
       else if (index < REMEMBERED_KEYS) keys[index] = key
@@ -194,16 +214,21 @@ class Unpacker {
     return (this.#at += count) - count
   }
 
-  #length(): number {
+  length(): number {
     return this.#view.getUint32(this.#take(4), true)
   }
 
-  #string(): string {
-    return this.#strings.slice(this.#inStrings, (this.#inStrings += this.#length()))
+  string(): string {
+    return this.#strings.slice(this.#inStrings, (this.#inStrings += this.length()))
   }
 }
 
 /** WebAssembly calls this with a view of its memory. */
 export function unpack(bytes: Uint8Array, strings: string): unknown {
   return new Unpacker(bytes, strings).value()
+}
+
+/** Like `unpack`, for a value that was packed with the layout of a schema. */
+export function unpackWith(bytes: Uint8Array, strings: string, reader: TypedReader<unknown>): unknown {
+  return new Unpacker(bytes, strings).typed(reader)
 }

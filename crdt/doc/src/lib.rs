@@ -92,5 +92,7 @@ pub use read::spans::{Attributes, Spans, TextSpan};
 pub use read::tree::TreeView;
 pub use rebase::{Rescued, Rescued as RebasedChange, RescuedEdit, RescuedEdit as RebasedEdit};
 pub use state::marks::Expand;
+#[doc(hidden)]
+pub use state::values::lazy::LazyValue;
 pub use undo::UndoOptions;
 pub use value::{Scalar, Value};

@@ -43,7 +43,7 @@ pub(crate) mod pointers;
 pub(crate) mod removals;
 mod routes;
 pub(crate) mod tree;
-mod values;
+pub(crate) mod values;
 mod write;
 
 use std::sync::OnceLock;

@@ -87,7 +87,7 @@ export abstract class Handle<Content> {
   protected patchedSource(expected: Expected, reader: Reader, empty: unknown): Source {
     return {
       load: () => this.read(expected),
-      reader: { read: (stored, readPart) => reader.read(stored ?? empty, readPart) },
+      reader: { read: (stored, readPart) => reader.read(stored ?? empty, readPart), entry: reader.entry },
     }
   }
 

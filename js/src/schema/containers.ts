@@ -1,8 +1,9 @@
 // The steps that the schemas of several containers share when they write one.
 
-import { segment } from '../handles/handle.js'
+import type { Expected } from '../generated/bindings.js'
+import { segment, type Handle } from '../handles/handle.js'
 import type { MapHandle } from '../handles/nested.js'
-import { pack, Packer } from '../packed.js'
+import { pack, Packer, Tag } from '../packed.js'
 import type { Value } from '../types.js'
 import { reconcile } from './reconcile.js'
 import type { Behaviour } from './schema.js'
@@ -11,6 +12,23 @@ export function packTyped<Init>(behaviour: Behaviour<unknown, Init, unknown>, in
   return Packer.build((out) => {
     behaviour.pack(input, out)
   })
+}
+
+export function packLayout(behaviour: Behaviour<unknown, unknown, unknown>, out: Packer): void {
+  if (behaviour.packLayout === undefined) out.byte(Tag.Undefined)
+  else behaviour.packLayout(out)
+}
+
+/** The content of a map or a list, as its schema reads it. */
+export function readTyped(
+  { engine, address }: Handle<unknown>,
+  expected: Expected,
+  behaviour: Behaviour<unknown, unknown, unknown>,
+): unknown {
+  const layout = Packer.build((out) => {
+    packLayout(behaviour, out)
+  })
+  return engine.raw.getTyped(address, expected, layout, behaviour)
 }
 
 /** The `replace` of a container that shows as an object or an array. */

@@ -8,7 +8,7 @@ import { checkFits, moveToIndex, moveToKey, type Movable } from '../handles/move
 import { MapHandle } from '../handles/nested.js'
 import { ListBase, TreeBase, type TreeRow } from '../handles/structure.js'
 import type { Source } from '../snapshot/snapshot.js'
-import { packTyped } from './containers.js'
+import { packTyped, readTyped } from './containers.js'
 import { reconcile } from './reconcile.js'
 import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Schema } from './schema.js'
 
@@ -110,7 +110,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   }
 
   toJSON(): Content {
-    return this.#schema.behaviour.read(this.read(Expected.Map)) as Content
+    return readTyped(this, Expected.Map, this.#schema.behaviour) as Content
   }
 
   /** @internal */
@@ -257,7 +257,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
   }
 
   toJSON(): Infer<Element>[] {
-    return this.#schema.behaviour.read(this.read(Expected.List)) as Infer<Element>[]
+    return readTyped(this, Expected.List, this.#schema.behaviour) as Infer<Element>[]
   }
 
   /** @internal */

@@ -7,7 +7,7 @@ import type { TreeRow } from '../handles/structure.js'
 import { setEntry, Tag } from '../packed.js'
 import { storedKeys } from '../snapshot/keys.js'
 import { readAnew } from '../snapshot/snapshot.js'
-import { fillSequence, noInitialContent, replaceCollection } from './containers.js'
+import { fillSequence, noInitialContent, packLayout, replaceCollection } from './containers.js'
 import {
   ObjectHandle,
   RecordHandle,
@@ -102,6 +102,8 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
     return field
   }
   const inOrder = Array.from(all, ([key, { behaviour }]) => ({ key, behaviour }))
+  // A copy of this has the fields in the order of the schema, in whatever order they are assigned.
+  const blank = Object.fromEntries<unknown>(inOrder.map(({ key }) => [key, undefined]))
   const schema: ObjectSchema<Of> = new Schema('map', {
     depth: 1 + Math.max(0, ...Array.from(all.values(), (field) => field.behaviour.depth)),
     parts: {
@@ -114,6 +116,23 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
       const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
       for (const { key, behaviour } of inOrder)
         setEntry(content, key, readPart(behaviour, Object.hasOwn(entries, key) ? entries[key] : undefined))
+      return content as ObjectContent<Of>
+    },
+    packLayout: (out) => {
+      out.byte(Tag.Object).length(inOrder.length)
+      for (const { key, behaviour } of inOrder) packLayout(behaviour, out.string(key))
+    },
+    unpack: (from) => {
+      const content = { ...blank }
+      const count = from.length()
+      for (let index = 0; index < count; index++) {
+        const { key, behaviour } = inOrder[from.length()] as (typeof inOrder)[number]
+        content[key] = from.typed(behaviour)
+      }
+      if (count < inOrder.length) {
+        for (const { key, behaviour } of inOrder)
+          if (content[key] === undefined) content[key] = behaviour.read(undefined)
+      }
       return content as ObjectContent<Of>
     },
     check: (input, name) => checkEntries(input, name, fieldAt),
@@ -161,6 +180,23 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
       for (const key of storedKeys(entries)) {
         const value = entries[key]
         if (behaviour.accepts(value)) setEntry(content, key, readPart(behaviour, value))
+      }
+      return content
+    },
+    entry: behaviour,
+    packLayout: (out) => {
+      packLayout(behaviour, out.byte(Tag.Map))
+    },
+    unpack: (from) => {
+      const content = {}
+      for (let count = from.length(); count > 0; count--) {
+        const key = from.string()
+        if (from.isLaidOut) {
+          setEntry(content, key, from.typed(behaviour))
+        } else {
+          const value = from.value()
+          if (behaviour.accepts(value)) setEntry(content, key, behaviour.read(value))
+        }
       }
       return content
     },
@@ -241,6 +277,14 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
     accepts: Array.isArray,
     read: (stored, readPart = readAnew) =>
       Array.isArray(stored) ? stored.map((value) => readPart(behaviour, value)) : [],
+    packLayout: (out) => {
+      packLayout(behaviour, out.byte(Tag.Array))
+    },
+    unpack: (from) => {
+      const elements = []
+      for (let count = from.length(); count > 0; count--) elements.push(from.typed(behaviour))
+      return elements
+    },
     check: (input, name) =>
       Array.from(checkArray(input, name), (value, index) =>
         behaviour.check(value, `${name}[${String(index)}]`),

@@ -3,8 +3,8 @@
 import { MAX_DEPTH, wrongType } from '../check.js'
 import type { Engine } from '../engine.js'
 import type { MapHandle } from '../handles/nested.js'
-import type { Packer } from '../packed.js'
-import type { ReadPart } from '../snapshot/snapshot.js'
+import type { Packer, TypedReader } from '../packed.js'
+import type { EntryReader, ReadPart } from '../snapshot/snapshot.js'
 import type { ValueHandle } from './handles.js'
 
 /** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
@@ -20,7 +20,7 @@ export interface Parts {
 }
 
 /** What a type of field does. */
-export interface Behaviour<Content, Init, Typed> {
+export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   /** How many levels lie below the field. */
   readonly depth: number
   /** Whether several stored values can read as the same one, which a set could not tell apart. */
@@ -33,6 +33,10 @@ export interface Behaviour<Content, Init, Typed> {
   accepts(stored: unknown): boolean
   /** Converts a stored value, or `undefined`. Whatever has another type reads as empty. */
   read(stored: unknown, readPart?: ReadPart): Content
+  /** Tells `js/wasm/src/layout.rs` what `unpack` expects. */
+  packLayout?(out: Packer): void
+  /** The reader of each entry, if this is a record. */
+  readonly entry?: EntryReader
   /** Throws unless all of the input fits, and returns a copy in its stored form. It precedes the first edit, so that a failed call writes nothing. */
   check(input: unknown, name: string): Init
   open(engine: Engine, address: string): Typed

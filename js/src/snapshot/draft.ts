@@ -1,17 +1,15 @@
 import { isPlainObject } from '../check.js'
-import { setEntry } from '../packed.js'
 import { applyPatch, keysOf } from '../patch.js'
 import type { Patch, Value } from '../types.js'
-import { inheritKeys, storedKeys } from './keys.js'
+import { copyOfMap, inheritKeys } from './keys.js'
 import { share } from './share.js'
 
 type Container = Record<string, Value>
 
-/** This loop takes half as long as a spread for a large object. */
-function copyOfMap(map: Container): Container {
-  const copy = {}
-  for (const key of storedKeys(map)) setEntry(copy, key, map[key])
-  return copy
+/** A map from which another was copied, and the only keys under which the two may differ. */
+export interface MapEdit {
+  original: Container
+  keys: Set<string>
 }
 
 /** Applies patches to a value without changing it. Only the objects and arrays on their paths are copied, each once. */
@@ -20,7 +18,7 @@ export class Draft {
   readonly #holder: Container
   readonly #copies = new Set<unknown>()
   /** For each copy of a map that still has the keys of its original, that original and the keys that patches have gone through. */
-  readonly #edited = new Map<unknown, { original: Container; keys: Set<string> }>()
+  readonly #edited = new Map<unknown, MapEdit>()
 
   constructor(value: unknown) {
     this.#original = value
@@ -44,6 +42,11 @@ export class Draft {
   /** The new value, which shares all unchanged parts with the original. */
   finish(): unknown {
     return this.#settle(this.#original, this.#holder.value)
+  }
+
+  /** How a map of the new value differs from its original, if it has the same keys. */
+  editOf(map: object): MapEdit | undefined {
+    return this.#edited.get(map)
   }
 
   /** Returns each container on the path with its key. */

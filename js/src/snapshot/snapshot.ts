@@ -5,13 +5,20 @@ import { setEntry } from '../packed.js'
 import type { Change, Patch, Unsubscribe } from '../types.js'
 import type { Batch } from './batch.js'
 import { Draft } from './draft.js'
-import { storedKeys } from './keys.js'
+import { copyOfMap, inheritKeys, isLarge, storedKeys } from './keys.js'
 import { afterSplice, isWithin } from './position.js'
 import { share } from './share.js'
 
 /** Turns a stored value into the content that the app gets. It turns each part of it with `readPart`. */
 export interface Reader<Content = unknown> {
   read(stored: unknown, readPart?: ReadPart): Content
+  /** The reader of each entry, if it reads all entries of a map alike. */
+  readonly entry?: EntryReader | undefined
+}
+
+export interface EntryReader extends Reader {
+  /** The map leaves out the entries that this refuses. */
+  accepts(stored: unknown): boolean
 }
 
 export type ReadPart = <Content>(reader: Reader<Content>, stored: unknown) => Content
@@ -19,7 +26,11 @@ export type ReadPart = <Content>(reader: Reader<Content>, stored: unknown) => Co
 export const readAnew: ReadPart = (reader, stored) => reader.read(stored)
 
 /** The reader of values without a schema. */
-export const UNTYPED: Reader = {
+export const UNTYPED: EntryReader = {
+  accepts: () => true,
+  get entry() {
+    return UNTYPED
+  },
   read(stored, readPart = readAnew) {
     if (Array.isArray(stored)) return stored.map((element) => readPart(UNTYPED, element))
     if (!isPlainObject(stored)) return stored instanceof Uint8Array ? stored.slice() : stored
@@ -54,6 +65,10 @@ export class Snapshot<Content> {
   #stored: unknown
   #content: Content | undefined
   #hasNewStored = true
+  /** What has made `#stored`, until its content has been read. */
+  #draft: Draft | undefined
+  /** Whether that read has found a changed entry, which saves comparing a large map. */
+  #hasChangedEntry = false
   /** Where the container is after the patches so far; undefined if it has been removed. */
   #pointer: string | undefined
   /** The address that has the same steps as `#pointer`. After a move, that of the handle has others. */
@@ -81,7 +96,9 @@ export class Snapshot<Content> {
     if (this.#hasNewStored) {
       const content = this.#readPart(this.#source.reader ?? UNTYPED, this.#stored) as Content
       // A change may concern only what a schema leaves out.
-      if (!isEqual(content, this.#content)) this.#content = content
+      if (this.#hasChangedEntry || !isEqual(content, this.#content)) this.#content = content
+      this.#hasChangedEntry = false
+      this.#draft = undefined
       this.#hasNewStored = false
     }
     return this.#content as Content
@@ -117,7 +134,28 @@ export class Snapshot<Content> {
   readonly #readPart = <Part>(reader: Reader<Part>, stored: unknown): Part => {
     if (typeof stored !== 'object' || stored === null) return reader.read(stored)
     let content = this.#contents.get(stored) as Part | undefined
-    if (content === undefined) this.#contents.set(stored, (content = reader.read(stored, this.#readPart)))
+    if (content === undefined) {
+      content = (this.#readEdited(reader, stored) as Part | undefined) ?? reader.read(stored, this.#readPart)
+      this.#contents.set(stored, content)
+    }
+    return content
+  }
+
+  /** Makes the content of a large map from its previous content, and reads only the edited entries. Undefined if that cannot be done. */
+  #readEdited({ entry }: Reader, stored: object): unknown {
+    const edit = this.#draft?.editOf(stored)
+    if (entry === undefined || edit === undefined || !isLarge(stored)) return undefined
+    const previous = this.#contents.get(edit.original)
+    if (!isPlainObject(previous)) return undefined
+    const content = copyOfMap(previous)
+    inheritKeys(content, previous)
+    for (const key of edit.keys) {
+      const value = (stored as Record<string, unknown>)[key]
+      // An entry that changes its type enters or leaves the content.
+      if (!Object.hasOwn(content, key) || !entry.accepts(value)) return undefined
+      content[key] = this.#readPart(entry, value)
+      this.#hasChangedEntry ||= !isEqual(content[key], previous[key])
+    }
     return content
   }
 
@@ -132,8 +170,10 @@ export class Snapshot<Content> {
     this.#isAhead = engine.isInTransaction
   }
 
-  #store(stored: unknown): void {
-    this.#hasNewStored ||= !Object.is(stored, this.#stored)
+  #store(stored: unknown, draft?: Draft): void {
+    if (Object.is(stored, this.#stored)) return
+    this.#hasNewStored = true
+    this.#draft = draft
     this.#stored = stored
   }
 
@@ -169,7 +209,7 @@ export class Snapshot<Content> {
     this.#pointer = tree === undefined ? pointer : this.#handle.path
     if (this.#pointer === undefined) return false
     if (this.#isAdrift && this.#pointer !== this.#handle.path) return false
-    if (draft !== undefined) this.#store(draft.finish())
+    if (draft !== undefined) this.#store(draft.finish(), draft)
     return true
   }
 

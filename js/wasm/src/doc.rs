@@ -4,7 +4,7 @@ use std::cell::{Ref, RefCell, RefMut};
 use std::rc::Rc;
 
 use crdt::doc::{DeltaBuffer, OpenTransaction, Tx, Value};
-use crdt::{Delta, Doc, ReplicaId, Replicated};
+use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 use js_sys::Date;
 use wasm_bindgen::prelude::*;
 
@@ -25,6 +25,8 @@ pub struct RawDoc {
     /// A sync session shares it.
     doc: Rc<RefCell<Doc>>,
     transaction: Option<OpenTransaction>,
+    /// The version before the transaction whose delta the app has asked for.
+    delta_base: VersionVector,
     /// The deltas whose dependencies have not arrived.
     early: DeltaBuffer,
     changes: ChangeQueue,
@@ -55,8 +57,8 @@ impl RawDoc {
     }
 
     pub(crate) fn sharing(doc: Rc<RefCell<Doc>>) -> Self {
-        let (early, changes, undo) = Default::default();
-        RawDoc { doc, transaction: None, early, changes, undo, is_read_only: false }
+        let (delta_base, early, changes, undo) = Default::default();
+        RawDoc { doc, transaction: None, delta_base, early, changes, undo, is_read_only: false }
     }
 
     pub(crate) fn shared(&self) -> Rc<RefCell<Doc>> {
@@ -249,6 +251,19 @@ impl RawDoc {
     pub fn delta_since(&self, version: &[u8]) -> Result<Vec<u8>> {
         let since = Unpacker::new(version).version()?;
         Ok(self.settled()?.delta_since(&since).to_bytes())
+    }
+
+    #[wasm_bindgen(js_name = beginDelta)]
+    pub fn begin_delta(&mut self) -> Result<()> {
+        drop(self.settled()?);
+        self.delta_base.clone_from(self.doc.borrow().version());
+        Ok(())
+    }
+
+    /// The edits since `begin_delta`.
+    #[wasm_bindgen(js_name = endDelta)]
+    pub fn end_delta(&self) -> Vec<u8> {
+        self.read().delta_since(&self.delta_base).to_bytes()
     }
 
     /// Applies a delta or a saved document. Returns `false` if it has to wait for earlier deltas.

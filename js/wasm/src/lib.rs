@@ -15,6 +15,7 @@ mod error;
 mod hash;
 mod history;
 mod hosted;
+mod layout;
 mod leaves;
 mod memory;
 mod moves;

@@ -9,6 +9,8 @@ use crate::convert::MAX_SAFE_INTEGER;
 #[wasm_bindgen(raw_module = "../packed.js")]
 extern "C" {
     fn unpack(bytes: &[u8], strings: &str) -> JsValue;
+    #[wasm_bindgen(js_name = unpackWith)]
+    fn unpack_with(bytes: &[u8], strings: &str, reader: &JsValue) -> JsValue;
 }
 
 /// The first byte of each value. It is the same as `Tag` in `js/src/packed.ts`.
@@ -27,6 +29,7 @@ pub(crate) mod tag {
     pub(crate) const LEAF: u8 = 11;
     pub(crate) const MAP: u8 = 12;
     pub(crate) const TREE: u8 = 13;
+    pub(crate) const LAID_OUT: u8 = 14;
 }
 
 /// Something that JavaScript gets as plain data.
@@ -54,6 +57,21 @@ impl Packer {
         unpack(&out.bytes, &out.strings)
     }
 
+    /// What the `TypedReader` of a schema makes of the packed value.
+    pub(crate) fn finish_with(&self, reader: &JsValue) -> JsValue {
+        unpack_with(&self.bytes, &self.strings, reader)
+    }
+
+    pub(crate) fn position(&self) -> (usize, usize) {
+        (self.bytes.len(), self.strings.len())
+    }
+
+    /// Takes back what was packed after a position.
+    pub(crate) fn truncate(&mut self, (bytes, strings): (usize, usize)) {
+        self.bytes.truncate(bytes);
+        self.strings.truncate(strings);
+    }
+
     /// An array with one value for each item, which `write` packs.
     pub(crate) fn array_of<T>(&mut self, items: impl IntoIterator<Item = T>, write: impl Fn(T, &mut Packer)) {
         self.counted(tag::ARRAY, items, write);
@@ -74,22 +92,37 @@ impl Packer {
         });
     }
 
-    fn counted<T>(&mut self, tag: u8, items: impl IntoIterator<Item = T>, write: impl Fn(T, &mut Packer)) {
-        self.bytes.push(tag);
-        let (start, mut count) = (self.bytes.len(), 0_u32);
-        self.length(0);
+    pub(crate) fn counted<T>(
+        &mut self,
+        tag: u8,
+        items: impl IntoIterator<Item = T>,
+        write: impl Fn(T, &mut Packer),
+    ) {
+        let start = self.begin_counted(tag);
+        let mut count = 0;
         for item in items {
             write(item, self);
             count += 1;
         }
+        self.set_count(start, count);
+    }
+
+    /// Packs a tag, and returns the place that it leaves for a count.
+    pub(crate) fn begin_counted(&mut self, tag: u8) -> usize {
+        self.bytes.push(tag);
+        self.length(0);
+        self.bytes.len() - 4
+    }
+
+    pub(crate) fn set_count(&mut self, start: usize, count: u32) {
         self.bytes[start..start + 4].copy_from_slice(&count.to_le_bytes());
     }
 
-    fn length(&mut self, length: usize) {
+    pub(crate) fn length(&mut self, length: usize) {
         self.bytes.extend_from_slice(&(length as u32).to_le_bytes());
     }
 
-    fn string(&mut self, string: &str) {
+    pub(crate) fn string(&mut self, string: &str) {
         self.length(if string.is_ascii() { string.len() } else { string.encode_utf16().count() });
         self.strings.push_str(string);
     }

@@ -1,6 +1,6 @@
 //! Reads and writes whole values.
 
-use crdt::doc::{MapMut, Scalar, Shape, Value, ValueError, ValueErrorKind};
+use crdt::doc::{MapMut, Ref, Scalar, Shape, Value, ValueError, ValueErrorKind};
 use crdt::{Doc, ReplicaId};
 use wasm_bindgen::prelude::*;
 
@@ -21,6 +21,21 @@ pub enum Expected {
     Tree,
     /// A multi-value register is the only container that a transaction cannot read by its type.
     MultiValue,
+}
+
+impl Expected {
+    /// The place at a JSON pointer, unless it has another type.
+    pub(crate) fn find<'a>(self, doc: &'a Doc, pointer: &str) -> Option<Ref<'a>> {
+        let found = doc.at_pointer(pointer);
+        let fits = match self {
+            Expected::Any => true,
+            Expected::Map => found.is_map(),
+            Expected::List => found.list_len().is_some(),
+            Expected::Tree => found.tree().is_some(),
+            Expected::MultiValue => found.list_len().is_none() && found.tree().is_none(),
+        };
+        fits.then_some(found)
+    }
 }
 
 /// Every other container hides an empty map or list under its key.
@@ -133,17 +148,7 @@ impl RawDoc {
 impl RawDoc {
     /// The value at an address, if it has the expected type.
     pub fn get(&self, address: &str, expected: Expected) -> Result<JsValue> {
-        let value = self.inspect(address, |doc, pointer| {
-            let found = doc.at_pointer(pointer);
-            let fits = match expected {
-                Expected::Any => true,
-                Expected::Map => found.is_map(),
-                Expected::List => found.list_len().is_some(),
-                Expected::Tree => found.tree().is_some(),
-                Expected::MultiValue => found.list_len().is_none() && found.tree().is_none(),
-            };
-            fits.then(|| found.value())?
-        })?;
+        let value = self.inspect(address, |doc, pointer| expected.find(doc, pointer)?.value())?;
         Ok(to_js(&value))
     }
 

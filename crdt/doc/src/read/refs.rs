@@ -8,6 +8,7 @@ use crate::pointer::point;
 use crate::state::State;
 use crate::state::path::ContainerType;
 use crate::state::pointers::Found;
+use crate::state::values::lazy::LazyValue;
 use crate::text::Text;
 use crate::value::{Scalar, Value};
 
@@ -80,6 +81,12 @@ impl<'a> Ref<'a> {
     /// The value there, as plain data.
     pub fn value(&self) -> Option<Value> {
         self.state.get(&self.pointer)
+    }
+
+    /// Passes the value to `read`, which returns whether it exists, and may otherwise get another. Returns its last answer.
+    #[doc(hidden)]
+    pub fn read_lazily(&self, read: &mut dyn FnMut(LazyValue<'_>) -> bool) -> bool {
+        self.state.read_lazily(&self.pointer, read)
     }
 
     /// Whether there is a value. Unlike [`value`](Self::value), this does not copy it.

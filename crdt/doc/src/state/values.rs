@@ -1,5 +1,6 @@
 //! Reads the state as plain data, and decides which of the containers with one name is shown.
 
+pub(crate) mod lazy;
 mod list;
 
 use std::collections::BTreeMap;

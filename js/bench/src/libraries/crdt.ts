@@ -22,9 +22,9 @@ function replicaOf(doc: Doc): Replica {
       })
     },
     send(edits) {
-      const before = doc.version
-      this.edit(edits)
-      return doc.deltaSince(before)
+      return doc.deltaOf(() => {
+        edits(editor)
+      })
     },
     receive(updates) {
       for (const update of updates) doc.apply(update)

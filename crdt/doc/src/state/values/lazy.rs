@@ -1,0 +1,128 @@
+//! [`LazyValue`]: reads maps entry by entry, for a binding that builds its own objects.
+
+use std::collections::VecDeque;
+
+use super::showing_among;
+use crate::state::State;
+use crate::state::nodes::{NodeRef, View};
+use crate::state::path::{ContainerType, Name, Path};
+use crate::state::pointers::Found;
+use crate::value::Value;
+
+/// A value that may not have been read yet. It can then turn out not to exist.
+#[derive(Debug)]
+pub struct LazyValue<'a>(Source<'a>);
+
+#[derive(Debug)]
+enum Source<'a> {
+    Container(&'a View<'a>),
+    Read(Value),
+}
+
+/// Takes an entry, and returns whether its value exists. If not, it may get another value for that key.
+type Visit<'v> = &'v mut dyn FnMut(&str, LazyValue<'_>) -> bool;
+
+impl From<Value> for LazyValue<'_> {
+    fn from(value: Value) -> Self {
+        LazyValue(Source::Read(value))
+    }
+}
+
+impl LazyValue<'_> {
+    /// Reads all of it.
+    pub fn into_value(self) -> Option<Value> {
+        match self.0 {
+            Source::Container(view) => view.value(),
+            Source::Read(value) => Some(value),
+        }
+    }
+
+    /// Whether it is a map that [`visit_entries`](Self::visit_entries) can read.
+    pub fn has_entries(&self) -> bool {
+        match &self.0 {
+            Source::Container(view) => view.ty() == ContainerType::Map,
+            Source::Read(value) => matches!(value, Value::Map(_)),
+        }
+    }
+
+    /// Passes on the entries of a map in the order of their keys. Returns whether the map exists.
+    pub fn visit_entries(self, visit: Visit<'_>) -> bool {
+        match self.0 {
+            Source::Container(view) => view.visit_entries(visit) || view.is_away(),
+            Source::Read(Value::Map(entries)) => {
+                for (key, value) in entries {
+                    visit(&key, value.into());
+                }
+                true
+            }
+            Source::Read(_) => false,
+        }
+    }
+}
+
+impl View<'_> {
+    /// Visits what [`entries`](Self::entries) would return. Returns whether there was any.
+    fn visit_entries(&self, visit: Visit<'_>) -> bool {
+        // Of the values with one key, the first that exists is shown.
+        let mut last: Option<Name> = None;
+        let mut offer = |name: &Name, source: Source<'_>| {
+            let Some(key) = name.as_str() else { return false };
+            let is_taken = last.as_ref().and_then(Name::as_str) == Some(key);
+            let is_shown = !is_taken && visit(key, LazyValue(source));
+            if is_shown {
+                last = Some(name.clone());
+            }
+            is_shown
+        };
+        if self.node().is_some_and(NodeRef::has_generations) {
+            self.offer_current(&mut offer);
+        } else {
+            self.for_each_child(&mut |key, child| {
+                if matches!(key.name, Name::Str(_)) {
+                    offer(&key.name, Source::Container(child));
+                }
+            });
+        }
+        last.is_some()
+    }
+
+    /// For a map in which keys were deleted or replaced. The keys in their first generation are stored before all others,
+    /// so they wait for their turn among those.
+    fn offer_current(&self, offer: &mut dyn FnMut(&Name, Source<'_>) -> bool) {
+        let mut waiting: VecDeque<(Name, Value)> = VecDeque::new();
+        let mut may_show = showing_among(self.node());
+        self.for_each_candidate(|key, child| {
+            if key.name.as_str().is_none() || !may_show(key, child) {
+                return false;
+            }
+            if matches!(key.name, Name::Str(_)) {
+                let Some(value) = child.value() else { return false };
+                waiting.push_back((key.name.clone(), value));
+                return true;
+            }
+            while waiting.front().is_some_and(|(name, _)| name.as_str() <= key.name.as_str()) {
+                if let Some((name, value)) = waiting.pop_front() {
+                    offer(&name, Source::Read(value));
+                }
+            }
+            offer(&key.name, Source::Container(child))
+        });
+        for (name, value) in waiting {
+            offer(&name, Source::Read(value));
+        }
+    }
+}
+
+impl State {
+    /// See [`Ref::read_lazily`](crate::Ref::read_lazily).
+    pub(crate) fn read_lazily(&self, pointer: &str, read: &mut dyn FnMut(LazyValue<'_>) -> bool) -> bool {
+        let mut read_at = |path: &Path| read(LazyValue(Source::Container(&self.view_at(path))));
+        let exists = match self.resolve(pointer) {
+            Some(Found::Whole) => read_at(&Path::default()),
+            Some(Found::At(path)) => read_at(&path),
+            _ => false,
+        };
+        // An empty container may have a value although its view has none.
+        exists || self.get(pointer).is_some_and(|value| read(value.into()))
+    }
+}
