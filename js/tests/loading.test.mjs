@@ -9,11 +9,12 @@ import { PACKAGE_DIR, Project } from './loading/project.mjs'
 import { forbidSynchronousCompilation } from './loading/use.mjs'
 import { launch, newProfile } from './support/browser.mjs'
 import { Daemon, defer, until } from './support/index.mjs'
+import { sampleOf } from './support/manual.mjs'
 
 const manifest = JSON.parse(readFileSync(join(PACKAGE_DIR, 'package.json'), 'utf8'))
-const SUBPATHS = Object.keys(manifest.exports).filter(path => !path.endsWith('.json')).map(path => manifest.name + path.slice(1))
+const SUBPATHS = Object.keys(manifest.exports).filter(path => !/\.(json|wasm)$/.test(path)).map(path => manifest.name + path.slice(1))
 const UNBUNDLED = `./node_modules/${manifest.name}/dist/index.js`
-const [, FIRST_EXAMPLE] = /^```ts\r?\n(.*?)^```/ms.exec(readFileSync(join(PACKAGE_DIR, '../docs/javascript.md'), 'utf8'))
+const FIRST_EXAMPLE = sampleOf('javascript.md', 'ts')
 
 const project = new Project()
 let browser, packedFiles
@@ -73,18 +74,20 @@ test('the tarball has each export, the licences and the README, and nothing with
 })
 
 for (const mode of ['development', 'production']) {
-  test(`Vite in ${mode} runs the first example of the docs, and a worker`, async t => {
+  test(`Vite in ${mode} runs the first example of the docs, a worker, and the module as a file`, async t => {
     process.env.NODE_ENV = mode // Vite would keep that of its first run in this process.
     const daemon = await startDaemon(t)
     assert.ok(FIRST_EXAMPLE.includes('ws://127.0.0.1:7420'))
     project.write({
       'index.html': html('/src/main.ts'),
       'src/main.ts': FIRST_EXAMPLE.replaceAll('ws://127.0.0.1:7420', daemon.url),
+      'slim.html': html('/slim.js'),
+      'slim.js': `${sampleOf('javascript-loading.md', 'js').replace('ws://127.0.0.1:7420', daemon.url)}\ndocument.body.append(doc.get('groceries'))`,
       'vite-worker.html': html('/vite-page.js'),
       'vite-page.js': askingWorker('vite-worker.js'),
       'vite-worker.js': importing(manifest.name, 'use.answer(crdt)'),
     })
-    const input = ['index.html', 'vite-worker.html'].map(name => project.path(name))
+    const input = ['index.html', 'slim.html', 'vite-worker.html'].map(name => project.path(name))
     if (mode === 'production') await vite.build(viteConfig({ build: { rolldownOptions: { input } } }))
     const base = urlOf(t, mode === 'production' ? await vite.preview(viteConfig()) : await (await vite.createServer(viteConfig())).listen())
 
@@ -96,6 +99,10 @@ for (const mode of ['development', 'production']) {
     await page.getByText('synced · 0 unsynced').waitFor()
     await until('the daemon has the item', async () => (await daemon.read('notes'))?.groceries?.includes('milk'))
     await checkPage(page, daemon, base, 'vite-worker')
+
+    const [response] = await Promise.all([page.waitForResponse(/\.wasm$/), page.goto(`${base}slim.html`)])
+    assert.equal(response.headers()['content-type'], 'application/wasm')
+    await page.getByText('milk').waitFor()
   })
 }
 
@@ -135,6 +142,26 @@ test('Node imports and requires it, and exits after the last document is closed'
   assert.deepEqual(JSON.parse(await project.node('node.cjs')), { count: 1 })
 })
 
+test('the slim entry point says why it has no module, and tries a download again', async t => {
+  project.write({ 'empty.html': '<!doctype html>' })
+  const base = urlOf(t, await vite.preview(viteConfig({ build: { outDir: '.' } })))
+  const page = await newPage(t)
+  await page.goto(`${base}empty.html`)
+  const file = UNBUNDLED.replace('index.js', 'generated/crdt.wasm')
+  const call = (name, argument) => page.evaluate(async ([entry, name, argument]) => {
+    const slim = await import(entry)
+    await slim[name](argument)
+    return slim.Doc.from({ count: 1 }).toJSON()
+  }, [new URL(UNBUNDLED.replace('index', 'slim'), base).href, name, argument])
+
+  await assert.rejects(call('open', { name: 'slim' }), /call `initFrom\(url\)` first/)
+  await assert.rejects(call('initFrom', { default: file }), /source must be a URL/)
+  await assert.rejects(call('initFrom', 'empty.html'), /crdt.wasm from empty.html/)
+  await page.route('**/*.wasm', route => route.abort(), { times: 1 })
+  await assert.rejects(call('initFrom', file), /cannot load/)
+  assert.deepEqual(await call('open', { name: 'slim' }), { count: 1 })
+})
+
 // The tests above have run without the optional peer dependencies.
 test('with the editors and React installed', async t => {
   project.link([...Object.keys(manifest.peerDependencies), 'react-dom'])
@@ -145,6 +172,17 @@ test('with the editors and React installed', async t => {
     const options = { bundle: true, write: false, format: 'esm', platform: 'browser', supported: { 'top-level-await': false } }
     const { warnings } = await esbuild.build({ ...options, absWorkingDir: project.root, entryPoints: ['everything.js'] })
     assert.deepEqual(warnings, [])
+  })
+
+  await t.test('only three subpaths put the module into a bundle', async () => {
+    const embedding = []
+    for (const path of SUBPATHS) {
+      const stdin = { contents: `export * from '${path}'`, resolveDir: project.root }
+      const { metafile } = await esbuild.build({ stdin, bundle: true, write: false, format: 'esm', metafile: true })
+      const [{ inputs }] = Object.values(metafile.outputs)
+      if (Object.keys(inputs).some(input => input.endsWith('generated/module.js'))) embedding.push(path.slice(manifest.name.length))
+    }
+    assert.deepEqual(embedding, ['', '/react', '/vault'])
   })
 
   await t.test("a server imports every subpath, and the browser's entry too, without compiling anything", async () => {

@@ -48,6 +48,7 @@ pages! {
     index: "docs/index.md",
     javascript: "docs/javascript.md",
     javascript_bindings: "docs/javascript-bindings.md",
+    javascript_loading: "docs/javascript-loading.md",
     javascript_rich_text: "docs/javascript-rich-text.md",
     javascript_storage: "docs/javascript-storage.md",
     javascript_sync: "docs/javascript-sync.md",

@@ -2,12 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { gzipSync } from 'node:zlib'
+import { brotliCompressSync, gzipSync } from 'node:zlib'
 
 import { build } from 'esbuild'
 
-import { unpackModule } from '../../dist/embedded.js'
-import gzipInBase64 from '../../dist/generated/module.js'
 import { header, row } from './table.js'
 
 const ROOT = new URL('..', import.meta.url)
@@ -32,8 +30,10 @@ async function printWithModule(name: string, entry: string, path: string): Promi
   print(name, [...(await bundle(entry)), module], module)
 }
 
+const ownModule = readFileSync(new URL('../dist/generated/crdt.wasm', ROOT))
 console.log(header(['Size, KB', 'WebAssembly module, uncompressed', 'JavaScript and module, with gzip']))
-print('crdt', await bundle('../dist/index.js'), await unpackModule(gzipInBase64))
+print('crdt', await bundle('../dist/index.js'), ownModule)
 print('yjs', await bundle('yjs'))
 await printWithModule('loro', 'loro-crdt/web', 'loro-crdt/web/loro_wasm_bg.wasm')
 await printWithModule('automerge', '@automerge/automerge/slim', '@automerge/automerge/dist/automerge.wasm')
+console.log(`\ncrdt.wasm has ${kilobytes(brotliCompressSync(ownModule).length)} KB with brotli.`)

@@ -29,6 +29,11 @@ export class Project {
     return packed.files.map(({ path }) => path)
   }
 
+  /** Installs packages from the registry. */
+  download(...packages) {
+    return run(this.root, 'npm', 'install', '--ignore-scripts', '--install-links', '--no-audit', ...packages)
+  }
+
   path(name) {
     return join(this.root, name)
   }

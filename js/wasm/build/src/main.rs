@@ -25,15 +25,20 @@ fn main() -> Result<()> {
     let target_dir = env::var_os("CARGO_TARGET_DIR").map_or(crate_dir.join("target"), PathBuf::from);
     // By itself, `opt-level = "z"` does not even inline the small functions of iterators. With this threshold, the module
     // is about as fast as with "s", and much smaller.
-    embed(&compile(crate_dir, &target_dir, "crdt-wasm", "-Cllvm-args=-inline-threshold=40")?, &out, "")?;
+    let main = compile(crate_dir, &target_dir, "crdt-wasm", "-Cllvm-args=-inline-threshold=40")?;
+    let finished = embed(&main, &out, "")?;
+    // Apps that use the slim entry points serve this file.
+    fs::write(out.join("crdt.wasm"), finished)?;
     // A vault hashes only small entries, so size matters more there. In one folder, builds with different flags would
     // replace each other's dependencies every time.
     let flag = "--cfg=sha2_backend_soft=\"compact\"";
-    embed(&compile(crate_dir, &target_dir.join("vault-wasm"), "vault-wasm", flag)?, &out, "vault-")
+    embed(&compile(crate_dir, &target_dir.join("vault-wasm"), "vault-wasm", flag)?, &out, "vault-")?;
+    Ok(())
 }
 
-/// Writes the bindings of a module and the file that embeds it, with a prefix before their names.
-fn embed(module: &Path, out: &Path, prefix: &str) -> Result<()> {
+/// Writes the bindings of a module and the file that embeds it, with a prefix before their names. Returns the
+/// module as it is embedded.
+fn embed(module: &Path, out: &Path, prefix: &str) -> Result<Vec<u8>> {
     Bindgen::new()
         .input_path(module)
         .out_name(&format!("{prefix}bindings"))
@@ -57,7 +62,7 @@ fn embed(module: &Path, out: &Path, prefix: &str) -> Result<()> {
     fs::remove_file(file("bindings_bg.wasm"))?;
     fs::remove_file(file("bindings_bg.wasm.d.ts"))?;
     println!("{prefix}module has {} bytes, and {} with gzip", bytes.len(), compressed.len());
-    Ok(())
+    Ok(bytes)
 }
 
 /// Zopfli takes some seconds, and makes smaller files than zlib or libdeflate, in the same format.
