@@ -43,7 +43,7 @@ test('the calls that write and read a value do not depend on its size', () => {
       assert.deepEqual([Object.values(byId), ordered, outline.map(({ data }) => data), doc.get('plain')], [all, all, all, all])
     })
   }
-  assert.deepEqual(callsFor(40), { putTyped: 2, insertTyped: 1, listInsert: 2, get: 2 })
+  assert.deepEqual(callsFor(40), { putTyped: 2, insertTyped: 1, listInsert: 2, getTyped: 1, get: 1 })
   assert.deepEqual(callsFor(2), callsFor(40))
 })
 

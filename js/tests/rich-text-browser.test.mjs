@@ -202,10 +202,13 @@ test('Tiptap writes nothing when it mounts or shows remote changes, and survives
     const other = tiptap(doc.fork().text('body'))
     return { mounted, merged, written, edited, undone, redone: other.getHTML() }
   })
-  const edited = '<h2>Links!<br><img src="data:,"></h2><p>see example.com </p><pre><code>code</code></pre><p></p>'
+  // The link cannot be shown, so an invisible placeholder carries it.
+  const stored = JSON.stringify({ type: 'link', stored: '{"href":7}' }).replaceAll('"', '&quot;')
+  const rest = `<p><span data-crdt-mark="${stored}">see</span> example.com </p><pre><code>code</code></pre>`
+  const edited = `<h2>Links!<br><img src="data:,"></h2>${rest}<p></p>`
   assert.deepEqual(result, {
     mounted: '<h2>Links</h2>',
-    merged: '<h2>Links</h2><p>see example.com </p><pre><code>code</code></pre>',
+    merged: `<h2>Links</h2>${rest}`,
     written: false,
     edited,
     undone: [true, true, false, true],
