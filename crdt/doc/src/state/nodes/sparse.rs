@@ -98,6 +98,7 @@ impl View<'_> {
     }
 
     /// The keys of all visible children in order, and perhaps of others that have content.
+    #[cfg(feature = "serde")]
     pub(crate) fn candidate_keys(&self) -> Vec<Key> {
         let Some(shortlist) = self.shortlist() else {
             return self.children().map(|(key, _)| key.into_owned()).collect();
