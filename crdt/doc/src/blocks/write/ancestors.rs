@@ -58,7 +58,10 @@ pub(super) fn named_parents(scope: &Scope<'_>, node: usize) -> Vec<Parent> {
         {
             parent.node = Arc::clone(named);
         }
-        outwards.by_ref().take(unknown.len()).for_each(drop);
+        // The hidden ancestors of this child come next, and they stay as they are.
+        for _ in unknown {
+            outwards.next();
+        }
     }
     parents
 }

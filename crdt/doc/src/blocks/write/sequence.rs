@@ -135,7 +135,9 @@ fn add_leaves(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>, order: &mut Vec
         cells.push((rank.or(cells.last().map(|(rank, _)| *rank)).unwrap_or(0), cell));
     }
     cells.lean_sort_by_key(|(rank, _)| *rank);
-    cells.into_iter().for_each(|(_, cell)| add_leaves(tree, cell, scope, order));
+    for (_, cell) in cells {
+        add_leaves(tree, cell, scope, order);
+    }
 }
 
 fn parts_of(plan: &Plan, scope: &Scope<'_>) -> SmallVec<[Part; 2]> {
