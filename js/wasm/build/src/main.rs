@@ -4,10 +4,12 @@
 //! without a plugin. It is compressed first, so that Base64 adds almost nothing to a compressed download.
 
 mod fold;
+mod panics;
 mod renumber;
 mod reorder;
 mod similarity;
 mod streams;
+mod uniform;
 
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
@@ -51,6 +53,8 @@ fn embed(module: &Path, out: &Path, prefix: &str) -> Result<Vec<u8>> {
     let mut bytes = fs::read(file("bindings_bg.wasm"))?;
     // A profiler needs the names of the functions.
     if !env::args().any(|argument| argument == "--names") {
+        bytes = panics::strip_panics(&bytes)?;
+        bytes = uniform::make_uniform(&bytes)?;
         bytes = fold::fold_functions(bytes)?;
         bytes = reorder::sort_functions(&bytes)?;
         wasmparser::validate(&bytes)?;
