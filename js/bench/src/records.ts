@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import type { Figures } from './records/run.js'
 import { comparison, header, row } from './table.js'
 
-const ROWS: [keyof Figures, string][] = [
+export const RECORD_ROWS: [keyof Figures, string][] = [
   ['create', 'Create them, ms'],
   ['read', 'Read them all, ms'],
   ['memory', 'Memory, MB'],
@@ -16,13 +16,16 @@ const ROWS: [keyof Figures, string][] = [
 /** The libraries that have this workload. */
 export const RECORD_LIBRARIES = ['crdt', 'yjs']
 
-export function printRecords(names: readonly string[]): void {
+export function measureRecords(library: string, count: number): Figures {
   const script = fileURLToPath(new URL('records/run.js', import.meta.url))
   const options = { encoding: 'utf8', env: { ...process.env, NODE_ENV: 'production' } } as const
-  const all = names.map(
-    (name) => JSON.parse(execFileSync(process.execPath, ['--expose-gc', script, name], options)) as Figures,
-  )
+  const output = execFileSync(process.execPath, ['--expose-gc', script, library, String(count)], options)
+  return JSON.parse(output) as Figures
+}
+
+export function printRecords(names: readonly string[]): void {
+  const all = names.map((name) => measureRecords(name, 10_000))
   console.log(header(['10,000 typed records', ...names, 'Ratio']))
-  for (const [key, title] of ROWS)
+  for (const [key, title] of RECORD_ROWS)
     console.log(row([title, ...comparison(all.map((figures) => ({ ms: figures[key], isStopped: false })))]))
 }

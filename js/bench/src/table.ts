@@ -11,7 +11,7 @@ export function header(cells: readonly string[]): string {
   return `${row(cells)}\n|---|${'---:|'.repeat(cells.length - 1)}`
 }
 
-function format(value: number): string {
+export function format(value: number): string {
   return value.toLocaleString(
     'en-US',
     value < 100 ? { maximumSignificantDigits: 2 } : { maximumFractionDigits: 0 },

@@ -1,6 +1,6 @@
 // Measures a workspace in Chromium, and its first sync beside that of automerge-repo. SYNC_DAEMON names a release build of the daemon.
 
-import { execFileSync, fork, spawn } from 'node:child_process'
+import { fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -12,8 +12,9 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
 import { build } from 'esbuild'
-import { chromium, type Page as Tab } from 'playwright-core'
+import type { Page as Tab } from 'playwright-core'
 
+import { launchChromium } from './chromium.js'
 import { header, row } from './table.js'
 import type { AutomergePage } from './workspace/automerge-page.js'
 import { noteOf } from './workspace/notes.js'
@@ -55,13 +56,8 @@ async function site(name: string): Promise<<Result>(work: (tab: Tab) => Promise<
     alias,
   })
   const { port } = await listen(outputFiles[0]?.text)
-  const executablePath =
-    process.env.CHROMIUM ?? execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim()
   return async (work) => {
-    const browser = await chromium.launchPersistentContext(join(folder, name), {
-      executablePath,
-      args: ['--disable-background-networking'],
-    })
+    const browser = await launchChromium(join(folder, name))
     const tab = await browser.newPage()
     await tab.goto(`http://127.0.0.1:${port}`)
     // The browser is busy with its own start at first.

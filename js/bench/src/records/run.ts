@@ -1,4 +1,4 @@
-// Runs the records workload with the library that the argument names, and prints its figures as JSON. It needs `--expose-gc`.
+// Runs the records workload with the library and the count that the arguments name, and prints its figures as JSON. It needs `--expose-gc`.
 
 import assert from 'node:assert/strict'
 
@@ -10,8 +10,8 @@ import { createRoot } from 'react-dom/client'
 import { cpuTime } from '../stopwatch.js'
 import type { Collection, Issue, Issues } from './collection.js'
 
-const COUNT = 10_000
-const RUNS = 3
+const COUNT = Number(process.argv[3] ?? 10_000)
+const RUNS = 7
 const EDITS = 40
 
 export type Figures = Record<'create' | 'read' | 'memory' | 'render', number>
