@@ -51,7 +51,7 @@ pub use crdt_doc::{
     diff_text, is_derived_id, patches_to_delta_utf16, schema,
 };
 #[doc(hidden)]
-pub use crdt_doc::{DerivedPurpose, LazyValue};
+pub use crdt_doc::{BorrowedValue, DerivedPurpose, LazyValue, NodeNumber, ShownNode};
 #[cfg(feature = "serde")]
 #[doc(inline)]
 pub use crdt_doc::{

@@ -3,6 +3,7 @@
 //
 // A value is a tag and its content. Numbers have eight bytes and lengths four, least significant first. A string is a length and
 // UTF-8. On the way out, the length counts UTF-16 code units instead, and all strings arrive joined, so that they are decoded at once.
+// Tags then have four bytes too, and an array of bytes is followed by one to four zeros, so that all parts are 32-bit words.
 
 import type { Value } from './types.js'
 
@@ -41,20 +42,30 @@ const BUFFER_BYTES = 1 << 15
 
 const encoder = new TextEncoder()
 
-/** Writes values that have been checked and copied, so no code of the app runs meanwhile. */
 export class Packer {
-  static #shared = new Packer()
+  static #idle: Packer | undefined
   #bytes = new Uint8Array(BUFFER_BYTES)
   #view = new DataView(this.#bytes.buffer)
   #end = 0
 
   /** The bytes of the value that `write` packs. Values share a buffer until that is half full, because allocating one is slow. */
   static build(write: (out: Packer) => void): Uint8Array {
-    const out = Packer.#shared
+    const out = Packer.#idle ?? new Packer()
+    // A getter of the app may run meanwhile, and pack another value.
+    Packer.#idle = undefined
     const start = out.#end
     write(out)
-    if (out.#end > BUFFER_BYTES / 2) Packer.#shared = new Packer()
+    if (out.#end <= BUFFER_BYTES / 2) Packer.#idle = out
     return out.#bytes.subarray(start, out.#end)
+  }
+
+  /** Where the next byte goes. */
+  get position(): number {
+    return this.#end
+  }
+
+  setByte(position: number, byte: number): void {
+    this.#bytes[position] = byte
   }
 
   byte(byte: number): this {
@@ -135,6 +146,30 @@ export function setEntry(object: Record<string, unknown>, key: string, value: un
   else object[key] = value
 }
 
+/** From this many entries on, engines keep an object as a hash table. */
+export const LARGE_MAP = 100
+
+/** Builds a plain object with about so many entries, which `fill` adds by calling `set`. */
+export function buildMap(
+  size: number,
+  fill: (map: Record<string, unknown>, set: typeof setEntry) => void,
+): Record<string, unknown> {
+  if (size < LARGE_MAP) {
+    const map = {}
+    fill(map, setEntry)
+    return map
+  }
+  // An object without a prototype is a hash table from the start, and has no key that needs care.
+  const map = Object.create(null) as Record<string, unknown>
+  fill(map, assign)
+  Object.setPrototypeOf(map, Object.prototype)
+  return map
+}
+
+function assign(object: Record<string, unknown>, key: string, value: unknown): void {
+  object[key] = value
+}
+
 /** Reads the values of one schema. */
 export interface TypedReader<Content> {
   read(stored: unknown): Content
@@ -150,14 +185,14 @@ export class Unpacker {
   /** For each depth, the first keys of the previous object. A string that has been a key before is faster to use as one. */
   readonly #keys: string[][] = []
 
-  constructor(bytes: Uint8Array, strings: string) {
-    this.#view = new DataView(bytes.buffer)
-    this.#at = bytes.byteOffset
+  constructor(words: Uint32Array, strings: string) {
+    this.#view = new DataView(words.buffer)
+    this.#at = words.byteOffset
     this.#strings = strings
   }
 
   value(depth = 0): unknown {
-    const tag = this.#view.getUint8(this.#take(1))
+    const tag = this.length()
     switch (tag) {
       case Tag.Null:
         return null
@@ -172,7 +207,7 @@ export class Unpacker {
         return this.string()
       case Tag.Bytes: {
         const length = this.length()
-        return new Uint8Array(this.#view.buffer, this.#take(length), length).slice()
+        return new Uint8Array(this.#view.buffer, this.#take(length + 4 - (length % 4)), length).slice()
       }
       case Tag.Array: {
         const elements = []
@@ -193,7 +228,7 @@ export class Unpacker {
 
   typed<Content>(reader: TypedReader<Content>): Content {
     if (!this.isLaidOut || reader.unpack === undefined) return reader.read(this.value())
-    this.#take(1)
+    this.#take(4)
     return reader.unpack(this)
   }
 
@@ -224,11 +259,11 @@ export class Unpacker {
 }
 
 /** WebAssembly calls this with a view of its memory. */
-export function unpack(bytes: Uint8Array, strings: string): unknown {
-  return new Unpacker(bytes, strings).value()
+export function unpack(words: Uint32Array, strings: string): unknown {
+  return new Unpacker(words, strings).value()
 }
 
 /** Like `unpack`, for a value that was packed with the layout of a schema. */
-export function unpackWith(bytes: Uint8Array, strings: string, reader: TypedReader<unknown>): unknown {
-  return new Unpacker(bytes, strings).typed(reader)
+export function unpackWith(words: Uint32Array, strings: string, reader: TypedReader<unknown>): unknown {
+  return new Unpacker(words, strings).typed(reader)
 }

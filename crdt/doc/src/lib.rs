@@ -93,6 +93,8 @@ pub use read::tree::TreeView;
 pub use rebase::{Rescued, Rescued as RebasedChange, RescuedEdit, RescuedEdit as RebasedEdit};
 pub use state::marks::Expand;
 #[doc(hidden)]
-pub use state::values::lazy::LazyValue;
+pub use state::nodes::{NodeNumber, ShownNode};
+#[doc(hidden)]
+pub use state::values::lazy::{BorrowedValue, LazyValue};
 pub use undo::UndoOptions;
 pub use value::{Scalar, Value};

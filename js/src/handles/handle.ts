@@ -12,6 +12,9 @@ const FIRST_ID = /\/~[#@]/
 /** The generation of a record, or the anchor of a container, in an address. */
 const IDENTITY = /~=\d+|~:[a-p]+/g
 
+/** The node number of a handle that has not edited yet. */
+export const NO_NODE = 0
+
 /** The part of an address that leads to a key. */
 export function segment(key: string): string {
   return `/${checkString(key, 'key').replaceAll('~', '~0').replaceAll('/', '~1')}`
@@ -26,11 +29,25 @@ export abstract class Handle<Content> {
   readonly engine: Engine
   /** @internal */
   readonly address: string
+  #node = NO_NODE
 
   /** @internal */
   constructor(engine: Engine, address: string) {
     this.engine = engine
     this.address = address
+  }
+
+  /**
+   * The number of the container's node, which the last edit has returned. `js/wasm/src/handle.rs` describes its use.
+   * @internal
+   */
+  get node(): number {
+    return this.#node
+  }
+
+  /** @internal */
+  set node(node: number) {
+    this.#node = node
   }
 
   /** The JSON pointer that patches have for this container now; undefined if its record, element or node was removed. */

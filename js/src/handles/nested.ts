@@ -69,8 +69,15 @@ export class MapHandle extends Handle<Record<string, Value>> {
   put<Data extends object>(key: string, value: Input | (Data & Storable<Data>), shape?: Shape): void {
     const { raw } = this.engine
     if (isScalar(value) && shape === undefined)
-      raw.mapPut(this.address, checkString(key, 'key'), checkScalar(value, 'value'))
-    else raw.mapPutValue(this.address, segment(key), packValue(value, 'value'), packShape(shape))
+      this.node = raw.mapPut(this.node, this.address, checkString(key, 'key'), checkScalar(value, 'value'))
+    else
+      this.node = raw.mapPutValue(
+        this.node,
+        this.address,
+        segment(key),
+        packValue(value, 'value'),
+        packShape(shape),
+      )
     this.engine.updated('local')
   }
 
@@ -91,13 +98,13 @@ export class MapHandle extends Handle<Record<string, Value>> {
 
   /** Deletes a key, together with concurrent edits inside its value. */
   delete(key: string): void {
-    this.engine.raw.mapDelete(this.address, checkString(key, 'key'), false)
+    this.node = this.engine.raw.mapDelete(this.node, this.address, checkString(key, 'key'), false)
     this.engine.updated('local')
   }
 
   /** Takes away what this replica has seen under a key. Concurrent edits inside its value stay. */
   remove(key: string): void {
-    this.engine.raw.mapDelete(this.address, checkString(key, 'key'), true)
+    this.node = this.engine.raw.mapDelete(this.node, this.address, checkString(key, 'key'), true)
     this.engine.updated('local')
   }
 
@@ -214,7 +221,7 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
   }
 
   #insert(index: number, values: Uint8Array, shape: Shape | undefined): void {
-    this.engine.raw.listInsert(this.address, index, values, packShape(shape))
+    this.node = this.engine.raw.listInsert(this.node, this.address, index, values, packShape(shape))
     this.engine.updated('local')
   }
 
@@ -275,7 +282,7 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
   }
 
   #insertEmpty(index: number, kind: Nested): string {
-    this.engine.raw.listInsertNested(this.address, checkIndex(index, 'index'), kind)
+    this.node = this.engine.raw.listInsertNested(this.node, this.address, checkIndex(index, 'index'), kind)
     // A listener may move the element.
     const address = this.elementAddress(index, kind)
     this.engine.updated('local')

@@ -10,7 +10,7 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
   readonly kind = 'list'
 
   get length(): number {
-    return this.engine.raw.listLength(this.address)
+    return this.engine.raw.listLength(this.node, this.address)
   }
 
   [Symbol.iterator](): Iterator<Element> {
@@ -19,7 +19,12 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
 
   /** Deletes elements, together with concurrent edits inside them. */
   delete(index: number, count = 1): void {
-    this.engine.raw.listDelete(this.address, checkIndex(index, 'index'), checkIndex(count, 'count'))
+    this.node = this.engine.raw.listDelete(
+      this.node,
+      this.address,
+      checkIndex(index, 'index'),
+      checkIndex(count, 'count'),
+    )
     this.engine.updated('local')
   }
 

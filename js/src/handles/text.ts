@@ -52,9 +52,10 @@ export class TextHandle extends Handle<string> {
     checkIndex(index, 'index')
     checkString(text, 'text')
     const { raw } = this.engine
-    if (attributes === undefined) raw.textReplace(this.address, index, index, text)
+    if (attributes === undefined) this.node = raw.textReplace(this.node, this.address, index, index, text)
     else
-      raw.textInsertWith(
+      this.node = raw.textInsertWith(
+        this.node,
         this.address,
         index,
         text,
@@ -71,13 +72,13 @@ export class TextHandle extends Handle<string> {
   /** Replaces `length` code units. The new text gets the attributes of the first one that it replaces. */
   splice(index: number, length: number, text = ''): void {
     const end = checkIndex(index, 'index') + checkIndex(length, 'length')
-    this.engine.raw.textReplace(this.address, index, end, checkString(text, 'text'))
+    this.node = this.engine.raw.textReplace(this.node, this.address, index, end, checkString(text, 'text'))
     this.engine.updated('local')
   }
 
   /** Changes the text to this one with as few edits as it can find, so that marks, cursors and concurrent edits stay. */
   set(text: string): void {
-    this.engine.raw.textSet(this.address, checkString(text, 'text'))
+    this.node = this.engine.raw.textSet(this.node, this.address, checkString(text, 'text'))
     this.engine.updated('local')
   }
 
@@ -91,7 +92,8 @@ export class TextHandle extends Handle<string> {
 
   #mark(from: number, to: number, key: string, value: Scalar | undefined, expand: Expand): void {
     checkRange(from, to)
-    this.engine.raw.textMark(
+    this.node = this.engine.raw.textMark(
+      this.node,
       this.address,
       from,
       to,

@@ -1,5 +1,6 @@
 // The steps that the schemas of several containers share when they write one.
 
+import { checkArray } from '../check.js'
 import type { Expected } from '../generated/bindings.js'
 import { segment, type Handle } from '../handles/handle.js'
 import type { MapHandle } from '../handles/nested.js'
@@ -8,10 +9,45 @@ import type { Value } from '../types.js'
 import { reconcile } from './reconcile.js'
 import type { Behaviour } from './schema.js'
 
-export function packTyped<Init>(behaviour: Behaviour<unknown, Init, unknown>, input: Init): Uint8Array {
-  return Packer.build((out) => {
-    behaviour.pack(input, out)
+export function checkElements<Init>(
+  element: Behaviour<unknown, Init, unknown>,
+  input: unknown,
+  name: string,
+): Init[] {
+  const checked: Init[] = []
+  for (const value of checkArray(input, name))
+    checked.push(element.check(value, `${name}[${String(checked.length)}]`))
+  return checked
+}
+
+/** Checks and packs input in one pass, and returns whether it has content. Input without a name has been checked before. */
+export function packPart(
+  behaviour: Behaviour<unknown, unknown, unknown>,
+  input: unknown,
+  out: Packer,
+  name?: string,
+): boolean {
+  if (name === undefined || behaviour.parts !== undefined) return behaviour.pack(input, out, name)
+  return behaviour.pack(behaviour.check(input, name), out)
+}
+
+/** Like `packPart`, for a whole value. */
+export function packTyped(
+  behaviour: Behaviour<unknown, unknown, unknown>,
+  input: unknown,
+  name?: string,
+): { bytes: Uint8Array; hasContent: boolean } {
+  let hasContent = false
+  const bytes = Packer.build((out) => {
+    hasContent = packPart(behaviour, input, out, name)
   })
+  return { bytes, hasContent }
+}
+
+/** Writes a packed container that has content in place of the value under a key. */
+export function putPacked(map: MapHandle, key: string, bytes: Uint8Array): void {
+  map.node = map.engine.raw.putTyped(map.node, map.address, key, bytes)
+  map.engine.updated('local')
 }
 
 export function packLayout(behaviour: Behaviour<unknown, unknown, unknown>, out: Packer): void {
@@ -34,26 +70,30 @@ export function readTyped(
 /** The `replace` of a container that shows as an object or an array. */
 export function replaceCollection<Init>(
   this: Behaviour<unknown, Init, unknown>,
-  { engine, address }: MapHandle,
+  map: MapHandle,
   key: string,
   input: Init,
 ): void {
+  const { bytes, hasContent } = packTyped(this, input)
+  if (hasContent) {
+    putPacked(map, key, bytes)
+    return
+  }
   // An empty value deletes only the entries that are here, and keeps those that others add.
-  if (this.isEmpty(input))
-    engine.raw.mapPutValue(address, segment(key), pack(input as Value), packRules(this, input))
-  else engine.raw.putTyped(address + segment(key), packTyped(this, input))
+  const { engine, node, address } = map
+  map.node = engine.raw.mapPutValue(node, address, segment(key), pack(input as Value), packRules(this, input))
   engine.updated('local')
 }
 
 /** The `fill` of a text or a list. What others start there is kept too, and equal content counts once. */
-export function fillSequence<Init>(
+export function fillSequence<Init extends string | readonly unknown[]>(
   this: Behaviour<unknown, Init, unknown>,
   map: MapHandle,
   key: string,
   input: Init,
 ): void {
   // That is how Rust starts an optional value, which it recognizes by the null.
-  if (!this.isEmpty(input)) map.put(key, null)
+  if (input.length > 0) map.put(key, null)
   reconcile(map.engine, map.address + segment(key), this, input)
 }
 

@@ -3,12 +3,13 @@
 import { checkIndex, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
-import { Handle, segment } from '../handles/handle.js'
+import { Handle, NO_NODE, segment } from '../handles/handle.js'
 import { checkFits, moveToIndex, moveToKey, type Movable } from '../handles/moves.js'
 import { MapHandle } from '../handles/nested.js'
 import { ListBase, TreeBase, type TreeRow } from '../handles/structure.js'
+import { Packer, Tag } from '../packed.js'
 import type { Source } from '../snapshot/snapshot.js'
-import { packTyped, readTyped } from './containers.js'
+import { packPart, packTyped, putPacked, readTyped } from './containers.js'
 import { reconcile } from './reconcile.js'
 import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Schema } from './schema.js'
 
@@ -59,6 +60,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   readonly kind = 'map'
   readonly #schema: Schema
   readonly #fieldAt: (key: string) => Schema
+  #untyped: MapHandle | undefined
 
   /** @internal */
   constructor(engine: Engine, address: string, schema: Schema, fieldAt: (key: string) => Schema) {
@@ -77,7 +79,17 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    * inside is reconciled instead, so that they stay the same records.
    */
   put<Key extends keyof Of & string>(key: Key, value: InitOf<Of[Key]>): void {
-    const { behaviour } = this.field(key)
+    const { kind, behaviour } = this.field(key)
+    if (kind !== 'keyed' && behaviour.parts?.hasMovables === false) {
+      // An object, record or list that has content is written as a whole, and needs no checked copy.
+      const { bytes, hasContent } = packTyped(behaviour, value, key)
+      if (hasContent) {
+        withMoves(this, this.#schema, () => {
+          putPacked(this.untyped, key, bytes)
+        })
+        return
+      }
+    }
     const checked = behaviour.check(value, key)
     withMoves(this, this.#schema, () => {
       if (behaviour.parts?.hasMovables)
@@ -125,7 +137,8 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
 
   /** The same map without a schema, which also has the keys that the schema does not know. */
   get untyped(): MapHandle {
-    return new MapHandle(this.engine, this.address)
+    // All edits go through this handle, so it is the one that keeps the node number.
+    return (this.#untyped ??= new MapHandle(this.engine, this.address))
   }
 
   /** @internal */
@@ -199,9 +212,12 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
   insert(index: number, value: InitOf<Element>): HandleOf<Element> {
-    const checked = this.#element.behaviour.check(value, 'value')
+    const bytes = Packer.build((out) => {
+      out.byte(Tag.Array).length(1)
+      packPart(this.#element.behaviour, value, out, 'value')
+    })
     return this.#editUpTo(checkIndex(index, 'index'), () => {
-      this.#insert(index, [checked])
+      this.#insert(index, bytes)
       // A listener may move the element.
       const handle = this.at(index)
       this.engine.updated('local')
@@ -211,15 +227,15 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** Inserts many elements at once, which is faster than a call for each. */
   insertAll(index: number, values: readonly InitOf<Element>[]): void {
-    const checked = this.#schema.behaviour.check(values, 'values')
+    const { bytes } = packTyped(this.#schema.behaviour, values, 'values')
     this.#editUpTo(checkIndex(index, 'index'), () => {
-      this.#insert(index, checked)
+      this.#insert(index, bytes)
       this.engine.updated('local')
     })
   }
 
-  #insert(index: number, elements: unknown): void {
-    this.engine.raw.insertTyped(this.address, index, packTyped(this.#schema.behaviour, elements))
+  #insert(index: number, elements: Uint8Array): void {
+    this.node = this.engine.raw.insertTyped(this.node, this.address, index, elements)
   }
 
   push(value: InitOf<Element>): HandleOf<Element> {
@@ -280,11 +296,10 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
 
   /** Creates a node with this data, by default after its siblings, and returns its id. */
   create(data: InitOf<Data>, parent: string | null = null, index?: number): string {
-    const { behaviour } = this.#data
-    const checked = behaviour.check(data, 'data')
+    const { bytes } = packTyped(this.#data.behaviour, data, 'data')
     return this.engine.transact(() => {
       const node = this.createNode(parent, index)
-      this.engine.raw.fillTyped(this.dataAddress(node), packTyped(behaviour, checked))
+      this.engine.raw.fillTyped(NO_NODE, this.dataAddress(node), bytes)
       return node
     })
   }

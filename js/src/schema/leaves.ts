@@ -1,6 +1,6 @@
 // The schemas of texts, and of the containers that hold only plain values.
 
-import { checkArray, checkBoolean, checkInteger, checkString } from '../check.js'
+import { checkBoolean, checkInteger, checkString } from '../check.js'
 import { Leaf } from '../generated/bindings.js'
 import {
   CounterHandle,
@@ -13,7 +13,7 @@ import {
 import { TextHandle } from '../handles/text.js'
 import { Tag, type Packer } from '../packed.js'
 import type { Scalar } from '../types.js'
-import { fillSequence, noInitialContent, replaceCollection } from './containers.js'
+import { checkElements, fillSequence, noInitialContent, replaceCollection } from './containers.js'
 import { checkSchema, Schema, type Behaviour, type PlainSchema } from './schema.js'
 
 function isInteger(stored: unknown): boolean {
@@ -33,10 +33,10 @@ export function text(): Schema<string, string, TextHandle, 'text'> {
     read: (stored) => (typeof stored === 'string' ? stored : ''),
     check: checkString,
     open: (engine, address) => new TextHandle(engine, address),
-    isEmpty: (input) => input === '',
     addRules: (_, pattern, rules) => rules.set(pattern, 'text'),
     pack: (input, out) => {
       out.byte(Tag.Text).string(input)
+      return input !== ''
     },
     replace: (map, key, input) => {
       map.put(key, input, { text: [''] })
@@ -53,11 +53,11 @@ export function counter(): Schema<number, number, CounterHandle, 'keyed'> {
     read: (stored) => (isInteger(stored) ? Number(stored) : 0),
     check: checkInteger,
     open: (engine, address) => new CounterHandle(engine, address, Leaf.Counter),
-    isEmpty: () => false,
     addRules: (_, pattern, rules) => rules.set(pattern, 'counter'),
     pack: (input, out) => {
       // A counter exists only after something was added to it.
       packLeaf(Leaf.Counter, input === 0 ? [1, -1] : [input], out)
+      return true
     },
     replace: (map, key, input) => {
       map.put(key, input, { counter: [''] })
@@ -74,13 +74,13 @@ function flagOf(leaf: Leaf): FlagSchema {
     read: (stored) => stored === true,
     check: checkBoolean,
     open: (engine, address) => new FlagHandle(engine, address, leaf),
-    isEmpty: () => false,
     addRules: (_, pattern, rules) => {
       // A shape cannot name a disable-wins flag, which continues from the plain boolean.
       if (leaf === Leaf.Flag) rules.set(pattern, 'flag')
     },
     pack: (input, out) => {
       packLeaf(leaf, input ? [true] : [], out)
+      return true
     },
     // Replacing a flag would turn its merge rule into that of a plain value.
     replace: (map, key, input) => {
@@ -112,13 +112,13 @@ function extreme(leaf: Leaf): ExtremeSchema {
     read: (stored) => (isInteger(stored) ? Number(stored) : undefined),
     check: checkInteger,
     open: (engine, address) => new ExtremeHandle(engine, address, leaf),
-    isEmpty: () => false,
     hasNoRule: true,
     addRules: (_, pattern) => {
       throw noInitialContent(pattern, 'a max or min register')
     },
     pack: (input, out) => {
       packLeaf(leaf, [input], out)
+      return true
     },
     replace: (map, key, input) => {
       const register = leaf === Leaf.Max ? map.max(key) : map.min(key)
@@ -152,14 +152,15 @@ function collection<Entry extends Scalar | Date, Typed>(
   return new Schema<Entry[], readonly Entry[], Typed, 'keyed'>('keyed', {
     depth: 0,
     accepts: Array.isArray,
-    read: (stored) =>
-      Array.isArray(stored)
-        ? stored.filter((value) => behaviour.accepts(value)).map((value) => behaviour.read(value))
-        : [],
-    check: (input, name) =>
-      Array.from(checkArray(input, name), (value, index) =>
-        behaviour.check(value, `${name}[${String(index)}]`),
-      ),
+    read: (stored) => {
+      const entries: Entry[] = []
+      if (!Array.isArray(stored)) return entries
+      for (const value of stored) {
+        if (behaviour.accepts(value)) entries.push(behaviour.read(value))
+      }
+      return entries
+    },
+    check: (input, name) => checkElements(behaviour, input, name),
     open,
     hasNoRule: leaf === Leaf.Log || leaf === Leaf.MultiValue,
     addRules: (input, pattern, rules) => {
@@ -168,9 +169,9 @@ function collection<Entry extends Scalar | Date, Typed>(
       else if (leaf !== Leaf.RemoveWinsSet && input.length > 0)
         throw noInitialContent(pattern, 'a log or a multi-value register')
     },
-    isEmpty: (input) => input.length === 0,
     pack: (input, out) => {
       packLeaf(leaf, input as readonly Scalar[], out)
+      return input.length > 0
     },
     replace: replaceCollection,
   })

@@ -4,10 +4,17 @@ import { checkArray, checkIndex, isPlainObject, wrongType } from '../check.js'
 import { segment } from '../handles/handle.js'
 import type { MapHandle } from '../handles/nested.js'
 import type { TreeRow } from '../handles/structure.js'
-import { setEntry, Tag } from '../packed.js'
+import { buildMap, setEntry, Tag, type Packer } from '../packed.js'
 import { storedKeys } from '../snapshot/keys.js'
 import { readAnew } from '../snapshot/snapshot.js'
-import { fillSequence, noInitialContent, packLayout, replaceCollection } from './containers.js'
+import {
+  checkElements,
+  fillSequence,
+  noInitialContent,
+  packLayout,
+  packPart,
+  replaceCollection,
+} from './containers.js'
 import {
   ObjectHandle,
   RecordHandle,
@@ -49,6 +56,21 @@ function checkEntries(
   return checked
 }
 
+/** Where a packed map says whether it is empty, counted from its tag. */
+const EMPTY_FLAG = 2
+
+/** Packs what precedes the entries of a map, and returns the position of the byte that says whether it is empty. */
+function beginMap(out: Packer, isRecord: boolean, count: number): number {
+  const start = out.position
+  out.byte(Tag.Map).byte(Number(isRecord)).byte(0).length(count)
+  return start + EMPTY_FLAG
+}
+
+/** The name of an entry for error messages. */
+function nameOf(key: string, map: string | undefined): string | undefined {
+  return map === undefined ? undefined : `${map}.${key}`
+}
+
 /** The `fill` of an object or a record. */
 function fillEntries(parent: MapHandle, key: string, input: object, fieldAt: (key: string) => Schema): void {
   // Other programs write null for an absent object. Unlike `delete`, this leaves what others fill in concurrently.
@@ -84,6 +106,10 @@ export function movable<Inner extends Schema<unknown, unknown, unknown, 'map' | 
   return new Schema(kind, { ...behaviour, isMovable: true }) as Inner
 }
 
+function noField(key: string): TypeError {
+  return new TypeError(`the schema has no field ${JSON.stringify(key)}`)
+}
+
 export type ObjectSchema<Of extends Fields> = Schema<
   ObjectContent<Of>,
   ObjectInit<Of>,
@@ -98,10 +124,11 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
   )
   const fieldAt = (key: string): Schema => {
     const field = all.get(key)
-    if (field === undefined) throw new TypeError(`the schema has no field ${JSON.stringify(key)}`)
+    if (field === undefined) throw noField(key)
     return field
   }
-  const inOrder = Array.from(all, ([key, { behaviour }]) => ({ key, behaviour }))
+  const inOrder = Array.from(all, ([key, { behaviour }], number) => ({ key, behaviour, number }))
+  const numbers = new Map(inOrder.map(({ key, number }) => [key, number]))
   // A copy of this has the fields in the order of the schema, in whatever order they are assigned.
   const blank = Object.fromEntries<unknown>(inOrder.map(({ key }) => [key, undefined]))
   const schema: ObjectSchema<Of> = new Schema('map', {
@@ -141,15 +168,28 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
       for (const [key, value] of Object.entries(input))
         fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
     },
-    isEmpty: (input) => Object.keys(input).every((key) => fieldAt(key).behaviour.isEmpty(input[key])),
-    pack(input, out) {
-      out
-        .byte(Tag.Map)
-        .byte(0)
-        .byte(Number(this.isEmpty(input)))
-        .length(Object.keys(input).length)
-      for (const { key, behaviour } of inOrder)
-        if (Object.hasOwn(input, key)) behaviour.pack(input[key], out.string(key))
+    pack: (input: unknown, out, name) => {
+      if (!isPlainObject(input)) throw wrongType(name ?? '', 'a plain object', input)
+      // The fields are written in the order of the schema, so that equal input gives equal events.
+      const values = new Array<unknown>(inOrder.length)
+      let count = 0
+      for (const key of Object.keys(input)) {
+        const value = input[key]
+        if (value === undefined) continue
+        const number = numbers.get(key)
+        if (number === undefined) throw noField(key)
+        values[number] = value
+        count++
+      }
+      const emptyFlag = beginMap(out, false, count)
+      let hasContent = false
+      for (const { key, behaviour, number } of inOrder) {
+        if (values[number] === undefined) continue
+        out.string(key)
+        if (packPart(behaviour, values[number], out, nameOf(key, name))) hasContent = true
+      }
+      out.setByte(emptyFlag, Number(!hasContent))
+      return hasContent
     },
     replace: replaceCollection,
     fill: (map, key, input) => {
@@ -188,32 +228,34 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
       packLayout(behaviour, out.byte(Tag.Map))
     },
     unpack: (from) => {
-      const content = {}
-      for (let count = from.length(); count > 0; count--) {
-        const key = from.string()
-        if (from.isLaidOut) {
-          setEntry(content, key, from.typed(behaviour))
-        } else {
-          const value = from.value()
-          if (behaviour.accepts(value)) setEntry(content, key, behaviour.read(value))
+      const count = from.length()
+      return buildMap(count, (content, set) => {
+        for (let index = 0; index < count; index++) {
+          const key = from.string()
+          if (from.isLaidOut) {
+            set(content, key, from.typed(behaviour))
+          } else {
+            const value = from.value()
+            if (behaviour.accepts(value)) set(content, key, behaviour.read(value))
+          }
         }
-      }
-      return content
+      })
     },
     check: (input, name) => checkEntries(input, name, () => entry),
     open: (engine, address) => new RecordHandle<Entry>(engine, address, schema, () => entry),
     addRules: (input, pattern, rules) => {
       for (const value of Object.values(input)) behaviour.addRules(value, `${pattern}/*`, rules)
     },
-    isEmpty: (input) => Object.values(input).every((value) => behaviour.isEmpty(value)),
-    pack(input, out) {
-      const entries = Object.entries(input)
-      out
-        .byte(Tag.Map)
-        .byte(1)
-        .byte(Number(this.isEmpty(input)))
-        .length(entries.length)
-      for (const [key, value] of entries) behaviour.pack(value, out.string(key))
+    pack: (input, out, name) => {
+      const entries = entriesOf(input, name ?? '')
+      const emptyFlag = beginMap(out, true, entries.length)
+      let hasContent = false
+      for (const [key, value] of entries) {
+        out.string(key)
+        if (packPart(behaviour, value, out, nameOf(key, name))) hasContent = true
+      }
+      out.setByte(emptyFlag, Number(!hasContent))
+      return hasContent
     },
     replace: replaceCollection,
     fill: (map, key, input) => {
@@ -238,14 +280,15 @@ export function optional<Inner extends MapSchema>(inner: Inner): OptionalSchema<
     'an object or record schema; for a plain value, use nullable',
     ['map'],
   )
-  // A map that is packed as empty is created explicitly, so it is present even if none of its fields writes anything.
-  const created = { ...behaviour, isEmpty: () => true }
   return new Schema('keyed', {
     ...behaviour,
     read: (stored, readPart) => (behaviour.accepts(stored) ? behaviour.read(stored, readPart) : undefined),
-    isEmpty: () => false,
-    pack: (input, out) => {
-      created.pack(input, out)
+    pack: (input, out, name) => {
+      const start = out.position
+      behaviour.pack(input, out, name)
+      // A map that is packed as empty is created explicitly, so it is present even if none of its fields writes anything.
+      out.setByte(start + EMPTY_FLAG, 1)
+      return true
     },
     replace: (map, key, input) => {
       map.engine.transact(() => {
@@ -285,18 +328,18 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
       for (let count = from.length(); count > 0; count--) elements.push(from.typed(behaviour))
       return elements
     },
-    check: (input, name) =>
-      Array.from(checkArray(input, name), (value, index) =>
-        behaviour.check(value, `${name}[${String(index)}]`),
-      ),
+    check: (input, name) => checkElements(behaviour, input, name),
     open: (engine, address) => new TypedListHandle(engine, address, schema, element),
     addRules: (input, pattern, rules) => {
       for (const value of input) behaviour.addRules(value, `${pattern}/*`, rules)
     },
-    isEmpty: (input) => input.length === 0,
-    pack: (input, out) => {
-      out.byte(Tag.Array).length(input.length)
-      for (const value of input) behaviour.pack(value, out)
+    pack: (input, out, name) => {
+      // A getter of the app may change the array, but not the count that has been packed.
+      const elements = [...checkArray(input, name ?? '')]
+      out.byte(Tag.Array).length(elements.length)
+      for (const [index, value] of elements.entries())
+        packPart(behaviour, value, out, name === undefined ? undefined : `${name}[${String(index)}]`)
+      return elements.length > 0
     },
     fill: fillSequence,
     replace: replaceCollection,
@@ -350,10 +393,10 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
     addRules: (rows, pattern) => {
       if (rows.length > 0) throw noInitialContent(pattern, 'a tree')
     },
-    isEmpty: (rows) => rows.length === 0,
     pack: (rows, out) => {
       out.byte(Tag.Tree).length(rows.length)
       for (const row of rows) behaviour.pack(row.data, out.length(row.depth))
+      return rows.length > 0
     },
     replace: replaceCollection,
   })

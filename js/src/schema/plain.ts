@@ -30,13 +30,16 @@ function plain<Type extends Scalar>({
   const schema: PlainSchema<Type> = new Schema('plain', {
     depth: 0,
     accepts: (stored) => is(convert(stored)),
-    read: (stored) => (is(convert(stored)) ? (convert(stored) as Type) : copyOf(empty)),
+    read: (stored) => {
+      const value = convert(stored)
+      return is(value) ? (value as Type) : copyOf(empty)
+    },
     check,
     open: (engine, address) => new ValueHandle(engine, address, schema),
-    isEmpty: () => false,
     addRules: () => undefined,
     pack: (input, out) => {
       out.value(input)
+      return true
     },
     replace: (map, key, input) => {
       map.put(key, input)

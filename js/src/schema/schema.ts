@@ -40,12 +40,13 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   /** Throws unless all of the input fits, and returns a copy in its stored form. It precedes the first edit, so that a failed call writes nothing. */
   check(input: unknown, name: string): Init
   open(engine: Engine, address: string): Typed
-  /** Whether checked input has no content other than empty containers. */
-  isEmpty(input: Init): boolean
   /** Adds the rules, by their patterns, with which initial content gets this type. Throws if initial content cannot have it. */
   addRules(input: Init, pattern: string, rules: Map<string, string>): void
-  /** Packs checked input with the types of its containers, for `js/wasm/src/typed.rs`. */
-  pack(input: Init, out: Packer): void
+  /**
+   * Packs input with the types of its containers, for `js/wasm/src/typed.rs`, and returns whether it has any content other than empty
+   * containers. A schema with `parts` also checks the input if it gets a name for it. All others get checked input from `packPart`.
+   */
+  pack(input: Init, out: Packer, name?: string): boolean
   /** Writes checked input in place of the value under a key. */
   replace(map: MapHandle, key: string, input: Init): void
   /** Writes checked input under a key that has no value, so that it merges with concurrent input. Maps, lists and texts have it. */

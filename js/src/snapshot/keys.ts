@@ -1,15 +1,13 @@
 // Remembers the keys of large stored maps, because listing them takes half as long as copying the map.
 
-import { setEntry } from '../packed.js'
-
-const LARGE = 100
+import { buildMap, LARGE_MAP } from '../packed.js'
 
 const known = new WeakMap<object, readonly string[]>()
 
 /** The keys of a map that will not gain or lose any. */
 export function storedKeys(map: object): readonly string[] {
   let keys = known.get(map)
-  if (keys === undefined && (keys = Object.keys(map)).length >= LARGE) known.set(map, keys)
+  if (keys === undefined && (keys = Object.keys(map)).length >= LARGE_MAP) known.set(map, keys)
   return keys
 }
 
@@ -20,12 +18,13 @@ export function inheritKeys(copy: object, original: object): void {
 }
 
 export function isLarge(map: object): boolean {
-  return storedKeys(map).length >= LARGE
+  return storedKeys(map).length >= LARGE_MAP
 }
 
-/** This loop takes half as long as a spread for a large object. */
+/** For a large object, this is several times as fast as a spread. */
 export function copyOfMap<Entry>(map: Record<string, Entry>): Record<string, Entry> {
-  const copy = {}
-  for (const key of storedKeys(map)) setEntry(copy, key, map[key])
-  return copy
+  const keys = storedKeys(map)
+  return buildMap(keys.length, (copy, set) => {
+    for (const key of keys) set(copy, key, map[key])
+  }) as Record<string, Entry>
 }

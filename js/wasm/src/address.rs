@@ -28,6 +28,7 @@ pub(crate) struct Place<'a> {
     /// Each step, with the length of the pointer before it.
     steps: Vec<(usize, Step<'a>)>,
     pointer: String,
+    is_adrift: bool,
 }
 
 /// What an edit expects at its address. Of several containers under one key, a document shows the first in the order
@@ -52,9 +53,11 @@ pub(crate) enum Slot<'s, 'a> {
     Node(&'s mut TreeMut<'a>, Dot),
 }
 
-/// The key of an address that is directly in the document and needs no unescaping.
-pub(crate) fn root_key(address: &str) -> Option<&str> {
-    address.strip_prefix('/').filter(|key| !key.bytes().any(|byte| byte == b'/' || byte == b'~'))
+pub(crate) fn check_depth(depth: usize) -> Result<()> {
+    if depth > Doc::MAX_DEPTH {
+        return Err(range_error(format_args!("a document nests at most {} levels", Doc::MAX_DEPTH)));
+    }
+    Ok(())
 }
 
 /// The JSON pointer of an address; `None` if a record, an element or a node on the way is gone.
@@ -95,7 +98,8 @@ impl<'a> Place<'a> {
             };
             steps.push((start, step));
         }
-        Ok(Some(Place { steps, pointer }))
+        let is_adrift = doc.has_moves() && anchor::is_in(rest);
+        Ok(Some(Place { steps, pointer, is_adrift }))
     }
 
     /// Whether the pointer means this place. Below a list, it would take a key such as `0` for an index.
@@ -117,17 +121,9 @@ impl<'a> Place<'a> {
     pub(crate) fn for_edit(doc: &Doc, address: &'a str, target: Target) -> Result<Self> {
         let place = Self::find(doc, address)?.ok_or_else(removed)?;
         let has_children = matches!(target, Target::List | Target::Map | Target::Tree);
-        place.check_room(usize::from(has_children))?;
+        check_depth(place.depth() + usize::from(has_children))?;
         place.check_shown(doc, target)?;
         Ok(place)
-    }
-
-    /// Checks that so many levels fit below this place.
-    pub(crate) fn check_room(&self, levels: usize) -> Result<()> {
-        if self.depth() + levels > Doc::MAX_DEPTH {
-            return Err(range_error(format_args!("a document nests at most {} levels", Doc::MAX_DEPTH)));
-        }
-        Ok(())
     }
 
     /// Checks each container from here outwards, until one is shown: those around that one are shown too.
@@ -163,6 +159,11 @@ impl<'a> Place<'a> {
 
     pub(crate) fn depth(&self) -> usize {
         self.steps.len()
+    }
+
+    /// Whether the container of the last anchor is gone, in a document that has moves.
+    pub(crate) fn is_adrift(&self) -> bool {
+        self.is_adrift
     }
 
     pub(crate) fn is_under_key(&self) -> bool {
@@ -291,7 +292,7 @@ fn removed() -> JsValue {
 }
 
 impl<'s, 'a> Slot<'s, 'a> {
-    pub(crate) fn with_map(self, edit: impl FnOnce(&mut MapMut<'_>) -> Result<()>) -> Result<()> {
+    pub(crate) fn with_map<R>(self, edit: impl FnOnce(&mut MapMut<'_>) -> Result<R>) -> Result<R> {
         let mut map = match self {
             Slot::Root(map) => return edit(map),
             Slot::Key(map, key) => map.map(key),

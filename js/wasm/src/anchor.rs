@@ -39,7 +39,12 @@ pub(crate) fn innermost<'a>(doc: &Doc, address: &'a str) -> Option<(String, &'a 
 
 /// Whether the container of the last anchor is gone.
 pub(crate) fn is_adrift(doc: &Doc, address: &str) -> bool {
-    innermost(doc, address).map_or(address, |(_, rest)| rest).contains(MARK)
+    is_in(innermost(doc, address).map_or(address, |(_, rest)| rest))
+}
+
+/// Whether some steps of an address have an anchor.
+pub(crate) fn is_in(steps: &str) -> bool {
+    steps.contains(MARK)
 }
 
 fn locate(doc: &Doc, anchor: &str) -> Option<String> {

@@ -52,7 +52,7 @@ impl RawOutline {
 
     pub fn write(&self, doc: &mut RawDoc, address: &str, edit: &str) -> Result<()> {
         let mut result = Ok(());
-        doc.edit_text(address, 0, &mut |text| result = self.0.write(text, edit))?;
+        doc.edit_text_at(address, 0, &mut |text| result = self.0.write(text, edit))?;
         result.map_err(refused)
     }
 
@@ -65,7 +65,7 @@ impl RawOutline {
         nodes: &str,
     ) -> Result<bool> {
         let mut result = Ok(false);
-        doc.edit_text(address, 0, &mut |text| result = self.0.splice(text, from, to, nodes))?;
+        doc.edit_text_at(address, 0, &mut |text| result = self.0.splice(text, from, to, nodes))?;
         result.map_err(refused)
     }
 
@@ -110,7 +110,9 @@ impl RawDoc {
         typed: &str,
     ) -> Result<Option<usize>> {
         let (cursor, mut end) = (Cursor::from_bytes(cursor).map_err(error)?, None);
-        self.edit_text(address, 0, &mut |text| end = Outline::type_in_deleted_block(text, &cursor, typed))?;
+        self.edit_text_at(address, 0, &mut |text| {
+            end = Outline::type_in_deleted_block(text, &cursor, typed)
+        })?;
         Ok(end)
     }
 }

@@ -8,6 +8,7 @@ use crate::anchor;
 use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, check_position, no_element, type_error};
+use crate::handle::Handle;
 use crate::pack::to_js;
 use crate::unpack::Unpacker;
 use crate::values::unpack_shape;
@@ -19,6 +20,12 @@ pub enum Nested {
     Map,
     List,
     Text,
+}
+
+impl RawDoc {
+    pub(crate) fn list_length_at(&self, address: &str) -> Result<usize> {
+        Ok(self.inspect(address, |doc, pointer| doc.at_pointer(pointer).list_len())?.unwrap_or(0))
+    }
 }
 
 #[wasm_bindgen]
@@ -38,27 +45,29 @@ impl RawDoc {
     }
 
     #[wasm_bindgen(js_name = mapPut)]
-    pub fn map_put(&mut self, address: &str, key: &str, value: &JsValue) -> Result<()> {
+    pub fn map_put(&mut self, node: f64, address: &JsValue, key: &str, value: &JsValue) -> Result<f64> {
         let mut value = scalar_from_js(value)?;
-        self.edit(address, Target::Map, &mut |slot| {
-            slot.with_map(|map| {
-                map.put(key, std::mem::take(&mut value));
-                Ok(())
-            })
+        self.edit_map(Handle::new(node, address), 1, &mut |map| {
+            map.put(key, std::mem::take(&mut value));
+            Ok(())
         })
     }
 
     #[wasm_bindgen(js_name = mapDelete)]
-    pub fn map_delete(&mut self, address: &str, key: &str, keeps_concurrent_edits: bool) -> Result<()> {
-        self.edit(address, Target::Map, &mut |slot| {
-            slot.with_map(|map| {
-                if keeps_concurrent_edits {
-                    map.remove(key)
-                } else {
-                    map.delete(key)
-                }
-                Ok(())
-            })
+    pub fn map_delete(
+        &mut self,
+        node: f64,
+        address: &JsValue,
+        key: &str,
+        keeps_concurrent_edits: bool,
+    ) -> Result<f64> {
+        self.edit_map(Handle::new(node, address), 1, &mut |map| {
+            if keeps_concurrent_edits {
+                map.remove(key);
+            } else {
+                map.delete(key);
+            }
+            Ok(())
         })
     }
 
@@ -81,8 +90,12 @@ impl RawDoc {
     }
 
     #[wasm_bindgen(js_name = listLength)]
-    pub fn list_length(&self, address: &str) -> Result<usize> {
-        Ok(self.inspect(address, |doc, pointer| doc.at_pointer(pointer).list_len())?.unwrap_or(0))
+    pub fn list_length(&self, node: f64, address: &JsValue) -> Result<usize> {
+        let handle = Handle::new(node, address);
+        match self.shown(handle) {
+            Some(list) => Ok(list.length()),
+            None => self.list_length_at(&handle.address()?),
+        }
     }
 
     #[wasm_bindgen(js_name = listGet)]
@@ -96,27 +109,41 @@ impl RawDoc {
 
     /// Inserts the elements of an array.
     #[wasm_bindgen(js_name = listInsert)]
-    pub fn list_insert(&mut self, address: &str, index: usize, values: &[u8], shape: &[u8]) -> Result<()> {
-        let len = self.list_length(address)?;
-        check_position(index, len)?;
-        let (values, shape) = (Unpacker::new(values).each(Unpacker::value)?, unpack_shape(shape)?);
+    pub fn list_insert(
+        &mut self,
+        node: f64,
+        address: &JsValue,
+        index: usize,
+        values: &[u8],
+        shape: &[u8],
+    ) -> Result<f64> {
+        let handle = Handle::new(node, address);
+        let values = Unpacker::new(values).each(Unpacker::value)?;
+        let shape = unpack_shape(shape)?;
         if shape.is_some() || values.iter().any(|value| !matches!(value, Value::Scalar(_))) {
-            return self.insert_values(address, (index < len).then_some(index), &values, shape);
+            let len = self.list_length(node, address)?;
+            check_position(index, len)?;
+            self.insert_values(&handle.address()?, (index < len).then_some(index), &values, shape)?;
+            return Ok(node);
         }
         let scalar = |value| if let Value::Scalar(scalar) = value { Some(scalar) } else { None };
         let mut scalars: Vec<Scalar> = values.into_iter().filter_map(scalar).collect();
-        // A list that has a length is shown, which need not be checked again.
-        self.edit(address, if len > 0 { Target::Shown } else { Target::List }, &mut |slot| {
-            slot.list().map(|mut list| list.insert_all(index, std::mem::take(&mut scalars)))
+        self.edit_list(handle, index, 1, &mut |list| {
+            list.insert_all(index, std::mem::take(&mut scalars));
+            Ok(())
         })
     }
 
     /// Inserts an empty container.
     #[wasm_bindgen(js_name = listInsertNested)]
-    pub fn list_insert_nested(&mut self, address: &str, index: usize, kind: Nested) -> Result<()> {
-        check_position(index, self.list_length(address)?)?;
-        self.edit(address, Target::List, &mut |slot| {
-            let mut list = slot.list()?;
+    pub fn list_insert_nested(
+        &mut self,
+        node: f64,
+        address: &JsValue,
+        index: usize,
+        kind: Nested,
+    ) -> Result<f64> {
+        self.edit_list(Handle::new(node, address), index, 1, &mut |list| {
             match kind {
                 Nested::Map => _ = list.insert_map(index),
                 Nested::List => _ = list.insert_list(index),
@@ -127,18 +154,18 @@ impl RawDoc {
     }
 
     #[wasm_bindgen(js_name = listDelete)]
-    pub fn list_delete(&mut self, address: &str, index: usize, count: usize) -> Result<()> {
-        check_position(index.saturating_add(count), self.list_length(address)?)?;
-        self.edit(address, Target::List, &mut |slot| {
-            let mut list = slot.list()?;
-            (0..count).for_each(|_| _ = list.delete(index));
+    pub fn list_delete(&mut self, node: f64, address: &JsValue, index: usize, count: usize) -> Result<f64> {
+        self.edit_list(Handle::new(node, address), index.saturating_add(count), 1, &mut |list| {
+            for _ in 0..count {
+                list.delete(index);
+            }
             Ok(())
         })
     }
 
     #[wasm_bindgen(js_name = listMove)]
     pub fn list_move(&mut self, address: &str, from: usize, to: usize) -> Result<()> {
-        check_index(from.max(to), self.list_length(address)?)?;
+        check_index(from.max(to), self.list_length_at(address)?)?;
         self.edit(address, Target::List, &mut |slot| slot.list().map(|mut list| _ = list.move_to(from, to)))
     }
 
@@ -146,7 +173,7 @@ impl RawDoc {
     pub fn list_id(&self, address: &str, index: usize) -> Result<String> {
         match self.inspect(address, |doc, pointer| doc.element_id(pointer, index))? {
             Some(id) => Ok(id.to_string()),
-            None => Err(no_element(index, self.list_length(address)?)),
+            None => Err(no_element(index, self.list_length_at(address)?)),
         }
     }
 
@@ -173,7 +200,7 @@ impl RawDoc {
         match found {
             Some((_, Some(expected))) => Err(type_error(format_args!("element {index} is not {expected}"))),
             Some((step, None)) => Ok(step),
-            None => Err(no_element(index, self.list_length(address)?)),
+            None => Err(no_element(index, self.list_length_at(address)?)),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! [`Layout`]: packs a value as its schema expects it, so that JavaScript builds each object once and decodes no field names.
 
-use crdt::doc::{LazyValue, Value};
+use crdt::doc::{BorrowedValue, LazyValue, Value};
 use wasm_bindgen::prelude::*;
 
 use crate::doc::RawDoc;
@@ -32,6 +32,16 @@ impl<'a> Layout<'a> {
     fn pack(&self, value: LazyValue<'_>, out: &mut Packer) -> bool {
         if matches!(self, Layout::Object(_) | Layout::Record(_)) && value.has_entries() {
             return self.pack_map(value, out);
+        }
+        if matches!(self, Layout::Other)
+            && let Some(borrowed) = value.borrowed()
+        {
+            match borrowed {
+                BorrowedValue::Scalar(scalar) => scalar.pack(out),
+                BorrowedValue::Text(text) => text.pack(out),
+                BorrowedValue::Set(set) => out.array(set.iter()),
+            }
+            return true;
         }
         match (self, value.into_value()) {
             (_, None) => return false,
@@ -66,7 +76,10 @@ impl<'a> Layout<'a> {
     fn pack_key(&self, key: &str, out: &mut Packer) -> Option<&Layout<'a>> {
         match self {
             Layout::Object(fields) => {
-                let number = fields.iter().position(|(name, _)| *name == key)?;
+                // Most names differ in their first byte, and comparing that needs no call.
+                let initial = key.as_bytes().first();
+                let number =
+                    fields.iter().position(|(name, _)| name.as_bytes().first() == initial && *name == key)?;
                 out.length(number);
                 Some(&fields[number].1)
             }

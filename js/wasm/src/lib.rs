@@ -12,6 +12,7 @@ mod convert;
 mod counters;
 mod doc;
 mod error;
+mod handle;
 mod hash;
 mod history;
 mod hosted;

@@ -1,9 +1,14 @@
-//! Makes the memory of the module grow in large steps.
+//! Chooses the allocator, and makes the memory of the module grow in large steps.
 //!
 //! The allocator asks for 64 KB at a time. JavaScript engines count each growth as a new buffer of the whole size, so with
 //! a large memory each one starts a garbage collection.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// It is faster and smaller than the allocator of the standard library.
+#[cfg(target_arch = "wasm32")]
+#[global_allocator]
+static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
 
 const PAGE: usize = 64 << 10;
 const MIN_SPARE: usize = 1 << 20;

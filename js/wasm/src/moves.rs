@@ -72,7 +72,7 @@ impl RawDoc {
     /// Returns the new address of the container.
     #[wasm_bindgen(js_name = moveToIndex)]
     pub fn move_to_index(&mut self, source: &str, kind: Nested, list: &str, index: usize) -> Result<String> {
-        check_position(index, self.list_length(list)?)?;
+        check_position(index, self.list_length_at(list)?)?;
         let id = self.movable(source, kind)?;
         self.edit(list, Target::List, &mut |slot| slot.list()?.move_here(index, &id).map_err(refused))?;
         self.address_of(&id)

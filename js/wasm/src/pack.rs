@@ -8,9 +8,9 @@ use crate::convert::MAX_SAFE_INTEGER;
 
 #[wasm_bindgen(raw_module = "../packed.js")]
 extern "C" {
-    fn unpack(bytes: &[u8], strings: &str) -> JsValue;
+    fn unpack(words: &[u32], strings: &str) -> JsValue;
     #[wasm_bindgen(js_name = unpackWith)]
-    fn unpack_with(bytes: &[u8], strings: &str, reader: &JsValue) -> JsValue;
+    fn unpack_with(words: &[u32], strings: &str, reader: &JsValue) -> JsValue;
 }
 
 /// The first byte of each value. It is the same as `Tag` in `js/src/packed.ts`.
@@ -45,7 +45,8 @@ pub(crate) type Field<'a> = (&'a str, &'a dyn Pack);
 
 #[derive(Default)]
 pub(crate) struct Packer {
-    bytes: Vec<u8>,
+    /// Appending a word is a plain store, while appending four bytes calls the engine to copy them.
+    words: Vec<u32>,
     strings: String,
 }
 
@@ -54,21 +55,21 @@ impl Packer {
     pub(crate) fn build(write: impl FnOnce(&mut Packer)) -> JsValue {
         let mut out = Packer::default();
         write(&mut out);
-        unpack(&out.bytes, &out.strings)
+        unpack(&out.words, &out.strings)
     }
 
     /// What the `TypedReader` of a schema makes of the packed value.
     pub(crate) fn finish_with(&self, reader: &JsValue) -> JsValue {
-        unpack_with(&self.bytes, &self.strings, reader)
+        unpack_with(&self.words, &self.strings, reader)
     }
 
     pub(crate) fn position(&self) -> (usize, usize) {
-        (self.bytes.len(), self.strings.len())
+        (self.words.len(), self.strings.len())
     }
 
     /// Takes back what was packed after a position.
-    pub(crate) fn truncate(&mut self, (bytes, strings): (usize, usize)) {
-        self.bytes.truncate(bytes);
+    pub(crate) fn truncate(&mut self, (words, strings): (usize, usize)) {
+        self.words.truncate(words);
         self.strings.truncate(strings);
     }
 
@@ -109,17 +110,17 @@ impl Packer {
 
     /// Packs a tag, and returns the place that it leaves for a count.
     pub(crate) fn begin_counted(&mut self, tag: u8) -> usize {
-        self.bytes.push(tag);
+        self.tag(tag);
         self.length(0);
-        self.bytes.len() - 4
+        self.words.len() - 1
     }
 
     pub(crate) fn set_count(&mut self, start: usize, count: u32) {
-        self.bytes[start..start + 4].copy_from_slice(&count.to_le_bytes());
+        self.words[start] = count;
     }
 
     pub(crate) fn length(&mut self, length: usize) {
-        self.bytes.extend_from_slice(&(length as u32).to_le_bytes());
+        self.words.push(length as u32);
     }
 
     pub(crate) fn string(&mut self, string: &str) {
@@ -127,9 +128,14 @@ impl Packer {
         self.strings.push_str(string);
     }
 
-    fn wide(&mut self, tag: u8, bytes: [u8; 8]) {
-        self.bytes.push(tag);
-        self.bytes.extend_from_slice(&bytes);
+    fn tag(&mut self, tag: u8) {
+        self.words.push(tag.into());
+    }
+
+    fn wide(&mut self, tag: u8, bits: u64) {
+        self.tag(tag);
+        self.words.push(bits as u32);
+        self.words.push((bits >> 32) as u32);
     }
 }
 
@@ -152,7 +158,7 @@ impl<T: Pack> Pack for Option<T> {
     fn pack(&self, out: &mut Packer) {
         match self {
             Some(value) => value.pack(out),
-            None => out.bytes.push(tag::UNDEFINED),
+            None => out.tag(tag::UNDEFINED),
         }
     }
 }
@@ -165,13 +171,13 @@ impl<T: Pack> Pack for Vec<T> {
 
 impl Pack for bool {
     fn pack(&self, out: &mut Packer) {
-        out.bytes.push(if *self { tag::TRUE } else { tag::FALSE });
+        out.tag(if *self { tag::TRUE } else { tag::FALSE });
     }
 }
 
 impl Pack for f64 {
     fn pack(&self, out: &mut Packer) {
-        out.wide(tag::NUMBER, self.to_le_bytes());
+        out.wide(tag::NUMBER, self.to_bits());
     }
 }
 
@@ -187,14 +193,14 @@ impl Pack for i64 {
         if (-MAX_SAFE_INTEGER..=MAX_SAFE_INTEGER).contains(self) {
             (*self as f64).pack(out);
         } else {
-            out.wide(tag::BIGINT, self.to_le_bytes());
+            out.wide(tag::BIGINT, self.cast_unsigned());
         }
     }
 }
 
 impl Pack for str {
     fn pack(&self, out: &mut Packer) {
-        out.bytes.push(tag::STRING);
+        out.tag(tag::STRING);
         out.string(self);
     }
 }
@@ -207,16 +213,21 @@ impl Pack for String {
 
 impl Pack for [u8] {
     fn pack(&self, out: &mut Packer) {
-        out.bytes.push(tag::BYTES);
+        out.tag(tag::BYTES);
         out.length(self.len());
-        out.bytes.extend_from_slice(self);
+        let (whole, rest) = self.as_chunks();
+        let mut last = [0; 4];
+        last[..rest.len()].copy_from_slice(rest);
+        out.words.reserve(whole.len() + 1);
+        out.words.extend(whole.iter().map(|word| u32::from_le_bytes(*word)));
+        out.words.push(u32::from_le_bytes(last));
     }
 }
 
 impl Pack for Scalar {
     fn pack(&self, out: &mut Packer) {
         match self {
-            Scalar::Null => out.bytes.push(tag::NULL),
+            Scalar::Null => out.tag(tag::NULL),
             Scalar::Bool(value) => value.pack(out),
             Scalar::Int(n) => n.pack(out),
             Scalar::Float(n) => n.pack(out),

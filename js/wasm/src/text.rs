@@ -1,15 +1,15 @@
 //! Texts, their marks, and cursors. All positions count UTF-16 code units.
 
-use crdt::doc::{Cursor, Expand, Scalar, TextMut};
+use crdt::doc::{Cursor, Expand, Scalar};
 use crdt::text::{Side, Text};
 use crdt::{Doc, ReplicaId};
 use js_sys::{Array, Object};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Target, root_key};
 use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, type_error};
+use crate::handle::Handle;
 use crate::pack::{Packer, to_js};
 use crate::unpack::Unpacker;
 
@@ -64,24 +64,6 @@ impl RawDoc {
         copy.iter().try_for_each(|copy| copy.peek(address, &mut |slot| slot.text().map(drop)))?;
         copy.as_ref().unwrap_or(self).inspect(address, read)
     }
-
-    /// Edits a text, which must reach at least up to `end`.
-    pub(crate) fn edit_text(
-        &mut self,
-        address: &str,
-        end: usize,
-        edit: &mut dyn FnMut(&mut TextMut<'_>),
-    ) -> Result<()> {
-        // Most keystrokes go to a text directly in the document, which needs no look-up.
-        if let Some(key) = root_key(address) {
-            return self.transact(&mut |tx| {
-                let mut text = tx.text(key);
-                check_position(end, text.len_utf16()).map(|()| edit(&mut text))
-            });
-        }
-        check_position(end, self.text_length(address)?)?;
-        self.edit(address, Target::Shown, &mut |slot| slot.text().map(|mut text| edit(&mut text)))
-    }
 }
 
 #[wasm_bindgen]
@@ -107,20 +89,28 @@ impl RawDoc {
     }
 
     #[wasm_bindgen(js_name = textReplace)]
-    pub fn text_replace(&mut self, address: &str, from: usize, to: usize, inserted: &str) -> Result<()> {
-        self.edit_text(address, to, &mut |text| text.replace_utf16(from..to, inserted))
+    pub fn text_replace(
+        &mut self,
+        node: f64,
+        address: &JsValue,
+        from: usize,
+        to: usize,
+        inserted: &str,
+    ) -> Result<f64> {
+        self.edit_text(Handle::new(node, address), to, &mut |text| text.replace_utf16(from..to, inserted))
     }
 
     /// Inserts text that has exactly these attributes. `expands` maps their keys to their rules.
     #[wasm_bindgen(js_name = textInsertWith)]
     pub fn text_insert_with(
         &mut self,
-        address: &str,
+        node: f64,
+        address: &JsValue,
         index: usize,
         inserted: &str,
         attributes: &[u8],
         expands: &[u8],
-    ) -> Result<()> {
+    ) -> Result<f64> {
         let marks = Unpacker::new(attributes).fields()?;
         let mut rules: Vec<(&str, Expand)> = Vec::new();
         for (key, rule) in Unpacker::new(expands).fields()? {
@@ -128,31 +118,33 @@ impl RawDoc {
         }
         let expand =
             |key: &str| rules.iter().find(|(name, _)| *name == key).map_or(Expand::After, |(_, rule)| *rule);
-        self.edit_text(address, index, &mut |text| {
+        self.edit_text(Handle::new(node, address), index, &mut |text| {
             let marks = marks.iter().map(|(key, value)| (*key, value.clone()));
             text.insert_with_utf16(index, inserted, marks, expand);
         })
     }
 
     #[wasm_bindgen(js_name = textSet)]
-    pub fn text_set(&mut self, address: &str, content: &str) -> Result<()> {
-        self.edit_text(address, 0, &mut |text| text.set(content))
+    pub fn text_set(&mut self, node: f64, address: &JsValue, content: &str) -> Result<f64> {
+        self.edit_text(Handle::new(node, address), 0, &mut |text| text.set(content))
     }
 
     /// Removes the mark if the value is undefined.
     #[wasm_bindgen(js_name = textMark)]
+    #[allow(clippy::too_many_arguments, reason = "separate arguments cross the boundary fastest")]
     pub fn text_mark(
         &mut self,
-        address: &str,
+        node: f64,
+        address: &JsValue,
         from: usize,
         to: usize,
         key: &str,
         value: &JsValue,
         expand: &str,
-    ) -> Result<()> {
+    ) -> Result<f64> {
         let value = if value.is_undefined() { None } else { Some(scalar_from_js(value)?) };
         let expand = parse_expand(expand)?;
-        self.edit_text(address, to, &mut |text| match &value {
+        self.edit_text(Handle::new(node, address), to, &mut |text| match &value {
             Some(value) => text.mark_utf16(from..to, key, value.clone(), expand),
             None => text.unmark_utf16(from..to, key, expand),
         })

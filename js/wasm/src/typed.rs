@@ -5,9 +5,9 @@ use crdt::doc::{ListMut, MapMut, Scalar, TreeMut};
 use crdt::tree::Position;
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Edit, Place, Target};
 use crate::doc::RawDoc;
-use crate::error::{Result, check_position};
+use crate::error::Result;
+use crate::handle::Handle;
 use crate::leaves::Leaf;
 use crate::pack::tag;
 use crate::unpack::{Unpacker, malformed};
@@ -162,42 +162,36 @@ fn create_nodes(tree: &mut TreeMut<'_>, rows: &[(usize, Typed<'_>)]) -> Result<(
     Ok(())
 }
 
-impl RawDoc {
-    /// The depth of a schema is checked when it is opened, but its container may have moved down since then.
-    fn edit_typed(&mut self, address: &str, target: Target, height: usize, edit: Edit<'_>) -> Result<()> {
-        let place = Place::for_edit(&self.read(), address, target)?;
-        place.check_room(height)?;
-        self.transact(&mut |tx| place.edit(tx, edit))
-    }
-}
-
+// The depth of a schema is checked when it is opened, but its container may have moved down since then. Each of these edits
+// therefore passes on the height of its value.
 #[wasm_bindgen]
 impl RawDoc {
-    /// Replaces the value at an address that ends with a key.
+    /// Replaces the value under a key.
     #[wasm_bindgen(js_name = putTyped)]
-    pub fn put_typed(&mut self, address: &str, value: &[u8]) -> Result<()> {
+    pub fn put_typed(&mut self, node: f64, address: &JsValue, key: &str, value: &[u8]) -> Result<f64> {
         let value = Typed::unpack(&mut Unpacker::new(value))?;
-        self.edit_typed(address, Target::Shown, value.height(), &mut |slot| {
-            slot.key().and_then(|(map, key)| value.replace(map, key))
-        })
+        self.edit_map(Handle::new(node, address), 1 + value.height(), &mut |map| value.replace(map, key))
     }
 
     /// Writes the data of a new tree node.
     #[wasm_bindgen(js_name = fillTyped)]
-    pub fn fill_typed(&mut self, address: &str, data: &[u8]) -> Result<()> {
+    pub fn fill_typed(&mut self, node: f64, address: &JsValue, data: &[u8]) -> Result<f64> {
         let data = Typed::unpack(&mut Unpacker::new(data))?;
-        self.edit_typed(address, Target::Map, data.height(), &mut |slot| {
-            slot.with_map(|map| data.fill_map(map))
-        })
+        self.edit_map(Handle::new(node, address), data.height(), &mut |map| data.fill_map(map))
     }
 
     #[wasm_bindgen(js_name = insertTyped)]
-    pub fn insert_typed(&mut self, address: &str, index: usize, elements: &[u8]) -> Result<()> {
-        check_position(index, self.list_length(address)?)?;
+    pub fn insert_typed(
+        &mut self,
+        node: f64,
+        address: &JsValue,
+        index: usize,
+        elements: &[u8],
+    ) -> Result<f64> {
         let elements = Unpacker::new(elements).each(Typed::unpack)?;
         let height = 1 + elements.iter().map(Typed::height).max().unwrap_or(0);
-        self.edit_typed(address, Target::List, height, &mut |slot| {
-            insert_elements(&mut slot.list()?, index, &elements)
+        self.edit_list(Handle::new(node, address), index, height, &mut |list| {
+            insert_elements(list, index, &elements)
         })
     }
 }

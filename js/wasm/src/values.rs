@@ -8,6 +8,7 @@ use crate::address::{Place, Slot, Target, other_type, unescape};
 use crate::changes::pack_conflicts;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, range_error, type_error};
+use crate::handle::Handle;
 use crate::pack::{Packer, to_js};
 use crate::unpack::{Unpacker, malformed};
 
@@ -158,15 +159,23 @@ impl RawDoc {
 
     /// Replaces the value under a key, which is given as a JSON pointer.
     #[wasm_bindgen(js_name = mapPutValue)]
-    pub fn map_put_value(&mut self, address: &str, key: &str, value: &[u8], rules: &[u8]) -> Result<()> {
+    pub fn map_put_value(
+        &mut self,
+        node: f64,
+        address: &JsValue,
+        key: &str,
+        value: &[u8],
+        rules: &[u8],
+    ) -> Result<f64> {
         let (value, shape) = unpack_with_shape(value, rules)?;
-        let map = Place::for_edit(&self.read(), address, Target::Map)?;
-        self.write(&map, &|map| map.put_value_with(key, &value, &shape))
+        self.edit_map(Handle::new(node, address), 1, &mut |map| {
+            map.put_value_with(key, &value, &shape).map_err(value_error)
+        })
     }
 
     #[wasm_bindgen(js_name = listPut)]
     pub fn list_put(&mut self, address: &str, index: usize, value: &[u8], rules: &[u8]) -> Result<()> {
-        check_index(index, self.list_length(address)?)?;
+        check_index(index, self.list_length_at(address)?)?;
         let (value, shape) = unpack_with_shape(value, rules)?;
         let (map, list) = Place::for_edit(&self.read(), address, Target::List)?.in_enclosing_map();
         self.write(&map, &|map| map.put_value_with(&format!("{list}/{index}"), &value, &shape))

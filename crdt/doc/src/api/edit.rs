@@ -21,6 +21,7 @@
 //! | `restored.rs` | how an undo restores a text or counter of a deleted record |
 //! | `revert.rs` | what an undo writes in a container that others may have edited too |
 //! | `unused.rs` | the shortcuts for keys that were never used |
+//! | `numbered.rs` | how the bindings of other languages open a container by the number of its node |
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
 //! | `chain.rs` | the `into_` methods, which consume a handle |
 
@@ -36,6 +37,7 @@ mod list;
 mod map;
 mod marks;
 mod moves;
+mod numbered;
 mod reset;
 mod restored;
 mod revert;

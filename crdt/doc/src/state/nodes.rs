@@ -27,6 +27,7 @@
 //! | `names.rs` | find or create the node for a key, and free vacant nodes |
 //! | `edit.rs`, `typing.rs` | change containers; change texts |
 //! | `search.rs`, `part.rs` | find what some events wrote; collect that for a delta |
+//! | `numbering.rs` | give out node numbers that outlast a transaction |
 //! | `join.rs` | write the fragment of a delta |
 //! | `encoding.rs`, `indexed.rs` | encode a table for a delta or snapshot; for a file in blocks |
 
@@ -43,6 +44,7 @@ mod links;
 mod names;
 mod node;
 mod node_ref;
+mod numbering;
 mod part;
 mod saved;
 mod search;
@@ -62,6 +64,7 @@ use crate::file_block::BlockReader;
 use crate::text::Text;
 use events::{EventIndex, LoadedNodes};
 use links::Links;
+use numbering::Epoch;
 use stored_texts::StoredTexts;
 use typing::OpenTexts;
 
@@ -72,6 +75,7 @@ pub(crate) use join::{Join, WrittenNodes};
 pub(crate) use links::{Location, Slot};
 pub(crate) use node::NodeIdx;
 pub(crate) use node_ref::{Bounds, NodeRef};
+pub use numbering::{NodeNumber, ShownNode};
 pub(crate) use part::Part;
 pub(crate) use table::Table;
 pub(crate) use texts::Texts;
@@ -93,6 +97,7 @@ pub(crate) struct Nodes {
     links: Option<Box<Links>>,
     /// The nodes that were created or emptied since the last [sweep](Self::sweep).
     maybe_vacant: Vec<NodeIdx>,
+    epoch: Epoch,
 }
 
 impl Default for Nodes {
@@ -113,6 +118,7 @@ impl Nodes {
             open_texts: OpenTexts::default(),
             links: None,
             maybe_vacant: Vec::new(),
+            epoch: Epoch::default(),
         }
     }
 

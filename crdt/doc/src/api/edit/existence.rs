@@ -143,12 +143,29 @@ impl Place<'_> {
 
     /// Like [`replace_key`](Self::replace_key), for an [unused](Self::is_unused) key. Returns its new name.
     pub(crate) fn replace_unused_key(&mut self, key: &str) -> Name {
-        let first = Generation::FIRST;
-        let generation = first.replaced(self.stamp.with_room(), self.state().author()).restoring(first);
+        let generation = self.first_replacement();
         self.assert_room_for_children();
         self.at_key(Key::generation_of(key)).set_generation(generation);
         self.keep_whole_on_undo(key);
         Name::in_generation(key, generation)
+    }
+
+    /// Like [`replace_key`](Self::replace_key) and then [`create_key`](Self::create_key) with a map, for an unused key.
+    pub(crate) fn create_map_under_unused_key(&mut self, key: &str) -> Place<'_> {
+        let generation = self.first_replacement();
+        self.assert_room_for_children();
+        let parent = self.node;
+        let name = Name::in_generation(key, generation);
+        let [register, map, placeholder] = self.nodes_mut().nodes_of_new_map(parent, key, name);
+        self.at_node(register).set_generation(generation);
+        self.keep_whole_on_undo(key);
+        self.at_node(placeholder).set_marker();
+        self.at_node(map)
+    }
+
+    fn first_replacement(&self) -> Generation {
+        let first = Generation::FIRST;
+        first.replaced(self.stamp.with_room(), self.state().author()).restoring(first)
     }
 
     /// Empties the key whose generation register is at this place, for the value that it had in `generation`.

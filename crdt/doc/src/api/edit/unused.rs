@@ -11,6 +11,10 @@ impl MapMut<'_> {
     /// Like `begin_replacement` followed by [`create_map`](Self::create_map). All keys of the result are unused.
     #[doc(hidden)]
     pub fn replace_with_map(&mut self, key: &str) -> MapMut<'_> {
+        // With moves, a record from elsewhere may have a claim on the new generation.
+        if !self.0.nodes().has_moves() && self.0.is_unused(key) {
+            return MapMut(self.0.create_map_under_unused_key(key));
+        }
         self.begin_replacement(key);
         self.create_map(key)
     }
@@ -31,14 +35,18 @@ impl MapMut<'_> {
     #[doc(hidden)]
     pub fn count_unused(&mut self, key: &str, numbers: impl Iterator<Item = i64>) {
         let mut counter = self.unused(key, ContainerType::Counter);
-        numbers.filter(|n| *n != 0).for_each(|n| counter.add(n));
+        for n in numbers.filter(|n| *n != 0) {
+            counter.add(n);
+        }
     }
 
     /// Adds these members to a set under an unused key.
     #[doc(hidden)]
     pub fn insert_unused(&mut self, key: &str, members: &[Scalar]) {
         let mut set = self.unused(key, ContainerType::Set);
-        members.iter().for_each(|member| set.member(member.clone(), true));
+        for member in members {
+            set.member(member.clone(), true);
+        }
     }
 
     fn unused(&mut self, key: &str, ty: ContainerType) -> Place<'_> {

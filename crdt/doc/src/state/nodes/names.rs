@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use super::Nodes;
 use super::children::Position;
-use super::node::{Content, Node, NodeIdx};
+use super::node::{Branch, Content, Node, NodeIdx};
 use super::node_ref::{Bounds, NodeRef};
 use super::view::Stored;
 use crate::state::path::{ContainerType, Key, Name, Path, Types};
@@ -94,6 +94,33 @@ impl Nodes {
     #[inline]
     pub(super) fn start_of_name(&self, parent: NodeIdx, name: &Name) -> Position {
         self.table.gap_before_name(&self.table.branch(parent).children, name)
+    }
+
+    /// The nodes for a new map under an unused key, whose later generation has this name: the generation register, the map
+    /// and its placeholder. They are neighbours, so one search finds the place of all three.
+    pub(crate) fn nodes_of_new_map(&mut self, parent: NodeIdx, key: &str, name: Name) -> [NodeIdx; 3] {
+        let register = Key::generation_of(key);
+        let map = Key::new(name.clone(), ContainerType::Map);
+        let placeholder = Key::new(name, ContainerType::EmptyMap);
+
+        let Branch { children, has_stored_texts, .. } = self.table.branch(parent);
+        let mut gap = self.table.gap_before_generations(children, key);
+        let is_reached =
+            children.before(gap).is_some_and(|(_, node)| self.table.node(node).reaches(&register.name));
+        let has_nodes = children.at(gap).is_some_and(|node| self.key(node).name.cmp_to_renewed(key).is_eq());
+        if *has_stored_texts || is_reached || has_nodes {
+            return [register, map, placeholder].map(|key| self.child(parent, key));
+        }
+
+        let of_map = Types::of(map.ty).with(placeholder.ty);
+        let mut insert = |namesakes: Types, key: Key| {
+            let content = Content::vacant(key.ty);
+            let node = self.table.add(Node { key, parent, namesakes, content });
+            gap = self.table.branch_mut(parent).children.insert(gap, node);
+            self.maybe_vacant.push(node);
+            node
+        };
+        [insert(Types::of(register.ty), register), insert(of_map, map), insert(of_map, placeholder)]
     }
 
     /// Resolves the name of a key, and returns the node of that key. `start` is the gap before the name.
@@ -242,6 +269,9 @@ impl Nodes {
         let others = self.namesakes(node).without(key.ty);
         self.table.remove(node);
         self.open_texts.note_freed(node);
+        if key.ty.holds_texts() {
+            self.epoch.end();
+        }
         if !others.is_empty() {
             let start = self.start_of_name(parent, &key.name);
             let named: SmallVec<[NodeIdx; 4]> = self.named(parent, start, &key.name).collect();

@@ -14,7 +14,7 @@ use super::node_ref::{Bounds, NodeRef};
 use super::stored_texts::{Position, StoredTexts};
 use crate::state::container::Container;
 use crate::state::list::List;
-use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::state::path::{ContainerType, Key, Name, Path, Types};
 use crate::text::Text;
 
 #[derive(Clone, Copy, Debug)]
@@ -166,6 +166,12 @@ impl<'a> View<'a> {
     #[inline]
     pub(crate) fn node(&self) -> Option<NodeRef<'a>> {
         self.node
+    }
+
+    /// Whether its parent may show another container under the same name.
+    #[inline]
+    pub(crate) fn may_have_namesakes(&self) -> bool {
+        self.linked.is_some() || self.node.is_none_or(|node| node.node.namesakes != Types::of(self.ty))
     }
 
     /// Whether a value or a text is here or below, visible or not.

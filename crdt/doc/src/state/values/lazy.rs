@@ -2,12 +2,15 @@
 
 use std::collections::VecDeque;
 
+use crdt_core::set::AwSet;
+
 use super::showing_among;
 use crate::state::State;
+use crate::state::container::Container;
 use crate::state::nodes::{NodeRef, View};
 use crate::state::path::{ContainerType, Name, Path};
 use crate::state::pointers::Found;
-use crate::value::Value;
+use crate::value::{Scalar, Value};
 
 /// A value that may not have been read yet. It can then turn out not to exist.
 #[derive(Debug)]
@@ -17,6 +20,17 @@ pub struct LazyValue<'a>(Source<'a>);
 enum Source<'a> {
     Container(&'a View<'a>),
     Read(Value),
+}
+
+/// The commonest values, which can be read without a copy.
+#[derive(Debug)]
+pub enum BorrowedValue<'a> {
+    /// A plain value.
+    Scalar(&'a Scalar),
+    /// A text.
+    Text(&'a str),
+    /// A set that has members.
+    Set(&'a AwSet<Scalar>),
 }
 
 /// Takes an entry, and returns whether its value exists. If not, it may get another value for that key.
@@ -34,6 +48,19 @@ impl LazyValue<'_> {
         match self.0 {
             Source::Container(view) => view.value(),
             Source::Read(value) => Some(value),
+        }
+    }
+
+    /// The value, if it exists and needs no copy.
+    pub fn borrowed(&self) -> Option<BorrowedValue<'_>> {
+        let Source::Container(view) = &self.0 else { return None };
+        if view.ty() == ContainerType::Text {
+            return view.text()?.as_str().filter(|text| !text.is_empty()).map(BorrowedValue::Text);
+        }
+        match view.container()? {
+            Container::Register(register) => register.get().map(BorrowedValue::Scalar),
+            Container::Set(set) if !set.is_empty() => Some(BorrowedValue::Set(set)),
+            _ => None,
         }
     }
 
@@ -63,36 +90,35 @@ impl LazyValue<'_> {
 impl View<'_> {
     /// Visits what [`entries`](Self::entries) would return. Returns whether there was any.
     fn visit_entries(&self, visit: Visit<'_>) -> bool {
-        // Of the values with one key, the first that exists is shown.
-        let mut last: Option<Name> = None;
-        let mut offer = |name: &Name, source: Source<'_>| {
-            let Some(key) = name.as_str() else { return false };
-            let is_taken = last.as_ref().and_then(Name::as_str) == Some(key);
-            let is_shown = !is_taken && visit(key, LazyValue(source));
-            if is_shown {
-                last = Some(name.clone());
-            }
-            is_shown
-        };
         if self.node().is_some_and(NodeRef::has_generations) {
-            self.offer_current(&mut offer);
-        } else {
-            self.for_each_child(&mut |key, child| {
-                if matches!(key.name, Name::Str(_)) {
-                    offer(&key.name, Source::Container(child));
-                }
-            });
+            return self.visit_current_entries(visit);
         }
-        last.is_some()
+        let mut any = false;
+        // Of the values with one key, the first that exists is shown.
+        let mut taken = None;
+        self.for_each_child(&mut |key, child| {
+            let Name::Str(name) = &key.name else { return };
+            if taken.as_ref() == Some(name) || !visit(name, LazyValue(Source::Container(child))) {
+                return;
+            }
+            any = true;
+            if child.may_have_namesakes() {
+                taken = Some(name.clone());
+            }
+        });
+        any
     }
 
     /// For a map in which keys were deleted or replaced. The keys in their first generation are stored before all others,
     /// so they wait for their turn among those.
-    fn offer_current(&self, offer: &mut dyn FnMut(&Name, Source<'_>) -> bool) {
+    fn visit_current_entries(&self, visit: Visit<'_>) -> bool {
+        let mut entries = Entries { visit, last: None };
         let mut waiting: VecDeque<(Name, Value)> = VecDeque::new();
         let mut may_show = showing_among(self.node());
         self.for_each_candidate(|key, child| {
-            if key.name.as_str().is_none() || !may_show(key, child) {
+            // Each record is followed by its placeholder, which this skips early.
+            let is_hidden = key.ty == ContainerType::EmptyMap && entries.last.as_ref() == Some(&key.name);
+            if is_hidden || matches!(key.name, Name::Item(_)) || !may_show(key, child) {
                 return false;
             }
             if matches!(key.name, Name::Str(_)) {
@@ -102,14 +128,34 @@ impl View<'_> {
             }
             while waiting.front().is_some_and(|(name, _)| name.as_str() <= key.name.as_str()) {
                 if let Some((name, value)) = waiting.pop_front() {
-                    offer(&name, Source::Read(value));
+                    entries.offer(&name, Source::Read(value));
                 }
             }
-            offer(&key.name, Source::Container(child))
+            entries.offer(&key.name, Source::Container(child))
         });
         for (name, value) in waiting {
-            offer(&name, Source::Read(value));
+            entries.offer(&name, Source::Read(value));
         }
+        entries.last.is_some()
+    }
+}
+
+/// Passes on the first value that exists under each key, in whichever generation.
+struct Entries<'v> {
+    visit: Visit<'v>,
+    last: Option<Name>,
+}
+
+impl Entries<'_> {
+    /// Returns whether the value is shown.
+    fn offer(&mut self, name: &Name, source: Source<'_>) -> bool {
+        let Some(key) = name.as_str() else { return false };
+        let is_taken = self.last.as_ref().and_then(Name::as_str) == Some(key);
+        let is_shown = !is_taken && (self.visit)(key, LazyValue(source));
+        if is_shown {
+            self.last = Some(name.clone());
+        }
+        is_shown
     }
 }
 

@@ -44,7 +44,7 @@ impl Nodes {
     }
 
     fn edit_moves(&mut self, cx: &mut Cx, edit: &mut dyn FnMut(&mut Moves, &mut Cx)) {
-        self.links.get_or_insert_default();
+        self.links_mut();
         let node = self.child(NodeIdx::ROOT, Key::moves());
         self.edit(node, cx, |container, cx| {
             if let Container::Moves(moves) = container {
@@ -87,6 +87,10 @@ impl Nodes {
 /// What has changed.
 impl Nodes {
     fn links_mut(&mut self) -> &mut Links {
+        if self.links.is_none() {
+            // From now on, a handle whose record was replaced may find that record elsewhere.
+            self.epoch.end();
+        }
         self.links.get_or_insert_default()
     }
 
