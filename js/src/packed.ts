@@ -33,6 +33,8 @@ export const Tag = {
   Tree: 13,
   /** It only comes out: a count, and the parts that a schema expects. Each field follows its number, and each entry its key. */
   LaidOut: 14,
+  /** It only comes out: an integer in four bytes, for which an engine allocates nothing. */
+  SmallInteger: 15,
 } as const
 
 /** Up to this length, a loop copies ASCII faster than a call of the encoder. */
@@ -192,7 +194,10 @@ export class Unpacker {
   }
 
   value(depth = 0): unknown {
-    const tag = this.length()
+    return this.#after(this.length(), depth)
+  }
+
+  #after(tag: number, depth: number): unknown {
     switch (tag) {
       case Tag.Null:
         return null
@@ -201,6 +206,8 @@ export class Unpacker {
         return tag === Tag.True
       case Tag.Number:
         return this.#view.getFloat64(this.#take(8), true)
+      case Tag.SmallInteger:
+        return this.#view.getInt32(this.#take(4), true)
       case Tag.Bigint:
         return this.#view.getBigInt64(this.#take(8), true)
       case Tag.String:
@@ -210,8 +217,9 @@ export class Unpacker {
         return new Uint8Array(this.#view.buffer, this.#take(length + 4 - (length % 4)), length).slice()
       }
       case Tag.Array: {
-        const elements = []
-        for (let count = this.length(); count > 0; count--) elements.push(this.value(depth))
+        // The first `push` would make room for 17 elements, and most arrays are shorter.
+        const elements = new Array<unknown>(this.length())
+        for (let index = 0; index < elements.length; index++) elements[index] = this.value(depth)
         return elements
       }
       case Tag.Object:
@@ -227,9 +235,9 @@ export class Unpacker {
   }
 
   typed<Content>(reader: TypedReader<Content>): Content {
-    if (!this.isLaidOut || reader.unpack === undefined) return reader.read(this.value())
-    this.#take(4)
-    return reader.unpack(this)
+    const tag = this.length()
+    if (tag === Tag.LaidOut && reader.unpack !== undefined) return reader.unpack(this)
+    return reader.read(this.#after(tag, 0))
   }
 
   #object(depth: number): object {

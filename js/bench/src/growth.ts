@@ -12,7 +12,11 @@ import { syntheticWorkloads, traceWorkloads, type Workload } from './workloads.j
 
 /** A large run must finish, however long it takes. */
 class UnlimitedStopwatch extends Stopwatch {
-  override mapWithin<Input, Output>(_: number, inputs: readonly Input[], work: (input: Input) => Output): Output[] {
+  override mapWithin<Input, Output>(
+    _: number,
+    inputs: readonly Input[],
+    work: (input: Input) => Output,
+  ): Output[] {
     return inputs.map(work)
   }
 }
@@ -27,7 +31,10 @@ function workloadsAt(scale: number, trace: string | undefined): Workload[] {
   // Each repetition types the paper again, before the copies that are there.
   const repeated = () => {
     const { splices, endContent } = readTrace(resolve(process.env.INIT_CWD ?? '.', trace))
-    return { splices: Array.from({ length: scale }, () => splices).flat(), endContent: endContent.repeat(scale) }
+    return {
+      splices: Array.from({ length: scale }, () => splices).flat(),
+      endContent: endContent.repeat(scale),
+    }
   }
   return [...workloads, ...traceWorkloads(repeated)]
 }

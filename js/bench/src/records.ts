@@ -6,6 +6,8 @@ import { fileURLToPath } from 'node:url'
 import type { Figures } from './records/run.js'
 import { comparison, header, row } from './table.js'
 
+const ROUNDS = 3
+
 export const RECORD_ROWS: [keyof Figures, string][] = [
   ['create', 'Create them, ms'],
   ['read', 'Read them all, ms'],
@@ -24,8 +26,11 @@ export function measureRecords(library: string, count: number): Figures {
 }
 
 export function printRecords(names: readonly string[]): void {
-  const all = names.map((name) => measureRecords(name, 10_000))
+  // The speed of a machine drifts, so the libraries take turns, and the best figure of each counts.
+  const rounds = Array.from({ length: ROUNDS }, () => names.map((name) => measureRecords(name, 10_000)))
   console.log(header(['10,000 typed records', ...names, 'Ratio']))
-  for (const [key, title] of RECORD_ROWS)
-    console.log(row([title, ...comparison(all.map((figures) => ({ ms: figures[key], isStopped: false })))]))
+  for (const [key, title] of RECORD_ROWS) {
+    const best = names.map((_, library) => Math.min(...rounds.map((round) => round[library]?.[key] ?? NaN)))
+    console.log(row([title, ...comparison(best.map((ms) => ({ ms, isStopped: false })))]))
+  }
 }

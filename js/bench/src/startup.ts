@@ -82,7 +82,11 @@ async function serve({ script, module }: App): Promise<Server> {
       response.writeHead(404).end()
       return
     }
-    response.writeHead(200, { 'content-type': file.type, 'content-encoding': 'br', 'cache-control': 'max-age=31536000, immutable' })
+    response.writeHead(200, {
+      'content-type': file.type,
+      'content-encoding': 'br',
+      'cache-control': 'max-age=31536000, immutable',
+    })
     response.end(file.body)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')

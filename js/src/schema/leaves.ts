@@ -149,16 +149,15 @@ function collection<Entry extends Scalar | Date, Typed>(
 ): CollectionSchema<Entry, Typed> {
   checkSchema(entry, 'the entry', 'the schema of a plain value', ['plain'])
   const { behaviour } = entry
+  const accepts = (value: unknown): boolean => behaviour.accepts(value)
+  const read = (value: unknown): Entry => behaviour.read(value)
   return new Schema<Entry[], readonly Entry[], Typed, 'keyed'>('keyed', {
     depth: 0,
     accepts: Array.isArray,
     read: (stored) => {
-      const entries: Entry[] = []
-      if (!Array.isArray(stored)) return entries
-      for (const value of stored) {
-        if (behaviour.accepts(value)) entries.push(behaviour.read(value))
-      }
-      return entries
+      if (!Array.isArray(stored)) return []
+      const fitting = stored.every(accepts) ? stored : stored.filter(accepts)
+      return fitting.map(read)
     },
     check: (input, name) => checkElements(behaviour, input, name),
     open,

@@ -29,10 +29,8 @@ impl<'a> Layout<'a> {
     }
 
     /// Packs a value, and returns whether it exists. One that has another type is packed as it is stored.
+    #[inline(always)]
     fn pack(&self, value: LazyValue<'_>, out: &mut Packer) -> bool {
-        if matches!(self, Layout::Object(_) | Layout::Record(_)) && value.has_entries() {
-            return self.pack_map(value, out);
-        }
         if matches!(self, Layout::Other)
             && let Some(borrowed) = value.borrowed()
         {
@@ -43,10 +41,19 @@ impl<'a> Layout<'a> {
             }
             return true;
         }
+        self.pack_other(value, out)
+    }
+
+    fn pack_other(&self, value: LazyValue<'_>, out: &mut Packer) -> bool {
+        if matches!(self, Layout::Object(_) | Layout::Record(_)) && value.has_entries() {
+            return self.pack_map(value, out);
+        }
         match (self, value.into_value()) {
             (_, None) => return false,
             (Layout::List(layout), Some(Value::List(elements))) => {
-                out.counted(tag::LAID_OUT, elements, |element, out| _ = layout.pack(element.into(), out));
+                out.counted(tag::LAID_OUT, elements, |element, out| {
+                    _ = layout.pack_other(element.into(), out)
+                });
             }
             (_, Some(value)) => value.pack(out),
         }
@@ -76,10 +83,7 @@ impl<'a> Layout<'a> {
     fn pack_key(&self, key: &str, out: &mut Packer) -> Option<&Layout<'a>> {
         match self {
             Layout::Object(fields) => {
-                // Most names differ in their first byte, and comparing that needs no call.
-                let initial = key.as_bytes().first();
-                let number =
-                    fields.iter().position(|(name, _)| name.as_bytes().first() == initial && *name == key)?;
+                let number = fields.iter().position(|(name, _)| is_same(name, key))?;
                 out.length(number);
                 Some(&fields[number].1)
             }
@@ -90,6 +94,18 @@ impl<'a> Layout<'a> {
             Layout::List(_) | Layout::Other => None,
         }
     }
+}
+
+/// For names as short as those of fields, this is faster than the call that `==` makes.
+#[inline(always)]
+fn is_same(a: &str, b: &str) -> bool {
+    let (mut a, mut b) = (a.as_bytes(), b.as_bytes());
+    while let ([x, after_x @ ..], [y, after_y @ ..]) = (a, b)
+        && x == y
+    {
+        (a, b) = (after_x, after_y);
+    }
+    a.is_empty() && b.is_empty()
 }
 
 #[wasm_bindgen]
@@ -110,7 +126,7 @@ impl RawDoc {
             let found = expected.find(doc, pointer)?;
             Some(found.read_lazily(&mut |value| {
                 out.truncate(start);
-                layout.pack(value, &mut out)
+                layout.pack_other(value, &mut out)
             }))
         })?;
         if exists != Some(true) {

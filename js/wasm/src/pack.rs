@@ -30,6 +30,7 @@ pub(crate) mod tag {
     pub(crate) const MAP: u8 = 12;
     pub(crate) const TREE: u8 = 13;
     pub(crate) const LAID_OUT: u8 = 14;
+    pub(crate) const SMALL_INTEGER: u8 = 15;
 }
 
 /// Something that JavaScript gets as plain data.
@@ -47,6 +48,8 @@ pub(crate) type Field<'a> = (&'a str, &'a dyn Pack);
 pub(crate) struct Packer {
     /// Appending a word is a plain store, while appending four bytes calls the engine to copy them.
     words: Vec<u32>,
+    /// How many of the words are in use. `Vec::push` would be a call in a module that is optimized for size.
+    used: usize,
     strings: String,
 }
 
@@ -55,21 +58,21 @@ impl Packer {
     pub(crate) fn build(write: impl FnOnce(&mut Packer)) -> JsValue {
         let mut out = Packer::default();
         write(&mut out);
-        unpack(&out.words, &out.strings)
+        unpack(&out.words[..out.used], &out.strings)
     }
 
     /// What the `TypedReader` of a schema makes of the packed value.
     pub(crate) fn finish_with(&self, reader: &JsValue) -> JsValue {
-        unpack_with(&self.words, &self.strings, reader)
+        unpack_with(&self.words[..self.used], &self.strings, reader)
     }
 
     pub(crate) fn position(&self) -> (usize, usize) {
-        (self.words.len(), self.strings.len())
+        (self.used, self.strings.len())
     }
 
     /// Takes back what was packed after a position.
     pub(crate) fn truncate(&mut self, (words, strings): (usize, usize)) {
-        self.words.truncate(words);
+        self.used = words;
         self.strings.truncate(strings);
     }
 
@@ -112,15 +115,16 @@ impl Packer {
     pub(crate) fn begin_counted(&mut self, tag: u8) -> usize {
         self.tag(tag);
         self.length(0);
-        self.words.len() - 1
+        self.used - 1
     }
 
     pub(crate) fn set_count(&mut self, start: usize, count: u32) {
         self.words[start] = count;
     }
 
+    #[inline(always)]
     pub(crate) fn length(&mut self, length: usize) {
-        self.words.push(length as u32);
+        self.word(length as u32);
     }
 
     pub(crate) fn string(&mut self, string: &str) {
@@ -128,14 +132,30 @@ impl Packer {
         self.strings.push_str(string);
     }
 
+    #[inline(always)]
+    fn word(&mut self, word: u32) {
+        match self.words.get_mut(self.used) {
+            Some(next) => *next = word,
+            None => self.grow(word),
+        }
+        self.used += 1;
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn grow(&mut self, next_word: u32) {
+        self.words.resize(2 * self.used + 16, next_word);
+    }
+
+    #[inline(always)]
     fn tag(&mut self, tag: u8) {
-        self.words.push(tag.into());
+        self.word(tag.into());
     }
 
     fn wide(&mut self, tag: u8, bits: u64) {
         self.tag(tag);
-        self.words.push(bits as u32);
-        self.words.push((bits >> 32) as u32);
+        self.word(bits as u32);
+        self.word((bits >> 32) as u32);
     }
 }
 
@@ -190,7 +210,10 @@ impl Pack for usize {
 /// A number, or a bigint if a number would not be exact.
 impl Pack for i64 {
     fn pack(&self, out: &mut Packer) {
-        if (-MAX_SAFE_INTEGER..=MAX_SAFE_INTEGER).contains(self) {
+        if let Ok(small) = i32::try_from(*self) {
+            out.tag(tag::SMALL_INTEGER);
+            out.word(small.cast_unsigned());
+        } else if (-MAX_SAFE_INTEGER..=MAX_SAFE_INTEGER).contains(self) {
             (*self as f64).pack(out);
         } else {
             out.wide(tag::BIGINT, self.cast_unsigned());
@@ -218,9 +241,10 @@ impl Pack for [u8] {
         let (whole, rest) = self.as_chunks();
         let mut last = [0; 4];
         last[..rest.len()].copy_from_slice(rest);
-        out.words.reserve(whole.len() + 1);
-        out.words.extend(whole.iter().map(|word| u32::from_le_bytes(*word)));
-        out.words.push(u32::from_le_bytes(last));
+        for word in whole {
+            out.word(u32::from_le_bytes(*word));
+        }
+        out.word(u32::from_le_bytes(last));
     }
 }
 

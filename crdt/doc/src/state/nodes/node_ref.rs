@@ -116,6 +116,12 @@ impl<'a> NodeRef<'a> {
         self.node.has_dots()
     }
 
+    /// The container of a leaf, which may be empty.
+    #[inline]
+    pub(crate) fn leaf_container(self) -> Option<&'a Container> {
+        if let Content::Leaf(container) = &self.node.content { Some(container) } else { None }
+    }
+
     /// The container, if it [has dots](Self::has_dots). That of a map, list or tree does not include its children.
     #[inline]
     pub(crate) fn container(self) -> Option<&'a Container> {

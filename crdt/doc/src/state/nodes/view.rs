@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 
 use super::Nodes;
 use super::guests::{ShownChildren, shows_stored};
-use super::node::NodeIdx;
+use super::node::{Content, NodeIdx};
 use super::node_ref::{Bounds, NodeRef};
 use super::stored_texts::{Position, StoredTexts};
 use crate::state::container::Container;
@@ -306,6 +306,20 @@ impl<'a> View<'a> {
             (Some(node), None) => node.for_each_node(&mut |child| f(&child.node.key, &self.of_child(child))),
             (_, Some(stored)) => self.for_each_child_with(stored, f),
             (None, None) => {}
+        }
+    }
+
+    /// Like [`for_each_child`](Self::for_each_child). It takes more code, and saves two indirect calls for each field of a record.
+    #[inline(always)]
+    pub(crate) fn for_each_child_inline(&self, mut f: impl FnMut(&Key, &View<'_>)) {
+        let is_simple = self.stored.is_none() && !self.has_links();
+        let Some(node) = self.node.filter(|_| is_simple) else { return self.for_each_child(&mut f) };
+        for child in node.child_nodes() {
+            let child = node.table.get(child);
+            match &child.node.content {
+                Content::Closed(closed) => self.of_child(closed.decoded_once().root()).for_each_child(&mut f),
+                _ => f(&child.node.key, &self.of_child(child)),
+            }
         }
     }
 

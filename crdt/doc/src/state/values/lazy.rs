@@ -57,7 +57,7 @@ impl LazyValue<'_> {
         if view.ty() == ContainerType::Text {
             return view.text()?.as_str().filter(|text| !text.is_empty()).map(BorrowedValue::Text);
         }
-        match view.container()? {
+        match view.node()?.leaf_container()? {
             Container::Register(register) => register.get().map(BorrowedValue::Scalar),
             Container::Set(set) if !set.is_empty() => Some(BorrowedValue::Set(set)),
             _ => None,
@@ -96,16 +96,19 @@ impl View<'_> {
         let mut any = false;
         // Of the values with one key, the first that exists is shown.
         let mut taken = None;
-        self.for_each_child(&mut |key, child| {
-            let Name::Str(name) = &key.name else { return };
-            if taken.as_ref() == Some(name) || !visit(name, LazyValue(Source::Container(child))) {
-                return;
-            }
-            any = true;
-            if child.may_have_namesakes() {
-                taken = Some(name.clone());
-            }
-        });
+        self.for_each_child_inline(
+            #[inline(always)]
+            |key, child| {
+                let Name::Str(name) = &key.name else { return };
+                if taken.as_ref() == Some(name) || !visit(name, LazyValue(Source::Container(child))) {
+                    return;
+                }
+                any = true;
+                if child.may_have_namesakes() {
+                    taken = Some(name.clone());
+                }
+            },
+        );
         any
     }
 
