@@ -51,15 +51,23 @@ export function mergedLength(baseLength: number, branches: readonly (readonly Sp
   const deleted = new Set<number>()
   let inserted = 0
   for (const splices of branches) {
-    // For each character of the branch, its index in the base.
-    const origins = Array.from({ length: baseLength }, (_, index) => index)
+    // For each character of the branch, its index in the base. A gap at the latest edit keeps a long trace fast.
+    const typed = splices.reduce((sum, [, , text]) => sum + text.length, 0)
+    const origins = Int32Array.from({ length: baseLength + typed }, (_, index) => index)
+    let gapStart = baseLength
+    let gapLength = typed
     for (const [index, length, text] of splices) {
-      inserted += text.length
-      for (const origin of origins.splice(index, length, ...new Array<number>(text.length).fill(INSERTED))) {
+      if (index < gapStart) origins.copyWithin(index + gapLength, index, gapStart)
+      else origins.copyWithin(gapStart, gapStart + gapLength, index + gapLength)
+      for (const origin of origins.subarray(index + gapLength, index + gapLength + length)) {
         if (origin === INSERTED) inserted--
         else deleted.add(origin)
       }
+      origins.fill(INSERTED, index, index + text.length)
+      gapStart = index + text.length
+      gapLength += length - text.length
     }
+    inserted += typed
   }
   return baseLength - deleted.size + inserted
 }
