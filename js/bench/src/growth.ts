@@ -5,10 +5,13 @@ import { setImmediate } from 'node:timers/promises'
 
 import { readTrace } from './inputs.js'
 import { library } from './libraries/crdt.js'
-import { measureRecords, RECORD_ROWS } from './records.js'
-import { repeat, Stopwatch } from './stopwatch.js'
+import { measureRecords, RECORD_LIBRARIES, RECORD_ROWS } from './records.js'
+import { cpuTime, Stopwatch } from './stopwatch.js'
 import { format, header, row } from './table.js'
 import { syntheticWorkloads, traceWorkloads, type Workload } from './workloads.js'
+
+const MAX_ROUNDS = 9
+const BUDGET_MS = 10_000
 
 /** A large run must finish, however long it takes. */
 class UnlimitedStopwatch extends Stopwatch {
@@ -39,30 +42,34 @@ function workloadsAt(scale: number, trace: string | undefined): Workload[] {
   return [...workloads, ...traceWorkloads(repeated)]
 }
 
-async function measureAt(scale: number): Promise<Map<string, number>> {
-  const records = measureRecords('crdt', 10_000 * scale)
-  const figures = new Map(RECORD_ROWS.map(([key, title]) => [`Records: ${title}`, records[key]]))
-  for (const workload of workloadsAt(scale, process.argv[2])) {
-    // Finalizers free the documents in WebAssembly, and need a turn of the event loop.
-    await setImmediate()
-    const run = workload.prepare()
-    const watch = new UnlimitedStopwatch()
-    repeat(9, 3000, () => {
-      run(library, watch)
-    })
-    for (const phase of ['run', 'load'] as const) {
-      const timing = watch.result(phase)
-      const title = phase === 'run' ? workload.title : 'Load and read'
-      if (timing !== undefined) figures.set(`${workload.id} ${title}, ms`, timing.ms)
-    }
-  }
-  return figures
+function print(title: string, usual: number, large: number): void {
+  console.log(row([title, format(usual), format(large), format(large / usual)]))
 }
 
-const usual = await measureAt(1)
-const large = await measureAt(10)
+/** The speed of a machine drifts, so the two sizes take turns, equally often. */
+async function compare(usual: Workload, large: Workload): Promise<void> {
+  const sizes = [usual, large].map((workload) => ({ run: workload.prepare(), watch: new UnlimitedStopwatch() }))
+  const deadline = cpuTime() + BUDGET_MS
+  for (let round = 0; round < MAX_ROUNDS && cpuTime() < deadline; round++) {
+    // Finalizers free the documents in WebAssembly, and need a turn of the event loop.
+    await setImmediate()
+    for (const { run, watch } of sizes) run(library, watch)
+  }
+  for (const [phase, title] of [['run', usual.title], ['load', 'Load and read']] as const) {
+    const [short, long] = sizes.map(({ watch }) => watch.result(phase))
+    if (short !== undefined && long !== undefined) print(`${usual.id} ${title}, ms`, short.ms, long.ms)
+  }
+}
+
 console.log(header(['', 'Usual size', 'Ten times that', 'Ratio']))
-for (const [title, small] of usual) {
-  const big = large.get(title) ?? NaN
-  console.log(row([title, format(small), format(big), format(big / small)]))
+// The records of Yjs show how much of the growth comes from the engine and from React.
+for (const name of RECORD_LIBRARIES) {
+  const usual = measureRecords(name, 10_000)
+  const large = measureRecords(name, 100_000)
+  for (const [key, title] of RECORD_ROWS) print(`Records in ${name}: ${title}`, usual[key], large[key])
+}
+const largeWorkloads = workloadsAt(10, process.argv[2])
+for (const usual of workloadsAt(1, process.argv[2])) {
+  const large = largeWorkloads.shift()
+  if (large !== undefined) await compare(usual, large)
 }
