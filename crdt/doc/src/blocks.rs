@@ -16,6 +16,7 @@
 //! | `sections`, `outline` | keep the result up to date for an editor, one part at a time |
 //! | `inline`, `inline_node` | the content of a block, and the nodes in it |
 //! | `edit`, `json` | convert an editor's edit, and a whole document |
+//! | `erasure` | decides which marks on deleted characters must stay |
 //! | `write` | edits the text so that it reads as a given tree |
 
 mod anchors;
@@ -23,6 +24,7 @@ mod containers;
 mod deleted;
 mod description;
 mod edit;
+mod erasure;
 mod error;
 mod first_form;
 mod format;
@@ -56,6 +58,7 @@ use crate::pointer::keys_of;
 use crate::read::spans::TextSpan;
 use crate::value::Value;
 use edit::Edit;
+pub(crate) use erasure::spare_structure;
 use view::View;
 
 pub use error::BlocksError;

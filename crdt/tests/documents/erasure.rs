@@ -121,3 +121,74 @@ proptest! {
         }
     }
 }
+
+fn reveals(doc: &Doc, secret: &str) -> bool {
+    let download = doc.delta_since(&VersionVector::new()).body;
+    download.windows(secret.len()).any(|window| window == secret.as_bytes())
+}
+
+fn link_at(doc: &Doc, position: usize) -> Option<crdt::doc::Scalar> {
+    let span = doc.spans("t").unwrap().find(|span| span.range().contains(&position)).unwrap();
+    span.attributes().get("link").cloned()
+}
+
+fn with_three_links() -> Doc {
+    let mut doc = Doc::new(id(1));
+    doc.transact(0, |tx| {
+        let mut text = tx.text("t");
+        text.insert(0, "aabbcc");
+        for (start, link) in [(0, "first"), (2, "second"), (4, "third")] {
+            text.mark(start..start + 2, "link", link, Expand::None);
+        }
+    });
+    doc
+}
+
+#[test]
+fn a_mark_is_erased_once_all_its_text_was_deleted_within_the_version() {
+    let mut doc = with_three_links();
+    doc.transact(0, |tx| tx.text("t").delete(0..3));
+    let before = doc.version().clone();
+    doc.transact(0, |tx| tx.text("t").delete(0..2));
+    for mut doc in [Doc::load(&doc.save(), id(2)).unwrap(), doc] {
+        assert_eq!(doc.erase_deleted_marks(&before, 0), 1);
+        assert_eq!(["first", "second", "third"].map(|link| reveals(&doc, link)), [false, true, true]);
+        assert_eq!(doc.erase_deleted_marks(&doc.version().clone(), 0), 1);
+        assert_eq!(link_at(&doc, 0), Some("third".into()));
+
+        let done = doc.version().clone();
+        assert_eq!(doc.erase_deleted_marks(&done, 0), 0);
+        assert_eq!(*doc.version(), done);
+    }
+}
+
+#[test]
+fn late_text_under_an_erased_mark_looks_the_same_everywhere() {
+    let mut doc = with_three_links();
+    let mut late = doc.fork(id(2));
+    late.transact(0, |tx| tx.text("t").insert(1, "!"));
+    doc.transact(0, |tx| tx.text("t").delete(0..6));
+    let mut other = doc.fork(id(3));
+    for daemon in [&mut doc, &mut other] {
+        assert_eq!(daemon.erase_deleted_marks(&daemon.version().clone(), 0), 3);
+        late.merge(daemon).unwrap();
+    }
+    doc.merge(&late).unwrap();
+    for doc in [Doc::load(&doc.save(), id(4)).unwrap(), doc, late] {
+        assert_eq!(doc.get("/t"), Some("!".into()));
+        assert_eq!(link_at(&doc, 0), None);
+    }
+}
+
+#[test]
+fn an_undo_restores_a_mark_that_another_replica_has_erased() {
+    let mut doc = with_three_links();
+    let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+    doc.transact(0, |tx| tx.text("t").delete(0..6));
+    let mut daemon = doc.fork(id(2));
+    daemon.erase_deleted_marks(doc.version(), 0);
+    doc.merge(&daemon).unwrap();
+    assert!(undo.undo(&mut doc, 0));
+    daemon.merge(&doc).unwrap();
+    assert_eq!(link_at(&daemon, 2), Some("second".into()));
+}

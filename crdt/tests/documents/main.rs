@@ -26,6 +26,7 @@ mod intent;
 mod known_bugs;
 mod matching;
 mod moves;
+mod one_id_two_documents;
 mod patches;
 mod reconcile;
 mod removal;

@@ -53,6 +53,20 @@ describe('retention in a fleet', { skip, concurrency: 2 }, () => {
     assert.ok(!await hasSecret(members[2], 'yjs/room'))
   })
 
+  test('a deleted link leaves the database', async t => {
+    const { member, withSecret } = await fleet(t)
+    const { port } = await member('notes/=300ms')
+    const put = async (...runs) => {
+      const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ body: runs }) }
+      assert.ok((await fetch(`http://127.0.0.1:${port}/v1/doc/notes/a?view=rich`, request)).ok)
+    }
+    const kept = { insert: 'See', attributes: { bold: true } }
+    await put(kept, { insert: ' this', attributes: { link: SECRET } })
+    await until('the database has the link', async () => await withSecret() === 'notes/a')
+    await put(kept)
+    await until('the database has lost the link', async () => await withSecret() === '')
+  })
+
   test('documents that nobody opens are trimmed by their longest prefix, while members come and go', async t => {
     const { postgres, member, withSecret } = await fleet(t)
     const before = await member()

@@ -366,3 +366,32 @@ async fn a_store_with_a_forged_text_edit_still_opens() {
     let reopened = Peer::start(config()).await.unwrap();
     assert_eq!(state(&reopened, Kind::DOC).await.0, r#"{"body":"hello!"}"#);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_note_can_be_duplicated_but_not_mixed_with_another() {
+    let hub = Peer::start(daemon("hub", &[])).await.unwrap();
+    let app = Peer::start(client(&[url(&hub)])).await.unwrap();
+    for (peer, folder) in [(&app, "app"), (&hub, "hub")] {
+        let [original, copy, other] =
+            ["a", "copy", "b"].map(|name| format!("notes/{folder}/{name}").parse().unwrap());
+        let prepend = async |doc, text: &'static str| {
+            peer.transact(doc, move |tx| tx.text("body").insert(0, text)).await.unwrap().version
+        };
+        let whole =
+            async |doc| peer.read(doc, |doc| doc.delta_since(&VersionVector::new())).await.unwrap().unwrap();
+        prepend(&original, "milk").await;
+        prepend(&other, "bread").await;
+        let refusal = peer.apply(&other, Kind::DOC, whole(&original).await).await.unwrap_err();
+        assert!(refusal.to_string().contains("has written both documents"), "{refusal}");
+
+        peer.apply(&copy, Kind::DOC, whole(&original).await).await.unwrap();
+        let edited = prepend(&copy, "oat ").await;
+        within("the copy", hub.wait_covers(&copy, &edited)).await.unwrap();
+
+        // Both go on, and can still be merged.
+        peer.transact(&original, |tx| tx.text("body").insert(4, "!")).await.unwrap().into_value();
+        peer.apply(&original, Kind::DOC, whole(&copy).await).await.unwrap();
+        let merged = peer.read(&original, |doc| doc.get("/body")).await.unwrap().unwrap();
+        assert_eq!(merged, Some("oat milk!".into()));
+    }
+}

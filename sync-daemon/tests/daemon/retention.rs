@@ -205,3 +205,25 @@ fn periods_are_read_from_flags_and_from_the_file() {
     assert!(run(&["--retention", "a/=30"]).contains("is not a duration"));
     assert!(run(&["--retention", "a/=1d,a/=2d"]).contains("two different retention periods"));
 }
+
+#[tokio::test]
+async fn a_deleted_link_is_removed_for_good() {
+    let dir = tempfile::tempdir().unwrap();
+    let hub = start(dir.path(), &[], &[]).await;
+    let write = |tx: &mut crdt::doc::Tx<'_>| {
+        let mut text = tx.text("t");
+        text.insert(0, "<link>");
+        text.mark(1..5, "link", SECRET, crdt::doc::Expand::None);
+        text.delete(1..5);
+    };
+    hub.transact(&note(), write).await.unwrap().into_value();
+    assert!(has_secret(&hub, &note()).await);
+    hub.shutdown().await;
+
+    let hub = start(dir.path(), &[], &[("notes/", SHORT)]).await;
+    until("the removal of the link", async || !has_secret(&hub, &note()).await).await;
+    hub.shutdown().await;
+    let hub = start(dir.path(), &[], &[]).await;
+    assert!(!has_secret(&hub, &note()).await);
+    assert_eq!(text(&hub).await, "<>");
+}

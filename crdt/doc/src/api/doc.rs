@@ -3,6 +3,7 @@
 //! Its methods are grouped by topic in the files of `doc/`. The work is done by the state, the observers, the history
 //! and the other modules that it calls.
 
+mod dead_marks;
 pub(crate) mod derived;
 mod exchange;
 mod gc;
@@ -25,6 +26,7 @@ use crate::observers::Observers;
 use crate::observers::subscribers::Subscription;
 use crate::recorder::Recorder;
 use crate::state::State;
+use crate::undo::subject::UndoIdentity;
 
 /// One replica of a collaborative document.
 ///
@@ -72,6 +74,7 @@ pub struct Doc {
     /// What [`try_transact`](Self::try_transact) needs for a rollback, once it has been called.
     backup: BackupSlot,
     lineage: Lineage,
+    undo_identity: Option<UndoIdentity>,
     authors: Authors,
 }
 
@@ -85,6 +88,10 @@ impl Doc {
         Doc::with_state(State::new(author))
     }
 
+    pub(crate) fn undo_identity(&mut self) -> &mut Option<UndoIdentity> {
+        &mut self.undo_identity
+    }
+
     fn with_state(state: State) -> Self {
         Doc {
             state,
@@ -92,6 +99,7 @@ impl Doc {
             observers: Observers::default(),
             history: None,
             backup: BackupSlot::default(),
+            undo_identity: None,
             lineage: Lineage::default(),
             authors: Authors::default(),
         }

@@ -6,7 +6,7 @@ mod moves;
 
 use std::sync::Arc;
 
-use crdt_core::{Dot, Span};
+use crdt_core::{Dot, Replicated, Span};
 
 use super::doc::Doc;
 use super::edit::{ListMut, Place, Restored, Spot, TreeMut, Tx};
@@ -19,6 +19,7 @@ use crate::undo::ids::IdMap;
 use crate::undo::inverse::{ElementContent, Existence, Inverse};
 use crate::undo::removed_fields::drop_removed_fields;
 use crate::undo::shared::{Direction, SharedRecords};
+use crate::undo::subject::UndoSubject;
 use crate::undo::{Step, UndoLog, UndoOptions};
 use characters::{delete, insert};
 use marks::reformat;
@@ -44,7 +45,8 @@ use marks::reformat;
 /// yet.
 ///
 /// A document records edits for one manager at a time, from [`new`](Self::new) on. Several can
-/// [take turns](Self::resume).
+/// [take turns](Self::resume). A manager has no steps for another document. To go on with a document that was saved and
+/// loaded, call `resume` with it.
 ///
 /// ```
 /// use crdt::doc::{UndoManager, UndoOptions};
@@ -76,6 +78,7 @@ pub struct UndoManager {
     /// The next transaction starts a new step, however soon it follows.
     stopped: bool,
     ids: Arc<IdMap>,
+    subject: UndoSubject,
 }
 
 impl UndoManager {
@@ -84,12 +87,23 @@ impl UndoManager {
         doc.observers_mut().set_undo_log(UndoLog::new(options.clone(), Arc::default()));
         let mut ids = IdMap::default();
         ids.note_author(doc.author());
-        UndoManager { options, done: Vec::new(), undone: Vec::new(), stopped: false, ids: Arc::new(ids) }
+        let last_event = doc.state().next_event(0);
+        let subject = UndoSubject::new(doc.undo_identity(), last_event);
+        UndoManager {
+            options,
+            subject,
+            done: Vec::new(),
+            undone: Vec::new(),
+            stopped: false,
+            ids: Arc::new(ids),
+        }
     }
 
     /// Undoes the last step. Returns whether there was one. `now_ms` is the wall clock, as for [`Doc::transact`].
     pub fn undo(&mut self, doc: &mut Doc, now_ms: u64) -> bool {
-        self.collect(doc);
+        if !self.collect(doc) {
+            return false;
+        }
         let Some(mut step) = self.done.pop() else { return false };
         step.hand_over_conversions(&mut self.done, &self.ids);
         let redo = self.run(doc, now_ms, step, Direction::Undo);
@@ -100,7 +114,9 @@ impl UndoManager {
 
     /// Redoes the last undone step. Returns whether there was one. A new edit drops the steps to redo.
     pub fn redo(&mut self, doc: &mut Doc, now_ms: u64) -> bool {
-        self.collect(doc);
+        if !self.collect(doc) {
+            return false;
+        }
         let Some(step) = self.undone.pop() else { return false };
         let undo = self.run(doc, now_ms, step, Direction::Redo);
         self.done.push(undo);
@@ -110,14 +126,12 @@ impl UndoManager {
 
     /// How many steps can be undone.
     pub fn undo_steps(&mut self, doc: &mut Doc) -> usize {
-        self.collect(doc);
-        self.done.len()
+        if self.collect(doc) { self.done.len() } else { 0 }
     }
 
     /// How many steps can be redone.
     pub fn redo_steps(&mut self, doc: &mut Doc) -> usize {
-        self.collect(doc);
-        self.undone.len()
+        if self.collect(doc) { self.undone.len() } else { 0 }
     }
 
     /// Makes the next transaction a step of its own, however soon it follows.
@@ -144,8 +158,9 @@ impl UndoManager {
     /// assert_eq!(undo.undo_steps(&mut doc), 0);
     /// ```
     pub fn pause(&mut self, doc: &mut Doc) {
-        self.collect(doc);
-        doc.observers_mut().remove_undo_log();
+        if self.collect(doc) {
+            doc.observers_mut().remove_undo_log();
+        }
     }
 
     /// Records again. Pause the manager that is recording before you resume or create another, and call the other
@@ -165,12 +180,23 @@ impl UndoManager {
     /// assert_eq!(doc.value().to_string(), r#"{"body":"Bring a tent."}"#);
     /// ```
     pub fn resume(&mut self, doc: &mut Doc) {
+        self.follow(doc);
         self.collect(doc);
         doc.observers_mut().set_undo_log(UndoLog::new(self.options.clone(), Arc::clone(&self.ids)));
     }
 
-    /// Collects what was edited since the last call.
-    fn collect(&mut self, doc: &mut Doc) {
+    fn follow(&mut self, doc: &mut Doc) {
+        let last_event = doc.state().next_event(0);
+        self.subject.follow(doc.undo_identity(), last_event);
+    }
+
+    /// Collects what was edited since the last call. Returns `false` if this is not the manager's document.
+    fn collect(&mut self, doc: &mut Doc) -> bool {
+        let identity = doc.undo_identity().clone();
+        if !self.subject.is(identity.as_ref(), doc.version()) {
+            return false;
+        }
+        self.follow(doc);
         let log = doc.observers_mut().undo_log_mut();
         for step in log.map(UndoLog::take_steps).unwrap_or_default() {
             self.undone.clear();
@@ -187,6 +213,7 @@ impl UndoManager {
         }
         let surplus = self.done.len().saturating_sub(self.options.max_steps);
         self.done.drain(..surplus);
+        true
     }
 
     /// Runs the inverses of a step, the last first; returns what reverts them.
@@ -204,6 +231,7 @@ impl UndoManager {
         });
         ids.note_undone(&inverses);
         share_ids(doc, Arc::clone(&self.ids));
+        self.follow(doc);
         Step::new(inverses, now_ms)
     }
 }

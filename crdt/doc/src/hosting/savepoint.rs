@@ -4,6 +4,7 @@ use crdt_core::VersionVector;
 
 use crate::api::doc::Doc;
 use crate::observers::checkpoint::Checkpoint;
+use crate::undo::subject::UndoIdentity;
 
 /// The observers and the garbage collection horizon of a document before an edit.
 #[derive(Debug)]
@@ -12,6 +13,7 @@ pub struct Savepoint {
     /// The steps of a history are stored with the deltas, but there may be none yet.
     keeps_history: bool,
     horizon: VersionVector,
+    undo_identity: Option<UndoIdentity>,
 }
 
 impl Savepoint {
@@ -20,6 +22,7 @@ impl Savepoint {
             observers: doc.observers_mut().checkpoint(),
             keeps_history: doc.keeps_history(),
             horizon: doc.forgotten().clone(),
+            undo_identity: doc.undo_identity().clone(),
         }
     }
 
@@ -32,6 +35,7 @@ impl Savepoint {
     pub fn restore(self, doc: &mut Doc) {
         doc.forget(&self.horizon);
         doc.observers_mut().restore(self.observers);
+        *doc.undo_identity() = self.undo_identity;
         if self.keeps_history {
             doc.keep_history();
         }

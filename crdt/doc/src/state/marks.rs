@@ -181,6 +181,15 @@ impl Marks {
         dot
     }
 
+    /// Ends some marks with one event.
+    pub(crate) fn remove(&mut self, ended: &[MarkEntry], cx: &mut Cx) {
+        for (dot, _) in ended {
+            self.0.remove(dot);
+            cx.remove(*dot);
+        }
+        cx.event();
+    }
+
     /// The marks that joining `other` into `here` will add and remove. `ours` and `ended` are the dots that
     /// the two sides have seen.
     pub(crate) fn changes(

@@ -89,8 +89,14 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// The id under which this node edits a document: its [author](Self::author), unless it has forgotten its own edits.
-    /// The shell gives it to the document when it loads that.
+    /// Edits a document under an id that was never used. The shell gives that to the document too, if it is in memory.
+    #[doc(hidden)]
+    pub fn set_author_of(&mut self, id: &DocId, author: ReplicaId) {
+        self.docs.set_author_of(id, author);
+    }
+
+    /// The id under which this node edits a document: its [author](Self::author), unless it has forgotten its own edits
+    /// or copied them from another document. The shell gives it to the document when it loads that.
     pub fn author_of(&self, id: &DocId) -> ReplicaId {
         self.docs.renewed_author(id).unwrap_or(self.docs.author())
     }

@@ -1,8 +1,8 @@
 //! The methods of [`Documents`] that change a document.
 
 use crdt::doc::{AnyDoc, Tx};
-use crdt::sync::{DocId, Kind, MAX_TRANSFER};
-use crdt::{Applied, Delta, Doc, Replicated};
+use crdt::sync::{DocId, Kind, MAX_TRANSFER, Role};
+use crdt::{Applied, ApplyError, Delta, Doc, Replicated};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform;
 use tokio::sync::oneshot;
@@ -106,12 +106,42 @@ impl Documents {
     /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
         self.check_writable(doc)?;
+        let id = doc.clone();
         if delta.encoded_len() > MAX_TRANSFER {
+            let prepare =
+                move |driver: &mut Driver, _| prepare_import(driver, &id, kind, &delta).map(|()| delta);
+            let delta = self.with_doc(doc, prepare).await??;
             // Whether it can be divided shows only once it is applied, so it may have to be rolled back.
             let apply = move |doc: &mut AnyDoc, _| doc.verify(&delta).and_then(|()| doc.apply(&delta));
             return Ok(self.edit_any(doc, kind, apply).await?.value?);
         }
-        let id = doc.clone();
-        Ok(self.with_doc(doc, move |driver, now| driver.node.apply(now, &id, kind, &delta)).await??)
+        let apply = move |driver: &mut Driver, now| {
+            prepare_import(driver, &id, kind, &delta)?;
+            driver.node.apply(now, &id, kind, &delta)
+        };
+        Ok(self.with_doc(doc, apply).await??)
     }
+}
+
+/// A peer writes all documents under one id, and the delta may come from another of them. This keeps their events apart.
+fn prepare_import(driver: &mut Driver, id: &DocId, kind: Kind, delta: &Delta) -> Result<(), ApplyError> {
+    let node = &mut driver.node;
+    if let Some(doc) = node.doc(id).and_then(AnyDoc::as_doc) {
+        doc.check_same_events(delta)?;
+    }
+    let author = node.author_of(id);
+    let has_written_here = node.version(id).is_some_and(|version| version.get(author) > 0);
+    let has_written_there = delta.spans.iter().any(|span| span.replica == author && span.after == 0);
+    if kind == Kind::DOC && has_written_there && !has_written_here {
+        // The original goes on under the old id, so the two can still be merged later.
+        let fresh = match node.config().role {
+            Role::Daemon => platform::new_daemon(platform::store_of(node.config().id)),
+            _ => platform::new_identity(),
+        };
+        node.set_author_of(id, fresh);
+        if let Some(doc) = node.doc_mut(id) {
+            doc.set_author(fresh);
+        }
+    }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sorted::SortedMap;
-use crdt::sync::DocId;
+use crdt::sync::{DocId, Kind};
 use sync_daemon_store::platform;
 use sync_daemon_store::storage::Pending;
 use sync_daemon_store::storage::policy::Policy;
@@ -77,13 +77,16 @@ pub(super) async fn run(parts: Arc<Parts>) {
 
 async fn compact(parts: &Parts, doc: &DocId, has_garbage: bool) -> Result<Rewrite, QueryError> {
     // Every member that has the document in memory finds the same garbage, and the first one leaves little to read.
+    // With a retention period, even a little garbage has a deadline.
+    let has_period = parts.compactor.policy.period(doc.as_str(), Kind::DOC).is_some();
+    let min_garbage = if has_period { 1 } else { MIN_GARBAGE };
     let is_worthwhile =
-        |rows: &Rows| rows.is_worth_compacting() || has_garbage && rows.bytes() >= MIN_GARBAGE;
+        |rows: &Rows| rows.is_worth_compacting() || has_garbage && rows.bytes() >= min_garbage;
     let Some(rows) = parts.database.rows(doc).await?.filter(is_worthwhile) else {
         return Ok(Rewrite::Skipped);
     };
     let (policy, id) = (parts.compactor.policy.clone(), doc.clone());
-    let outcome = rewrite(parts, rows, move |content| policy.collect_garbage(&id, content)).await?;
+    let outcome = rewrite(parts, rows, move |content| (policy.collect_garbage(&id, content), false)).await?;
     if matches!(outcome, Rewrite::Skipped) {
         // The daemon that was faster may have read the rows before the last commits.
         parts.compactor.request(doc.clone(), has_garbage);
@@ -91,15 +94,16 @@ async fn compact(parts: &Parts, doc: &DocId, has_garbage: bool) -> Result<Rewrit
     Ok(outcome)
 }
 
-/// Replaces rows by a snapshot of their document, from which `erase` has dropped content. It returns how much.
+/// Replaces rows by a snapshot of their document, from which `erase` has dropped content. It returns how much,
+/// and whether dead marks are left.
 async fn rewrite(
     parts: &Parts,
     rows: Rows,
-    erase: impl FnOnce(&mut AnyDoc) -> u64 + Send + 'static,
+    erase: impl FnOnce(&mut AnyDoc) -> (u64, bool) + Send + 'static,
 ) -> Result<Rewrite, QueryError> {
     let (doc, before) = (rows.doc().clone(), rows.bytes());
     let made = platform::offload(move || {
-        let mut erased = 0;
+        let mut erased = (0, false);
         rows.snapshot(|content| erased = erase(content)).map(|snapshot| (snapshot, erased))
     });
     Ok(match made.await {
@@ -108,8 +112,8 @@ async fn rewrite(
             parts.database.findings().add(&doc);
             Rewrite::Failed(reason)
         }
-        Some(Ok((snapshot, erased))) if parts.database.install(&snapshot).await? => {
-            Rewrite::Done { erased, before, after: snapshot.bytes() }
+        Some(Ok((snapshot, (erased, has_dead_marks)))) if parts.database.install(&snapshot).await? => {
+            Rewrite::Done { erased, before, after: snapshot.bytes(), has_dead_marks }
         }
         Some(Ok(_)) => Rewrite::Skipped,
     })
@@ -134,7 +138,11 @@ impl Trimming for Member {
             // A tombstone has no rows.
             let Some(rows) = rows.filter(|rows| rows.bytes() > 0) else { return Ok(Rewrite::Skipped) };
             let before = before.clone();
-            Ok(rewrite(self.parts(), rows, move |content| content.trim(&before)).await?)
+            let trim = move |content: &mut AnyDoc| {
+                let erased = content.trim(&before);
+                (erased, content.as_doc().is_some_and(|doc| doc.has_dead_marks(&before)))
+            };
+            Ok(rewrite(self.parts(), rows, trim).await?)
         })
     }
 }

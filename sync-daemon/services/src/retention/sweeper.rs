@@ -10,7 +10,6 @@ use std::time::Duration;
 use crdt::sync::{DocId, Interest, Kind};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use sync_daemon_engine::documents::Documents;
-use sync_daemon_engine::quota::Quotas;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::feed::{Change, FeedError};
 use sync_daemon_store::storage::policy::Policy;
@@ -47,7 +46,7 @@ pub(super) async fn run(
 ) {
     let is_running = || !documents.is_stopped();
     let sweep = async || {
-        let (mut sweeper, mut next) = (Sweeper::load(documents.quotas(), &*store).await?, Instant::now());
+        let (mut sweeper, mut next) = (Sweeper::load(&documents, &*store).await?, Instant::now());
         while is_running() {
             if Instant::now() < next {
                 sweeper.save(Vec::new()).await?;
@@ -71,7 +70,7 @@ pub(super) async fn run(
 }
 
 struct Sweeper<'a> {
-    quotas: &'a Quotas,
+    documents: &'a Documents,
     store: &'a dyn SharedStore,
     policy: &'a Policy,
     state: State,
@@ -83,13 +82,13 @@ struct Sweeper<'a> {
 
 impl<'a> Sweeper<'a> {
     /// A damaged state starts the clock and the feed again, which only delays trimming.
-    async fn load(quotas: &'a Quotas, store: &'a dyn SharedStore) -> Result<Self, Interruption> {
+    async fn load(documents: &'a Documents, store: &'a dyn SharedStore) -> Result<Self, Interruption> {
         let (stored, policy) = (store.side_get(Space::Retention, STATE).await?, store.policy());
         let mut state = stored.as_deref().and_then(State::from_bytes).unwrap_or_default();
         if state.periods != policy.checksum() {
             (state.periods, state.cursor) = (policy.checksum(), None);
         }
-        Ok(Sweeper { quotas, store, policy, loaded: (state.time, Instant::now()), state, stored })
+        Ok(Sweeper { documents, store, policy, loaded: (state.time, Instant::now()), state, stored })
     }
 
     fn now(&self) -> u64 {
@@ -183,11 +182,18 @@ impl<'a> Sweeper<'a> {
         let (mut writes, mut retry) = (Vec::new(), None);
         if let Some(trim) = tracked.marks.trim(&tracked.seen, self.now(), period) {
             match self.store.trim(&doc, &trim.before).await? {
-                Rewrite::Done { erased, before, after } => {
+                Rewrite::Done { erased, before, after, has_dead_marks } => {
+                    if has_dead_marks {
+                        let (id, until) = (doc.clone(), trim.before.clone());
+                        self.documents.refresh(&doc).await?;
+                        self.documents
+                            .with_doc(&doc, move |driver, now| driver.remove_dead_marks(now, &id, until))
+                            .await?;
+                    }
                     let erased = (erased > 0 || before != after).then_some(erased);
                     erased.inspect(|erased| self.store.tally().report(&doc, *erased, before, after));
                     if after < before {
-                        self.quotas.recount_trimmed(self.store, &doc).await;
+                        self.documents.quotas().recount_trimmed(self.store, &doc).await;
                     }
                     tracked.marks.drop_until(trim.until);
                     self.state.notices += 1;

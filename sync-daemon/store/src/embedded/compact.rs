@@ -145,6 +145,7 @@ fn encode_snapshot(
 ) -> Result<Snapshot, Error> {
     if let Some(trim) = &mut trim {
         trim.erased = parts.doc.trim(&trim.before);
+        trim.has_dead_marks = parts.doc.as_doc().is_some_and(|doc| doc.has_dead_marks(&trim.before));
     }
     let nothing = VersionVector::new();
     let blocks = parts.doc.in_blocks();

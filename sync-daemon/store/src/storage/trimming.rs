@@ -26,7 +26,8 @@ pub trait Trimming {
 #[derive(Debug)]
 pub enum Rewrite {
     /// So many characters and items were erased, and the rows took so many bytes `before` and `after`.
-    Done { erased: u64, before: usize, after: usize },
+    /// With `has_dead_marks`, erased text has formatting that only an edit can [remove](crdt::Doc::erase_deleted_marks).
+    Done { erased: u64, before: usize, after: usize, has_dead_marks: bool },
     /// The document does not exist, or another daemon has compacted or deleted it meanwhile.
     Skipped,
     /// No snapshot can be made of the document, for this reason.

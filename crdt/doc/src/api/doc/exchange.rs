@@ -7,6 +7,7 @@ use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, Version
 
 use super::Doc;
 use crate::damage::Damage;
+use crate::derived::is_derived_id;
 use crate::encoding::delta::Source;
 use crate::encoding::dependencies::dependencies;
 use crate::encoding::history::{has_history, without_history};
@@ -22,6 +23,10 @@ use crate::merge::contradiction::contradict;
 use crate::merge::diff::Diff;
 use crate::merge::screen::screen;
 use crate::merge::validate::{validate_authors, validate_spans};
+
+const COLLISION: ApplyError = ApplyError::Refused(
+    "one replica id has written both documents, so they have different edits under the same ids",
+);
 
 impl Replicated for Doc {
     fn version(&self) -> &VersionVector {
@@ -64,6 +69,12 @@ impl Replicated for Doc {
     }
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        // A duplicate from another replica is common, and must stay cheap.
+        let is_suspect =
+            |span: &Span| span.to > self.version().get(span.replica) || span.replica == self.author();
+        if delta.spans.iter().all(|span| span.after == 0) && delta.spans.iter().any(is_suspect) {
+            self.check_same_events(delta)?;
+        }
         self.apply_until(delta, u64::MAX)
     }
 
@@ -110,6 +121,10 @@ impl Doc {
     /// unchanged. [`ApplyError::Damaged`] if it is [damaged](Self::damage), or if it needs events that `other` has
     /// loaded from a damaged file.
     pub fn merge(&mut self, other: &Doc) -> Result<Applied, ApplyError> {
+        if other.author() == self.author() && self.version().get(self.author()) > 0 && self.contradicts(other)
+        {
+            return Err(COLLISION);
+        }
         let delta = other.delta_since(self.version());
         if is_stored(&delta) {
             other.state.check()?;
@@ -252,6 +267,22 @@ impl Doc {
 /// What `AnyDoc` needs in order to host a document in a sync node.
 #[doc(hidden)]
 impl Doc {
+    /// Fails if a delta holds a whole document that has other edits under the ids of events here. Applying it would skip
+    /// those edits as duplicates.
+    pub fn check_same_events(&self, delta: &Delta) -> Result<(), ApplyError> {
+        let is_whole = delta.spans.iter().all(|span| span.after == 0);
+        let is_shared = |span: &Span| self.version().get(span.replica) > 0 && !is_derived_id(span.replica);
+        if !is_whole || !delta.spans.iter().any(is_shared) {
+            return Ok(());
+        }
+        // Whatever else is wrong with the delta shows when it is applied.
+        let mut theirs = Doc::new(ReplicaId::MIN);
+        if theirs.apply_until(delta, u64::MAX).is_ok() && self.contradicts(&theirs) {
+            return Err(COLLISION);
+        }
+        Ok(())
+    }
+
     pub fn attributions(&self) -> &Authors {
         &self.authors
     }

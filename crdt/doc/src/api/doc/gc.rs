@@ -128,7 +128,8 @@ impl Doc {
     ///
     /// Afterwards the document no longer saves to the same bytes as such a replica, and
     /// [`Text::at`](crate::text::Text::at) shows U+001A for erased characters. Overwritten and removed values
-    /// need no erasing, because only [kept history](Self::keep_history) holds them.
+    /// need no erasing, because only [kept history](Self::keep_history) holds them. The marks on deleted text
+    /// stay until [`erase_deleted_marks`](Self::erase_deleted_marks) removes them.
     ///
     /// The time taken is proportional to the history of all texts.
     ///

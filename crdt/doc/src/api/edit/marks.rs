@@ -251,6 +251,17 @@ impl TextMut<'_> {
         }
     }
 
+    /// Ends marks that cover no visible character, which needs neither a patch nor an inverse.
+    pub(crate) fn remove_marks(&mut self, removed: Vec<MarkEntry>) {
+        self.mutate_marks(|container, cx| {
+            if let Container::Marks(marks) = container {
+                marks.remove(&removed, cx);
+            }
+        });
+        let path = self.path();
+        self.edit.state.index_marks(&path, &MarkChanges { added: Vec::new(), removed });
+    }
+
     /// Ends all marks.
     pub(super) fn end_marks(&mut self) {
         if !self.edit.state.remove_mark_index(self.node) {

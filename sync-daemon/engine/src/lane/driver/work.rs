@@ -2,13 +2,15 @@
 
 use crdt::VersionVector;
 use crdt::doc::{AnyDoc, Rollback};
-use crdt::sync::{DocId, Kind, Lent, Millis, OpenError};
+use crdt::sync::{DocId, Kind, Lent, Millis, OpenError, Role};
 use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 use sync_daemon_store::platform::Queue;
 use sync_daemon_store::reserved::is_reserved;
 use sync_daemon_store::storage::Read;
 use tokio::sync::oneshot;
 
+use super::membership::is_only_readable;
 use super::offload::{After, Edit, Finished, Job, Refuse};
 use super::{Command, Driver, Publish, Work};
 use crate::lane::OFFLOAD_EVENTS;
@@ -245,8 +247,45 @@ impl Driver {
         self.trimmer.request_compactions(&self.node);
         let trimmed = self.store.as_ref().map(|store| store.state.take_trimmed(self.lane));
         for (doc, trim) in trimmed.unwrap_or_default() {
+            if trim.has_dead_marks {
+                let (id, before) = (doc.clone(), trim.before.clone());
+                self.work_on(
+                    now,
+                    doc.clone(),
+                    Box::new(move |driver, now| driver.remove_dead_marks(now, &id, before)),
+                );
+            }
             self.trim(now, doc, trim.before, Some(trim.erased));
         }
+    }
+
+    /// Removes the marks of the text that was deleted up to a version, and then has the store drop them. The document must be
+    /// in memory. This is an edit, so an app or a mirror leaves it to the daemons that may write.
+    pub fn remove_dead_marks(&mut self, now: Millis, doc: &DocId, before: VersionVector) {
+        let is_daemon = self.node.config().role == Role::Daemon;
+        if !is_daemon || self.quotas.check_writable(doc).is_err() || is_only_readable(&self.node, doc) {
+            return;
+        }
+        let wall = platform::wall_clock_ms();
+        let remove = move |content: &mut AnyDoc| {
+            if let Some(content) = content.as_doc_mut() {
+                content.erase_deleted_marks(&before, wall);
+            }
+            ((), Publish::AtOnce)
+        };
+        self.expect_slow_if_large(doc);
+        let (unheard, _) = oneshot::channel();
+        if let Err(error) = self.edit(now, doc, Kind::DOC, remove, unheard) {
+            tracing::warn!(%doc, %error, "cannot remove the formatting of erased text");
+            return;
+        }
+        // The edit may run in another thread, and this waits for its end.
+        let id = doc.clone();
+        let compact = move |driver: &mut Driver, _| {
+            let version = driver.node.version(&id).cloned().unwrap_or_default();
+            driver.trimmer.compact_when_durable(vec![(id, version)]);
+        };
+        self.work_on(now, doc.clone(), Box::new(compact));
     }
 
     /// Whether a document is in use here without some events of a version, so that trimming it would miss them.

@@ -67,7 +67,12 @@ impl Marks {
             lower(&mut authors, &mark.authors);
         }
         let then = version.iter().map(|(id, seq)| (id, authors.get(&id).map_or(seq, |had| seq.min(*had))));
-        Some(Trim { before: then.filter(|(_, seq)| *seq > 0).collect(), erased: 0, until })
+        Some(Trim {
+            before: then.filter(|(_, seq)| *seq > 0).collect(),
+            erased: 0,
+            has_dead_marks: false,
+            until,
+        })
     }
 
     pub fn to_bytes(&self) -> Vec<u8> {

@@ -1,0 +1,117 @@
+//! Removes *dead* marks: those that hold a user's data, such as a link or an image, and cover only deleted text.
+//!
+//! Deleted characters are erased without an event, because nothing can show them again. A late edit can still insert text
+//! under a dead mark, so replicas would differ if only some of them dropped it. Its removal is therefore an ordinary edit.
+
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Replicated, Span, VersionVector};
+
+use super::Doc;
+#[cfg(feature = "json")]
+use crate::blocks::spare_structure;
+use crate::state::marks::{Index, Mark, MarkEntry, Placed, Rank};
+use crate::state::path::Path;
+use crate::text::{Cursor, Side, Text};
+use crate::value::Scalar;
+
+impl Doc {
+    /// Removes the links, images and other marks with data whose text was wholly deleted by events in `before`. Returns how
+    /// many there were.
+    ///
+    /// Unlike [`erase_deleted`](Self::erase_deleted), this writes events, which take the marks from every replica. The
+    /// content does not change, and an undo still restores the text with its marks. If another replica has concurrently
+    /// inserted or restored text under such a mark, that text stays without the mark.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated, doc::Expand};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| {
+    ///     let mut note = tx.text("note");
+    ///     note.insert(0, "see here");
+    ///     note.mark(4..8, "link", "https://a.example/private", Expand::None);
+    ///     note.delete(3..8);
+    /// });
+    /// assert_eq!(doc.erase_deleted_marks(&doc.version().clone(), 1_000), 1);
+    /// ```
+    pub fn erase_deleted_marks(&mut self, before: &VersionVector, now_ms: u64) -> usize {
+        let dead = self.dead_marks(before);
+        let count = dead.iter().map(|(_, marks)| marks.len()).sum();
+        self.transact(now_ms, |tx| {
+            for (path, marks) in dead {
+                // The text may be under a deleted key, whose present value is another one.
+                tx.place(&Path::default()).at(&path).into_text().remove_marks(marks);
+            }
+        });
+        count
+    }
+
+    /// Whether [`erase_deleted_marks`](Self::erase_deleted_marks) would remove any.
+    #[doc(hidden)]
+    pub fn has_dead_marks(&self, before: &VersionVector) -> bool {
+        !self.dead_marks(before).is_empty()
+    }
+
+    fn dead_marks(&self, before: &VersionVector) -> Vec<(Path, Vec<MarkEntry>)> {
+        let mut all = Vec::new();
+        if !self.state.may_have_marks() {
+            return all;
+        }
+        let recent = Vec::from_iter(self.version().since(before));
+        for (path, text) in self.state.texts().iter() {
+            let Some(index) = self.state.marks_of(&path) else { continue };
+            let dead = dead_marks_in(text, index, before, &recent);
+            if !dead.is_empty() {
+                all.push((path, dead));
+            }
+        }
+        all
+    }
+}
+
+fn dead_marks_in(text: &Text, index: &Index, before: &VersionVector, recent: &[Span]) -> Vec<MarkEntry> {
+    let recently_deleted = places_deleted_by(text, recent);
+    let covers_recent_deletion = |placed: &Placed<'_>| {
+        let first = recently_deleted.partition_point(|place| place.cmp(&placed.start, text).is_lt());
+        recently_deleted.get(first).is_some_and(|place| place.cmp(&placed.end, text).is_lt())
+    };
+
+    let mut dead = Vec::new();
+    let mut live: Vec<&Mark> = Vec::new();
+    for entry in index.iter() {
+        let Some(placed) = Placed::new(entry, text) else { continue };
+        if placed.start.pos < placed.end.pos
+            || !before.contains(placed.dot)
+            || covers_recent_deletion(&placed)
+        {
+            live.push(&entry.1);
+        } else if holds_data(&entry.1) {
+            dead.push(entry.clone());
+        }
+    }
+    spare_structure(&mut dead, &live);
+    dead
+}
+
+/// The place before each character that some events have deleted, in order.
+fn places_deleted_by(text: &Text, events: &[Span]) -> Vec<Rank> {
+    let mut places = Vec::new();
+    for Span { replica, after, to } in text.deleted_by(events) {
+        for seq in after + 1..=to {
+            places.extend(Rank::of(&Cursor::new(Some(Dot::new(replica, seq)), Side::Before), text));
+        }
+    }
+    places.lean_sort_by(|a, b| a.cmp(b, text));
+    places
+}
+
+/// A mark such as bold reveals nothing, and so stays for late edits. One that may overlap itself, such as a comment, has its
+/// data in its key, after a colon.
+fn holds_data(mark: &Mark) -> bool {
+    !matches!(mark.value, Scalar::Null | Scalar::Bool(_)) || mark.key.contains(':')
+}
+
+/// This build cannot read blocks, so it leaves all their marks.
+#[cfg(not(feature = "json"))]
+fn spare_structure(dead: &mut Vec<MarkEntry>, _live: &[&Mark]) {
+    dead.retain(|(_, mark)| !mark.key.starts_with('$'));
+}
