@@ -11,6 +11,7 @@ const NO_MODULE = 'the slim entry points have no WebAssembly module; call `initF
 
 let isReady = false
 let loading: Promise<void> | undefined
+let instantiating: Promise<unknown> | undefined
 let embedded: string | undefined
 /** It is kept so that `open` can try again after a failed download. */
 let external: ModuleSource | undefined
@@ -18,11 +19,13 @@ let decompressNow: ((base64: string) => Uint8Array) | undefined
 
 /** Loads the WebAssembly module, once. `open` does so by itself, and so does `new Doc()` in Node. */
 export function init(): Promise<void> {
-  loading ??= load().catch((error: unknown) => {
-    loading = undefined
+  if (loading !== undefined) return loading
+  const attempt = load().catch((error: unknown) => {
+    if (loading === attempt) loading = undefined
     throw error
   })
-  return loading
+  loading = attempt
+  return attempt
 }
 
 /**
@@ -31,7 +34,10 @@ export function init(): Promise<void> {
  */
 export async function initFrom(source: ModuleSource): Promise<void> {
   if (!isSource(source)) throw wrongType('source', 'a URL, bytes or a WebAssembly.Module', source)
-  external = source
+  // An attempt with another source, or with none, may hang or be about to fail.
+  const given = source instanceof URL ? source.href : source
+  if (given !== external) loading = undefined
+  external = given
   await init()
 }
 
@@ -46,19 +52,44 @@ async function load(): Promise<void> {
     return
   }
   if (external !== undefined) await loadExternal(external)
-  else if (embedded !== undefined) await instantiate({ module_or_path: await unpackModule(embedded) })
+  else if (embedded !== undefined) await instantiateOnce(await unpackModule(embedded))
   else throw new Error(NO_MODULE)
   isReady = true
 }
 
 async function loadExternal(source: ModuleSource): Promise<void> {
   try {
-    await instantiate({ module_or_path: source })
+    const module = await compile(source)
+    // The bindings would keep a foreign module, and ignore the right one afterwards.
+    const isOurs = WebAssembly.Module.exports(module).some(({ name }) => name === 'rawdoc_new')
+    if (!isOurs) throw new Error('it is another WebAssembly module')
+    await instantiateOnce(module)
   } catch (cause) {
     // Many servers answer a wrong path with a page, and the browser then complains only about a magic word.
-    const name = typeof source === 'string' || source instanceof URL ? String(source) : 'the given source'
+    const name = typeof source === 'string' ? source : 'the given source'
     throw new Error(`cannot load this version's crdt.wasm from ${name}: ${String(cause)}`, { cause })
   }
+}
+
+async function compile(source: ModuleSource): Promise<WebAssembly.Module> {
+  if (source instanceof ArrayBuffer || source instanceof Uint8Array)
+    return WebAssembly.compile(new Uint8Array(source))
+  if (typeof source !== 'string') return source
+  const response = await fetch(source)
+  if (!response.ok) throw new Error(`the server answers with the status ${String(response.status)}`)
+  // A browser streams only a response that has the right type.
+  if (response.headers.get('content-type') === 'application/wasm')
+    return WebAssembly.compileStreaming(response)
+  return WebAssembly.compile(await response.arrayBuffer())
+}
+
+/** Two attempts may both get a module, and a second instance would take the memory from the open documents. */
+async function instantiateOnce(module: WebAssembly.Module | Uint8Array): Promise<void> {
+  instantiating ??= instantiate({ module_or_path: module }).catch((error: unknown) => {
+    instantiating = undefined
+    throw error
+  })
+  await instantiating
 }
 
 export function setEmbeddedModule(gzipInBase64: string): void {

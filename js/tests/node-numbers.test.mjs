@@ -122,3 +122,12 @@ test('bytes of any length come out whole, and so does what follows them', () => 
   doc.put('values', values)
   assert.deepEqual(doc.get('values'), values)
 })
+
+test('a handle works while it is frozen, and behind a proxy', () => {
+  const doc = new Doc()
+  for (const text of [Object.freeze(doc.text('body')), new Proxy(doc.text('body'), {})]) {
+    text.insert(0, 'b')
+    text.insert(0, 'a')
+  }
+  assert.equal(doc.get('body'), 'abab')
+})

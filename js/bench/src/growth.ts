@@ -48,14 +48,20 @@ function print(title: string, usual: number, large: number): void {
 
 /** The speed of a machine drifts, so the two sizes take turns, equally often. */
 async function compare(usual: Workload, large: Workload): Promise<void> {
-  const sizes = [usual, large].map((workload) => ({ run: workload.prepare(), watch: new UnlimitedStopwatch() }))
+  const sizes = [usual, large].map((workload) => ({
+    run: workload.prepare(),
+    watch: new UnlimitedStopwatch(),
+  }))
   const deadline = cpuTime() + BUDGET_MS
   for (let round = 0; round < MAX_ROUNDS && cpuTime() < deadline; round++) {
     // Finalizers free the documents in WebAssembly, and need a turn of the event loop.
     await setImmediate()
     for (const { run, watch } of sizes) run(library, watch)
   }
-  for (const [phase, title] of [['run', usual.title], ['load', 'Load and read']] as const) {
+  for (const [phase, title] of [
+    ['run', usual.title],
+    ['load', 'Load and read'],
+  ] as const) {
     const [short, long] = sizes.map(({ watch }) => watch.result(phase))
     if (short !== undefined && long !== undefined) print(`${usual.id} ${title}, ms`, short.ms, long.ms)
   }

@@ -15,6 +15,18 @@ const IDENTITY = /~=\d+|~:[a-p]+/g
 /** The node number of a handle that has not edited yet. */
 export const NO_NODE = 0
 
+class NodeCell {
+  #node = NO_NODE
+
+  get(): number {
+    return this.#node
+  }
+
+  set(node: number): void {
+    this.#node = node
+  }
+}
+
 /** The part of an address that leads to a key. */
 export function segment(key: string): string {
   return `/${checkString(key, 'key').replaceAll('~', '~0').replaceAll('/', '~1')}`
@@ -29,7 +41,11 @@ export abstract class Handle<Content> {
   readonly engine: Engine
   /** @internal */
   readonly address: string
-  #node = NO_NODE
+  /**
+   * A plain field would fail in a frozen handle, and a private one behind a proxy.
+   * @internal
+   */
+  readonly nodeCell = new NodeCell()
 
   /** @internal */
   constructor(engine: Engine, address: string) {
@@ -42,12 +58,12 @@ export abstract class Handle<Content> {
    * @internal
    */
   get node(): number {
-    return this.#node
+    return this.nodeCell.get()
   }
 
   /** @internal */
   set node(node: number) {
-    this.#node = node
+    this.nodeCell.set(node)
   }
 
   /** The JSON pointer that patches have for this container now; undefined if its record, element or node was removed. */

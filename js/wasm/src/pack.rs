@@ -141,10 +141,14 @@ impl Packer {
         self.used += 1;
     }
 
+    fn make_room(&mut self, words: usize) {
+        self.words.resize(self.words.len().max(self.used + words), 0);
+    }
+
     #[cold]
     #[inline(never)]
     fn grow(&mut self, next_word: u32) {
-        self.words.resize(2 * self.used + 16, next_word);
+        self.words.resize(self.used + self.used.clamp(16, 1024), next_word);
     }
 
     #[inline(always)]
@@ -241,6 +245,8 @@ impl Pack for [u8] {
         let (whole, rest) = self.as_chunks();
         let mut last = [0; 4];
         last[..rest.len()].copy_from_slice(rest);
+        // Doubling the buffer again and again would take several times the memory of a large value.
+        out.make_room(whole.len() + 1);
         for word in whole {
             out.word(u32::from_le_bytes(*word));
         }
