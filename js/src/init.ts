@@ -11,6 +11,10 @@ const NO_MODULE = 'the slim entry points have no WebAssembly module; call `initF
 
 let isReady = false
 let loading: Promise<void> | undefined
+let announceLoaded: () => void
+const loaded = new Promise<void>((resolve) => {
+  announceLoaded = resolve
+})
 let instantiating: Promise<unknown> | undefined
 let embedded: string | undefined
 /** It is kept so that `open` can try again after a failed download. */
@@ -19,6 +23,11 @@ let decompressNow: ((base64: string) => Uint8Array) | undefined
 
 /** Loads the WebAssembly module, once. `open` does so by itself, and so does `new Doc()` in Node. */
 export function init(): Promise<void> {
+  // If this attempt hangs, a later one with another source may succeed.
+  return isReady ? Promise.resolve() : Promise.race([currentAttempt(), loaded])
+}
+
+function currentAttempt(): Promise<void> {
   if (loading !== undefined) return loading
   const attempt = load().catch((error: unknown) => {
     if (loading === attempt) loading = undefined
@@ -38,7 +47,7 @@ export async function initFrom(source: ModuleSource): Promise<void> {
   const given = source instanceof URL ? source.href : source
   if (given !== external) loading = undefined
   external = given
-  await init()
+  await currentAttempt()
 }
 
 function isSource(source: unknown): boolean {
@@ -55,6 +64,7 @@ async function load(): Promise<void> {
   else if (embedded !== undefined) await instantiateOnce(await unpackModule(embedded))
   else throw new Error(NO_MODULE)
   isReady = true
+  announceLoaded()
 }
 
 async function loadExternal(source: ModuleSource): Promise<void> {

@@ -30,7 +30,7 @@ test('deleted nodes and marks leave the download, late typing stays, and an undo
     `<aside cover="${secret()}">${p('inside')}</aside>`,
     '<h2>Title</h2>',
   ]
-  await withUsers([1, 2], p('keep') + doomed.join('') + p('end'), OPTIONS, async (ada, bob) => {
+  await withUsers([1, 2], p('keep') + doomed.join('') + p('end'), { ...OPTIONS, hasIds: true }, async (ada, bob) => {
     for (const [type, name] of [['image', 'alt'], ['sticker', 'title']]) {
       ada.edit(tr => tr.setNodeAttribute(nodesOf(tr.doc, type)[0].pos, name, secret()))
     }

@@ -19,7 +19,9 @@ test('each call of initFrom tries its own source, and a late download changes no
   await once(server, 'listening')
   const slow = initFrom(`http://127.0.0.1:${server.address().port}/crdt.wasm`)
   const [, response] = await once(server, 'request')
+  const waiting = init()
   await initFrom(MODULE)
+  await waiting
   const doc = Doc.from({ title: 'Trip' })
 
   response.end(MODULE)

@@ -17,6 +17,7 @@
 // read                                     typed references, trees, cursors and rich-text spans
 // lineage, api                             `Doc`, and the handles that edit one
 // blocks                                   rich text as a tree of blocks, on top of a text and its marks
+// dead_marks                               removing the links and images of deleted text
 // hosting, plain                           what a sync node and serde need of a document
 
 mod api;
@@ -34,6 +35,7 @@ mod compress;
 mod conflicts;
 mod convert;
 mod damage;
+mod dead_marks;
 mod derived;
 mod encoding;
 mod file_block;

@@ -192,3 +192,15 @@ fn an_undo_restores_a_mark_that_another_replica_has_erased() {
     daemon.merge(&doc).unwrap();
     assert_eq!(link_at(&daemon, 2), Some("second".into()));
 }
+
+#[test]
+fn a_link_is_erased_if_its_remaining_text_has_another() {
+    let mut doc = with_three_links();
+    doc.transact(0, |tx| tx.text("t").delete(0..1));
+    let shortened = doc.version().clone();
+    doc.transact(0, |tx| tx.text("t").mark(0..1, "link", "new", Expand::None));
+    assert_eq!(doc.erase_deleted_marks(&shortened, 0), 0);
+    assert_eq!(doc.erase_deleted_marks(&doc.version().clone(), 0), 1);
+    assert!(!reveals(&doc, "first"));
+    assert_eq!(link_at(&doc, 0), Some("new".into()));
+}

@@ -3,7 +3,6 @@
 //! Its methods are grouped by topic in the files of `doc/`. The work is done by the state, the observers, the history
 //! and the other modules that it calls.
 
-mod dead_marks;
 pub(crate) mod derived;
 mod exchange;
 mod gc;

@@ -1,10 +1,9 @@
 //! Decides which marks on deleted characters the blocks still need.
 
 use crdt_core::util::sorted::SortedSet;
-use serde_json::Value as Json;
 
 use super::description::Description;
-use super::format::{AT, ATOM, BLOCK, END, INTO, LITERAL, NODE, PARENTS, SLOT, WAS, split_field_key};
+use super::format::{AT, ATOM, ATTRS, BLOCK, END, INTO, LITERAL, NODE, PARENTS, SLOT, WAS, split_field_key};
 use super::node::Node;
 use crate::state::marks::{Mark, MarkEntry};
 use crate::value::Scalar;
@@ -45,40 +44,25 @@ impl<'a> References<'a> {
 
     fn need(&self, mark: &Mark) -> bool {
         match mark.key.as_str() {
-            AT | END | SLOT => true,
+            // Without `$was`, late typing in a deleted block or cell would end up in its neighbour.
+            AT | END | SLOT | WAS => true,
             NODE => value_of(mark) == LITERAL,
-            BLOCK | WAS => self.need_description(&Description::parse(value_of(mark))),
+            BLOCK => self.need_description(&Description::parse(value_of(mark)).leaf),
             // A container's long attribute may be stored on a deleted marker alone.
-            key => split_field_key(key).is_some_and(|(id, _)| self.containers.contains(id)),
+            key => split_field_key(key)
+                .is_some_and(|(id, field)| !field.starts_with(ATTRS) || self.containers.contains(id)),
         }
     }
 
-    fn need_description(&self, Description { leaf, parents, .. }: &Description) -> bool {
+    fn need_description(&self, block: &Node) -> bool {
+        // The `$was` of a block of text repeats all but its long attributes.
+        let reveals_nothing_more = block.long_attrs().is_empty();
         // Only its deleted marker shows that the first release has joined a block.
-        if !leaf.is(ATOM) && self.families.contains(leaf.family()) {
-            return true;
-        }
-        // A description that reveals nothing stays, so that late typing gets its block back.
-        let mut deleted_parents = parents.iter().filter(|parent| !self.containers.contains(parent.node.id()));
-        !leaf.is(ATOM)
-            && !has_text_attribute(leaf)
-            && !deleted_parents.any(|parent| has_text_attribute(&parent.node))
+        let may_be_joined = self.families.contains(block.family());
+        !block.is(ATOM) && (reveals_nothing_more || may_be_joined)
     }
 }
 
 fn value_of(mark: &Mark) -> &str {
     if let Scalar::Str(value) = &mark.value { value } else { "" }
-}
-
-fn has_text_attribute(node: &Node) -> bool {
-    node.attrs().any(|(_, value)| has_text(value))
-}
-
-fn has_text(json: &Json) -> bool {
-    match json {
-        Json::String(string) => !string.is_empty(),
-        Json::Array(items) => items.iter().any(has_text),
-        Json::Object(fields) => !fields.is_empty(),
-        Json::Null | Json::Bool(_) | Json::Number(_) => false,
-    }
 }

@@ -1,15 +1,16 @@
-//! Removes *dead* marks: those that hold a user's data, such as a link or an image, and cover only deleted text.
+//! Removes *dead* marks: those that hold a user's data, such as a link or an image, and format only deleted text.
 //!
 //! Deleted characters are erased without an event, because nothing can show them again. A late edit can still insert text
 //! under a dead mark, so replicas would differ if only some of them dropped it. Its removal is therefore an ordinary edit.
 
 use crdt_core::util::sort::LeanSort;
+use crdt_core::util::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Replicated, Span, VersionVector};
 
-use super::Doc;
+use crate::api::doc::Doc;
 #[cfg(feature = "json")]
 use crate::blocks::spare_structure;
-use crate::state::marks::{Index, Mark, MarkEntry, Placed, Rank};
+use crate::state::marks::{Index, Mark, MarkEntry, Placed, Rank, pieces};
 use crate::state::path::Path;
 use crate::text::{Cursor, Side, Text};
 use crate::value::Scalar;
@@ -53,12 +54,12 @@ impl Doc {
 
     fn dead_marks(&self, before: &VersionVector) -> Vec<(Path, Vec<MarkEntry>)> {
         let mut all = Vec::new();
-        if !self.state.may_have_marks() {
+        if !self.state().may_have_marks() {
             return all;
         }
         let recent = Vec::from_iter(self.version().since(before));
-        for (path, text) in self.state.texts().iter() {
-            let Some(index) = self.state.marks_of(&path) else { continue };
+        for (path, text) in self.state().texts().iter() {
+            let Some(index) = self.state().marks_of(&path) else { continue };
             let dead = dead_marks_in(text, index, before, &recent);
             if !dead.is_empty() {
                 all.push((path, dead));
@@ -69,27 +70,53 @@ impl Doc {
 }
 
 fn dead_marks_in(text: &Text, index: &Index, before: &VersionVector, recent: &[Span]) -> Vec<MarkEntry> {
-    let recently_deleted = places_deleted_by(text, recent);
-    let covers_recent_deletion = |placed: &Placed<'_>| {
-        let first = recently_deleted.partition_point(|place| place.cmp(&placed.start, text).is_lt());
-        recently_deleted.get(first).is_some_and(|place| place.cmp(&placed.end, text).is_lt())
-    };
-
+    let in_effect = marks_in_effect(text, index, before, recent);
     let mut dead = Vec::new();
     let mut live: Vec<&Mark> = Vec::new();
-    for entry in index.iter() {
-        let Some(placed) = Placed::new(entry, text) else { continue };
-        if placed.start.pos < placed.end.pos
-            || !before.contains(placed.dot)
-            || covers_recent_deletion(&placed)
-        {
-            live.push(&entry.1);
-        } else if holds_data(&entry.1) {
+    for entry @ (event, mark) in index.iter() {
+        if in_effect.contains(event) || !before.contains(*event) {
+            live.push(mark);
+        } else if holds_data(mark) {
             dead.push(entry.clone());
         }
     }
     spare_structure(&mut dead, &live);
     dead
+}
+
+/// The marks in `before` that format a character which is visible, or which a `recent` event has deleted.
+fn marks_in_effect(text: &Text, index: &Index, before: &VersionVector, recent: &[Span]) -> SortedSet<Dot> {
+    let recently_deleted = places_deleted_by(text, recent);
+    let has_characters = |start: &Rank, end: &Rank| {
+        let first = recently_deleted.partition_point(|place| place.cmp(start, text).is_lt());
+        start.pos < end.pos || recently_deleted.get(first).is_some_and(|place| place.cmp(end, text).is_lt())
+    };
+
+    let mut in_effect = SortedSet::new();
+    let mut by_key: SortedMap<&str, Vec<Placed<'_>>> = SortedMap::new();
+    for placed in index.iter().filter_map(|entry| Placed::new(entry, text)) {
+        if !before.contains(placed.dot) || !has_characters(&placed.start, &placed.end) {
+            continue;
+        }
+        if placed.mark.key.starts_with('$') {
+            // The readers of blocks also look at marks that have lost.
+            in_effect.insert(placed.dot);
+        } else {
+            by_key.entry(&placed.mark.key).or_default().push(placed);
+        }
+    }
+
+    // A link may reach over visible text on which a later mark has removed it.
+    let start = (Cursor::new(None, Side::After), Rank::behind(0));
+    let end = (Cursor::new(None, Side::Before), Rank::before(text.len()));
+    for marks in by_key.values() {
+        for piece in pieces(marks, start, end, text) {
+            if has_characters(&piece.start.1, &piece.end.1) {
+                in_effect.extend(piece.marks.first().map(|winner| winner.dot));
+            }
+        }
+    }
+    in_effect
 }
 
 /// The place before each character that some events have deleted, in order.
