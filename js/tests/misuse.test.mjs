@@ -11,7 +11,7 @@ import { editMap, idOf, Random } from './doc/random.mjs'
 const SEEDS = Number(process.env.SEEDS ?? 2)
 const COUNTERS = [GCounter, PnCounter, BoundedCounter]
 /** The members that the declarations leave out. */
-const INTERNAL = ['constructor', 'read', 'mayBeAffectedBy', 'edit', 'readLeaf', 'readElement', 'elementAddress', 'createNode', 'dataAddress', 'field', 'updated', 'patchedSource', 'withAddress']
+const INTERNAL = ['constructor', 'node', 'read', 'mayBeAffectedBy', 'edit', 'readLeaf', 'readElement', 'elementAddress', 'createNode', 'dataAddress', 'field', 'updated', 'patchedSource', 'withAddress']
 
 const Item = schema.object({ note: schema.text(), votes: schema.counter(), title: schema.string(), tags: schema.set(schema.number()), best: schema.max() })
 const Root = schema.object({ title: schema.bigint(), items: schema.list(schema.movable(Item)), outline: schema.tree(Item), 'a/b~': schema.record(Item), done: schema.flag() })

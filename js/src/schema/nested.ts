@@ -334,12 +334,15 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
       for (const value of input) behaviour.addRules(value, `${pattern}/*`, rules)
     },
     pack: (input, out, name) => {
+      const elements = checkArray(input, name ?? '')
       // A getter of the app may change the array, but not the count that has been packed.
-      const elements = [...checkArray(input, name ?? '')]
-      out.byte(Tag.Array).length(elements.length)
-      for (const [index, value] of elements.entries())
-        packPart(behaviour, value, out, name === undefined ? undefined : `${name}[${String(index)}]`)
-      return elements.length > 0
+      const count = elements.length
+      out.byte(Tag.Array).length(count)
+      for (let index = 0; index < count; index++) {
+        const elementName = name === undefined ? undefined : `${name}[${String(index)}]`
+        packPart(behaviour, elements[index], out, elementName)
+      }
+      return count > 0
     },
     fill: fillSequence,
     replace: replaceCollection,

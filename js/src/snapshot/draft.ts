@@ -1,7 +1,7 @@
 import { isPlainObject } from '../check.js'
 import { applyPatch, keysOf } from '../patch.js'
 import type { Patch, Value } from '../types.js'
-import { copyOfMap, inheritKeys } from './keys.js'
+import { copyOfMap, forgetKeys, inheritKeys, isLarge } from './keys.js'
 import { share } from './share.js'
 
 type Container = Record<string, Value>
@@ -19,8 +19,11 @@ export class Draft {
   readonly #copies = new Set<unknown>()
   /** For each copy of a map that still has the keys of its original, that original and the keys that patches have gone through. */
   readonly #edited = new Map<unknown, MapEdit>()
+  /** The same for the draft that has made the value. Its originals are no longer in use. */
+  readonly #spares: Map<unknown, MapEdit> | undefined
 
-  constructor(value: unknown) {
+  constructor(value: unknown, previous?: Draft) {
+    this.#spares = previous === undefined ? undefined : previous.#edited
     this.#original = value
     this.#holder = { value: value as Value }
   }
@@ -49,18 +52,38 @@ export class Draft {
     return this.#edited.get(map)
   }
 
+  /** The objects and arrays that it has written to. Some may have been parts of an earlier value. */
+  get copies(): Iterable<object> {
+    return this.#copies as Set<object>
+  }
+
+  /** Copies a map. A large one takes turns with its previous version, which needs only the entries that have changed since. */
+  #copyOf(map: Container, mayBeShared: boolean): Container {
+    const spare = this.#spares?.get(map)
+    if (spare === undefined || mayBeShared || !isLarge(map)) return copyOfMap(map)
+    this.#spares?.delete(map)
+    const { original, keys } = spare
+    forgetKeys(original)
+    for (const key of keys) original[key] = map[key] as Value
+    return original
+  }
+
   /** Returns each container on the path with its key. */
   #copyAlong(keys: string[]): [Container, string][] {
     const steps: [Container, string][] = []
     let parent = this.#holder
+    // Equal elements of a list may be one object.
+    let isInList = false
     for (const key of keys) {
       steps.push([parent, key])
+      isInList ||= Array.isArray(parent)
       const child = Object.hasOwn(parent, key) ? parent[key] : undefined
       if (child === undefined) this.#edited.delete(parent)
       else this.#edited.get(parent)?.keys.add(key)
       if (steps.length === keys.length || (!Array.isArray(child) && !isPlainObject(child))) break
       if (!this.#copies.has(child)) {
-        this.#copies.add((parent[key] = Array.isArray(child) ? child.slice() : copyOfMap(child)))
+        parent[key] = Array.isArray(child) ? child.slice() : this.#copyOf(child, isInList)
+        this.#copies.add(parent[key])
         if (!Array.isArray(child)) this.#edited.set(parent[key], { original: child, keys: new Set() })
       }
       parent = parent[key] as Container

@@ -17,6 +17,11 @@ export function inheritKeys(copy: object, original: object): void {
   if (keys !== undefined) known.set(copy, keys)
 }
 
+/** Must be called before a map is edited again. */
+export function forgetKeys(map: object): void {
+  known.delete(map)
+}
+
 export function isLarge(map: object): boolean {
   return storedKeys(map).length >= LARGE_MAP
 }

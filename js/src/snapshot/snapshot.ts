@@ -65,9 +65,9 @@ export class Snapshot<Content> {
   #stored: unknown
   #content: Content | undefined
   #hasNewStored = true
-  /** What has made `#stored`, until its content has been read. */
+  /** What has made `#stored`. */
   #draft: Draft | undefined
-  /** Whether that read has found a changed entry, which saves comparing a large map. */
+  /** Whether reading the content has found a changed entry, which saves comparing a large map. */
   #hasChangedEntry = false
   /** Where the container is after the patches so far; undefined if it has been removed. */
   #pointer: string | undefined
@@ -98,7 +98,6 @@ export class Snapshot<Content> {
       // A change may concern only what a schema leaves out.
       if (this.#hasChangedEntry || !isEqual(content, this.#content)) this.#content = content
       this.#hasChangedEntry = false
-      this.#draft = undefined
       this.#hasNewStored = false
     }
     return this.#content as Content
@@ -173,6 +172,7 @@ export class Snapshot<Content> {
   #store(stored: unknown, draft?: Draft): void {
     if (Object.is(stored, this.#stored)) return
     this.#hasNewStored = true
+    for (const copy of draft?.copies ?? []) this.#contents.delete(copy)
     this.#draft = draft
     this.#stored = stored
   }
@@ -197,7 +197,10 @@ export class Snapshot<Content> {
           return false
       } else if (isWithin(patch.path, pointer)) {
         const path = patch.path.slice(pointer.length)
-        if (!this.#canApply(patch, path) || !(draft ??= new Draft(this.#stored)).apply(patch, path))
+        if (
+          !this.#canApply(patch, path) ||
+          !(draft ??= new Draft(this.#stored, this.#draft)).apply(patch, path)
+        )
           return false
       } else if (isWithin(pointer, patch.path)) {
         if (patch.type === 'splice') pointer = afterSplice(pointer, this.#route, patch)
