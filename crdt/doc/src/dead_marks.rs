@@ -16,7 +16,7 @@ use crate::text::{Cursor, Side, Text};
 use crate::value::Scalar;
 
 impl Doc {
-    /// Removes the links, images and other marks with data whose text was wholly deleted by events in `before`. Returns how
+    /// Removes the links, images and other marks with data that format only text which events in `before` deleted. Returns how
     /// many there were.
     ///
     /// Unlike [`erase_deleted`](Self::erase_deleted), this writes events, which take the marks from every replica. The

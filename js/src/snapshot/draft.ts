@@ -19,7 +19,7 @@ export class Draft {
   readonly #copies = new Set<unknown>()
   /** For each copy of a map that still has the keys of its original, that original and the keys that patches have gone through. */
   readonly #edited = new Map<unknown, MapEdit>()
-  /** The same for the draft that has made the value. Its originals are no longer in use. */
+  /** The edited maps of the previous draft. Nothing refers to their originals any more, so this draft can reuse them. */
   readonly #spares: Map<unknown, MapEdit> | undefined
 
   constructor(value: unknown, previous?: Draft) {
@@ -57,7 +57,7 @@ export class Draft {
     return this.#copies as Set<object>
   }
 
-  /** Copies a map. A large one takes turns with its previous version, which needs only the entries that have changed since. */
+  /** Copies a map. For a large one, this reuses its previous version, and updates only the entries that have changed since. */
   #copyOf(map: Container, mayBeShared: boolean): Container {
     const spare = this.#spares?.get(map)
     if (spare === undefined || mayBeShared || !isLarge(map)) return copyOfMap(map)

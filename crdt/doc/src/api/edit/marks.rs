@@ -251,7 +251,7 @@ impl TextMut<'_> {
         }
     }
 
-    /// Ends marks that cover no visible character, which needs neither a patch nor an inverse.
+    /// Ends marks that format no visible character. That needs neither a patch nor an inverse.
     pub(crate) fn remove_marks(&mut self, removed: Vec<MarkEntry>) {
         self.mutate_marks(|container, cx| {
             if let Container::Marks(marks) = container {
