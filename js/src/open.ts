@@ -15,7 +15,7 @@ import { init } from './init.js'
 import { Listeners } from './listeners.js'
 import { explain, isTolerable } from './storage/partition.js'
 import { decodeRecord } from './storage/record.js'
-import { discardChanges } from './sync/changes.js'
+import { discardChanges, reuseName } from './sync/changes.js'
 import { Coordinator } from './sync/coordinator.js'
 import type { Hub } from './sync/hub.js'
 import type { LocalData } from './sync/local-data.js'
@@ -126,6 +126,14 @@ export class SyncedDoc extends Doc {
   /** Drops the unsent edits and attachments of all tabs. If there were edits, the document is empty until the daemon's copy arrives. */
   async discard(): Promise<void> {
     await discardChanges(this.#coordinator.hub.data, this.name)
+  }
+
+  /**
+   * If the document is deleted, frees its name on all devices and goes on as a new, empty document. It resolves to false
+   * if this device knows no document of that name, and rejects if the document exists or has unsent changes.
+   */
+  async reuseName(): Promise<boolean> {
+    return reuseName(this.#coordinator.hub.data, this.name)
   }
 
   /** Stores a file on this device, and uploads it in the background. Keep the result in the document. */

@@ -83,6 +83,11 @@ export function isRefusal(error: StatusError | undefined): error is StatusError 
   return error !== undefined && REFUSALS.includes(error.code)
 }
 
+export const OTHER_DELETED: StatusError = {
+  code: 'deleted',
+  message:
+    'another document with this name has been deleted, so this one stays on this device; call reuseName to sync it',
+}
 export const DELETED: StatusError = {
   code: 'deleted',
   message: 'the document was deleted; the local copy is kept, but is no longer synced',

@@ -4,7 +4,8 @@ import { init } from './init.js'
 import { Listeners } from './listeners.js'
 import { SyncedDoc } from './open.js'
 import { explain, isTolerable } from './storage/partition.js'
-import { deleteDocument, discardChanges, dropDeleted, forgetDocument } from './sync/changes.js'
+import { isSuperseded } from './storage/note.js'
+import { deleteDocument, discardChanges, dropDeleted, forgetDocument, reuseName } from './sync/changes.js'
 import { exclusionFrom } from './sync/coordinator.js'
 import { LOAD_WIDTH } from './sync/copies.js'
 import { countUnsent, problemOf, type DocState } from './sync/doc-state.js'
@@ -193,9 +194,18 @@ export class Workspace<Row = unknown> {
     return this.#rowChanges.add(report)
   }
 
-  /** Deletes a document with its attachments, on all devices and for good. Its name cannot be used again. */
+  /** Deletes a document with its attachments, on all devices and for good. Its name stays taken until `reuseName`. */
   async delete(name: string): Promise<void> {
     await deleteDocument(this.#check(name), name)
+  }
+
+  /**
+   * Frees the name of a deleted document on all devices, for a new and empty one. It resolves to false if this device
+   * knows no document of that name, and rejects if the document exists or has unsent changes.
+   */
+  async reuseName(name: string): Promise<boolean> {
+    const data = this.#check(name)
+    return this.#updates.run(name, () => reuseName(data, name))
   }
 
   /** Removes a closed document from this device until it is opened again. It rejects while the document has unsent changes. */
@@ -389,7 +399,8 @@ export class Workspace<Row = unknown> {
 
   #noteUntidy(name: string, state: DocState): void {
     if (!state.isDeleted || state.isOpen || countUnsent(state) > 0 || !name.startsWith(this.prefix)) return
-    if (state.stored?.version !== undefined || this.#data.files.of(name).length > 0) this.#untidy.add(name)
+    const hasContent = state.stored?.version !== undefined || this.#data.files.of(name).length > 0
+    if (hasContent || isSuperseded(state.stored ?? {})) this.#untidy.add(name)
   }
 
   #update(): void {
@@ -483,7 +494,8 @@ export class Workspace<Row = unknown> {
     for (const name of this.#data.states.unsentNames) {
       if (name.startsWith(this.prefix)) return false
     }
-    return hasCaughtUp
+    // A deleted document that is being dropped may turn out to have a successor.
+    return hasCaughtUp && this.#untidy.size === 0 && !this.#isTidying
   }
 
   #read(): Reading {

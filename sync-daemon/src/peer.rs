@@ -61,7 +61,7 @@ struct Inner {
 impl Peer {
     #[doc(hidden)] // for the program
     pub fn documents(&self) -> &Documents {
-        self.0.engine.documents()
+        self.0.engine.documents_by_name()
     }
 
     /// The replica id under which this peer makes its edits. It is new at every start.

@@ -37,12 +37,12 @@ impl Access {
 
     /// Whether it may read a document.
     pub fn reads(&self, doc: &DocId) -> bool {
-        self.read.includes(doc) || self.writes(doc)
+        self.read.includes_by_name(doc) || self.writes(doc)
     }
 
     /// Whether it may write in a document.
     pub fn writes(&self, doc: &DocId) -> bool {
-        self.write.includes(doc)
+        self.write.includes_by_name(doc)
     }
 
     /// Everything that it may read.

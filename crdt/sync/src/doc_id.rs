@@ -27,6 +27,12 @@ pub struct DocId {
 impl DocId {
     /// The maximum length of a name, in bytes.
     pub const MAX_BYTES: usize = 640;
+    /// The Unicode noncharacter between a name and a [generation](Self::generation).
+    #[doc(hidden)]
+    pub const GENERATION_MARK: char = '\u{fdd1}';
+    /// The Unicode noncharacter that the names of the parts of attachments start with.
+    #[doc(hidden)]
+    pub const PART_MARK: char = '\u{fdd0}';
 
     /// The name.
     pub fn as_str(&self) -> &str {
@@ -51,6 +57,61 @@ impl DocId {
     /// The hash bucket of the name, one of 4096. Same as [`part`](Self::part).
     pub fn bucket(&self) -> u64 {
         self.part()
+    }
+
+    /// The id of the document that gets this one's name if that is [used again](crate::Node::reuse_name). Returns `None`
+    /// if the name is too long to have one.
+    ///
+    /// The first document of a name has the name as its id. Each later one adds U+FDD1 and its generation, so stores
+    /// and peers keep the documents apart even if they do not know that names can be reused.
+    ///
+    /// ```
+    /// use crdt::sync::DocId;
+    /// let first: DocId = "notes/a".parse().unwrap();
+    /// let second = first.successor().unwrap();
+    /// assert_eq!(second.generation(), 1);
+    /// assert_eq!(second.name(), first);
+    /// assert_eq!(second.predecessor(), Some(first));
+    /// ```
+    pub fn successor(&self) -> Option<DocId> {
+        self.at_generation(self.generation().checked_add(1)?)
+    }
+
+    /// The id of the document that had this one's name before it.
+    pub fn predecessor(&self) -> Option<DocId> {
+        self.at_generation(self.generation().checked_sub(1)?)
+    }
+
+    /// How many documents had this one's name before it.
+    pub fn generation(&self) -> u32 {
+        self.split().map_or(0, |(_, generation)| generation)
+    }
+
+    /// The name by which users know the document: the id without its [generation](Self::generation).
+    pub fn name(&self) -> DocId {
+        match self.split() {
+            Some((name, _)) => DocId { key: key(name), name: name.into() },
+            None => self.clone(),
+        }
+    }
+
+    fn at_generation(&self, generation: u32) -> Option<DocId> {
+        if generation == 0 {
+            return Some(self.name());
+        }
+        format!("{}{}{generation}", self.name(), Self::GENERATION_MARK).parse().ok()
+    }
+
+    /// The name and the generation, unless this is the first document of its name.
+    fn split(&self) -> Option<(&str, u32)> {
+        let digits = self.name.bytes().rev().take_while(u8::is_ascii_digit).count();
+        let (rest, number) = self.name.split_at_checked(self.name.len() - digits)?;
+        let name = rest.strip_suffix(Self::GENERATION_MARK)?;
+        // Each generation has only one spelling.
+        if name.is_empty() || number.starts_with('0') {
+            return None;
+        }
+        Some((name, number.parse().ok()?))
     }
 
     /// A bound for range queries that sorts before every document with this key. It is not a valid name.

@@ -99,8 +99,15 @@ impl<D: Document> Docs<D> {
         self.author = author;
     }
 
-    pub(crate) fn renewed_author(&self, id: &DocId) -> Option<ReplicaId> {
-        self.renewed_authors.get(id).copied()
+    /// The id under which local edits are made in a document.
+    pub(crate) fn author_of(&self, id: &DocId) -> ReplicaId {
+        if let Some(renewed) = self.renewed_authors.get(id) {
+            return *renewed;
+        }
+        // The documents of one name must have different writers. Otherwise a version of a deleted one could pass for a
+        // version of the next. The first half of the id stays, because it names the site.
+        let difference = u64::from(id.generation()).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        ReplicaId::from_u128(u128::from_be_bytes(*self.author.as_bytes()) ^ u128::from(difference))
     }
 
     pub(crate) fn set_author_of(&mut self, id: &DocId, author: ReplicaId) {

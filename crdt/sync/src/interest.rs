@@ -37,6 +37,11 @@ impl Interest {
         self.prefixes.iter().any(|p| doc.as_str().starts_with(p.as_str())) || self.names.contains(doc)
     }
 
+    /// Whether it includes a document or its [name](DocId::name).
+    pub(crate) fn includes_by_name(&self, doc: &DocId) -> bool {
+        self.includes(doc) || doc.generation() > 0 && self.names.contains(&doc.name())
+    }
+
     /// Whether it includes everything in another interest.
     pub fn includes_all(&self, other: &Interest) -> bool {
         let begins = |prefix: &String| self.prefixes.iter().any(|own| prefix.starts_with(own.as_str()));

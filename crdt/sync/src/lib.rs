@@ -117,7 +117,7 @@ pub use doc_id::{BadDocId, DocId};
 pub use docs::offload::Offloaded;
 #[doc(hidden)]
 pub use docs::offload::checked::CheckedEdits;
-pub use docs::tombstone::Deleted;
+pub use docs::tombstone::{Deleted, DeletionConflict};
 pub use document::{Document, Kind, OpenError};
 #[cfg(feature = "testkit")]
 #[doc(hidden)]

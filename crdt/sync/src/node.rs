@@ -6,6 +6,7 @@
 mod browser;
 mod changes;
 mod clients;
+mod deletion;
 mod documents;
 mod forget;
 #[cfg(feature = "testkit")]

@@ -9,6 +9,8 @@ const STALL_MS = 70_000
 export interface Access {
   readonly server: URL
   readonly token: string
+  /** The id by which the daemon knows the local document with a name. */
+  readonly idOf: (name: string) => string
 }
 
 export type RequestOptions = Omit<RequestInit, 'headers'> & {
@@ -94,11 +96,11 @@ export class Watchdog {
 
 /** Rejects with a `Refusal`, or with another `SyncError` if there is no answer. */
 export async function request(
-  { server, token }: Access,
+  { server, token, idOf }: Access,
   { name, hash, copy }: FileId,
   options: RequestOptions,
 ): Promise<Response> {
-  const url = new URL(`v1/attachment/${hash}/${encodeURIComponent(name)}`, server.href.replace(/^ws/, 'http'))
+  const url = new URL(`v1/attachment/${hash}/${encodeURIComponent(idOf(name))}`, server.href.replace(/^ws/, 'http'))
   if (copy !== undefined) url.searchParams.set('copy', copy)
   const headers = {
     accept: 'application/problem+json, */*',

@@ -20,6 +20,8 @@ export interface Entry {
   readonly offered?: string
   /** The version of the tombstone, if the document is deleted. */
   readonly deletion?: string
+  /** The tombstones of the documents that had its name before it. */
+  readonly predecessors?: readonly string[]
   readonly unsynced: number
   /** Without it, an earlier release has written the entry, and may have counted initial content as an edit. */
   readonly format?: 2

@@ -1,5 +1,5 @@
 import { fromBase64, toBase64 } from '../base64.js'
-import { joinSpans } from '../generated/bindings.js'
+import { joinSpans, withReuse } from '../generated/bindings.js'
 
 /** What this device knows about a document besides its content. Facts are only added, so that notes merge in any order. */
 export interface Note {
@@ -9,6 +9,10 @@ export interface Note {
   readonly deletion?: string
   /** A daemon has the deletion. */
   readonly isDeletionSent?: true
+  /** The tombstones of the documents that had its name before it, oldest first and in Base64. */
+  readonly predecessors?: readonly string[]
+  /** How many of them a daemon has. */
+  readonly sentPredecessors?: number
   /** It is not downloaded again, unless it is also wanted. */
   readonly isForgotten?: true
   readonly isWanted?: true
@@ -25,5 +29,28 @@ export function joinNotes(a: Note, b: Note): Note {
     joined.deletion = toBase64(joinSpans([a.deletion, b.deletion].map(fromBase64)))
   if (a.dropped !== undefined && b.dropped !== undefined)
     joined.dropped = [...new Set([...a.dropped, ...b.dropped])].sort()
+  if (a.predecessors !== undefined && a.predecessors.length > generationOf(b)) joined.predecessors = a.predecessors
+  if (a.sentPredecessors !== undefined) joined.sentPredecessors = Math.max(a.sentPredecessors, b.sentPredecessors ?? 0)
   return joined
+}
+
+/** How many documents had the name before this one. */
+export function generationOf(note: Pick<Note, 'predecessors'> | undefined): number {
+  return note?.predecessors?.length ?? 0
+}
+
+/** Whether this device has reused the name, and no daemon has confirmed that. */
+export function hasUnsentReuse(note: Note): boolean {
+  return generationOf(note) > (note.sentPredecessors ?? 0)
+}
+
+/** Whether the document is deleted, and another one has got its name. */
+export function isSuperseded({ deletion }: Pick<Note, 'deletion'>): boolean {
+  return deletion !== undefined && toBase64(withReuse(fromBase64(deletion))) === deletion
+}
+
+/** The note of the next document with the name. `isSent` says that a daemon knows of the reuse. */
+export function noteOfSuccessor(note: Note, tombstone: Uint8Array, isSent: boolean): Note {
+  const predecessors = [...(note.predecessors ?? []), toBase64(withReuse(tombstone))]
+  return { predecessors, sentPredecessors: isSent ? predecessors.length : (note.sentPredecessors ?? 0) }
 }

@@ -12,7 +12,7 @@ import {
 } from '../generated/bindings.js'
 import { newReplicaId } from '../replica-id.js'
 import type { Entry } from './catalogue.js'
-import { joinNotes, type Note } from './note.js'
+import { generationOf, hasUnsentReuse, joinNotes, type Note } from './note.js'
 import { FIRST_EPOCH, nextEpoch, type StoredRecord } from './record.js'
 
 /** Ranges of events, in bytes that only `js/wasm/src/spans.rs` reads. A version is one range from the start for each replica. */
@@ -99,6 +99,11 @@ export class Replica {
     return this.version.length === noSpans().length
   }
 
+  /** Whether it has no content other than initial content that waits for a first edit. */
+  get isUnedited(): boolean {
+    return this.offered.length === noSpans().length
+  }
+
   /** A forgotten document that has received edits from another account is synced again, because those may be unsent. */
   get isForgotten(): boolean {
     return this.#note.isForgotten === true && !this.#note.isWanted && this.isEmpty
@@ -109,15 +114,16 @@ export class Replica {
     return this.#note.isDismissed ? undefined : this.#note.dropped
   }
 
-  /** A deletion counts as an edit. */
+  /** A deletion or the reuse of the name counts as an edit. */
   get unsynced(): number {
     // The status of a closed document must not load it again.
     if (!this.engine.isUnloaded) this.#unsynced = this.#outbox.unsynced(this.engine.raw)
-    return this.#unsynced + Number(this.#note.deletion !== undefined && !this.#note.isDeletionSent)
+    const hasUnsentDeletion = this.#note.deletion !== undefined && !this.#note.isDeletionSent
+    return this.#unsynced + Number(hasUnsentDeletion || hasUnsentReuse(this.#note))
   }
 
   describe(name: string, basis: number): Entry {
-    const { deletion, isDownloaded } = this.#note
+    const { deletion, predecessors, isDownloaded } = this.#note
     const offered = this.#outbox.offered(this.engine.raw)
     return {
       name,
@@ -128,6 +134,7 @@ export class Replica {
       ...(!this.isEmpty && { version: toBase64(this.version) }),
       ...(offered && { offered: offered.length === noSpans().length ? '' : toBase64(offered) }),
       ...(deletion !== undefined && { deletion }),
+      ...(predecessors && { predecessors }),
       ...(isDownloaded && { isDownloaded }),
       ...(this.isForgotten && { isForgotten: true }),
       ...(this.dropped && { hasDropped: true }),
@@ -147,10 +154,12 @@ export class Replica {
   }
 
   /** Whether this replica has all the edits of the stored document that an entry describes. */
-  includes({ epoch, deletion, version }: Entry): boolean {
+  includes(entry: Entry): boolean {
+    const { epoch, deletion, version } = entry
     return (
       epoch === this.#epoch &&
       deletion === this.note.deletion &&
+      generationOf(entry) === generationOf(this.note) &&
       (version === undefined || this.has(fromBase64(version)))
     )
   }
@@ -213,8 +222,11 @@ export class Replica {
   /** Begins a new epoch. */
   replaceBy({ note, delta, received }: Successor): void {
     const replaced = toBase64(this.version)
+    // Unless the new note says otherwise, the copy is still one of the same document.
+    const { predecessors, sentPredecessors = 0 } = this.#note
+    const lineage = predecessors && { predecessors, sentPredecessors }
     this.enter(nextEpoch(this.#epoch))
-    this.load({ delta, note: { ...note, replaced }, outbox: [] })
+    this.load({ delta, note: { ...lineage, ...note, replaced }, outbox: [] })
     if (received !== undefined) this.#outbox.markReceived(received)
     this.announce()
   }

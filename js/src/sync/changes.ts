@@ -1,20 +1,23 @@
 // What an app can do with the local copy of a document besides editing it.
 
-import { toBase64 } from '../base64.js'
-import { withEvent } from '../generated/bindings.js'
+import { fromBase64, toBase64 } from '../base64.js'
+import { checkName, withEvent } from '../generated/bindings.js'
+import { idOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
 import { recordsKey } from '../storage/catalogue.js'
+import { generationOf, hasUnsentReuse, isSuperseded, noteOfSuccessor, type Note } from '../storage/note.js'
 import { decodeRecord, epochOf } from '../storage/record.js'
+import { noSpans } from '../storage/replica.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
 import { addRecords } from './moves.js'
-import { SyncError } from '../status.js'
+import { OTHER_DELETED, SyncError } from '../status.js'
 
 /** About the size of the record that replaces a copy. */
 const PROBE_BYTES = 512
 
 /** Works on the copy that the app has open in this tab, or else on one that is loaded for the purpose. */
-async function change(data: LocalData, name: string, work: (copy: Copy) => Promise<void>): Promise<void> {
+async function change<Result>(data: LocalData, name: string, work: (copy: Copy) => Promise<Result>): Promise<Result> {
   await data.whenLoaded()
   if (data.ended !== undefined) throw new SyncError(data.ended)
   // Another copy may hold an acknowledgement that the store does not have yet.
@@ -22,7 +25,7 @@ async function change(data: LocalData, name: string, work: (copy: Copy) => Promi
   const opened = data.copies.opened(name)
   if (opened === undefined) return data.copies.use(name, work)
   await opened.refresh().catch(() => undefined)
-  await work(opened)
+  return work(opened)
 }
 
 /**
@@ -45,28 +48,74 @@ export async function deleteDocument(data: LocalData, name: string): Promise<voi
   data.states.noteDiscard(name)
 }
 
-/** Frees the room of a document that was deleted elsewhere, unless it is open or has changes that no daemon has got. */
+/** Gives the name of a deleted document to a new one. Resolves to false if this device knows no document of that name. */
+export async function reuseName(data: LocalData, name: string): Promise<boolean> {
+  await checkRoom(data)
+  return change(data, name, async (copy) => {
+    const { note } = copy.replica
+    const { exists, obstacle, refusal } = data.states.get(name)
+    checkName(idOf(name, generationOf(note) + 1))
+    if (note.deletion !== undefined) {
+      // The app has to decide what becomes of the changes that came too late for the old document.
+      if (obstacle !== undefined) throw unsentError(name)
+      await data.files.removeAll(name)
+      await copy.replaceBy({ note: noteOfSuccessor(note, fromBase64(note.deletion), false) })
+      return true
+    }
+    // The daemon's deletion is of another document, so the local one becomes the successor of that.
+    if (refusal?.error.message === OTHER_DELETED.message) {
+      copy.addNote(noteOfSuccessor(note, noSpans(), false))
+      await copy.flush()
+      return true
+    }
+    if (exists) throw new Error(`${name} exists; delete it before you reuse its name`)
+    return false
+  })
+}
+
+/** The note that remains of a deleted document whose content is dropped. */
+function noteAfterDeletion(note: Note, deletion: string): Note {
+  return isSuperseded(note) ? noteOfSuccessor(note, fromBase64(deletion), true) : { deletion, isDeletionSent: true }
+}
+
+/**
+ * Frees the room of a document that was deleted elsewhere, unless it is open or has changes that no daemon has got. If
+ * its name was reused, the copy goes on to the new document.
+ */
 export async function dropDeleted(data: LocalData, name: string): Promise<void> {
   const isDue = () => !data.copies.isOpen(name) && !data.states.hasUnsent(name)
   if (!isDue()) return
   await change(data, name, async (copy) => {
-    const { deletion } = copy.replica.note
-    if (deletion === undefined || !isDue() || copy.replica.unsynced > 0) return
-    if (!copy.replica.isEmpty) await copy.replaceBy({ note: { deletion, isDeletionSent: true } })
+    const isDroppable = () => isDue() && copy.replica.unsynced === 0
+    if (copy.replica.note.deletion === undefined || !isDroppable()) return
+    // The files go first, so that they never count as those of the next document.
     await data.files.removeAll(name)
+    if (isDroppable()) await dropContent(copy)
   })
+}
+
+async function dropContent(copy: Copy): Promise<void> {
+  const { note, isEmpty } = copy.replica
+  if (note.deletion === undefined) return
+  if (!isEmpty || isSuperseded(note)) await copy.replaceBy({ note: noteAfterDeletion(note, note.deletion) })
+}
+
+/** The note of a copy without its unsent changes, which may include its deletion and the reuse of its name. */
+function noteAfterDiscard(note: Note): Note {
+  const { deletion, isDeletionSent, predecessors = [], sentPredecessors = 0 } = note
+  if (hasUnsentReuse(note)) return { predecessors: predecessors.slice(0, sentPredecessors) }
+  return deletion !== undefined && isDeletionSent ? noteAfterDeletion(note, deletion) : {}
 }
 
 export async function discardChanges(data: LocalData, name: string): Promise<void> {
   await checkRoom(data)
   await change(data, name, async (copy) => {
     const { unsynced, note } = copy.replica
-    const { deletion, isDeletionSent } = note
+    // The files belong to the document that the copy is about to leave.
+    if (isSuperseded(note) || hasUnsentReuse(note)) await data.files.removeAll(name)
     // The state also counts edits that another tab is holding, and those that a restored daemon refuses.
-    if (unsynced > 0 || data.states.get(name).edits > 0)
-      await copy.replaceBy({
-        note: deletion !== undefined && isDeletionSent ? { deletion, isDeletionSent } : {},
-      })
+    if (unsynced > 0 || data.states.get(name).edits > 0 || isSuperseded(note))
+      await copy.replaceBy({ note: noteAfterDiscard(note) })
     else if (copy.replica.dropped) copy.addNote({ isDismissed: true })
     await copy.flush()
   })

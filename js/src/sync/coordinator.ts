@@ -4,6 +4,8 @@ import { isGuest, type Account } from '../storage/accounts.js'
 import type { StoredRecord } from '../storage/record.js'
 import { coalesce } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
+import { isSuperseded } from '../storage/note.js'
+import { dropDeleted } from './changes.js'
 import type { Copy } from './copy.js'
 import { countUnsent } from './doc-state.js'
 import { Hub } from './hub.js'
@@ -94,6 +96,7 @@ export class Coordinator {
     const target = connection && 'target' in connection ? connection.target : connection
     try {
       await this.#copy.load()
+      if (isSuperseded(this.#replica.note)) await dropDeleted(this.#hub.data, this.#name).catch(() => undefined)
       for (const record of unstored) this.#replica.load(record)
       if (unstored.length > 0) this.#copy.save()
       if (this.#replica.isForgotten) this.#copy.addNote({ isWanted: true })

@@ -12,6 +12,8 @@ export interface HostedDocsEvents {
   onChange(name: string): void
   /** The session's idea of a document can no longer be corrected, so the connection must start again. */
   onConflict(): void
+  /** The id by which the session knows the document with this name. */
+  idOf(name: string): string
   /** Whether a document has to stay in memory. */
   isInUse(name: string): boolean
 }
@@ -48,7 +50,8 @@ export class HostedDocs {
   host(name: string): Hosted {
     let hosted = this.#byName.get(name)
     if (hosted === undefined) {
-      hosted = new Hosted(name, this.#session.doc(name), this.#session, this.#data, {
+      const id = this.#events.idOf(name)
+      hosted = new Hosted(id, this.#session.doc(id), this.#session, this.#data, {
         onChange: this.#events.onChange.bind(this.#events, name),
         onConflict: this.#events.onConflict.bind(this.#events),
       })
@@ -83,7 +86,7 @@ export class HostedDocs {
   #release(name: string): void {
     const hosted = this.#byName.get(name)
     if (hosted === undefined || !hosted.copy.isLoaded || !hosted.copy.isSettled) return
-    if (this.#events.isInUse(name) || !this.#session.evict(name)) return
+    if (this.#events.isInUse(name) || !this.#session.evict(hosted.id)) return
     this.#byName.delete(name)
     this.#closeCopy(hosted)
   }

@@ -1,11 +1,13 @@
 import { fromBase64, toBase64 } from '../base64.js'
-import { covers, Permission, type RawDoc, type RawSession } from '../generated/bindings.js'
+import { covers, Permission, withReuse, type RawDoc, type RawSession } from '../generated/bindings.js'
+import { idOf, nameOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
 import { newReplica } from './copies.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
 import { encodeTabs } from './presence.js'
-import type { Spans } from '../storage/replica.js'
+import { generationOf, hasUnsentReuse, noteOfSuccessor } from '../storage/note.js'
+import { noSpans, type Spans } from '../storage/replica.js'
 import type { StatusError } from '../status.js'
 
 export interface HostedEvents {
@@ -18,6 +20,8 @@ export interface HostedEvents {
 /** A document that a session has in memory. It passes on to the copy what the daemon has said, and the other way round. */
 export class Hosted {
   readonly copy: Copy
+  /** The id by which the session knows the document. */
+  readonly id: string
   readonly #session: RawSession
   readonly #data: LocalData
   readonly #events: HostedEvents
@@ -35,12 +39,14 @@ export class Hosted {
 
   /** `created` is the document that the session has made for the daemon's edits. */
   constructor(
-    name: string,
+    id: string,
     created: RawDoc | undefined,
     session: RawSession,
     data: LocalData,
     events: HostedEvents,
   ) {
+    const name = nameOf(id)
+    this.id = id
     this.#session = session
     this.#data = data
     this.#events = events
@@ -79,7 +85,7 @@ export class Hosted {
 
   /** Replays the unsent edits on the daemon's copy, which has dropped the history that they build on. */
   rebase(): void {
-    const rebased = this.#session.rebase(this.copy.name, newReplicaId()) as
+    const rebased = this.#session.rebase(this.id, newReplicaId()) as
       { delta: Uint8Array; received: Spans; dropped: string[] } | undefined
     if (rebased === undefined) return
     const dropped = [...(this.copy.replica.dropped ?? []), ...rebased.dropped]
@@ -97,18 +103,22 @@ export class Hosted {
       copy.save()
     }
     if (!copy.isLoaded) return
-    if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
-    if (this.#isRequested) this.#supply()
-    const tombstone = session.tombstone(name)
-    if (tombstone !== undefined) {
-      // The version of a tombstone includes edits that the daemon has never stored, so it acknowledges only the deletion.
-      const own = replica.note.isDeletionSent ? undefined : replica.note.deletion
-      const isSent = own === undefined || covers(session.acknowledged(name), fromBase64(own))
-      copy.addNote({ deletion: toBase64(tombstone), ...(isSent && { isDeletionSent: true }) })
+    if (this.isOfOtherDocument) {
+      // The next connection takes the id from the store, so it must not start before that is written.
+      if (copy.isSettled) this.#events.onConflict()
       return
     }
-    const permission = session.permission(name, false)
-    copy.acknowledge(session.acknowledged(name))
+    if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
+    if (this.#isRequested) this.#supply()
+    const tombstone = session.tombstone(this.id)
+    this.#confirmReuse()
+    if (session.isNameReused(this.id) && this.#followName(tombstone)) return
+    if (tombstone !== undefined) {
+      this.#noteDeletion(tombstone)
+      return
+    }
+    const permission = session.permission(this.id, false)
+    copy.acknowledge(session.acknowledged(this.id))
     // The connection may end now, and only the store remembers a closed document, so its last acknowledgement is stored at once.
     const { stored, isOpen } = this.#data.states.get(name)
     const isDone = replica.unsynced === 0 && (stored?.unsynced ?? 0) > 0 && !isOpen
@@ -117,15 +127,15 @@ export class Hosted {
       copy.refresh().catch(() => undefined)
     this.#wasDone = isDone
     if (this.#epoch === undefined) return
-    session.stored(performance.now(), name, copy.storedVersion)
-    if (permission < Permission.Read || !session.hasReceived(name)) return
+    session.stored(performance.now(), this.id, copy.storedVersion)
+    if (permission < Permission.Read || !session.hasReceived(this.id)) return
     copy.addNote({ isDownloaded: true })
     // This daemon may lack edits that another one has acknowledged.
     if (
       isUploaded ||
       permission === Permission.Read ||
       !this.#initial ||
-      covers(session.acknowledged(name), this.#initial)
+      covers(session.acknowledged(this.id), this.#initial)
     ) {
       this.#caughtUpAt ??= replica.version
     }
@@ -148,32 +158,77 @@ export class Hosted {
     if (value !== this.#presence)
       this.#session.setPresence(
         performance.now(),
-        name,
+        this.id,
         value === undefined ? undefined : new TextEncoder().encode(value),
       )
     this.#presence = value
-    const values = this.#session.presence(name) as Record<string, Uint8Array>
+    const values = this.#session.presence(this.id) as Record<string, Uint8Array>
     return Object.entries(values).map(([id, bytes]) => [id, new TextDecoder().decode(bytes)])
   }
 
   withdrawPresence(): void {
-    if (this.#presence !== undefined) this.#session.setPresence(performance.now(), this.copy.name, undefined)
+    if (this.#presence !== undefined) this.#session.setPresence(performance.now(), this.id, undefined)
     this.#presence = this.#caughtUpAt = undefined
   }
 
-  #learnDeletion(version: string): void {
+  /** Whether the copy has gone on to another document of its name. */
+  get isOfOtherDocument(): boolean {
+    const { name, replica, isLoaded } = this.copy
+    return isLoaded && idOf(name, generationOf(replica.note)) !== this.id
+  }
+
+  #noteDeletion(tombstone: Spans): void {
+    const { note } = this.copy.replica
+    // The version of a tombstone includes edits that the daemon has never stored, so it acknowledges only the deletion.
+    const own = note.isDeletionSent ? undefined : note.deletion
+    const isSent = own === undefined || covers(this.#session.acknowledged(this.id), fromBase64(own))
+    const deletion = this.#session.isNameReused(this.id) ? withReuse(tombstone) : tombstone
+    this.copy.addNote({ deletion: toBase64(deletion), ...(isSent && { isDeletionSent: true }) })
+  }
+
+  /** Records that the daemon has stored this device's reuse of the name, if it has. */
+  #confirmReuse(): void {
     const { name, replica } = this.copy
-    this.#session.learn(performance.now(), name, fromBase64(version), true, !replica.note.isDeletionSent)
+    if (!hasUnsentReuse(replica.note)) return
+    const { predecessors = [], sentPredecessors = 0 } = replica.note
+    const isConfirmed = (tombstone: string, generation: number) =>
+      generation < sentPredecessors || covers(this.#session.acknowledged(idOf(name, generation)), fromBase64(tombstone))
+    if (predecessors.every(isConfirmed)) this.copy.addNote({ sentPredecessors: predecessors.length })
+  }
+
+  /**
+   * Makes the copy one of the document to which the daemon has given the name, unless it has anything of the deleted
+   * one. Returns whether it does.
+   */
+  #followName(tombstone: Spans | undefined): boolean {
+    const { name, replica } = this.copy
+    const note = noteOfSuccessor(replica.note, tombstone ?? noSpans(), true)
+    const hasFiles = this.#data.files.of(name).length > 0
+    if (replica.note.deletion !== undefined) {
+      if (!replica.isUnedited || replica.unsynced > 0 || hasFiles) return false
+      this.copy.replaceBy({ note }).catch(() => undefined)
+      return true
+    }
+    // What the app has written under the name before it ever met a daemon is meant for the document that has the name.
+    const isNew = !replica.note.isDownloaded
+    const canStay = tombstone === undefined ? isNew : replica.isUnedited && (isNew || !hasFiles)
+    if (canStay) this.copy.addNote(note)
+    return canStay
+  }
+
+  #learnDeletion(version: string): void {
+    const { replica } = this.copy
+    this.#session.learn(performance.now(), this.id, fromBase64(version), true, !replica.note.isDeletionSent)
     this.#epoch = replica.epoch
   }
 
   #supply(): void {
-    const { name, replica } = this.copy
-    if (this.#session.loaded(performance.now(), name, replica.engine.raw)) {
+    const { replica } = this.copy
+    if (this.#session.loaded(performance.now(), this.id, replica.engine.raw)) {
       this.#isRequested = false
       this.#epoch = replica.epoch
       this.#initial = replica.offered
-      this.#session.publish(performance.now(), name, this.#initial)
+      this.#session.publish(performance.now(), this.id, this.#initial)
     } else if (!this.#hasReadAgain) {
       this.#hasReadAgain = true
       this.copy.refresh().catch(() => undefined)
@@ -185,10 +240,11 @@ export class Hosted {
 
   /** It runs before the session can see the changed document. */
   #publish(): void {
-    const { name, replica } = this.copy
+    const { replica } = this.copy
     if (this.#epoch === undefined) return
-    if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
-    else if (replica.epoch === this.#epoch) this.#session.publish(performance.now(), name, replica.offered)
+    if (this.isOfOtherDocument) this.#events.onConflict()
+    else if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
+    else if (replica.epoch === this.#epoch) this.#session.publish(performance.now(), this.id, replica.offered)
     else this.#events.onConflict()
   }
 }

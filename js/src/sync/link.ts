@@ -164,7 +164,7 @@ export class Link {
     }))
     this.#uploader = new Uploader(
       this.#data,
-      this.#options,
+      { ...this.#options, idOf: this.#data.idOf.bind(this.#data) },
       session.isResponsibleFor.bind(session),
       this.#advanceSoon,
     )

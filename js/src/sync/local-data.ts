@@ -1,6 +1,7 @@
 import { LocalFiles } from '../attachments/local.js'
 import { Backoff } from '../backoff.js'
 import { isEqual } from '../equal.js'
+import { idOf } from '../generations.js'
 import { init } from '../init.js'
 import { Listeners } from '../listeners.js'
 import { IdFamily, newReplicaId } from '../replica-id.js'
@@ -14,6 +15,7 @@ import {
   type Account,
 } from '../storage/accounts.js'
 import { Catalogue } from '../storage/catalogue.js'
+import { generationOf } from '../storage/note.js'
 import { isTolerable, LOGGED_OUT, Partition } from '../storage/partition.js'
 import type { Store } from '../storage/store.js'
 import { sleep } from '../tasks.js'
@@ -88,6 +90,11 @@ export class LocalData {
     if (this.#ended !== undefined) return false
     if (this.#unstoredFiles > 0 || this.store.hasWriteAtRisk === true) return true
     return this.copies.writing.some(({ failure, replica }) => failure !== undefined && replica.unsynced > 0)
+  }
+
+  /** The id by which a daemon knows the stored document with this name. */
+  idOf(name: string): string {
+    return idOf(name, generationOf(this.catalogue.entries.get(name)))
   }
 
   /** Counts a file as at risk until the promise of storing it has settled. */

@@ -165,7 +165,7 @@ export class Scope implements Member {
       this.#access = undefined
       throw error
     })
-    return { server: this.#links.choose(this.target.servers), token }
+    return { server: this.#links.choose(this.target.servers), token, idOf: this.#data.idOf.bind(this.#data) }
   }
 
   notify(): void {

@@ -1,8 +1,10 @@
 import { fromBase64 } from '../base64.js'
 import { covers, Permission, RawSession } from '../generated/bindings.js'
+import { idOf, nameOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
-import { FORBIDDEN, isRefusal, READ_ONLY, type StatusError } from '../status.js'
+import { FORBIDDEN, isRefusal, OTHER_DELETED, READ_ONLY, type StatusError } from '../status.js'
 import { contentOf, type Entry } from '../storage/catalogue.js'
+import { generationOf } from '../storage/note.js'
 import { noSpans, type Spans } from '../storage/replica.js'
 import { unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
@@ -25,7 +27,7 @@ type SessionEvent =
   | { type: 'close'; reason: string }
   | { type: 'changed'; name: string; spans: Spans }
   | { type: 'load' | 'deleted' | 'acknowledged' | 'synced' | 'presence'; name: string }
-  | { type: 'behind' | 'otherKind' | 'withheld' | 'refused'; name: string; reason: string }
+  | { type: 'behind' | 'otherKind' | 'otherDeleted' | 'withheld' | 'refused'; name: string; reason: string }
 
 export interface SessionEvents {
   /** `advance` is due. */
@@ -39,6 +41,8 @@ export interface SessionEvents {
 /** What one connection has exchanged about a document. Everything that outlasts it is in the document's `DocState`. */
 interface Exchange {
   told: string
+  /** Which of the documents with that name it is about. */
+  readonly generation: number
   /** The daemon's last refusal, and how many edits were unsent then. It has no error if the edits are only withheld. */
   refusal?: { error: StatusError | undefined; edits: number }
   /** What the session has reported to the tabs. */
@@ -84,11 +88,12 @@ export class Session {
     this.#data = data
     this.#events = events
     this.#subscriptions = new Subscriptions((name, isWanted) => {
-      this.raw.subscribe(name, false, isWanted)
+      for (const id of this.#idsOf(name)) this.raw.subscribe(id, false, isWanted)
     })
     this.#hosted = new HostedDocs(this.raw, data, {
       onChange: this.#mark.bind(this),
       onConflict: events.onEnd.bind(events, undefined),
+      idOf: this.#idOf.bind(this),
       isInUse: (name) => this.#dirty.has(name) || this.#needsMemory(name),
     })
     for (const interest of interests) this.add(interest)
@@ -189,7 +194,7 @@ export class Session {
   advance(): ReadonlySet<string> | undefined {
     const events = this.raw.events() as SessionEvent[]
     for (const event of events) {
-      if (!this.#isClosed) this.#handle(event)
+      if (!this.#isClosed) this.#route(event)
     }
     // Each lane has a greeting of its own, and new permissions count as one too.
     const hasGreeting = events.some(({ type }) => type === 'hello')
@@ -281,9 +286,23 @@ export class Session {
   }
 
   #exchangeOf(name: string): Exchange {
-    const exchange = this.#exchanges.get(name) ?? { told: NOTHING }
-    this.#exchanges.set(name, exchange)
+    let exchange = this.#exchanges.get(name)
+    if (exchange === undefined) {
+      exchange = { told: NOTHING, generation: generationOf(this.#data.catalogue.entries.get(name)) }
+      this.#exchanges.set(name, exchange)
+    }
     return exchange
+  }
+
+  /** The id by which the daemon knows the local document with this name. */
+  #idOf(name: string): string {
+    return idOf(name, this.#exchangeOf(name).generation)
+  }
+
+  /** The ids of that document and of its predecessors. */
+  #idsOf(name: string): string[] {
+    const length = this.#exchangeOf(name).generation + 1
+    return Array.from({ length }, (_, generation) => idOf(name, generation))
   }
 
   #learnErrands(): void {
@@ -301,19 +320,24 @@ export class Session {
     const exchange = this.#exchangeOf(name)
     const told = toldOf(stored)
     // A session cannot take back what it has told the daemon. A deletion only adds to that.
-    if (exchange.told !== NOTHING && exchange.told !== told && told !== DELETED) {
+    const isReplaced = exchange.told !== NOTHING && exchange.told !== told && told !== DELETED
+    if (isReplaced || exchange.generation !== generationOf(stored)) {
       this.#events.onEnd()
       return
     }
     exchange.told = told
 
-    if (told === FORGOTTEN) this.raw.ignore(name)
+    // The daemon may not have heard of the reuse yet, or may have been restored from before it.
+    for (const [generation, tombstone] of stored?.predecessors?.entries() ?? []) {
+      this.raw.learn(performance.now(), idOf(name, generation), fromBase64(tombstone), true, edits > 0)
+    }
+    if (told === FORGOTTEN) this.raw.ignore(this.#idOf(name))
     else {
       // The version in a stale entry may be too high. The session gets the right one when it loads the document.
       const content = stored === undefined || isStale ? undefined : contentOf(stored)
       const version = stored?.deletion ?? content
       const spans = version === undefined ? noSpans() : fromBase64(version)
-      this.raw.learn(performance.now(), name, spans, told === DELETED, edits > 0)
+      this.raw.learn(performance.now(), this.#idOf(name), spans, told === DELETED, edits > 0)
     }
     if (this.#isActive(name)) this.#mark(name)
     else this.#events.onChange()
@@ -322,6 +346,20 @@ export class Session {
   #mark(name: string): void {
     this.#dirty.add(name)
     this.#events.onChange()
+  }
+
+  /** The raw session's events give ids, of which only one for each name is that of the local document. */
+  #route(event: SessionEvent): void {
+    if (!('name' in event) || typeof event.name !== 'string') {
+      this.#handle(event)
+      return
+    }
+    const name = nameOf(event.name)
+    // The daemon's answer to the reuse of a name is about a predecessor.
+    const isAnswer = event.type === 'acknowledged' || event.type === 'withheld'
+    const isRelevant = event.name === this.#idOf(name) || (isAnswer && this.#isUnsent(name))
+    if (isRelevant) this.#handle({ ...event, name })
+    else this.#hasExchanged = true
   }
 
   #handle(event: SessionEvent): void {
@@ -355,6 +393,11 @@ export class Session {
         return
       case 'otherKind':
         this.#recordRefusal(event.name, { code: 'wrong-kind', message: event.reason })
+        return
+      case 'otherDeleted':
+        this.#hasExchanged = true
+        this.#hosted.host(event.name)
+        this.#recordRefusal(event.name, OTHER_DELETED)
         return
       case 'refused':
         this.#recordRefusal(event.name, { code: 'edits-refused', message: event.reason })
@@ -393,7 +436,7 @@ export class Session {
 
   #hasStoredTombstone(name: string): boolean {
     const stored = this.#data.states.get(name).stored?.deletion
-    return stored !== undefined && fromBase64(stored).join() === this.raw.tombstone(name)?.join()
+    return stored !== undefined && fromBase64(stored).join() === this.raw.tombstone(this.#idOf(name))?.join()
   }
 
   #recordRefusal(name: string, error: StatusError | undefined): void {
@@ -406,22 +449,25 @@ export class Session {
   #update(name: string): void {
     // This comes first, because a name that has been asked for has no permission until the daemon has answered.
     this.#subscriptions.set(name, this.#reasonToSubscribe(name))
-    const permission = this.raw.permission(name, false)
+    const permission = this.raw.permission(this.#idOf(name), false)
     if (this.#needsMemory(name)) {
       if (this.#hosted.get(name) === undefined) this.#hosted.host(name)
-      this.raw.request(name)
+      this.raw.request(this.#idOf(name))
     }
     this.#hosted.update(name, this.#hasCaughtUp && this.#isInPrefix(name))
-    if (this.#isClosed) return
-
     const hosted = this.#hosted.get(name)
+    // What this connection knows is about a document that the app no longer has.
+    if (this.#isClosed || hosted?.isOfOtherDocument === true) return
+
     const isOpen = this.#isOpen(name)
     const isInUse = isOpen || this.#isUnsent(name)
     this.#hasWorked ||= hosted?.caughtUpAt !== undefined
-    if (isInUse && permission >= Permission.Read) this.raw.inquire(name)
+    if (isInUse && permission >= Permission.Read) this.raw.inquire(this.#idOf(name))
     this.#noteAccess(name, permission)
 
-    const error = isInUse || hosted !== undefined ? this.#problemOf(name, permission) : undefined
+    // No other device may get a document whose name is deleted, even if a daemon once had all its edits.
+    const isCutOff = this.#exchanges.get(name)?.refusal?.error === OTHER_DELETED
+    const error = isInUse || isCutOff || hosted !== undefined ? this.#problemOf(name, permission) : undefined
     let progress: Progress | undefined
     if (isOpen && permission >= Permission.Read && hosted?.copy.isLoaded === true) {
       progress = { isOpen, caughtUpAt: hosted.caughtUpAt, error, presence: hosted.exchangePresence() }
@@ -437,7 +483,7 @@ export class Session {
     const { stored, isDeleted } = this.#data.states.get(name)
     const content = stored && contentOf(stored)
     if (content === undefined || isDeleted) return false
-    return !covers(this.raw.acknowledged(name), fromBase64(content))
+    return !covers(this.raw.acknowledged(this.#idOf(name)), fromBase64(content))
   }
 
   #report(name: string, progress: Progress | undefined): void {
@@ -455,7 +501,7 @@ export class Session {
     if (!this.#wants(name)) return isUnsent ? 'errand' : undefined
     if (this.#subscriptions.reasonOf(name) === 'unlisted' && this.#subscriptions.has(name)) return 'unlisted'
     const isInUse = isUnsent || this.#isOpen(name)
-    return isInUse && this.raw.mayGrantMore(name) ? 'request' : undefined
+    return isInUse && this.raw.mayGrantMore(this.#idOf(name)) ? 'request' : undefined
   }
 
   #problemOf(name: string, permission: Permission): StatusError | undefined {
@@ -466,9 +512,12 @@ export class Session {
     if (permission === Permission.Read && edits > 0) return READ_ONLY
     const failure = this.#hosted.get(name)?.storeProblem(isOpen)
     const refusal = this.#exchanges.get(name)?.refusal
-    if (refusal === undefined) return failure
+    // A copy that is still loading may yet follow the name to its new document.
+    const mayFollow = refusal?.error === OTHER_DELETED && this.#hosted.get(name)?.copy.isLoaded === false
+    if (refusal === undefined || mayFollow) return failure
 
-    const error = (this.raw.withholding(name) as StatusError | undefined) ?? refusal.error
+    const withholdings = this.#idsOf(name).map((id) => this.raw.withholding(id) as StatusError | undefined)
+    const error = withholdings.find((found) => found !== undefined) ?? refusal.error
     if (error?.code === 'edits-refused' && edits > refusal.edits) this.#events.onRetry()
     return error ?? failure
   }
@@ -489,10 +538,10 @@ export class Session {
     let hasAsked = false
     for (const [name, { told }] of this.#exchanges) {
       if (told === DELETED || !this.#isInPrefix(name)) continue
-      const permission = this.raw.permission(name, false)
+      const permission = this.raw.permission(this.#idOf(name), false)
       this.#noteAccess(name, permission)
 
-      const isUndecided = permission === Permission.Unknown && this.raw.mayGrantMore(name)
+      const isUndecided = permission === Permission.Unknown && this.raw.mayGrantMore(this.#idOf(name))
       if (!isUndecided || told === FORGOTTEN || this.#subscriptions.reasonOf(name) !== undefined) continue
       this.#subscriptions.set(name, 'unlisted')
       hasAsked ||= this.#subscriptions.has(name)

@@ -22,6 +22,11 @@ export interface Owner {
   discard(name: string): Promise<void>
 }
 
+/** The proof of a deletion in a vault covers the name, and so would delete the next document too. */
+export function refuseReuse(): Promise<never> {
+  return Promise.reject(new TypeError('a vault cannot reuse the name of a deleted document; choose another name'))
+}
+
 /** A document of a vault. It is stored as one without a server, and takes all else from its carrier. */
 export class VaultDoc extends SyncedDoc {
   readonly #owner: Owner
@@ -91,6 +96,10 @@ export class VaultDoc extends SyncedDoc {
       if (loss !== undefined && hasReadCarrier) return lossError(loss.code)
       return state === 'synced'
     })
+  }
+
+  override reuseName(): Promise<boolean> {
+    return refuseReuse()
   }
 
   override retry(): void {

@@ -21,7 +21,7 @@ import type { Unsubscribe } from '../types.js'
 import { Workspace, type Listed } from '../workspace.js'
 import type { IndexOptions } from '../workspace/rows.js'
 import { Bridge } from './bridge.js'
-import { VaultDoc } from './doc.js'
+import { refuseReuse, VaultDoc } from './doc.js'
 import type { Access, Member, Membership } from './membership.js'
 import { Problems, type Problem } from './problems.js'
 
@@ -228,6 +228,11 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     if (refusal !== undefined) throw new SyncError(refusal)
     await super.delete(name)
     await this.#bridge.use(this.#bridge.carrierOf(name), (pair) => pair.flush())
+  }
+
+  /** A vault cannot reuse names, so this rejects. */
+  override reuseName(): Promise<boolean> {
+    return refuseReuse()
   }
 
   override async forget(name: string): Promise<void> {

@@ -5,7 +5,7 @@
 
 use crdt::sorted::SortedSet;
 use crdt::sync::{
-    Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role,
+    Config, Deleted, DocId, Document, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role,
 };
 use crdt::{Doc, Replicated};
 use wasm_bindgen::prelude::*;
@@ -216,6 +216,7 @@ impl RawSession {
                 let node = self.mux.node(doc);
                 let kind = match node.refused_snapshot(doc) {
                     Some(_) => "behind",
+                    None if node.deletion_conflict(LINK, doc).is_some() => "otherDeleted",
                     None if node.is_incompatible(LINK, doc) => "otherKind",
                     None if node.withholding(LINK, doc).is_some() => "withheld",
                     None => "refused",
@@ -312,6 +313,17 @@ impl RawSession {
     pub fn tombstone(&mut self, name: &str) -> Result<Option<Vec<u8>>> {
         let (node, name) = self.node(name)?;
         Ok(node.version(&name).filter(|_| node.kind(&name) == Some(Kind::DELETED)).map(encode_version))
+    }
+
+    /// Whether the daemon has said that it has given the name of a document to the next one.
+    #[wasm_bindgen(js_name = isNameReused)]
+    pub fn is_name_reused(&mut self, name: &str) -> Result<bool> {
+        let (node, name) = self.node(name)?;
+        Ok(match node.deletion_conflict(LINK, &name) {
+            Some(conflict) => conflict.is_name_reused,
+            // The daemon announces a tombstone before it sends it.
+            None => node.is_name_reused(&name) || node.peer_version(LINK, &name).is_some_and(Deleted::is_name_reused),
+        })
     }
 
     /// What the daemon has confirmed to be on its disk.

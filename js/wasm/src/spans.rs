@@ -4,6 +4,7 @@
 //! The bytes are a delta without a body. A version is the spans that start at the first event of each replica.
 
 use crdt::sorted::SortedSet;
+use crdt::sync::Deleted;
 use crdt::{Delta, Replicated, Span, VersionVector};
 use js_sys::Uint8Array;
 use wasm_bindgen::prelude::*;
@@ -73,6 +74,14 @@ pub fn covers(version: &[u8], spans: &[u8]) -> Result<bool> {
 pub fn with_event(version: &[u8], replica: &str) -> Result<Vec<u8>> {
     let mut version = decode_version(version)?;
     version.advance(parse_replica(replica)?, 1);
+    Ok(encode_version(&version))
+}
+
+/// The version of a tombstone that says that its name is used again.
+#[wasm_bindgen(js_name = withReuse)]
+pub fn with_reuse(tombstone: &[u8]) -> Result<Vec<u8>> {
+    let mut version = decode_version(tombstone)?;
+    Deleted::mark_name_reused(&mut version);
     Ok(encode_version(&version))
 }
 

@@ -141,7 +141,7 @@ impl Client {
         doc: &DocId,
         read: impl Fn(&T) -> R + Send + Sync + 'static,
     ) -> Observer<R> {
-        self.0.documents().observe(doc, read).keeping(self.clone())
+        self.0.documents_by_name().observe(doc, read).keeping(self.clone())
     }
 
     /// Saves all edits and closes the connections. It first waits up to five seconds for a daemon to take the edits,
@@ -164,6 +164,6 @@ impl Deref for Client {
     type Target = Documents;
 
     fn deref(&self) -> &Documents {
-        self.0.documents()
+        self.0.documents_by_name()
     }
 }

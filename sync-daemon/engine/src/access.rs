@@ -88,7 +88,7 @@ impl Permissions {
 
     pub fn level(&self, doc: &DocId) -> Level {
         if self.access.writes(doc) {
-            if self.delete.includes(doc) { Level::Delete } else { Level::Edit }
+            if self.delete.includes(&doc.name()) { Level::Delete } else { Level::Edit }
         } else if self.access.reads(doc) {
             Level::Read
         } else {
@@ -191,14 +191,16 @@ impl Granted {
     pub async fn decide<'a>(&self, docs: impl IntoIterator<Item = &'a DocId>) -> Result<(), String> {
         let Some(arbiter) = &self.arbiter else { return Ok(()) };
         let open = docs.into_iter().filter(|doc| !self.access().writes(doc));
-        let questions = Vec::from_iter(open.map(|doc| arbiter.ask(doc)));
+        // Permissions belong to a name, whichever document has it.
+        let names = Vec::from_iter(open.map(DocId::name));
+        let questions = Vec::from_iter(names.iter().map(|doc| arbiter.ask(doc)));
         stream::iter(questions).buffer_unordered(QUESTIONS_AT_ONCE).try_collect().await
     }
 
     /// Whether the client may not read a document only because the backend has failed to answer. The permissions end as
     /// soon as it does answer.
     pub fn is_undecided(&self, doc: &DocId) -> bool {
-        self.arbiter.as_ref().is_some_and(|arbiter| arbiter.has_failed(doc)) && !self.reads(doc)
+        self.arbiter.as_ref().is_some_and(|arbiter| arbiter.has_failed(&doc.name())) && !self.reads(doc)
     }
 
     /// Whether the client might be allowed to list more, had the backend answered.
@@ -207,7 +209,7 @@ impl Granted {
     }
 
     pub fn level(&self, doc: &DocId) -> Level {
-        let decided = self.arbiter.as_ref().map_or(Level::None, |arbiter| arbiter.level(doc));
+        let decided = self.arbiter.as_ref().map_or(Level::None, |arbiter| arbiter.level(&doc.name()));
         let level = self.permissions.level(doc).max(decided);
         if self.is_read_only { level.min(Level::Read) } else { level }
     }

@@ -93,18 +93,19 @@ impl Attachments {
     /// # Errors
     /// See [`AttachmentError`].
     pub async fn list(&self) -> Result<Vec<Attachment>, AttachmentError> {
-        self.check_document().await?;
+        let files = self.of_current_document().await?;
+        files.check_document().await?;
         let mut by_hash = SortedMap::<FileHash, Vec<FileCopy>>::new();
-        for copy in self.copies(None).await?.into_iter().filter(FileCopy::is_live) {
+        for copy in files.copies(None).await?.into_iter().filter(FileCopy::is_live) {
             by_hash.entry(copy.hash()).or_default().push(copy);
         }
         let mut all = Vec::new();
         for copies in by_hash.values() {
             let Some(best) = layout::best(copies) else { continue };
-            let mut attachment = self.describe(best).await?;
+            let mut attachment = files.describe(best).await?;
             // A copy that was confirmed long ago may have been deleted since, so the newest one has to count.
             for copy in copies.iter().filter(|copy| copy.is_complete()) {
-                attachment.confirmed = attachment.confirmed.min(self.confirmed(copy).await?);
+                attachment.confirmed = attachment.confirmed.min(files.confirmed(copy).await?);
             }
             all.push(attachment);
         }
@@ -116,7 +117,8 @@ impl Attachments {
     /// # Errors
     /// [`PeerError::NotCarried`](sync_daemon_store::error::PeerError::NotCarried) if the app may not read the document.
     pub async fn refresh(&self) -> Result<(), AttachmentError> {
-        let mut heads = self.watch(layout::heads(&self.prefix()?, None)).await?;
+        let files = self.of_current_document().await?;
+        let mut heads = files.watch(layout::heads(&files.prefix()?, None)).await?;
         while !heads.is_current().await? {
             heads.pause().await;
         }
@@ -147,9 +149,10 @@ impl Attachments {
         hash: &FileHash,
         mut sink: impl AsyncWrite + Unpin,
     ) -> Result<Attachment, AttachmentError> {
-        let copy = self.fetch(hash).await?;
-        let attachment = self.describe(&copy).await?;
-        let mut reader = Reader::new(self.clone(), copy);
+        let files = self.of_current_document().await?;
+        let copy = files.fetch(hash).await?;
+        let attachment = files.describe(&copy).await?;
+        let mut reader = Reader::new(files.clone(), copy);
         while let Some(bytes) = reader.next().await? {
             sink.write_all(&bytes).await?;
         }
@@ -177,13 +180,14 @@ impl Attachments {
     /// # Errors
     /// [`AttachmentError::Deleted`], and the errors of [`Documents::wait_durable`], which give the reason of a refusal.
     pub async fn wait_durable(&self, hash: &FileHash) -> Result<(), AttachmentError> {
+        let files = self.of_current_document().await?;
         loop {
-            self.check_document().await?;
-            let copies = self.copies(Some(hash)).await?;
+            files.check_document().await?;
+            let copies = files.copies(Some(hash)).await?;
             layout::complete(&copies)?;
             let mut is_alive = true;
             for part in copies.iter().filter(|copy| copy.is_complete()).flat_map(FileCopy::names) {
-                is_alive = is_alive && self.wait_confirmed(&part).await?;
+                is_alive = is_alive && files.wait_confirmed(&part).await?;
             }
             if is_alive {
                 return Ok(());
@@ -199,25 +203,26 @@ impl Attachments {
     /// # Errors
     /// [`AttachmentError::NotFound`]; [`AttachmentError::Deleted`] if it is deleted already.
     pub async fn delete(&self, hash: &FileHash) -> Result<(), AttachmentError> {
-        self.check_document().await?;
-        self.check_writable().await?;
-        let mut heads = self.watch(layout::heads(&self.prefix()?, Some(hash))).await?;
+        let files = self.of_current_document().await?;
+        files.check_document().await?;
+        files.check_writable().await?;
+        let mut heads = files.watch(layout::heads(&files.prefix()?, Some(hash))).await?;
         let copies = loop {
-            let (is_current, copies) = (heads.is_current().await?, self.copies(Some(hash)).await?);
+            let (is_current, copies) = (heads.is_current().await?, files.copies(Some(hash)).await?);
             if is_current || !heads.is_linked() && copies.iter().any(FileCopy::is_live) {
                 break copies;
             }
             heads.pause().await;
         };
-        if self.only.is_some() && copies.is_empty() {
+        if files.only.is_some() && copies.is_empty() {
             // The tombstone ends the wait of readers, and refuses an upload that is still on its way.
-            let copy = FileCopy::new(&self.prefix()?, *hash, 0, Origin::Upload, self.only)?;
-            return Ok(self.documents.delete_parts(copy.names().collect()).await?);
+            let copy = FileCopy::new(&files.prefix()?, *hash, 0, Origin::Upload, files.only)?;
+            return Ok(files.documents.delete_parts(copy.names().collect()).await?);
         }
         if !copies.iter().any(FileCopy::is_live) {
             return Err(if copies.is_empty() { AttachmentError::NotFound } else { AttachmentError::Deleted });
         }
-        Ok(self.documents.delete_parts(Vec::from_iter(copies.iter().flat_map(FileCopy::names))).await?)
+        Ok(files.documents.delete_parts(Vec::from_iter(copies.iter().flat_map(FileCopy::names))).await?)
     }
 
     /// Drops an app's local bytes of an attachment. Reading it downloads them again.
@@ -225,8 +230,15 @@ impl Attachments {
     /// # Errors
     /// Those of [`Documents::forget`]. If a part has not reached a daemon, nothing is dropped.
     pub async fn forget(&self, hash: &FileHash) -> Result<(), AttachmentError> {
-        let copies = self.copies(Some(hash)).await?;
-        Ok(self.documents.forget_all(Vec::from_iter(copies.iter().flat_map(FileCopy::names))).await?)
+        let files = self.of_current_document().await?;
+        let copies = files.copies(Some(hash)).await?;
+        Ok(files.documents.forget_all(Vec::from_iter(copies.iter().flat_map(FileCopy::names))).await?)
+    }
+
+    /// The attachments of the document that has the name now. A call stays with that document until it ends.
+    async fn of_current_document(&self) -> Result<Attachments, AttachmentError> {
+        let doc = self.documents.find(&self.doc).await?;
+        Ok(Attachments { documents: self.documents.by_id(), doc, only: self.only })
     }
 
     fn prefix(&self) -> Result<String, AttachmentError> {

@@ -7,6 +7,8 @@ mod forget;
 mod lanes;
 pub mod listing;
 pub mod loading;
+mod names;
+mod reuse;
 pub mod typed;
 mod wait;
 
@@ -21,9 +23,11 @@ use sync_daemon_store::platform;
 use sync_daemon_store::version_token::Token;
 use tokio::sync::{Mutex, broadcast};
 
+use self::names::Addressing;
 use crate::authors::{self, Author};
-use crate::event::Event;
+use crate::event::{Event, Events};
 use crate::lane::driver::Driver;
+use crate::lane::names::Names;
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
 use crate::quota::Quotas;
@@ -36,7 +40,7 @@ use crate::tasks::Tasks;
 /// The closures that you pass to [`transact`](Self::transact) and [`read`](Self::read) run on the peer's own
 /// tasks, so they should not block.
 #[derive(Clone, Debug)]
-pub struct Documents(Arc<Parts>);
+pub struct Documents(Arc<Parts>, Addressing);
 
 /// The lanes of a peer, and what they have in common.
 #[derive(Debug)]
@@ -49,7 +53,8 @@ pub(crate) struct Parts {
     pub(crate) store: StoreHandle,
     pub(crate) quotas: Quotas,
     pub(crate) metrics: Metrics,
-    pub(crate) events: broadcast::Sender<Event>,
+    pub(crate) events: Events,
+    pub(crate) names: Arc<Names>,
     pub(crate) tasks: Tasks,
     /// The uploads of one file take turns at beginning a copy, so that they share it.
     pub(crate) upload_turns: [Mutex<()>; 16],
@@ -83,7 +88,7 @@ impl<R> Written<R> {
 
 impl Documents {
     pub(crate) fn new(parts: Parts) -> Self {
-        Documents(Arc::new(parts))
+        Documents(Arc::new(parts), Addressing::ById)
     }
 
     /// The replica id under which this peer makes its edits. It is new at every start.
@@ -106,6 +111,7 @@ impl Documents {
         doc: &DocId,
         read: impl FnOnce(&Doc) -> R + Send + 'static,
     ) -> Result<Option<R>, PeerError> {
+        let doc = &self.find(doc).await?;
         let id = doc.clone();
         self.with_doc(doc, move |driver, _| driver.node.doc(&id).and_then(AnyDoc::as_doc).map(read)).await
     }
@@ -116,6 +122,7 @@ impl Documents {
     /// # Errors
     /// See [`PeerError`].
     pub async fn open(&self, doc: &DocId, kind: Kind) -> Result<(), PeerError> {
+        let doc = &self.find(doc).await?;
         let id = doc.clone();
         self.with_doc(doc, move |driver, _| driver.node.open(&id, kind).map(|_| ())).await??;
         Ok(())
@@ -128,6 +135,7 @@ impl Documents {
     /// [`PeerError::Stopped`]; [`PeerError::OtherKind`] if it is not a [`Doc`]; [`PeerError::Apply`] if the other peer sent
     /// something that is not a valid document.
     pub async fn rescue(&self, doc: &DocId) -> Result<Option<Rescue>, PeerError> {
+        let doc = &self.find(doc).await?;
         let id = doc.clone();
         let found = self.with_doc(doc, move |driver, _| {
             let Some(theirs) = driver.node.ahead(&id) else { return Ok(None) };
@@ -141,12 +149,13 @@ impl Documents {
 
     /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`]).
     ///
-    /// Concurrent edits are deleted too, and the name can never be used again. Returns the version to pass to
-    /// [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
+    /// Concurrent edits are deleted too, and the name stays taken until it is [reused](Self::reuse_name). Returns the
+    /// version to pass to [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
     ///
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::Mirrored`].
     pub async fn delete(&self, doc: &DocId) -> Result<Option<VersionVector>, PeerError> {
+        let doc = &self.find(doc).await?;
         self.check_writable(doc)?;
         let id = doc.clone();
         let delete = move |driver: &mut Driver, now| {
@@ -164,8 +173,17 @@ impl Documents {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn take_deleted(&self, doc: &DocId) -> Result<Option<AnyDoc>, PeerError> {
-        let id = doc.clone();
-        self.with(doc, move |driver, _| driver.node.take_deleted(&id)).await
+        // The name may have been reused since the deletion.
+        let mut candidate = Some(self.find(doc).await?);
+        while let Some(doc) = candidate {
+            let id = doc.clone();
+            let last_state = self.with(&doc, move |driver, _| driver.node.take_deleted(&id)).await?;
+            if last_state.is_some() {
+                return Ok(last_state);
+            }
+            candidate = doc.predecessor();
+        }
+        Ok(None)
     }
 
     #[doc(hidden)]
@@ -180,6 +198,7 @@ impl Documents {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn version(&self, doc: &DocId) -> Result<VersionVector, PeerError> {
+        let doc = &self.find(doc).await?;
         let id = doc.clone();
         let version = move |driver: &mut Driver, _| driver.version_with_heads(&id);
         Ok(self.with(doc, version).await?.unwrap_or_default())
@@ -203,6 +222,9 @@ impl Documents {
                 all &= self.0.lanes.run(number, move |driver, _| driver.node.subscribe(part)).await?;
             }
         }
+        for name in &interest.names {
+            self.0.names.request_follow(name);
+        }
         if all { Ok(()) } else { Err(PeerError::TooManyInterests) }
     }
 
@@ -212,6 +234,7 @@ impl Documents {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn set_presence(&self, doc: &DocId, value: Option<Vec<u8>>) -> Result<(), PeerError> {
+        let doc = &self.find(doc).await?;
         let id = doc.clone();
         self.with(doc, move |driver, now| driver.node.set_presence(now, &id, value)).await
     }
@@ -221,6 +244,7 @@ impl Documents {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn presence(&self, doc: &DocId) -> Result<Vec<(ReplicaId, Vec<u8>)>, PeerError> {
+        let doc = &self.find(doc).await?;
         let id = doc.clone();
         self.with(doc, move |driver, _| driver.node.presence(&id)).await
     }
@@ -230,7 +254,10 @@ impl Documents {
     /// A receiver that falls thousands of events behind gets
     /// [`RecvError::Lagged`](broadcast::error::RecvError), and should then read its documents again.
     pub fn events(&self) -> broadcast::Receiver<Event> {
-        self.0.events.subscribe()
+        match self.1 {
+            Addressing::ById => self.0.events.subscribe_by_id(),
+            Addressing::ByName => self.0.events.subscribe_by_name(),
+        }
     }
 
     /// Reports whether this peer is connected, and how many of its edits have not reached other peers yet.
@@ -248,6 +275,7 @@ impl Documents {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn patches(&self, doc: &DocId) -> Result<Vec<Patch>, PeerError> {
+        let doc = &self.find(doc).await?;
         let id = doc.clone();
         let take = move |driver: &mut Driver, _: Millis| {
             let doc = driver.node.doc_mut(&id)?.as_doc_mut()?;

@@ -39,6 +39,7 @@ const REQUEST_WITHIN: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct Engine {
     documents: Documents,
+    documents_by_name: Documents,
     peers: Peers,
     sockets: Sockets,
     streams: Streams,
@@ -48,6 +49,11 @@ pub struct Engine {
 }
 
 impl Engine {
+    /// The handle for apps, whose methods take names. Those of [`documents`](Self::documents) take ids.
+    pub fn documents_by_name(&self) -> &Documents {
+        &self.documents_by_name
+    }
+
     pub fn documents(&self) -> &Documents {
         &self.documents
     }

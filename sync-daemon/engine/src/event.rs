@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use crdt::sync::{DocId, LinkId, PeerInfo};
 use crdt::{ReplicaId, Span, VersionVector};
+use sync_daemon_store::reserved;
+use tokio::sync::broadcast;
 
 /// How many events a receiver may fall behind before it misses some.
-pub(crate) const EVENT_BUFFER: usize = 4096;
+const EVENT_BUFFER: usize = 4096;
 
 /// A notification from `Peer::events`.
 #[derive(Clone, Debug)]
@@ -63,7 +65,8 @@ pub enum Event {
     ///
     /// It is also reported when a daemon does not accept this peer's edits, because of a quota, their authors or
     /// their timestamps. The edits stay here, and are sent again when the daemon can take them. The refusal of an
-    /// attachment names its document.
+    /// attachment names its document. Both sides report it when one has deleted a document, and the other keeps an
+    /// unrelated one of that name.
     Refused {
         /// The link.
         link: LinkId,
@@ -124,7 +127,7 @@ pub enum Event {
 
 impl Event {
     /// The document that the event is about.
-    pub(crate) fn doc(&self) -> Option<&DocId> {
+    fn doc_mut(&mut self) -> Option<&mut DocId> {
         match self {
             Event::Changed { doc, .. }
             | Event::Deleted { doc }
@@ -137,5 +140,42 @@ impl Event {
             | Event::Trimmed { doc, .. } => Some(doc),
             Event::Connected { .. } | Event::Disconnected { .. } | Event::TurnedAway { .. } => None,
         }
+    }
+}
+
+/// The senders of a peer's events. Apps know documents by their [names](DocId::name), and services by their ids.
+#[derive(Clone, Debug)]
+pub(crate) struct Events {
+    by_id: broadcast::Sender<Event>,
+    by_name: broadcast::Sender<Event>,
+}
+
+impl Events {
+    pub(crate) fn new() -> Self {
+        Events { by_id: broadcast::Sender::new(EVENT_BUFFER), by_name: broadcast::Sender::new(EVENT_BUFFER) }
+    }
+
+    pub(crate) fn subscribe_by_id(&self) -> broadcast::Receiver<Event> {
+        self.by_id.subscribe()
+    }
+
+    pub(crate) fn subscribe_by_name(&self) -> broadcast::Receiver<Event> {
+        self.by_name.subscribe()
+    }
+
+    /// Sends an event, unless it is about a part of an attachment.
+    pub(crate) fn send(&self, mut event: Event) {
+        if event.doc_mut().is_some_and(|doc| reserved::is_reserved(doc.as_str())) {
+            return;
+        }
+        // An error only means that there is no subscriber.
+        if self.by_name.receiver_count() > 0 {
+            let mut named = event.clone();
+            if let Some(doc) = named.doc_mut() {
+                *doc = doc.name();
+            }
+            let _ = self.by_name.send(named);
+        }
+        let _ = self.by_id.send(event);
     }
 }

@@ -10,6 +10,7 @@
 //! wants one document opens that document's lane, and lane 0, which carries the handshake.
 
 pub mod driver;
+pub(crate) mod names;
 pub(crate) mod suspects;
 pub mod waiters;
 

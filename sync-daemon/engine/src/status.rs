@@ -5,7 +5,7 @@ mod fleet;
 mod peers;
 
 use crdt::doc::AnyDoc;
-use crdt::sorted::SortedMap;
+use crdt::sorted::{SortedMap, SortedSet};
 use std::collections::BTreeMap;
 
 use crdt::sync::{Interest, Node, Role, Traffic};
@@ -65,6 +65,9 @@ pub struct Status {
     /// some under another subject's id.
     #[serde(default)]
     pub withheld: Vec<String>,
+    /// Up to 100 documents that this peer keeps, although a linked one has deleted an unrelated document of that name.
+    #[serde(default)]
+    pub deletion_conflicts: Vec<String>,
     /// Edits that are held back because their timestamps are too far ahead of this machine's clock: the document, the author, and
     /// by how much.
     #[serde(default)]
@@ -298,6 +301,8 @@ impl Status {
             self.reached.entry(url).or_insert(reached);
         }
         self.unreached += other.unreached;
+        self.deletion_conflicts.extend(other.deletion_conflicts);
+        self.deletion_conflicts.truncate(MAX_CONFLICTS);
         self.early.extend(other.early);
         self.early.truncate(DEFAULT_LISTED);
         self.docs.extend(other.docs);
@@ -409,6 +414,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         quarantined: Vec::new(),
         copies: Vec::new(),
         withheld: Vec::new(),
+        deletion_conflicts: deletion_conflicts(node),
         early: Vec::new(),
         cluster_size: None,
         prefixes: reserved::strip(&config.interest).prefixes,
@@ -426,6 +432,15 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         daemon_traffic: node.traffic(Role::Daemon),
         client_traffic: node.traffic(Role::Client),
     }
+}
+
+/// How many deletion conflicts a status lists.
+const MAX_CONFLICTS: usize = 100;
+
+fn deletion_conflicts(node: &Node<AnyDoc>) -> Vec<String> {
+    let docs = node.links().flat_map(|(link, ..)| node.deletion_conflicts(link));
+    let names = docs.filter(|doc| !is_reserved(doc.as_str())).map(|doc| doc.name().to_string());
+    SortedSet::from_iter(names.take(MAX_CONFLICTS)).into_iter().collect()
 }
 
 #[cfg(test)]

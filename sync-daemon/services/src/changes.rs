@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdt::sync::Interest;
+use crdt::sorted::SortedSet;
+use crdt::sync::{DocId, Interest};
 use futures_util::future::BoxFuture;
 use sync_daemon_engine::store_handle::StoreHandle;
-use sync_daemon_store::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
+use sync_daemon_store::feed::{Change, ChangeKind, ChangePage, ChangeQuery, Cursor, FeedError};
 use sync_daemon_store::reserved;
-use sync_daemon_store::storage::Storage;
+use sync_daemon_store::storage::{Selection, Storage};
 
 /// The most changes that a shared store counts for a backlog.
 const MAX_COUNTED: u32 = 10_000;
+/// How many names are looked up in the store at once.
+const NAMES_PER_LOOKUP: usize = 256;
 
 #[derive(Clone, Debug)]
 pub struct Feed {
@@ -32,13 +35,39 @@ impl Feed {
         Feed { scope: Arc::new(reserved::extend(&self.scope)), has_parts: true, ..self.clone() }
     }
 
-    /// Reads one page of the change feed. It has only changes that are on this peer's disk.
+    /// Reads one page of the change feed. It has only changes that are on this peer's disk, and gives the ids of
+    /// their documents.
     pub async fn changes(&self, query: &ChangeQuery) -> Result<ChangePage, FeedError> {
-        self.changes_within(&Interest::everything(), query).await
+        self.read_page(&Interest::everything(), query).await
     }
 
-    /// Like [`changes`](Self::changes). The page reveals no name outside of `readable`.
-    pub fn changes_within<'a>(
+    /// Like [`changes`](Self::changes), for users. The page gives names, and reveals none outside of `readable`.
+    pub async fn changes_within(&self, readable: &Interest, query: &ChangeQuery) -> Result<ChangePage, FeedError> {
+        let mut page = self.read_page(readable, query).await?;
+        // A tombstone appears again whenever it grows. A reader would take that for the deletion of its successor.
+        let succeeded = self.deleted_with_successor(&page.changes).await?;
+        page.changes.retain(|change| !succeeded.contains(&change.doc));
+        for change in &mut page.changes {
+            change.doc = change.doc.name();
+        }
+        Ok(page)
+    }
+
+    /// The deleted documents among these changes whose successors are in the store.
+    async fn deleted_with_successor(&self, changes: &[Change]) -> Result<SortedSet<DocId>, FeedError> {
+        let deletions = changes.iter().filter(|change| change.change == ChangeKind::Deleted);
+        let successors = Vec::from_iter(deletions.filter_map(|change| change.doc.successor()));
+        let mut succeeded = SortedSet::new();
+        for names in successors.chunks(NAMES_PER_LOOKUP) {
+            let selection = Selection::new(Interest { prefixes: Vec::new(), names: names.to_vec() }, "", "");
+            let listed = self.store_with_feed()?.list(selection, names.len()).await;
+            let (stored, _) = listed.map_err(|error| FeedError::Store(error.to_string()))?;
+            succeeded.extend(stored.iter().filter_map(|successor| successor.doc.predecessor()));
+        }
+        Ok(succeeded)
+    }
+
+    fn read_page<'a>(
         &'a self,
         readable: &'a Interest,
         query: &'a ChangeQuery,
@@ -48,7 +77,7 @@ impl Feed {
                 .meet(&Interest { prefixes: vec![query.prefix.clone()], names: vec![] })
                 .meet(&self.scope);
             let store = self.store_with_feed()?;
-            let scope = if self.has_parts { scope } else { reserved::strip(&scope) };
+            let scope = if self.has_parts { scope } else { reserved::with_successors(reserved::strip(&scope)) };
             let mut cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
             loop {
                 let mut page = store

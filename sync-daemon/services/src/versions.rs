@@ -14,6 +14,7 @@
 pub(crate) mod archive;
 pub(crate) mod bookmark;
 mod cleanup;
+mod copy;
 pub mod diff;
 mod history;
 mod keeper;

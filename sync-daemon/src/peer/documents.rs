@@ -11,6 +11,7 @@ use crdt::typed::{DocType, Ops, Skipped};
 use crdt::{Applied, Delta, Doc, ReplicaId, VersionVector};
 
 use super::Peer;
+use crate::versions::VersionError;
 use crate::{
     Attachments, Author, DocInfo, DocPage, DocQuery, Observer, Outcome, PeerError, Token, WriteConcern,
     Written,
@@ -482,7 +483,8 @@ impl Peer {
 
     /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`](crate::Event::Deleted)).
     ///
-    /// Concurrent edits are deleted too, and the name can never be used again. Returns the version to pass to
+    /// Concurrent edits are deleted too, and the name stays taken until it is [reused](Self::reuse_name).
+    /// Returns the version to pass to
     /// [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
     ///
     /// ```
@@ -503,6 +505,31 @@ impl Peer {
     /// [`PeerError::Stopped`].
     pub async fn delete(&self, doc: &DocId) -> Result<Option<VersionVector>, PeerError> {
         self.documents().delete(doc).await
+    }
+
+    /// Frees the name of a deleted document, on all peers. The next edit under that name creates a new document of any
+    /// kind, which never gets the content, versions, attachments or late edits of the old one.
+    ///
+    /// Returns once that is on this peer's disk, if it has one. Returns `false` if this peer knows no deleted document
+    /// with the name, so an app that may not have the deletion yet calls [`wait_synced`](Self::wait_synced) first.
+    ///
+    /// # Errors
+    /// [`PeerError::NameInUse`] if the document exists; [`PeerError::NameTooLong`]; [`PeerError::Mirrored`].
+    pub async fn reuse_name(&self, name: &DocId) -> Result<bool, PeerError> {
+        self.documents().reuse_name(name).await
+    }
+
+    /// Ends a [`PeerError::DeletionConflict`] in favor of the local document. Copies it with its history, its attachments
+    /// and this peer's saved versions, deletes the original, and gives the name to the copy.
+    ///
+    /// Other devices are told that the original was deleted, so let them send their edits first. If another peer has
+    /// reused the name already, the copy merges with the document that it has created.
+    ///
+    /// # Errors
+    /// If there is no document to copy, or a part of it cannot be copied. The original then stays.
+    pub async fn copy_to_reused_name(&self, name: &DocId) -> Result<(), VersionError> {
+        let doc = self.documents().resolve(name).await?;
+        self.0.versions.copy_to_reused_name(&doc).await
     }
 
     /// Returns the last local state of a deleted document, so that an app can copy unsynced edits into

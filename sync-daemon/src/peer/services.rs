@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crdt::Doc;
 use crdt::doc::{AnyDoc, Tx};
-use crdt::sync::DocId;
+use crdt::sync::{DocId, Interest};
 use sync_daemon_services::decision::conditional;
 use sync_daemon_services::lease::decider::Authority;
 
@@ -41,7 +41,7 @@ impl Peer {
     /// # Errors
     /// See [`FeedError`].
     pub async fn changes(&self, query: &ChangeQuery) -> Result<ChangePage, FeedError> {
-        self.0.feed.changes(query).await
+        self.0.feed.changes_within(&Interest::everything(), query).await
     }
 
     /// Waits until the feed has grown past `cursor`. The new changes may be to any document, so a filtered read
@@ -91,6 +91,7 @@ impl Peer {
     /// # Errors
     /// See [`VersionError`].
     pub async fn create_version(&self, doc: &DocId, name: &str) -> Result<VersionInfo, VersionError> {
+        let doc = &self.documents().resolve(doc).await?;
         self.0.versions.create(doc, name).await
     }
 
@@ -103,6 +104,7 @@ impl Peer {
         doc: &DocId,
         query: &VersionQuery,
     ) -> Result<VersionPage, VersionError> {
+        let doc = &self.documents().resolve(doc).await?;
         self.0.versions.list(doc, query).await
     }
 
@@ -112,6 +114,7 @@ impl Peer {
     /// # Errors
     /// See [`VersionError`].
     pub async fn read_version(&self, doc: &DocId, id_or_name: &str) -> Result<AnyDoc, VersionError> {
+        let doc = &self.documents().resolve(doc).await?;
         self.0.versions.read(doc, id_or_name).await
     }
 
@@ -127,6 +130,7 @@ impl Peer {
         to: Option<&str>,
         view: View,
     ) -> Result<Patch, VersionError> {
+        let doc = &self.documents().resolve(doc).await?;
         self.0.versions.compare(doc, from, to, view).await
     }
 
@@ -143,6 +147,7 @@ impl Peer {
         doc: &DocId,
         id_or_name: &str,
     ) -> Result<Written<Option<VersionInfo>>, VersionError> {
+        let doc = &self.documents().resolve(doc).await?;
         self.0.versions.restore(doc, id_or_name).await
     }
 
@@ -151,6 +156,7 @@ impl Peer {
     /// # Errors
     /// See [`VersionError`].
     pub async fn delete_version(&self, doc: &DocId, id_or_name: &str) -> Result<(), VersionError> {
+        let doc = &self.documents().resolve(doc).await?;
         self.0.versions.delete(doc, id_or_name).await
     }
 
@@ -274,8 +280,9 @@ impl Peer {
         condition: &Condition,
         edit: impl Fn(&mut Tx<'_>) -> R + Send + Sync + 'static,
     ) -> Result<Written<R>, PeerError> {
+        let doc = &self.documents().resolve(doc).await?;
         self.check_decider()?;
-        conditional::transact_if(self.documents(), doc, condition, edit).await
+        conditional::transact_if(self.0.engine.documents(), doc, condition, edit).await
     }
 
     /// Like [`read`](Self::read), but `read` sees only durable edits, and all that were durable when this was called,
@@ -290,8 +297,9 @@ impl Peer {
         doc: &DocId,
         read: impl FnOnce(&Doc) -> R + Send + 'static,
     ) -> Result<Option<R>, PeerError> {
+        let doc = &self.documents().resolve(doc).await?;
         self.check_decider()?;
-        conditional::read_linearizable(self.documents(), doc, read).await
+        conditional::read_linearizable(self.0.engine.documents(), doc, read).await
     }
 
     fn check_decider(&self) -> Result<(), PeerError> {

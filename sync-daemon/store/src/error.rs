@@ -166,6 +166,16 @@ pub enum PeerError {
     /// `Event::Refused` names. The local document and its edits stay here.
     #[error("the daemon has a document of this name with another type; the local edits stay on this peer")]
     Incompatible,
+    /// The linked daemons have deleted a document of this name, which shares no history with the local one. The local
+    /// document stays here. `copy_to_reused_name` gives it the name, and `delete` gives it up.
+    #[error("the daemon has deleted another document of this name; the local one stays on this peer")]
+    DeletionConflict,
+    /// A name cannot be reused, because its document has not been deleted.
+    #[error("a document of this name exists; delete it before you reuse its name")]
+    NameInUse,
+    /// A name cannot be reused, because it leaves no room for the few bytes that tell its documents apart.
+    #[error("the name is too long to be reused; names of up to 627 bytes can be")]
+    NameTooLong,
     /// The linked daemons do not accept this app's edits, because of a quota, their authors or their timestamps.
     /// The edits stay here, and are sent again when a daemon can take them.
     #[error("{reason}")]

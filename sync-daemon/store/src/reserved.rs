@@ -1,12 +1,12 @@
-//! The names that are reserved for attachments, and how a set of documents extends to them.
+//! The names that are reserved for attachments, and how a set of documents extends to them and to reused names.
 //!
 //! All parts of the attachments of `DOC` have names that start with `R DOC R`, where `R` is [`MARK`]. So the parts of the
 //! documents with a prefix `P` are those with the prefix `R P`.
 
-use crdt::sync::{DocId, Interest};
+use crdt::sync::{DocId, Interest, MAX_INTERESTS};
 
 /// A Unicode noncharacter, which is never part of a text that programs exchange.
-pub const MARK: char = '\u{fdd0}';
+pub const MARK: char = DocId::PART_MARK;
 /// The longest name of a document that can have attachments, in bytes.
 pub const MAX_OWNER_BYTES: usize = 512;
 
@@ -39,11 +39,27 @@ pub fn end() -> String {
     std::iter::once(MARK).chain([char::MAX; DocId::MAX_BYTES / 4]).collect()
 }
 
-/// These documents and their attachments. Reserved names that were given are left out, since they would reach the
+/// These documents, and those that get their names [later](DocId::successor).
+pub fn with_successors(mut docs: Interest) -> Interest {
+    let successors = docs.names.iter().filter_map(successors_of);
+    docs.prefixes.extend(successors);
+    docs
+}
+
+/// What the ids of all later documents with a name start with; `None` if it is too long to be reused.
+fn successors_of(name: &DocId) -> Option<String> {
+    name.successor().map(|_| format!("{name}{}", DocId::GENERATION_MARK))
+}
+
+/// These documents, their successors and their attachments. Reserved names that were given are left out, since they would reach the
 /// attachments of other documents.
 pub fn extend(docs: &Interest) -> Interest {
     let mut all = strip(docs);
     if !all.prefixes.iter().any(String::is_empty) {
+        // A link with more names than fit gets each document when it asks for it, and so needs no prefixes for successors.
+        if 2 * all.prefixes.len() + 4 * all.names.len() <= MAX_INTERESTS {
+            all = with_successors(all);
+        }
         let folders = all.prefixes.iter().filter(|it| can_own(it)).map(|prefix| format!("{MARK}{prefix}"));
         let added = Vec::from_iter(folders.chain(all.names.iter().filter_map(prefix_of)));
         all.prefixes.extend(added);
@@ -53,8 +69,9 @@ pub fn extend(docs: &Interest) -> Interest {
 
 /// The reverse of [`extend`]. The empty prefix still includes the reserved names.
 pub fn strip(docs: &Interest) -> Interest {
+    let is_added = |prefix: &str| is_reserved(prefix) || prefix.ends_with(DocId::GENERATION_MARK);
     Interest {
-        prefixes: docs.prefixes.iter().filter(|prefix| !is_reserved(prefix)).cloned().collect(),
+        prefixes: docs.prefixes.iter().filter(|prefix| !is_added(prefix)).cloned().collect(),
         names: docs.names.iter().filter(|name| !is_reserved(name.as_str())).cloned().collect(),
     }
 }

@@ -117,7 +117,7 @@ impl<D: Document> Docs<D> {
         }
         // An evicted tombstone can be restored without the disk.
         if slot.kind() == Kind::DELETED
-            && let Some((_, tombstone)) = slot.tombstone()
+            && let Some((_, tombstone)) = slot.tombstone(false)
         {
             self.insert(id.clone(), tombstone);
             return true;

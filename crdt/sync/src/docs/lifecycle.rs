@@ -26,7 +26,7 @@ impl<D: Document> Docs<D> {
             let author = if self.is_lost(id) {
                 ReplicaId::MIN
             } else {
-                self.renewed_author(id).unwrap_or(self.author)
+                self.author_of(id)
             };
             let doc = D::create(kind, author).ok_or(OpenError::UnknownKind(kind))?;
             self.insert(id.clone(), DocSlot::new(doc, 0));

@@ -385,6 +385,10 @@ impl<D: Document> DocSlot<D> {
         true
     }
 
+    pub(crate) fn is_deleted_on_load(&self) -> bool {
+        matches!(&self.state, State::InTransit(transit) if transit.deleted)
+    }
+
     /// The waiting deltas.
     pub(crate) fn pending(&mut self) -> Option<&mut Pending> {
         match &mut self.state {

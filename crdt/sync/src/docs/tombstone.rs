@@ -8,18 +8,81 @@
 //! |---|---|---|
 //! | deletes the document | writes in it | a deleted document |
 //! | deletes the document | deletes it | a deleted document |
+//! | deletes the document | has created another one with that name | what they had, and a report of the conflict |
+//!
+//! A tombstone keeps the version of its document, and so its writers. These tell which copies it [covers]. Its *flags*
+//! are entries of that version too, so every release stores and relays them.
 
 use std::collections::VecDeque;
 
-use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, VersionVector};
+use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, VersionVector};
 
 use crate::docs::DocSlot;
-use crate::{DocId, Document, Kind};
+use crate::{DocId, Document, Kind, Role};
+
+/// The flag that says that the name has gone to the document's [successor](DocId::successor).
+pub(crate) const REUSED: ReplicaId = ReplicaId::from_u128(0xded1 << 96);
+/// The flag of a part of an attachment that a daemon has removed as garbage. Each daemon has to judge that for itself.
+pub(crate) const SWEPT: ReplicaId = ReplicaId::from_u128(0xded2 << 96);
+/// The client 0 of Yjs, under which apps write their templates.
+const YJS_TEMPLATE: ReplicaId = ReplicaId::from_u128(0x3ad1_5f26_9c0e_4b77 << 64);
+
+/// Whether unrelated documents may both have events of this id. That is true of derived ids, such as those of initial
+/// content and of flags, and of the ids that describe the type of a typed document.
+fn is_common(writer: ReplicaId) -> bool {
+    let bytes = writer.as_bytes();
+    bytes.starts_with(&[0, 0, 0xde]) || bytes.starts_with(b"\xfftyp") || writer == YJS_TEMPLATE
+}
+
+/// Whether a tombstone deletes the local copy of a document, which has the version `copy` on a node with this role.
+pub(crate) fn covers(tombstone: &VersionVector, doc: &DocId, copy: &VersionVector, role: Role) -> bool {
+    // The name of a part includes the id of its file, so no other document ever has it.
+    if doc.as_str().starts_with(DocId::PART_MARK) {
+        return role == Role::Client || tombstone.get(SWEPT) == 0;
+    }
+    let mut has_edits = false;
+    for writer in Deleted::identifying_writers(copy) {
+        if tombstone.get(writer) > 0 {
+            return true;
+        }
+        has_edits = true;
+    }
+    // An app can write its initial content again, but a daemon may have the only copy of some.
+    !has_edits && (role == Role::Client || tombstone.covers(copy))
+}
+
+/// Whether the author of a tombstone had nothing of the document, and so means whichever document has that id.
+pub(crate) fn is_by_id(tombstone: &VersionVector) -> bool {
+    tombstone.total() - tombstone.get(REUSED) == 1
+}
+
+/// The span that sets a flag.
+pub(crate) fn flag(replica: ReplicaId) -> Span {
+    Span { replica, after: 0, to: 1 }
+}
 
 /// The tombstone of a deleted document. It keeps the version, but none of the content.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Deleted {
     version: VersionVector,
+}
+
+impl Deleted {
+    /// Whether a tombstone with this version says that its name is [used again](crate::Node::reuse_name).
+    pub fn is_name_reused(version: &VersionVector) -> bool {
+        version.get(REUSED) > 0
+    }
+
+    /// Makes the version of a tombstone say so.
+    #[doc(hidden)]
+    pub fn mark_name_reused(version: &mut VersionVector) {
+        version.advance(REUSED, 1);
+    }
+
+    /// The writers in a version that tell its document from others of the same name. Those of initial content do not.
+    pub fn identifying_writers(version: &VersionVector) -> impl Iterator<Item = ReplicaId> + '_ {
+        version.iter().map(|(writer, _)| writer).filter(|writer| !is_common(*writer))
+    }
 }
 
 impl Replicated for Deleted {
@@ -28,7 +91,14 @@ impl Replicated for Deleted {
     }
 
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        Delta { spans: until.meet(&self.version).since(since).collect(), ..Delta::default() }
+        let mut spans: Vec<Span> = until.meet(&self.version).since(since).collect();
+        // A peer that got the other events without this flag would pass them on as a user's deletion.
+        let needs_flag = !spans.is_empty() && self.version.get(SWEPT) > 0;
+        if needs_flag && spans.iter().all(|span| span.replica != SWEPT) {
+            let place = spans.iter().take_while(|span| span.replica < SWEPT).count();
+            spans.insert(place, flag(SWEPT));
+        }
+        Delta { spans, ..Delta::default() }
     }
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
@@ -41,6 +111,14 @@ impl Replicated for Deleted {
         }
         Ok(Applied { novel: self.version.since(&before).collect() })
     }
+}
+
+/// A peer's deletion of another document than the one that has the same id here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeletionConflict {
+    /// Whether the peer has [reused](crate::Node::reuse_name) the name since.
+    pub is_name_reused: bool,
 }
 
 /// How many deleted documents a client keeps for its app.
@@ -72,8 +150,12 @@ impl<D> RecentlyDeleted<D> {
 
 impl<D: Document> DocSlot<D> {
     /// The tombstone for the document, and the delta that brings an empty tombstone to the document's version.
-    pub(crate) fn tombstone(&self) -> Option<(Delta, DocSlot<D>)> {
-        let spans = self.version().since(&VersionVector::new()).collect();
+    pub(crate) fn tombstone(&self, is_swept: bool) -> Option<(Delta, DocSlot<D>)> {
+        let mut version = self.version().clone();
+        if is_swept {
+            version.advance(SWEPT, 1);
+        }
+        let spans = version.since(&VersionVector::new()).collect();
         let seen = Delta { spans, ..Delta::default() };
         let mut tombstone = D::create(Kind::DELETED, ReplicaId::MIN)?;
         tombstone.apply(&seen).ok()?;

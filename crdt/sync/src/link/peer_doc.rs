@@ -6,7 +6,7 @@ use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 use crate::docs::DocSlot;
 use crate::docs::steps::StepSize;
 use crate::link::gossip::atomic::Dropped;
-use crate::{Document, Kind};
+use crate::{DeletionConflict, Document, Kind};
 
 /// What each document that a peer mentions is charged, in version entries, on top of its versions.
 pub(crate) const DOC_OVERHEAD: usize = 6;
@@ -85,6 +85,8 @@ pub(crate) struct PeerDocState {
     refused: bool,
     /// Whether the peer's document has another kind or type, so that it refuses our deltas too.
     incompatible: bool,
+    /// Set while the peer has a tombstone that does not cover our document.
+    deletion_conflict: Option<DeletionConflict>,
     /// Whether the last delta was computed for [atomic delivery](crate::link::gossip::atomic).
     atomic: bool,
     dropped: Dropped,
@@ -170,6 +172,14 @@ impl PeerDocState {
         self.incompatible = true;
     }
 
+    pub(crate) fn deletion_conflict(&self) -> Option<DeletionConflict> {
+        self.deletion_conflict
+    }
+
+    pub(crate) fn set_deletion_conflict(&mut self, conflict: DeletionConflict) {
+        self.deletion_conflict = Some(conflict);
+    }
+
     pub(crate) fn is_too_large(&self) -> bool {
         self.too_large
     }
@@ -199,6 +209,7 @@ impl PeerDocState {
         self.has_version
             && self.synced
             && !self.refused
+            && self.deletion_conflict.is_none()
             && !self.is_unreadable()
             && self.kind.is_none_or(|theirs| theirs == kind)
             && self.known.covers(version)
@@ -258,6 +269,7 @@ impl PeerDocState {
     pub(super) fn restart(&mut self) {
         (self.have_sent, self.announced, self.too_large, self.refused) = (false, None, false, false);
         self.readability = Readability::Readable;
+        self.deletion_conflict = None;
     }
 
     /// Starts afresh with a document that was forgotten here at a version that is safe elsewhere. The peer does not know of

@@ -184,6 +184,9 @@ impl<D: Document> Node<D> {
         if delta.is_empty() {
             return Err("a delta contains no events".into());
         }
+        if self.brings_deletion(id, doc, kind) {
+            self.judge_deletion_delta(id, doc, &delta);
+        }
         if !self.admit_doc(id, doc, kind) {
             return Ok(());
         }

@@ -1,16 +1,17 @@
-//! The documents of a node: reading them, moving them between the store and memory, and deleting them.
+//! The documents of a node: reading them, and moving them between the store and memory.
 
 use std::sync::Arc;
 
-use crdt_core::{Delta, Dot, Hlc, ReplicaId, Span, VersionVector};
+use crdt_core::{Delta, Hlc, ReplicaId, Span, VersionVector};
 
 use crate::docs::DocSlot;
 use crate::docs::slot::Waiting;
+use crate::docs::tombstone::SWEPT;
 use crate::index::catalogue::Catalogue;
 use crate::index::{Index, Total};
 use crate::node::Node;
 use crate::sketch::Sketch;
-use crate::{DocId, Document, Interest, Kind, LinkId, Millis, OpenError, Output, Role, frame};
+use crate::{DocId, Document, Interest, Kind, Millis, OpenError, Output, frame};
 
 /// Opening and reading documents.
 impl<D: Document> Node<D> {
@@ -292,7 +293,7 @@ impl<D: Document> Node<D> {
         let deltas = self.pending.drain(&mut waiting.pending);
         if !waiting.deleted {
             self.retry_deltas(now, id, deltas);
-        } else if !self.replace_with_tombstone(id) {
+        } else if !self.replace_with_tombstone(id, false) {
             // The deletion is reported even if the document could not be read from disk.
             self.outputs.push_back(Output::Deleted { doc: id.clone() });
         }
@@ -301,7 +302,7 @@ impl<D: Document> Node<D> {
     }
 }
 
-/// Replacing and deleting documents.
+/// Replacing documents.
 impl<D: Document> Node<D> {
     /// Replaces a document by another, such as the result of a rebase. The store must already contain the new
     /// one instead of the old. Links on which the old one was synced are closed, and must be dialed again.
@@ -313,60 +314,9 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Deletes a document of any kind, here and on all peers that receive the deletion. Concurrent edits are
-    /// deleted too, and the name stays taken. Returns `false` if there is no such document, or if it is
-    /// already deleted.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::ReplicaId;
-    /// use crdt::sync::{Config, DocId, Kind, Node, OpenError, Role};
-    /// let note: DocId = "notes/a".parse()?;
-    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let mut write = |node: &mut Node<AnyDoc>| {
-    ///     node.edit(0, &note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))
-    /// };
-    /// write(&mut node)?;
-    /// assert!(node.delete(0, &note));
-    /// assert_eq!(write(&mut node), Err(OpenError::Deleted));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn delete(&mut self, now: Millis, id: &DocId) -> bool {
-        let there = |slot: &&DocSlot<D>| slot.kind() != Kind::DELETED && !slot.version().is_empty();
-        // This node cannot write in a lost document: see `loaded`.
-        let Some(slot) = self.docs.get(id).filter(there).filter(|_| !self.docs.is_lost(id)) else {
-            return false;
-        };
-        // If a peer has forged events of this node up to the last number, there is none left for the
-        // deletion, which is sent all the same.
-        let replica = self.docs.renewed_author(id).unwrap_or(self.config.id);
-        let after = slot.version().get(replica).min(Dot::MAX_SEQ - 1);
-        if !self.replace_with_tombstone(id) {
-            return false;
-        }
-        let event = Span { replica, after, to: after + 1 };
-        let deletion = Delta { spans: vec![event], ..Delta::default() };
-        let result = self.apply_delta(now, id, &deletion, None);
-        self.mark_links_dirty();
-        result.is_ok()
-    }
-
-    /// Takes the last content of a deleted document, which may hold edits that no peer has. Returns `None` on
-    /// a daemon, for a document that this node deleted while it was not in memory, and after sixteen later
-    /// deletions.
-    pub fn take_deleted(&mut self, id: &DocId) -> Option<D> {
-        self.deleted.take(id)
-    }
-
-    /// The next document that a client has deleted, and the subject of that client.
-    #[doc(hidden)]
-    pub fn poll_deleter(&mut self) -> Option<(DocId, Arc<str>)> {
-        self.author_checks.next_deleter()
-    }
-
     /// Puts a different document in the place of one, and drops what waited for the old one. Returns the old
     /// one if it was in memory.
-    fn swap_doc(&mut self, id: &DocId, slot: DocSlot<D>) -> Option<D> {
+    pub(super) fn swap_doc(&mut self, id: &DocId, slot: DocSlot<D>) -> Option<D> {
         self.unfinished.forget(id);
         for state in self.links.values_mut().filter_map(|link| link.docs.get_mut(id)) {
             state.set_caught_up(None);
@@ -380,71 +330,6 @@ impl<D: Document> Node<D> {
             }
         }
         doc
-    }
-
-    /// Replaces a document by its tombstone. Returns `false` if this program does not support tombstones.
-    fn replace_with_tombstone(&mut self, id: &DocId) -> bool {
-        let Some((seen, mut tombstone)) = self.docs.get(id).and_then(DocSlot::tombstone) else {
-            return false;
-        };
-        tombstone.mark_unstored();
-        if let Some(last) = self.swap_doc(id, tombstone).filter(|_| self.config.role == Role::Client) {
-            self.deleted.push(id, last);
-        }
-        self.clock_skew.forget(id);
-        // Everything said about the document so far concerned the old one, so each link starts afresh.
-        let tracking = self.links.matching(|link| link.docs.contains(id));
-        for link in tracking.into_iter().chain(self.links.wanting(id)) {
-            if let Some(link) = self.links.get_mut(&link) {
-                link.restart(id, self.docs.version(id), &self.config.interest);
-            }
-        }
-        if !seen.is_empty() {
-            let (doc, delta) = (id.clone(), Arc::new(seen));
-            self.outputs.push_back(Output::Store { doc, kind: Kind::DELETED, delta });
-        }
-        self.outputs.push_back(Output::Deleted { doc: id.clone() });
-        true
-    }
-
-    /// Whether to handle a frame about a document of this kind: the document is here with that kind, or is
-    /// wanted. If the peer has deleted it, it is deleted here too. If it was deleted here, the peer is told.
-    pub(super) fn admit_doc(&mut self, id: LinkId, doc: &DocId, kind: Kind) -> bool {
-        if kind == Kind::DELETED
-            && self.docs.kind(doc) != Some(Kind::DELETED)
-            && let Some(link) = self.links.get_mut(&id)
-        {
-            if let Some(reason) = link.refusal_of_deletion(doc) {
-                link.refuse_and_tell(doc, &reason, self.config.role, &mut self.outputs);
-                return false;
-            }
-            // An earlier refusal concerned the content, and must not keep the tombstone out.
-            link.docs.accept_again(doc);
-        }
-        let here = match self.docs.get(doc) {
-            None => return self.wants_new(doc, kind),
-            Some(slot) if slot.kind() == kind => return true,
-            Some(slot) => slot.kind(),
-        };
-        let Some(link) = self.links.get_mut(&id) else { return false };
-        if here == Kind::DELETED {
-            // Even if it was told before: it may have received the document from others since.
-            link.announce_again(doc);
-        }
-        if kind != Kind::DELETED || !link.scope.may_write(doc) {
-            return false;
-        }
-        if !D::IS_CLIENT_ONLY
-            && let Some(subject) = link.authors.subject().filter(|_| link.handshake.is_client())
-        {
-            self.author_checks.record_deleter(doc, Arc::clone(subject));
-        }
-        // An app must get what it wrote, perhaps offline and before its last start, so that is loaded from
-        // disk first.
-        if self.config.role == Role::Client && !self.ensure(doc) {
-            return self.docs.get_mut(doc).is_some_and(DocSlot::delete_on_load);
-        }
-        self.replace_with_tombstone(doc)
     }
 }
 
@@ -469,7 +354,7 @@ impl<D: Document> Node<D> {
             None => drop(self.docs.insert(id.clone(), DocSlot::evicted(kind, VersionVector::new()))),
             Some(here) if here == kind => {}
             Some(Kind::DELETED) => return Vec::new(),
-            Some(_) if kind == Kind::DELETED => drop(self.replace_with_tombstone(id)),
+            Some(_) if kind == Kind::DELETED => drop(self.replace_with_tombstone(id, events.get(SWEPT) > 0)),
             Some(_) => self.replace_kind(now, id, kind),
         }
         let Some(slot) = self.docs.get_mut(id) else { return Vec::new() };

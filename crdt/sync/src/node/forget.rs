@@ -98,6 +98,6 @@ impl<D: Document> Node<D> {
     /// The id under which this node edits a document: its [author](Self::author), unless it has forgotten its own edits
     /// or copied them from another document. The shell gives it to the document when it loads that.
     pub fn author_of(&self, id: &DocId) -> ReplicaId {
-        self.docs.renewed_author(id).unwrap_or(self.docs.author())
+        self.docs.author_of(id)
     }
 }

@@ -240,6 +240,10 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(index)?;
         let theirs = link.wire.decode_version(entries)?;
+        // A peer that is still waiting for a tombstone announces it without events.
+        if !theirs.is_empty() && self.brings_deletion(id, &doc, kind) {
+            self.judge_deletion(id, &doc, &theirs, false);
+        }
         if !self.admit_have(id, &doc, kind, !theirs.is_empty()) {
             if D::IS_CLIENT_ONLY
                 && let Some(link) = self.links.get_mut(&id)
@@ -309,9 +313,14 @@ impl<D: Document> Node<D> {
     }
 
     fn handle_version_frame(&mut self, now: Millis, id: LinkId, frame: VersionFrame) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let Some(link) = self.links.get(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(frame.doc)?;
         let subject = frame.subject;
+        let is_announcement = subject == Subject::Have && !matches!(frame.body, Body::Expand { .. });
+        if is_announcement && self.brings_deletion(id, &doc, kind) {
+            return self.handle_large_tombstone(now, id, &doc, frame.body);
+        }
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         match frame.body {
             Body::Expand { cells } => {
                 link.infer_version(&self.config.interest, &doc, self.docs.version(&doc), &[]);
@@ -333,6 +342,35 @@ impl<D: Document> Node<D> {
                 }
             }
         }
+    }
+
+    /// Handles a summary or page of a tombstone whose document still exists here. Only its writers tell whether it
+    /// covers that document, so they have to be recovered first.
+    fn handle_large_tombstone(&mut self, now: Millis, id: LinkId, doc: &DocId, body: Body) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let (kind, interest) = (Kind::DELETED, &self.config.interest);
+        let (version, max_charge, is_last) = match body {
+            Body::Summary(summary) => {
+                let cells = summary.cells.len();
+                let recovered = link.handle_summary(doc, kind, Subject::Have, summary, &self.docs, interest)?;
+                let Some(version) = recovered else { return Ok(()) };
+                (version, cells, true)
+            }
+            Body::Page { entries, is_last } => (entries.iter().copied().collect(), entries.len(), is_last),
+            Body::Expand { .. } => return Ok(()),
+        };
+        self.judge_deletion(id, doc, &version, !is_last);
+
+        let theirs = Reported { doc, version: &version, max_charge };
+        let is_accepted = self.admit_doc(id, doc, kind);
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        match (is_accepted, is_last) {
+            (true, true) => self.finish_have(now, id, theirs, kind)?,
+            (true, false) => link.record_entries(theirs, kind, &self.docs, &self.config.interest)?,
+            (false, true) => drop(link.summaries.finish(doc)),
+            (false, false) => {}
+        }
+        Ok(())
     }
 
     /// Whether to handle a summary or page. If not, the exchange for that document is over.

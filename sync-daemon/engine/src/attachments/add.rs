@@ -20,23 +20,24 @@ impl Attachments {
         mut file: impl AsyncRead + AsyncSeek + Unpin,
         media_type: &str,
     ) -> Result<Attachment, AttachmentError> {
+        let files = self.of_current_document().await?;
         if !is_media_type(media_type) {
             return Err(AttachmentError::MediaType);
         }
-        self.check_document().await?;
-        self.check_writable().await?;
+        files.check_document().await?;
+        files.check_writable().await?;
         let (hash, size) = measure(&mut file).await?;
-        if !self.is_app()
-            && let Ok(copy) = layout::complete(&self.copies(Some(&hash)).await?)
+        if !files.is_app()
+            && let Ok(copy) = layout::complete(&files.copies(Some(&hash)).await?)
         {
-            return self.describe(copy).await;
+            return files.describe(copy).await;
         }
-        let mut copy = FileCopy::new(&self.prefix()?, hash, size, Origin::Peer, None)?;
-        let mut unfinished = Unfinished(Some((self.documents.clone(), copy.clone())));
-        self.write(&copy, file, media_type).await?;
+        let mut copy = FileCopy::new(&files.prefix()?, hash, size, Origin::Peer, None)?;
+        let mut unfinished = Unfinished(Some((files.documents.clone(), copy.clone())));
+        files.write(&copy, file, media_type).await?;
         unfinished.0 = None;
-        copy.add_pieces(&self.documents.list_parts(copy.pieces_prefix()).await?);
-        self.describe(&copy).await
+        copy.add_pieces(&files.documents.list_parts(copy.pieces_prefix()).await?);
+        files.describe(&copy).await
     }
 
     async fn write(

@@ -90,10 +90,26 @@ impl Documents {
 
     /// Deletes parts, also those that have not arrived, and waits until that is on this peer's disk.
     pub(super) fn delete_parts(&self, parts: Vec<DocId>) -> BoxFuture<'_, Result<(), PeerError>> {
+        self.remove_parts(parts, bury)
+    }
+
+    /// Like [`delete_parts`](Self::delete_parts), for garbage. Other daemons keep the parts unless they find the same.
+    pub(super) fn sweep_parts(&self, parts: Vec<DocId>) -> BoxFuture<'_, Result<(), PeerError>> {
+        self.remove_parts(parts, |driver, now, part| {
+            driver.node.sweep(now, part);
+            Ok(driver.node.version(part).cloned().unwrap_or_default())
+        })
+    }
+
+    fn remove_parts(
+        &self,
+        parts: Vec<DocId>,
+        remove: fn(&mut Driver, Millis, &DocId) -> Result<VersionVector, OpenError>,
+    ) -> BoxFuture<'_, Result<(), PeerError>> {
         Box::pin(async move {
             let mut deletions = Vec::new();
             for part in parts {
-                let delete = |id: DocId| move |driver: &mut Driver, now| bury(driver, now, &id);
+                let delete = |id: DocId| move |driver: &mut Driver, now| remove(driver, now, &id);
                 let version = match self.with(&part, delete(part.clone())).await? {
                     Err(OpenError::Parked) => self.with_doc(&part, delete(part.clone())).await?,
                     deleted => deleted,

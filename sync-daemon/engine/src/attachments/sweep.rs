@@ -1,7 +1,7 @@
 //! Removes the parts that nobody can read any more: those of deleted documents, and what is left of dead copies.
 //!
-//! A daemon deletes them, and an app drops its own. A daemon with a store learns from its change feed where to look. For
-//! any other peer, the lanes note that in [`Suspects`].
+//! Each peer removes its own, because another may keep an unrelated document of that name. A daemon with a store
+//! learns from its change feed where to look. For any other peer, the lanes note that in [`Suspects`].
 
 use std::time::Duration;
 
@@ -77,7 +77,7 @@ impl Documents {
             garbage.retain(|part| copy_of(part).is_some_and(|copy| dead.contains(&copy)));
         }
         if self.config().role == Role::Daemon {
-            self.delete_parts(garbage).await
+            self.sweep_parts(garbage).await
         } else {
             self.discard(garbage).await
         }

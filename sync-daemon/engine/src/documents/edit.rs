@@ -77,6 +77,7 @@ impl Documents {
         kind: Kind,
         edit: impl FnOnce(&mut AnyDoc, u64) -> R + Send + 'static,
     ) -> Result<Written<R>, PeerError> {
+        let doc = &self.find(doc).await?;
         self.check_writable(doc)?;
         let (id, (answer, written)) = (doc.clone(), oneshot::channel());
         let begin = move |driver: &mut Driver, now| {
@@ -105,6 +106,7 @@ impl Documents {
     /// [`PeerError::Edit`] if the new part of the delta cannot be split into steps of at most
     /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
+        let doc = &self.find(doc).await?;
         self.check_writable(doc)?;
         let id = doc.clone();
         if delta.encoded_len() > MAX_TRANSFER {
@@ -113,7 +115,7 @@ impl Documents {
             let delta = self.with_doc(doc, prepare).await??;
             // Whether it can be divided shows only once it is applied, so it may have to be rolled back.
             let apply = move |doc: &mut AnyDoc, _| doc.verify(&delta).and_then(|()| doc.apply(&delta));
-            return Ok(self.edit_any(doc, kind, apply).await?.value?);
+            return Ok(self.by_id().edit_any(doc, kind, apply).await?.value?);
         }
         let apply = move |driver: &mut Driver, now| {
             prepare_import(driver, &id, kind, &delta)?;

@@ -14,7 +14,15 @@ impl Documents {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn unsubscribe(&self, interest: Interest) -> Result<(), PeerError> {
-        self.lanes().with_each(move |driver| driver.node.unsubscribe(&interest)).await.map(drop)
+        let unsubscribe = move |driver: &mut Driver| {
+            // A name has a subscription for each document that it has stood for.
+            let subscribed = &driver.node.config().interest.names;
+            let is_meant = |doc: &&DocId| doc.generation() > 0 && interest.names.contains(&doc.name());
+            let mut unwanted = interest.clone();
+            unwanted.names.extend(subscribed.iter().filter(is_meant).cloned());
+            driver.node.unsubscribe(&unwanted);
+        };
+        self.lanes().with_each(unsubscribe).await.map(drop)
     }
 
     /// Drops an app's copy of a document and of its attachments, from memory and from the data directory. Other peers keep
@@ -24,6 +32,7 @@ impl Documents {
     /// [`PeerError::Forget`] on a daemon, while the document is subscribed or one of its attachments is being downloaded,
     /// and while no daemon has confirmed all local edits and attachments.
     pub async fn forget(&self, doc: &DocId) -> Result<(), PeerError> {
+        let doc = &self.find(doc).await?;
         let mut names = vec![doc.clone()];
         if let Some(prefix) = reserved::prefix_of(doc).filter(|_| self.config().role == Role::Client) {
             names.extend(self.list_parts(&prefix).await?.into_keys());

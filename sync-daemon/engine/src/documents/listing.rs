@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sorted::SortedMap;
-use crdt::sync::{DocId, Interest, Kind, Node, Role};
+use crdt::sync::{Deleted, DocId, Interest, Kind, Node, Role};
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::feed::Edited;
@@ -76,13 +76,16 @@ pub struct DocInfo {
     /// When the last change on this peer's disk was made, and by whom.
     #[serde(flatten)]
     pub edited: Edited,
+    #[serde(skip)]
+    is_name_reused: bool,
 }
 
 impl DocInfo {
     fn new(doc: &DocId, kind: Kind, version: &VersionVector, durable: u64) -> Self {
+        let is_name_reused = kind == Kind::DELETED && Deleted::is_name_reused(version);
         let (name, kind) = (doc.to_string(), kind_name(kind).to_owned());
         let (events, digest) = (version.total(), status::digest(version));
-        DocInfo { name, kind, events, durable, digest, bytes: None, edited: Edited::default() }
+        DocInfo { name, kind, events, durable, digest, bytes: None, edited: Edited::default(), is_name_reused }
     }
 
     fn stored(Stored { doc, kind, version, bytes, activity }: Stored) -> Self {
@@ -153,7 +156,24 @@ impl Documents {
         let is_cut = docs.len() > limit;
         let docs: Vec<DocInfo> = docs.into_values().take(limit).collect();
         let next = if is_cut { docs.last().map(|doc| doc.name.clone()) } else { last };
-        Ok(DocPage { docs, next })
+        Ok(DocPage { docs: self.with_current_holders(docs).await?, next })
+    }
+
+    /// Leaves one entry for each name: that of the document which has it now, in the place of its first document.
+    async fn with_current_holders(&self, listed: Vec<DocInfo>) -> Result<Vec<DocInfo>, PeerError> {
+        let mut docs = Vec::with_capacity(listed.len());
+        for info in listed {
+            let Ok(doc) = info.name.parse::<DocId>() else { continue };
+            if doc.generation() > 0 {
+                continue;
+            }
+            if info.is_name_reused {
+                docs.extend(self.by_name().doc_info(&doc).await?);
+            } else {
+                docs.push(info);
+            }
+        }
+        Ok(docs)
     }
 
     /// Describes a document as it is now, without loading it. Returns `None` if this peer does not have it.
@@ -161,6 +181,7 @@ impl Documents {
     /// # Errors
     /// As [`list_docs`](Self::list_docs).
     pub async fn doc_info(&self, doc: &DocId) -> Result<Option<DocInfo>, PeerError> {
+        let doc = &self.find(doc).await?;
         Ok(self.doc_info_with_version(doc).await?.map(|(info, _)| info))
     }
 
@@ -176,7 +197,8 @@ impl Documents {
         let Some((info, version)) = self.with(doc, describe).await? else { return Ok(None) };
         let selection = Selection::new(Interest::one(doc.clone()), "", "");
         let (stored, _) = self.select_stored(Arc::new(selection), 1).await?;
-        Ok(Some((info.with_stored(stored.get(doc.as_str())), version)))
+        let info = DocInfo { name: doc.name().to_string(), ..info.with_stored(stored.get(doc.as_str())) };
+        Ok(Some((info, version)))
     }
 
     /// Lists the store, if there is one.

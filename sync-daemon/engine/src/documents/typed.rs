@@ -56,6 +56,7 @@ impl Documents {
         R: Send + 'static,
         E: Send + 'static,
     {
+        let doc = &self.find(doc).await?;
         let (store, is_shared) = (self.store().storage().ok(), self.store().shared().is_some());
         // All members of a fleet spend the same rights. Other edits go ahead during an outage.
         let is_current = self.try_refresh(doc).await;
@@ -109,6 +110,7 @@ impl Documents {
         R: Send + 'static,
         E: Send + 'static,
     {
+        let doc = &self.find(doc).await?;
         self.edit_typed(doc, |doc, now| Ok((doc.try_update_ops(now, edit)?, Publish::AtOnce))).await
     }
 
@@ -182,6 +184,7 @@ impl Documents {
         doc: &DocId,
         read: impl FnOnce(&AnyDoc) -> R + Send + 'static,
     ) -> Result<Option<R>, PeerError> {
+        let doc = &self.find(doc).await?;
         let (id, (answer, result)) = (doc.clone(), oneshot::channel());
         let begin = move |driver: &mut Driver, now| {
             let exists = driver.node.doc(&id).is_some();

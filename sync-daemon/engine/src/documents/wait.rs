@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crdt::sync::{DocId, Millis, Role, Whom};
+use crdt::sync::{DocId, Millis, OpenError, Role, Whom};
 use crdt::{ReplicaId, VersionVector};
 use futures_util::future::BoxFuture;
 use sync_daemon_store::embedded::StoreState;
@@ -33,6 +33,11 @@ fn failure(store: &StoreState) -> Option<PeerError> {
     store.health().failure().map(PeerError::Store)
 }
 
+/// Whether a document has passed its name on without ever having these events, so that they may be of its successor.
+fn is_of_successor(driver: &Driver, doc: &DocId, events: &VersionVector) -> bool {
+    driver.node.is_name_reused(doc) && driver.node.version(doc).is_some_and(|last| !last.covers(events))
+}
+
 impl Documents {
     /// Waits until a condition about this document holds.
     async fn when(
@@ -50,10 +55,33 @@ impl Documents {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn wait_covers(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
-        let (id, version) = (doc.clone(), version.clone());
-        let covers =
-            move |driver: &Driver| driver.node.version(&id).is_some_and(|here| here.covers(&version));
-        self.when(doc, covers).await
+        let version = version.clone();
+        self.when_version(doc, move |here| here.covers(&version)).await
+    }
+
+    /// Waits until the version of a document meets a condition. For a name, any document that has had it will do.
+    async fn when_version(
+        &self,
+        doc: &DocId,
+        condition: impl Fn(&VersionVector) -> bool + Clone + Send + 'static,
+    ) -> Result<(), PeerError> {
+        let follows_name = self.follows(doc);
+        let mut doc = doc.clone();
+        loop {
+            let (id, condition) = (doc.clone(), condition.clone());
+            let is_met = Arc::new(AtomicBool::new(false));
+            let seen = Arc::clone(&is_met);
+            let is_over = move |driver: &Driver| {
+                let is_met = driver.node.version(&id).is_some_and(&condition);
+                seen.store(is_met, Ordering::Relaxed);
+                is_met || follows_name && driver.node.is_name_reused(&id)
+            };
+            self.when(&doc, is_over).await?;
+            if is_met.load(Ordering::Relaxed) {
+                return Ok(());
+            }
+            doc = doc.successor().ok_or(PeerError::NameTooLong)?;
+        }
     }
 
     /// Waits at most `timeout` until this peer's copy of a document is recent enough for a token, and returns
@@ -70,13 +98,12 @@ impl Documents {
         if !token.is_summary() {
             return Ok(self.wait_for(doc, token.version(), WriteConcern::Memory, timeout).await?.is_acked());
         }
-        let (id, token) = (doc.clone(), token.clone());
-        let is_reached =
-            move |driver: &Driver| driver.node.version(&id).is_some_and(|here| token.is_reached_by(here));
-        match tokio::time::timeout(timeout, self.when(doc, is_reached.clone())).await {
+        let wanted = token.clone();
+        let reached = self.when_version(doc, move |here| wanted.is_reached_by(here));
+        match tokio::time::timeout(timeout, reached).await {
             Ok(reached) => reached.map(|()| true),
             // The condition is checked once even if there is no time to wait.
-            Err(_) => self.with(doc, move |driver, _| is_reached(driver)).await,
+            Err(_) => Ok(token.is_reached_by(&self.version(doc).await?)),
         }
     }
 
@@ -109,10 +136,12 @@ impl Documents {
     /// [`PeerError::Stopped`]; [`PeerError::NotCarried`] when an app is connected to all its daemons and none carries the document;
     /// [`PeerError::Incompatible`] when they have it with another type.
     pub async fn wait_synced(&self, doc: &DocId) -> Result<(), PeerError> {
-        let id = doc.clone();
-        let synced =
-            move |driver: &Driver| driver.node.links().any(|(link, ..)| driver.node.is_synced(link, &id));
-        self.when_carried(doc, false, synced).await
+        let wait = |doc: DocId| async move {
+            let id = doc.clone();
+            let synced = move |driver: &Driver| driver.node.links().any(|(link, ..)| driver.node.is_synced(link, &id));
+            self.when_carried(&doc, false, synced).await
+        };
+        self.wait_following(doc, None, wait).await
     }
 
     /// Waits until `version` of a document is durable.
@@ -126,6 +155,17 @@ impl Documents {
     /// [`PeerError::ReadOnly`] when an app may only read the document; [`PeerError::Refused`] when its daemons
     /// do not accept its edits.
     pub async fn wait_durable(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
+        let wait = |doc: DocId| async move { self.wait_durable_by_id(&doc, version).await };
+        self.wait_following(doc, Some(version), wait).await?;
+        // Others find a later document of a name only through the tombstone of its predecessor.
+        if self.follows(doc) && let Some(predecessor) = self.find_version(doc, version).await?.predecessor() {
+            let tombstone = self.by_id().version(&predecessor).await?;
+            self.wait_durable_by_id(&predecessor, &tombstone).await?;
+        }
+        Ok(())
+    }
+
+    async fn wait_durable_by_id(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
         let own = self.0.config.role == Role::Daemon;
         if own && !self.store().exists() {
             return Err(PeerError::NoStore);
@@ -216,7 +256,12 @@ impl Documents {
         concern: WriteConcern,
         timeout: Duration,
     ) -> Result<Outcome, PeerError> {
-        self.wait_for_concern(doc, version, concern, timeout).await
+        let started = Instant::now();
+        let wait = |doc: DocId| async move {
+            let time_left = timeout.saturating_sub(started.elapsed());
+            self.wait_for_concern(&doc, version, concern, time_left).await
+        };
+        self.wait_following(doc, Some(version), wait).await
     }
 
     fn wait_for_concern<'a>(
@@ -241,7 +286,9 @@ impl Documents {
             };
             let (id, wanted) = (doc.clone(), version.clone());
             let own = self.store().embedded().cloned().filter(|_| concern == WriteConcern::Local);
+            let follows_name = self.follows(&doc.name());
             let hopeless = move |driver: &Driver| match &own {
+                _ if follows_name && is_of_successor(driver, &id, &wanted) => Some(OpenError::Deleted.into()),
                 // This peer's own disk is all that was asked for, whoever carries the document.
                 Some(store) => failure(store),
                 None if driver.is_decided(&id, &wanted) => {
@@ -300,6 +347,7 @@ impl Documents {
             let covers = self.wait_covers(doc, version);
             return tokio::time::timeout(timeout, covers).await.map_or(Ok(false), |met| met.map(|()| true));
         }
+        let doc = &self.find_version(doc, version).await?;
         let asked = self.ask(doc, version, Whom::Peer(by), timeout).await?;
         let said = self.when(doc, move |driver| driver.node.answers(asked).next().is_some());
         let seen = tokio::time::timeout(timeout, said).await;

@@ -16,7 +16,7 @@ use sync_daemon_store::platform;
 use sync_daemon_store::reserved;
 use sync_daemon_store::storage::policy::Policy;
 use sync_daemon_store::supervisor::Supervisor;
-use tokio::sync::{broadcast, mpsc};
+use tokio::sync::{mpsc};
 use tokio::task::JoinSet;
 
 use super::{Engine, copies, restore};
@@ -24,8 +24,9 @@ use crate::attachments::sweep;
 use crate::backend::Backend;
 use crate::dial::{Credentials, Dialer};
 use crate::documents::{Documents, Parts};
-use crate::event::EVENT_BUFFER;
+use crate::event::Events;
 use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
+use crate::lane::names::Names;
 use crate::lane::suspects::Suspects;
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
@@ -170,7 +171,8 @@ impl Launch {
                 store.observe_commits(move |took| metrics.committed(took));
             }
             let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
-            let events = broadcast::channel(EVENT_BUFFER).0;
+            let events = Events::new();
+            let names = Arc::new(Names::new(settings.role));
             let quotas = Quotas::new(&settings.quotas, metrics.clone());
             if let Some(store) = &store {
                 let quotas = quotas.clone();
@@ -195,6 +197,7 @@ impl Launch {
                     retention: settings.retention.clone(),
                     quotas: quotas.clone(),
                     suspects: suspects.clone(),
+names: Arc::clone(&names),
                     metrics: metrics.clone(),
                 })
             };
@@ -227,10 +230,12 @@ impl Launch {
                 quotas,
                 metrics,
                 events,
+names,
                 tasks: tasks.clone(),
                 upload_turns: Default::default(),
             });
-            let engine = Engine { documents, peers, sockets, streams, tasks, dropped_edits };
+            let documents_by_name = documents.by_name();
+ let engine = Engine { documents, documents_by_name, peers, sockets, streams, tasks, dropped_edits };
             // An app needs only one daemon, and so does a peer that fails over.
             if settings.role == Role::Daemon && !settings.failover {
                 engine.tasks.spawn(engine.peers.clone().follow_names());
@@ -241,6 +246,9 @@ impl Launch {
             }
             if let Some(suspects) = suspects {
                 engine.tasks.spawn(sweep::keep_sweeping(suspects, engine.documents.clone()));
+            }
+            if settings.role == Role::Client {
+                engine.tasks.spawn(engine.documents.clone().keep_following_names());
             }
             engine.spawn_standby_watch();
             engine.tasks.spawn(store.keep_uptime_saved());

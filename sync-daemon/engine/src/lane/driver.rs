@@ -33,13 +33,14 @@ use sync_daemon_store::platform;
 use sync_daemon_store::storage::policy::Policy;
 use sync_daemon_store::storage::shared::SharedStore;
 use sync_daemon_store::storage::{Read, Storage};
-use tokio::sync::{OwnedSemaphorePermit, broadcast, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+use super::names::Names;
 use super::suspects::Suspects;
 use super::waiters::{Condition, Waiters};
-use crate::event::Event;
+use crate::event::Events;
 use crate::metrics::Metrics;
 use crate::quota::Quotas;
 use crate::wire::Wire;
@@ -170,7 +171,7 @@ pub(crate) struct Setup {
     pub(crate) outbox: Outbox,
     /// The driver's own queue, to which its tasks send their results.
     pub(crate) commands: mpsc::WeakSender<Command>,
-    pub(crate) events: broadcast::Sender<Event>,
+    pub(crate) events: Events,
     /// The store of either kind.
     pub(crate) storage: Option<Arc<dyn Storage>>,
     /// The same store, if it is the embedded one.
@@ -191,6 +192,7 @@ pub(crate) struct Setup {
     pub(crate) quotas: Quotas,
     /// Where to note deletions, unless the change feed is followed for them.
     pub(crate) suspects: Option<Suspects>,
+    pub(crate) names: Arc<Names>,
     pub(crate) metrics: Metrics,
 }
 
@@ -226,13 +228,14 @@ pub struct Driver {
     large_values: LargeValues,
     local: LocalCopies,
     suspects: Option<Suspects>,
+    names: Arc<Names>,
     /// The last refusal of an attachment that was reported. Its other parts are refused for the same reason.
     refused_attachment: Option<(LinkId, DocId)>,
     dropped_edits: Arc<OnceLock<String>>,
     clock: Clock,
     quotas: Quotas,
     pub metrics: Metrics,
-    events: broadcast::Sender<Event>,
+    events: Events,
     /// Receives the broadcasts of other daemons. Unlike a listener to events, it cannot fall behind.
     pub on_broadcast: Option<Box<dyn Fn(Broadcast) + Send>>,
     commands: mpsc::WeakSender<Command>,
@@ -276,6 +279,7 @@ impl Driver {
             large_values: LargeValues::default(),
             local: LocalCopies::default(),
             suspects: setup.suspects,
+names: setup.names,
             refused_attachment: None,
             on_broadcast: None,
             lane,

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use sync_daemon_store::backoff::{Backoff, jitter};
-use tokio::sync::{Notify, broadcast, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -16,7 +16,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use super::handshake::{Failure, Handshake};
 use super::rotation::{Place, Rotation};
 use crate::conn::{self, Pipe};
-use crate::event::Event;
+use crate::event::{Event, Events};
 use crate::lane::{Lanes, WeakLanes};
 use crate::net::address::Target;
 use crate::status::PeerStatus;
@@ -50,7 +50,7 @@ pub(crate) struct Connector {
     pub(crate) longest_pause: Duration,
     /// Weak, so that dialing does not keep a stopped peer alive.
     pub(crate) lanes: WeakLanes,
-    pub(crate) events: broadcast::Sender<Event>,
+    pub(crate) events: Events,
     pub(crate) sockets: Sockets,
     /// Whether this daemon is a standby, which dials nobody because it could not store what it receives.
     pub(crate) standby: Option<watch::Receiver<bool>>,
@@ -186,7 +186,7 @@ impl Connector {
         let late = || Failure::Other(format!("no answer within {CONNECT_WITHIN:?}"), None);
         let result = tokio::time::timeout(CONNECT_WITHIN, self.handshake.connect(target)).await;
         if let Ok(Err(Failure::Refused(reason))) = &result {
-            let _ = self.events.send(Event::TurnedAway { peer: target.url(), reason: reason.clone() });
+            self.events.send(Event::TurnedAway { peer: target.url(), reason: reason.clone() });
         }
         Some(result.unwrap_or_else(|_| Err(late())))
     }

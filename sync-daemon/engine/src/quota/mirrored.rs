@@ -26,7 +26,7 @@ impl Mirrored {
             return true;
         }
         let owner = reserved::owner(doc);
-        let doc = owner.as_ref().unwrap_or(doc);
+        let doc = &owner.as_ref().unwrap_or(doc).name();
         let mut sources =
             self.0.iter().filter(|it| it.read.includes(doc) && !it.written.includes(doc)).peekable();
         sources.peek().is_none() || sources.any(|source| Some(source.subject.as_str()) == subject)

@@ -89,7 +89,7 @@ pub(super) async fn get(request: Request) -> Handled {
     Ok(response)
 }
 
-fn flag(request: &Request, name: &str) -> Result<bool, Problem> {
+pub(super) fn flag(request: &Request, name: &str) -> Result<bool, Problem> {
     match request.query(name).map(|text| text.trim().to_ascii_lowercase()).as_deref() {
         None | Some("false" | "0") => Ok(false),
         Some("true" | "1") => Ok(true),
@@ -385,7 +385,7 @@ pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<R
         let reason = format!("this daemon does not carry it, but only {carried}; ask another daemon\n");
         return Err(Box::new(problem(StatusCode::MISDIRECTED_REQUEST, "not_carried", reason)));
     }
-    Ok(id)
+    Ok(request.holder_of(id))
 }
 
 /// The document in the path of a request, if the client may delete it and its versions.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use crdt::sync::MAX_TRANSFER;
+use crdt::sync::{DocId, MAX_TRANSFER};
 use http_body_util::Full;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
@@ -13,10 +13,10 @@ use sync_daemon_services::lease::decider::Authority;
 use sync_daemon_services::lease::remote::{ROUTE as LEASE_ROUTE, Remote};
 
 use super::docs::{self, deletable_doc, readable_doc, wait_time};
-use super::problem::Problem;
 use super::response::{self, Response};
 use super::write::{Handled, either, writable_doc};
-use super::{Method, Path, Request, Route, attachments, body, lease, versions};
+use super::problem::Problem;
+use super::{Auth, Method, Path, Request, Route, attachments, body, lease, versions};
 
 /// Marks a request that has been forwarded. It is not forwarded again, which rules out loops.
 const FORWARDED: &str = "sync-forwarded";
@@ -37,13 +37,15 @@ const REQUEST_HEADERS: [&str; 8] = [
 const HOP_HEADERS: [&str; 3] = ["connection", "keep-alive", "transfer-encoding"];
 /// A request may take a second longer for each this many bytes of its body.
 const SLOWEST_BYTES_PER_SECOND: u64 = 100_000;
+/// How long a fleet's database has to say which document has a name, even if the client waits for nothing else.
+const LEAST_PATIENCE: Duration = Duration::from_secs(1);
 /// How often the permissions of a client that waits for a lease are checked.
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// Runs the handler of a route, unless the request is strong and this daemon does not decide.
 pub(super) async fn handle(route: &Route, request: Request) -> Response {
     let decider = match is_strong(route, &request).then(|| request.services().leases.authority()) {
-        None | Some(Authority::Local) => return (route.handler)(request).await,
+        None | Some(Authority::Local) => return handle_here(route, request).await,
         Some(_) if request.headers().contains_key(FORWARDED) => Err(NOT_THE_DECIDER),
         Some(Authority::Nobody(reason)) => Err(reason),
         Some(Authority::Remote(remote)) => Ok(remote),
@@ -53,6 +55,34 @@ pub(super) async fn handle(route: &Route, request: Request) -> Response {
         (Ok(()), Err(reason)) => response::problem(StatusCode::CONFLICT, "no_decider", reason),
         (Ok(()), Ok(remote)) => either(forward(request, remote).await),
     }
+}
+
+/// Finds the document that the request names, and runs the handler.
+async fn handle_here(route: &Route, mut request: Request) -> Response {
+    if let Some(name) = name_to_resolve(route, &request) {
+        let store = request.store().clone();
+        let wait = request.query("wait").and_then(|wait| wait.trim().parse().ok());
+        let patience = if wait.is_some() { wait_time(wait).max(LEAST_PATIENCE) } else { Duration::MAX };
+        if let Err(error) = store.ask(patience, request.resolve(&name)).await {
+            return Problem::from(error).into();
+        }
+    }
+    (route.handler)(request).await
+}
+
+/// The name of the document in the path of a request. The handler refuses one that is invalid or forbidden.
+fn name_to_resolve(route: &Route, request: &Request) -> Option<DocId> {
+    let name = match route.path {
+        Path::Prefix(LEASE_ROUTE) => return None,
+        // Only devices choose their copies. They upload in the background, and so may still mean a deleted document.
+        Path::Prefix(attachments::ONE) if route.method != Method::Get && request.query("copy").is_some() => return None,
+        Path::Prefix(attachments::ONE) => request.tail().split_once('/')?.1,
+        Path::Prefix(prefix) if prefix.starts_with("/v1/") && route.auth == Auth::Token => request.tail(),
+        _ => return None,
+    };
+    let name = name.parse().ok()?;
+    let is_served = request.access().reads(&name) && request.documents().config().carries(&name);
+    is_served.then_some(name)
 }
 
 fn is_strong(route: &Route, request: &Request) -> bool {

@@ -108,6 +108,7 @@ async fn explain_room(request: &Request) -> Response {
         Ok(doc) => doc,
         Err(refusal) => return *refusal,
     };
+    let doc = request.documents().resolve(&doc).await.unwrap_or(doc);
     if request.documents().is_deleted(&doc).await { docs::gone() } else { response::upgrade_required() }
 }
 

@@ -103,6 +103,8 @@ impl From<PeerError> for Problem {
             }
             PeerError::Fenced => (StatusCode::PRECONDITION_FAILED, "fenced"),
             PeerError::Open(OpenError::Deleted) => (StatusCode::GONE, "deleted"),
+            PeerError::NameInUse => (StatusCode::CONFLICT, "name_in_use"),
+            PeerError::NameTooLong => (StatusCode::BAD_REQUEST, "invalid_name"),
             PeerError::Mirrored => (StatusCode::FORBIDDEN, "read_only"),
             PeerError::Open(OpenError::NotCarried) => (StatusCode::MISDIRECTED_REQUEST, "not_carried"),
             PeerError::Open(OpenError::UnknownKind(_) | OpenError::OtherKind(_)) | PeerError::OtherKind => {

@@ -15,6 +15,7 @@ use sync_daemon_engine::store_handle::StoreHandle;
 use sync_daemon_engine::wire::clients::Protocol;
 use sync_daemon_services::auth::{Denied, Question};
 use sync_daemon_services::bases::Bases;
+use sync_daemon_store::error::PeerError;
 
 use super::body::RequestBody;
 use super::command::RecentCommands;
@@ -37,6 +38,8 @@ pub(crate) struct Request {
     caller: Caller,
     slot: Arc<ConnectionSlot>,
     tail: String,
+    /// The document that has the name in the path, once that has been looked up.
+    holder: Option<DocId>,
     granted: Result<Granted, Denied>,
 }
 
@@ -59,7 +62,7 @@ impl Request {
             let question = route.map_or(Question::Identify, |route| question::of(route, &tail));
             authenticator.check(access_token(&http).as_deref(), http.headers(), &question).await
         };
-        Request { api, http, caller, slot, tail, granted }
+        Request { api, http, caller, slot, tail, holder: None, granted }
     }
 
     pub(super) fn api(&self) -> &Api {
@@ -90,6 +93,17 @@ impl Request {
     /// The part of the path that follows the route's prefix, percent-decoded.
     pub(crate) fn tail(&self) -> &str {
         &self.tail
+    }
+
+    /// Looks up the document that has a name. The request stays with that one, even if the name is reused meanwhile.
+    pub(super) async fn resolve(&mut self, name: &DocId) -> Result<(), PeerError> {
+        self.holder = Some(self.documents().resolve(name).await?);
+        Ok(())
+    }
+
+    /// The id of the document that a name stands for in this request.
+    pub(super) fn holder_of(&self, name: DocId) -> DocId {
+        self.holder.clone().filter(|holder| holder.name() == name).unwrap_or(name)
     }
 
     /// The value of a query parameter, percent-decoded.

@@ -22,6 +22,7 @@ mod edit;
 pub(crate) mod idempotency;
 mod job;
 mod pipeline;
+mod reuse;
 mod task;
 
 use crdt::sync::{Kind, MAX_TRANSFER};
@@ -56,6 +57,7 @@ pub(super) const ROUTES: &[Route] = &[
         .taking(&["kind", "disks", "wait", "lease", "fence"]),
     route(Put, Prefix("/v1/initial/"), Token, |r| put_initial(r).map(either).boxed())
         .taking(&["text", "counter", "set", "disks", "wait", "lease", "fence"]),
+    route(Post, Prefix("/v1/reuse/"), Token, |r| reuse::reuse(r).map(either).boxed()).taking(&["copy"]),
     route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed())
         .taking(&["disks", "wait", "lease", "fence"])
         .advising("it deletes the whole document; to delete a version, use DELETE /v1/version/NAME?id=ID"),

@@ -43,6 +43,7 @@ pub(crate) async fn room(
     if !documents.config().carries(&doc) {
         return Err(Code::NotCarried.because(format_args!("this daemon does not carry {doc}")));
     }
+    let doc = documents.resolve(&doc).await?;
     let id = doc.clone();
     match documents.with(&doc, move |driver, _| driver.node.kind(&id)).await? {
         None | Some(Kind::YJS) => Ok(doc),

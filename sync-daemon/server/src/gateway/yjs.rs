@@ -88,7 +88,8 @@ pub(super) async fn converse(
     payer.enter(doc)?;
     let deleted = rooms.deleted_in(doc);
     let (mut seat, pace, news) = rooms.enter(documents, doc, deleted);
-    let end = Client { documents, way, doc, deleted, payer, pace }.talk(source, &mut seat, news).await;
+    let client = Client { documents, way, doc, deleted, payer, pace };
+ let end = client.talk(source, &mut seat, news).await;
     rooms.leave(documents, doc, seat).await;
     end
 }
@@ -222,6 +223,7 @@ impl Client<'_> {
         mut news: broadcast::Receiver<EncodedUpdate<News>>,
     ) -> End {
         let (mut session, mut inputs) = (Session::new(self.deleted, !self.way.name.is_empty()), Vec::new());
+        session.set_earlier_writers(self.documents.writers_of_predecessors(self.doc).await?);
         let loading = Loading::of(self.documents, self.doc).await?;
         session.set_loading(loading.is_some());
         let mut loaded = std::pin::pin!(OptionFuture::from(loading.map(|it| it.wait(
@@ -499,6 +501,9 @@ fn exchange_in(
     let asks = inputs.iter().any(|input| matches!(input, Input::Has(_)));
     let lacking = driver.node.version(id).map_or(0, |version| session.lacking_events(version));
     let handle = move |doc: &mut YjsDoc| {
+        if inputs.iter().any(|input| session.is_of_earlier_document(doc, input)) {
+            return Err(Refusal::not_yjs(Kind::DELETED));
+        }
         over_quota.map_or(Ok(()), |over_quota| over_quota.refuse_new(doc, &inputs))?;
         match session.handle(doc, inputs) {
             Ok(reply) => Ok((session, reply)),

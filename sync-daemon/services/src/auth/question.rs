@@ -35,7 +35,7 @@ pub enum Question {
 impl Question {
     /// The question about the document with this name. A name that is not valid is refused later, to a known client.
     pub fn about(name: &str, action: Action) -> Question {
-        name.parse().map_or(Question::Identify, |doc| Question::About(doc, action))
+        name.parse().map_or(Question::Identify, |doc: DocId| Question::About(doc.name(), action))
     }
 
     pub(super) fn doc(&self) -> Option<&DocId> {

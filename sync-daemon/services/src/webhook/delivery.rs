@@ -8,6 +8,7 @@ use crdt::sync::{DocId, Millis};
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
 use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::PeerError;
 use sync_daemon_engine::lane::driver::Driver;
 use sync_daemon_store::platform;
 use sync_daemon_store::version_token::Token as VersionToken;
@@ -159,7 +160,7 @@ async fn read_durable(
     view: View,
 ) -> Result<(VersionToken, Option<Content>), String> {
     // A member of a fleet can find a change in the feed before it hears of it on the bus.
-    documents.refresh(doc).await.map_err(|error| error.to_string())?;
+    let doc = &latest_written(documents, doc).await.map_err(|error| error.to_string())?;
     let (id, (reply, answer)) = (doc.clone(), oneshot::channel());
     let start_reading = move |driver: &mut Driver, now| {
         let read = move |doc: &mut AnyDoc| (doc.version_with_heads(doc.version()), content(doc, view));
@@ -169,6 +170,20 @@ async fn read_durable(
     let (version, content) = answer.await.map_err(|_| "it is missing or in quarantine".to_owned())?;
     documents.wait_durable(doc, &version).await.map_err(|error| error.to_string())?;
     Ok((VersionToken::short(version), content))
+}
+
+/// The last document with a name that has any events. It may have arrived before the tombstone that leads to it.
+async fn latest_written(documents: &Documents, name: &DocId) -> Result<DocId, PeerError> {
+    let mut doc = name.clone();
+    documents.refresh(&doc).await?;
+    while documents.is_deleted(&doc).await && let Some(successor) = doc.successor() {
+        documents.refresh(&successor).await?;
+        if documents.version(&successor).await?.is_empty() {
+            break;
+        }
+        doc = successor;
+    }
+    Ok(doc)
 }
 
 fn content(doc: &AnyDoc, view: View) -> Option<Content> {

@@ -85,7 +85,9 @@ impl Event {
         by.splice(..0, earlier);
         let dropped = by.drain(..by.len().saturating_sub(MAX_WRITERS)).count();
         *by_others |= self.edited.by_others || dropped > 0;
-        Event { r#type: if newer.is_deletion() { newer.r#type } else { self.r#type }, ..newer }
+        // What follows a deletion is another document with the same name.
+        let starts_afresh = newer.is_deletion() || self.r#type == EventType::Deleted;
+        Event { r#type: if starts_afresh { newer.r#type } else { self.r#type }, ..newer }
     }
 
     /// The same event for a later version of the document.

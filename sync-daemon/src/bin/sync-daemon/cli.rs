@@ -6,6 +6,7 @@ mod backup;
 mod client;
 mod convergence;
 mod daemon;
+mod deletion;
 mod devices;
 mod docs;
 mod edit;
@@ -87,7 +88,9 @@ enum Command {
     /// Edit a text field of a document
     Edit(edit::EditArgs),
     /// Permanently delete a document from all daemons and apps
-    Delete(inspect::DeleteArgs),
+    Delete(deletion::DeleteArgs),
+    /// Free the name of a deleted document
+    Reuse(deletion::ReuseArgs),
     #[command(flatten)]
     Lock(lock::Command),
     /// Create an access token for daemons that run with --keys
@@ -135,7 +138,8 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Add(args) => typed::add(args).await,
         Command::Rm(args) => values::rm(args).await,
         Command::Edit(args) => edit::edit(args).await,
-        Command::Delete(args) => inspect::delete(args).await,
+        Command::Delete(args) => deletion::delete(args).await,
+Command::Reuse(args) => deletion::reuse(args).await,
         Command::Lock(command) => lock::run(command).await,
         Command::AccessToken(args) => access::token(args),
         Command::Versions(command) => versions::run(command).await,

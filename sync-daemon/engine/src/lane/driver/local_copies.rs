@@ -2,7 +2,7 @@
 //! documents that it forgets.
 
 use crdt::sorted::SortedMap;
-use crdt::sync::{DocId, ForgetError, Interest, Kind, Role};
+use crdt::sync::{Deleted, DocId, ForgetError, Interest, Kind, Role};
 use sync_daemon_store::{platform, reserved};
 use tokio::sync::oneshot;
 
@@ -66,6 +66,15 @@ impl Driver {
     pub(crate) fn is_replicated(&self, doc: &DocId) -> bool {
         let version = self.node.version(doc).filter(|version| !version.is_empty());
         version.is_some_and(|version| self.outbox.replicated(&self.node, doc).covers(version))
+    }
+
+    /// For an app: whether it has begun a document under a name that, as it now turns out, was deleted and reused before.
+    pub(crate) fn is_misplaced(&mut self, doc: &DocId) -> bool {
+        self.handle_outputs(); // the outbox learns from these
+        let mut conflicts = self.node.links().filter_map(|(link, ..)| self.node.deletion_conflict(link, doc));
+        // A document that some daemon has is one in its own right.
+        conflicts.any(|conflict| conflict.is_name_reused)
+            && Deleted::identifying_writers(&self.outbox.replicated(&self.node, doc)).next().is_none()
     }
 
     pub(crate) fn check_forgettable(&mut self, doc: &DocId) -> Result<(), ForgetError> {

@@ -107,7 +107,7 @@ impl Membership {
             !carried.iter().any(|interest| interest.includes(doc))
                 && !daemon_links(node).any(|link| is_undecided(node, link, doc))
         };
-        all && (is_refused() || is_incompatible(node, doc))
+        all && (is_refused() || is_incompatible(node, doc) || has_deletion_conflict(node, doc))
     }
 
     /// The error for a stranded document, which says what the daemons carry instead.
@@ -115,7 +115,9 @@ impl Membership {
         let words =
             |written| carried(node, written).into_iter().map(status::describe).collect::<Vec<_>>().join(", ");
         if self.is_stranded(node, doc, false) {
-            if is_incompatible(node, doc) {
+            if has_deletion_conflict(node, doc) {
+                return Some(PeerError::DeletionConflict);
+            } else if is_incompatible(node, doc) {
                 return Some(PeerError::Incompatible);
             }
             return Some(PeerError::NotCarried { carried: words(false) });
@@ -150,9 +152,18 @@ fn is_undecided(node: &Node, link: LinkId, doc: &DocId) -> bool {
 
 /// Whether there are linked daemons that carry a document, and all of them have it with another type.
 fn is_incompatible(node: &Node, doc: &DocId) -> bool {
+    holds_for_all_carriers(node, doc, |link| node.is_incompatible(link, doc))
+}
+
+/// Whether there are linked daemons that carry a document, and all of them have deleted an unrelated one with its id.
+fn has_deletion_conflict(node: &Node, doc: &DocId) -> bool {
+    holds_for_all_carriers(node, doc, |link| node.deletion_conflict(link, doc).is_some())
+}
+
+fn holds_for_all_carriers(node: &Node, doc: &DocId, holds: impl Fn(LinkId) -> bool) -> bool {
     let carries = |link| node.peer_interest(link).is_some_and(|interest| interest.includes(doc));
     let mut links = node.links().map(|(link, ..)| link).filter(|link| carries(*link)).peekable();
-    links.peek().is_some() && links.all(|link| node.is_incompatible(link, doc))
+    links.peek().is_some() && links.all(holds)
 }
 
 /// Why an app's edits to a document are not accepted, if all linked daemons that could take them have said so.

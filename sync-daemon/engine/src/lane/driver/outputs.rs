@@ -66,6 +66,9 @@ impl Driver {
 
     fn report_refusal(&mut self, link: LinkId, doc: DocId, reason: String) {
         self.waiters.mark_changed(doc.clone());
+        if self.node.deletion_conflict(link, &doc).is_some_and(|conflict| conflict.is_name_reused) {
+            self.names.request_follow(&doc);
+        }
         let (doc, reason) = match reserved::owner(&doc) {
             None => (doc, reason),
             Some(owner)
@@ -99,6 +102,9 @@ impl Driver {
         }
         let event = match output {
             Output::Changed { doc, novel, from } => {
+                if self.node.is_name_reused(&doc) {
+                    self.names.record_reuse(&doc);
+                }
                 self.ids.prolong(&self.node, &doc, &novel);
                 self.trimmer.mark_changed(&self.node, &doc);
                 self.large_values.mark_changed(&self.node, &doc);
@@ -160,10 +166,7 @@ impl Driver {
     }
 
     pub(super) fn emit(&self, event: Event) {
-        if !event.doc().is_some_and(|doc| reserved::is_reserved(doc.as_str())) {
-            // An error only means that there is no subscriber.
-            let _ = self.events.send(event);
-        }
+        self.events.send(event);
     }
 
     /// Keeps a part of an attachment that has just come into memory from displacing documents.

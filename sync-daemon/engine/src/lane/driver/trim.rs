@@ -13,11 +13,10 @@ use crdt::{Replicated, VersionVector};
 use sync_daemon_store::embedded::Store;
 use sync_daemon_store::storage::policy::Policy;
 use sync_daemon_store::storage::shared::SharedStore;
-use tokio::sync::broadcast;
 
 use super::Node;
 use super::offload::{After, Job};
-use crate::event::Event;
+use crate::event::{Event, Events};
 use crate::quota::Quotas;
 
 pub(super) struct Trimmer {
@@ -25,7 +24,7 @@ pub(super) struct Trimmer {
     store: Option<Store>,
     shared: Option<Arc<dyn SharedStore>>,
     quotas: Quotas,
-    events: broadcast::Sender<Event>,
+    events: Events,
     /// The documents that have changed, and have not been looked at since.
     changed: SortedSet<DocId>,
     /// The documents that are to be compacted once these versions are durable.
@@ -38,7 +37,7 @@ impl Trimmer {
         store: Option<Store>,
         shared: Option<Arc<dyn SharedStore>>,
         quotas: Quotas,
-        events: broadcast::Sender<Event>,
+        events: Events,
     ) -> Self {
         Trimmer { policy, store, shared, quotas, events, changed: SortedSet::new(), erased: SortedMap::new() }
     }
@@ -98,8 +97,11 @@ impl Trimmer {
     ) -> Option<Job> {
         let events = self.events.clone();
         let event = erased.map(|erased| Event::Trimmed { doc: doc.clone(), erased });
-        // An error only means that there is no subscriber.
-        let announce = move || drop(event.map(|event| events.send(event)));
+        let announce = move || {
+            if let Some(event) = event {
+                events.send(event);
+            }
+        };
         if !node.is_in_use(doc) {
             announce();
             return None;

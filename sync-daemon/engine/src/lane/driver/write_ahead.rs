@@ -259,7 +259,7 @@ impl WriteAhead {
 
 /// The delta of the tombstone that [`Node::delete`](crdt::sync::Node::delete) would make.
 fn tombstone(node: &Node, doc: &DocId) -> Arc<Delta> {
-    let own = node.config().id;
+    let own = node.author_of(doc);
     let mut version = node.version(doc).cloned().unwrap_or_default();
     version.advance(own, version.get(own).saturating_add(1));
     let spans: Vec<Span> = version.since(&VersionVector::new()).collect();

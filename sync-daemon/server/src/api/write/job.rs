@@ -167,7 +167,10 @@ impl Job {
     fn turn(mut self: Box<Self>, driver: &mut Driver, now: Millis) -> Result<Turn, OpenError> {
         Ok(match self.next_step(driver, now) {
             Ok(Step::CatchUp(loading)) => Turn::CatchUp(self, loading),
-            Ok(Step::Build(kind, rules)) => Turn::Build(self, kind, rules, driver.node.author()),
+            Ok(Step::Build(kind, rules)) => {
+let author = driver.node.author_of(&self.doc);
+Turn::Build(self, kind, rules, author)
+}
             Ok(Step::Edit(kind, rules)) => Turn::Editing(self.begin(driver, now, kind, rules)?),
             Err(refusal) => Turn::Refused(self, refusal),
         })

@@ -122,12 +122,35 @@ pub(super) struct Session {
     held: Option<Held>,
     acks: Acks,
     guard: Guard,
+    /// The writers of the deleted documents that had the room's name before.
+    earlier_writers: VersionVector,
 }
 
 impl Session {
     pub(super) fn new(deleted: Deleted, wants_acks: bool) -> Self {
         // y-websocket reports that it is connected, and the app may edit, just before it sends its state vector.
         Session { deleted, wants_acks, held: Some(Held::for_handshake()), ..Session::default() }
+    }
+
+    pub(super) fn set_earlier_writers(&mut self, writers: VersionVector) {
+        self.earlier_writers = writers;
+    }
+
+    /// Whether a message shows that the client has a copy of a deleted document with this name. Yjs knows only the
+    /// names of rooms, so the client would merge the two.
+    pub(super) fn is_of_earlier_document(&self, doc: &YjsDoc, input: &Input) -> bool {
+        // A document that began as a copy of its predecessor has those writers too.
+        let is_earlier = |writer| self.earlier_writers.get(writer) > 0 && doc.version().get(writer) == 0;
+        match input {
+            _ if self.earlier_writers.is_empty() => false,
+            Input::Has(version) => version.iter().any(|(writer, _)| is_earlier(writer)),
+            Input::Answer(update) | Input::Update(update) => {
+                // An invalid update is refused when it is applied.
+                let events = doc.new_events(update).unwrap_or_default();
+                events.iter().any(|span| is_earlier(span.replica))
+            }
+            Input::Tick | Input::End | Input::Goodbye => false,
+        }
     }
 
     pub(super) fn set_may_write(&mut self, may_write: bool) {

@@ -1,8 +1,8 @@
-//! The commands that use only the HTTP API: `status`, `get` and `delete`.
+//! The commands that use only the HTTP API: `status` and `get`.
 
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use clap::Args;
 use hyper::{Method, StatusCode};
 use sync_daemon::command::to_pointer;
@@ -11,7 +11,6 @@ use sync_daemon::{BusStatus, Compaction, FleetStatus, LinkStatus, PeerStatus, St
 use super::backup::progress::count;
 use super::client::Client;
 use super::convergence::{self, carries_all_of};
-use super::write::FenceArgs;
 use super::{SUCCESS, WRITE_NOT_RECEIVED};
 use crate::output::{self, errln, escape, outln};
 
@@ -73,22 +72,6 @@ pub(crate) struct GetArgs {
     client: Client,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Example:
-  sync-daemon delete notes/a
-
-The deletion replicates to all daemons and apps, and also discards concurrent edits. It cannot be undone, \
-and the name cannot be used again. To remove values and keep the document, use `rm`.")]
-pub(crate) struct DeleteArgs {
-    /// Name of the document
-    doc: String,
-    #[command(flatten)]
-    fence: FenceArgs,
-    #[command(flatten)]
-    client: Client,
-}
-
 pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     if args.cluster {
         return convergence::check(&args.client, args.share_token, args.json).await;
@@ -126,6 +109,12 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         outln!(
             "warning: in the last ten minutes, edits under the ids of other users were refused in {}. After a restore with --strict-authors, run with --allow-relay",
             status.withheld.join(", ")
+        )?;
+    }
+    if !status.deletion_conflicts.is_empty() {
+        outln!(
+            "warning: this daemon keeps {}, but a linked peer has deleted unrelated documents with those names. Run `reuse --copy NAME` to sync one, or `delete NAME`",
+            status.deletion_conflicts.join(", ")
         )?;
     }
     for warning in &status.copies {
@@ -224,21 +213,6 @@ fn describe_clients(status: &Status) -> Option<String> {
     let (sent, received) = (status.client_traffic.bytes_out, status.client_traffic.bytes_in);
     let clients = count(total as u64, "client");
     Some(format!("{clients}{kinds}; {sent} B sent to clients and {received} B received since the start"))
-}
-
-pub(crate) async fn delete(args: DeleteArgs) -> anyhow::Result<u8> {
-    let query = args.fence.query().map(|query| format!("?{query}")).unwrap_or_default();
-    let path = format!("/v1/doc/{}{query}", http::encode_percent(&args.doc));
-    let (status, body) = args.client.request(Method::DELETE, &path, args.client.timeout()).await?;
-    if !status.is_success() && !query.is_empty() {
-        return Err(args.client.refused(status, &body));
-    } else if !status.is_success() {
-        bail!("{}: {}{}", escape(&args.doc), escape(body.trim()), args.client.token_hint(status));
-    }
-    let place = if query.is_empty() { args.client.host() } else { "the decider" };
-    let deleted = format!("deleted {}, {} at {place}", args.doc, body.trim());
-    output::line(&deleted).context(escape(&deleted))?;
-    Ok(SUCCESS)
 }
 
 pub(crate) async fn get(args: GetArgs) -> anyhow::Result<u8> {
