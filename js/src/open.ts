@@ -15,7 +15,7 @@ import { init } from './init.js'
 import { Listeners } from './listeners.js'
 import { explain, isTolerable } from './storage/partition.js'
 import { decodeRecord } from './storage/record.js'
-import { discardChanges, reuseName } from './sync/changes.js'
+import { collectGarbage, discardChanges, reuseName } from './sync/changes.js'
 import { Coordinator } from './sync/coordinator.js'
 import type { Hub } from './sync/hub.js'
 import type { LocalData } from './sync/local-data.js'
@@ -126,6 +126,11 @@ export class SyncedDoc extends Doc {
   /** Drops the unsent edits and attachments of all tabs. If there were edits, the document is empty until the daemon's copy arrives. */
   async discard(): Promise<void> {
     await discardChanges(this.#coordinator.hub.data, this.name)
+  }
+
+  /** Erases deleted text from memory and from the local store. Edits of other devices still merge, however late they are. */
+  async collectGarbage(): Promise<void> {
+    await collectGarbage(this.#coordinator.hub.data, this.name)
   }
 
   /**

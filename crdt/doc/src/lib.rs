@@ -43,6 +43,7 @@ pub mod graph;
 #[cfg(feature = "serde")]
 mod hex;
 mod history;
+mod hosted_collection;
 #[doc(hidden)]
 pub mod hosting;
 mod lineage;

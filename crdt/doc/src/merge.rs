@@ -26,6 +26,7 @@ use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Span};
 use smallvec::SmallVec;
 
 use crate::damage::Damaged;
+use crate::derived::is_derived_id;
 use crate::encoding::delta::{Body, SHALLOW, Source, StateDelta, decode_into, deletes, in_order, is_one_run};
 use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
 use crate::graph::{Ancestry, GraphError};
@@ -135,6 +136,11 @@ impl<'a> Merge<'a> {
         let mut texts = SmallVec::<[NodeIdx; 2]>::new();
         for (path, _) in &body.texts {
             texts.push(self.state.nodes_mut().node_at(path));
+        }
+        if !self.state.forgotten().is_empty() {
+            for (node, (_, ops)) in texts.iter().zip(&body.texts) {
+                self.state.restore_dropped_text(*node, ops);
+            }
         }
         let validator = Validator::new(self.state, delta, &ordered, &body, &texts);
         validator.check(&marks)?;
@@ -349,7 +355,7 @@ impl<'a> Merge<'a> {
         }
         let mut snapshot = decode_snapshot(delta)?;
         if !snapshot.version().covers(&here) && !self.descends_from_horizon(&mut snapshot) {
-            return Err(ApplyError::Behind);
+            self.carry_derived_events_into(&mut snapshot)?;
         }
         if known {
             return Ok(Applied::default());
@@ -371,6 +377,20 @@ impl<'a> Merge<'a> {
             return self.apply(&missing, u64::MAX, source);
         }
         Ok(self.replace(snapshot))
+    }
+
+    /// Adds the local events that a garbage-collected snapshot lacks to it. Only derived events, such as the initial
+    /// content of a later release of the app, merge without having seen its horizon.
+    fn carry_derived_events_into(&self, snapshot: &mut State) -> Result<(), ApplyError> {
+        let here = self.state.version();
+        let are_derived = here.since(snapshot.version()).all(|span| is_derived_id(span.replica));
+        if !are_derived || !snapshot.version().covers(self.state.forgotten()) {
+            return Err(ApplyError::Behind);
+        }
+        let shared = here.meet(snapshot.version());
+        let derived = Diff::new(self.state, &shared).events_until(here);
+        apply_stored(snapshot, &mut Observers::default(), &derived).map_err(|_| ApplyError::Behind)?;
+        Ok(())
     }
 
     /// Takes the content of a snapshot that includes all local events.

@@ -24,6 +24,7 @@ mod indexed_files;
 mod initial_content;
 mod intent;
 mod known_bugs;
+mod long_lived_board;
 mod matching;
 mod moves;
 mod one_id_two_documents;

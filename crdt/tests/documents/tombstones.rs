@@ -324,3 +324,59 @@ fn a_mark_that_did_not_know_of_the_expiry_does_no_harm() {
     pull(&mut b, &a);
     assert_eq!((text_at(&a, "note").as_str(), a.to_delta("note")), ("see the!re", b.to_delta("note")));
 }
+
+fn add_and_delete_card(doc: &mut Doc) {
+    doc.transact(0, |tx| {
+        let mut cards = tx.list("cards");
+        let mut card = cards.push_map();
+        card.text("notes").insert(0, "Bring a tent.");
+        card.list("steps").push_text().insert(0, "Pack");
+    });
+    doc.transact(10_000, |tx| tx.list("cards").delete(0));
+}
+
+#[test]
+fn deleted_elements_leave_none_of_their_texts_behind() {
+    let [few, many] = [3, 30].map(|cards| {
+        let mut doc = Doc::new(id(1));
+        for _ in 0..cards {
+            add_and_delete_card(&mut doc);
+        }
+        drop_deleted(&mut doc);
+        doc.save().len()
+    });
+    assert!(many <= few + 8, "{few} bytes, then {many}");
+}
+
+#[test]
+fn an_undo_restores_an_element_whose_texts_another_replica_has_dropped() {
+    let (mut ada, mut bob) = (Doc::new(id(1)), Doc::new(id(2)));
+    let mut undo = UndoManager::new(&mut ada, UndoOptions::default());
+    add_and_delete_card(&mut ada);
+    bob.merge(&ada).unwrap();
+    drop_deleted(&mut bob);
+    ada.merge(&bob).unwrap();
+
+    undo.undo(&mut ada, 20_000);
+    bob.merge(&ada).unwrap();
+    assert_eq!(bob.value().to_string(), r#"{"cards":[{"notes":"Bring a tent.","steps":["Pack"]}]}"#);
+}
+
+#[test]
+fn a_new_device_with_more_initial_content_joins_a_collected_document() {
+    let (mut laptop, mut phone) = (Doc::new(id(1)), Doc::new(id(2)));
+    laptop.initialize(&serde_json::json!({"name": "Untitled"})).unwrap();
+    laptop.transact(1_000, |tx| tx.text("body").insert(0, "one two"));
+    laptop.transact(2_000, |tx| tx.text("body").delete(0..4));
+    drop_deleted(&mut laptop);
+    phone.initialize(&serde_json::json!({"name": "Untitled", "tags": ["new"], "zoom": 1})).unwrap();
+
+    phone.merge(&laptop).unwrap();
+    phone.transact(3_000, |tx| tx.list("tags").push("mine"));
+    laptop.merge(&phone).unwrap();
+    assert_eq!(
+        laptop.value().to_string(),
+        r#"{"body":"two","name":"Untitled","tags":["new","mine"],"zoom":1}"#
+    );
+    assert_eq!(phone.value(), laptop.value());
+}

@@ -136,10 +136,12 @@ export class Uploader {
         cause instanceof SyncError ? cause : { code: 'protocol' as const, message: messageOf(cause) }
       // The daemon deletes a copy whose bytes do not have its hash, so another attempt cannot help.
       if (code === 'attachment-damaged' && cause instanceof Refusal) this.#done.add(file)
+      // On a new device, the document's own sync has yet to find out whether its name was reused.
+      const isUndecided = code === 'deleted' && !this.#data.states.get(file.name).isDownloaded
       // An expired token also ends the link, and the next one brings a new token.
       this.#report(file, {
         sent: this.#progressOf(file)?.sent ?? 0,
-        error: code === 'unauthorized' ? undefined : { code, message },
+        error: code === 'unauthorized' || isUndecided ? undefined : { code, message },
       })
       return false
     }

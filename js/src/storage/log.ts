@@ -191,6 +191,7 @@ export class Log {
   }
 
   #snapshot(): StoredRecord {
+    this.#replica.eraseCollected()
     this.#followEpoch()
     return { ...this.#recordAfter(noSpans(), [this.#replica.saveOutbox()]), note: this.#replica.note }
   }

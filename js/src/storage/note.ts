@@ -13,6 +13,8 @@ export interface Note {
   readonly predecessors?: readonly string[]
   /** How many of them a daemon has. */
   readonly sentPredecessors?: number
+  /** The version up to which deleted text is erased, in Base64. Other tabs would write that text again without it. */
+  readonly collected?: string
   /** It is not downloaded again, unless it is also wanted. */
   readonly isForgotten?: true
   readonly isWanted?: true
@@ -25,8 +27,10 @@ export interface Note {
 
 export function joinNotes(a: Note, b: Note): Note {
   const joined = { ...a, ...b }
-  if (a.deletion !== undefined && b.deletion !== undefined)
-    joined.deletion = toBase64(joinSpans([a.deletion, b.deletion].map(fromBase64)))
+  for (const field of ['deletion', 'collected'] as const) {
+    const [first, second] = [a[field], b[field]]
+    if (first !== undefined && second !== undefined) joined[field] = toBase64(joinSpans([first, second].map(fromBase64)))
+  }
   if (a.dropped !== undefined && b.dropped !== undefined)
     joined.dropped = [...new Set([...a.dropped, ...b.dropped])].sort()
   if (a.predecessors !== undefined && a.predecessors.length > generationOf(b)) joined.predecessors = a.predecessors

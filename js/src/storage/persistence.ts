@@ -18,6 +18,7 @@ export class Persistence {
   #outbox: Uint8Array[] | 'all' = []
   #epoch: string
   #mustRead = true
+  #mustCompact = false
   #shouldCheck = false
   /** The end of the latest round, and the round that has not started yet. Edits during a write share the next one. */
   #latest: Promise<unknown> = Promise.resolve()
@@ -86,6 +87,13 @@ export class Persistence {
     return this.#next
   }
 
+  /** Like `flush`, and replaces all records by one. */
+  compact(): Promise<void> {
+    this.#mustCompact = true
+    this.markChanged()
+    return this.flush()
+  }
+
   /** Starts to write, unless a retry is pending. */
   save(): void {
     if (this.#failure === undefined && !this.#isClosed) void this.flush()
@@ -136,6 +144,9 @@ export class Persistence {
 
   async #runRound(): Promise<void> {
     try {
+      // A request that comes during this round is left to the next one, which reads first.
+      const mustCompact = this.#mustCompact
+      this.#mustCompact = false
       let hasRead = false
       for (let isDone = false; !isDone;) {
         hasRead ||= this.#mustRead
@@ -143,6 +154,7 @@ export class Persistence {
         isDone = await this.#log.append(this.#takeOutbox())
         this.#mustRead ||= !isDone
       }
+      if (mustCompact) await this.#log.compact()
       // The edits are safe without it, and it is tried again when the log has grown further.
       if (this.#log.needsCompaction) await this.#log.compact().catch(() => undefined)
       if (hasRead && !this.#mustRead) this.#log.describe()

@@ -4,6 +4,7 @@ import {
   applyBlocks,
   covers,
   deltaAfter,
+  eraseDeleted,
   inBlocks,
   joinSpans,
   ownVersionOf,
@@ -170,6 +171,12 @@ export class Replica {
 
   deltaAfter(version: Spans): Uint8Array | undefined {
     return deltaAfter(this.engine.raw, version)
+  }
+
+  /** Erases the deleted text that the app has collected, in this tab or another. */
+  eraseCollected(): void {
+    const { collected } = this.#note
+    if (collected !== undefined) eraseDeleted(this.engine.raw, fromBase64(collected))
   }
 
   /** The whole document as a delta that loads lazily, if it is large. Only a store may hold it. */

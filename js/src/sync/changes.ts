@@ -37,6 +37,10 @@ async function checkRoom({ partition }: LocalData): Promise<void> {
   await partition.write([{ key, value: ' '.repeat(PROBE_BYTES), isCache: true }, { key }])
 }
 
+export function collectGarbage(data: LocalData, name: string): Promise<void> {
+  return change(data, name, (copy) => copy.collectGarbage())
+}
+
 export async function deleteDocument(data: LocalData, name: string): Promise<void> {
   await checkRoom(data)
   await change(data, name, (copy) => {
@@ -80,10 +84,11 @@ function noteAfterDeletion(note: Note, deletion: string): Note {
 
 /**
  * Frees the room of a document that was deleted elsewhere, unless it is open or has changes that no daemon has got. If
- * its name was reused, the copy goes on to the new document.
+ * its name was reused, the copy goes on to the new document. `opener` is the id of one who has it open and does not mind.
  */
-export async function dropDeleted(data: LocalData, name: string): Promise<void> {
-  const isDue = () => !data.copies.isOpen(name) && !data.states.hasUnsent(name)
+export async function dropDeleted(data: LocalData, name: string, opener?: string): Promise<void> {
+  const isInUse = () => data.tabs.facts('open', name).some(([id]) => id !== opener)
+  const isDue = () => !isInUse() && !data.states.hasUnsent(name)
   if (!isDue()) return
   await change(data, name, async (copy) => {
     const isDroppable = () => isDue() && copy.replica.unsynced === 0

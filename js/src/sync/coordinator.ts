@@ -57,6 +57,8 @@ export class Coordinator {
   #hasServer = false
   #endedBy: StatusError | undefined
   #hasEditAfterClose = false
+  /** Whether the app has opened a name whose document was deleted already, and so means the next one. */
+  #awaitsSuccessor = false
   #closing: Promise<void> | undefined
 
   /** It takes over a hub that has been acquired for it. */
@@ -96,7 +98,8 @@ export class Coordinator {
     const target = connection && 'target' in connection ? connection.target : connection
     try {
       await this.#copy.load()
-      if (isSuperseded(this.#replica.note)) await dropDeleted(this.#hub.data, this.#name).catch(() => undefined)
+      this.#awaitsSuccessor = this.#replica.note.deletion !== undefined
+      if (this.#awaitsSuccessor) await this.#followName()
       for (const record of unstored) this.#replica.load(record)
       if (unstored.length > 0) this.#copy.save()
       if (this.#replica.isForgotten) this.#copy.addNote({ isWanted: true })
@@ -165,6 +168,15 @@ export class Coordinator {
       }
     })
     return this.#closing
+  }
+
+  /** Goes on to the document that has got the name, if there is one by now. */
+  async #followName(): Promise<void> {
+    const { note } = this.#replica
+    if (note.deletion !== undefined && !isSuperseded(note)) return
+    this.#awaitsSuccessor = false
+    // If that fails, the status still says that the document is deleted.
+    if (isSuperseded(note)) await dropDeleted(this.#hub.data, this.#name, this.#presence.id).catch(() => undefined)
   }
 
   #empty(): void {
@@ -297,6 +309,7 @@ export class Coordinator {
         presence: this.#presence.json,
         hasServer: this.#hasServer,
       })
+    if (isOpen && this.#awaitsSuccessor) void this.#followName()
     const ofTabs = tabs.facts('open', this.#name).flatMap(([id, { presence }]): [string, string][] => {
       return isOpen && presence !== undefined ? [[id, encodeTabs([[id, presence]]) ?? '']] : []
     })

@@ -1,3 +1,4 @@
+import { toBase64 } from '../base64.js'
 import { isEqual } from '../equal.js'
 import { joinSpans, spansOf } from '../generated/bindings.js'
 import type { Written } from '../storage/catalogue.js'
@@ -118,6 +119,12 @@ export class Copy {
   refresh(): Promise<void> {
     this.#persistence.markChanged()
     return this.flush()
+  }
+
+  /** Erases all deleted text, and resolves when the store has the result. */
+  collectGarbage(): Promise<void> {
+    this.addNote({ collected: toBase64(this.replica.version) })
+    return this.#persistence.compact()
   }
 
   /** Must follow each change that was made directly to the replica. */

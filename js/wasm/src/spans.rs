@@ -92,6 +92,13 @@ pub fn delta_after(doc: &RawDoc, version: &[u8]) -> Result<Option<Vec<u8>>> {
     Ok((!version.covers(doc.version())).then(|| doc.delta_since(&version).to_bytes()))
 }
 
+/// Erases the text that was deleted up to a version.
+#[wasm_bindgen(js_name = eraseDeleted)]
+pub fn erase_deleted(doc: &RawDoc, before: &[u8]) -> Result<()> {
+    doc.settled()?.erase_deleted(&decode_version(before)?);
+    Ok(())
+}
+
 /// The whole document in blocks, if it is large. Only `applyBlocks` accepts the result.
 #[wasm_bindgen(js_name = inBlocks)]
 pub fn in_blocks(doc: &RawDoc) -> Result<Option<Vec<u8>>> {

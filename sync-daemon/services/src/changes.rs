@@ -42,7 +42,11 @@ impl Feed {
     }
 
     /// Like [`changes`](Self::changes), for users. The page gives names, and reveals none outside of `readable`.
-    pub async fn changes_within(&self, readable: &Interest, query: &ChangeQuery) -> Result<ChangePage, FeedError> {
+    pub async fn changes_within(
+        &self,
+        readable: &Interest,
+        query: &ChangeQuery,
+    ) -> Result<ChangePage, FeedError> {
         let mut page = self.read_page(readable, query).await?;
         // A tombstone appears again whenever it grows. A reader would take that for the deletion of its successor.
         let succeeded = self.deleted_with_successor(&page.changes).await?;
@@ -77,7 +81,8 @@ impl Feed {
                 .meet(&Interest { prefixes: vec![query.prefix.clone()], names: vec![] })
                 .meet(&self.scope);
             let store = self.store_with_feed()?;
-            let scope = if self.has_parts { scope } else { reserved::with_successors(reserved::strip(&scope)) };
+            let scope =
+                if self.has_parts { scope } else { reserved::with_successors(reserved::strip(&scope)) };
             let mut cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
             loop {
                 let mut page = store

@@ -15,6 +15,7 @@ mod cli;
 mod commands;
 mod console;
 mod damage;
+mod deletion;
 mod demo;
 mod edits;
 mod eviction;

@@ -388,7 +388,10 @@ async fn who_was_away_too_long_goes_on_with_its_edits() {
     within("shutting down", offline.shutdown()).await;
     let forget = |doc: &mut crdt::Doc, now| {
         doc.transact(now, |tx| tx.text("text").insert(0, "meanwhile, "));
-        doc.forget(&doc.version().clone());
+        // A peer moves its horizon only if it is given a copy that was collected elsewhere.
+        let mut collected = doc.clone();
+        collected.forget(doc.version());
+        *doc = collected;
     };
     daemon.edit(&note(), forget).await.unwrap().into_value();
 

@@ -3,12 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use crdt::doc::{Expand, Tx};
 use crdt::sync::{DocId, Kind};
+use crdt::tree::Position;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use sync_daemon::{Event, Peer, PeerConfig, PeerOptions, StartError};
 use tokio::sync::broadcast::Receiver;
 
-use crate::support::{client, daemon, has, note, program, until, url, within};
+use crate::support::{address, client, daemon, get, has, id, noise, note, program, until, url, within};
 
 const SECRET: &str = "correct horse battery staple";
 const SHORT: Duration = Duration::from_millis(200);
@@ -226,4 +228,84 @@ async fn a_deleted_link_is_removed_for_good() {
     let hub = start(dir.path(), &[], &[]).await;
     assert!(!has_secret(&hub, &note()).await);
     assert_eq!(text(&hub).await, "<>");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn collected_text_stays_erased_after_a_restart_and_a_new_device_still_merges() {
+    let dir = tempfile::tempdir().unwrap();
+    let laptop = start(dir.path(), &[], &[]).await;
+    type_secret(&laptop, &note()).await;
+    delete_secret(&laptop, &note()).await;
+    let collect = |doc: &mut Doc, _| doc.collect_garbage(&doc.version().clone());
+    laptop.edit(&note(), collect).await.unwrap().into_value();
+
+    let phone = Peer::start(client(&[])).await.unwrap();
+    let pinned = phone.transact(&note(), |tx| tx.put("pinned", true)).await.unwrap();
+    phone.add_peer(&url(&laptop)).await.unwrap();
+    has(&laptop, &pinned.version).await;
+    laptop.shutdown().await;
+    assert!(!has_secret(&start(dir.path(), &[], &[]).await, &note()).await);
+}
+
+/// Plants a secret in one kind of value, and deletes it again.
+type Hiding = (&'static str, fn(&mut Tx<'_>, &str), fn(&mut Tx<'_>, &str));
+
+const HIDINGS: &[Hiding] = &[
+    ("overwritten", |tx, secret| tx.put("v", secret), |tx, _| tx.put("v", "")),
+    ("bytes", |tx, secret| tx.put("v", secret.as_bytes().to_vec()), |tx, _| tx.delete("v")),
+    ("multi-value", |tx, secret| tx.offer("v", secret), |tx, _| tx.offer("v", "")),
+    ("text", |tx, secret| tx.text("v").insert(0, secret), |tx, secret| tx.text("v").delete(0..secret.len())),
+    ("map", |tx, secret| tx.map("v").text("t").insert(0, secret), |tx, _| tx.delete("v")),
+    ("element", |tx, secret| tx.list("v").push(secret), |tx, _| _ = tx.list("v").delete(0)),
+    (
+        "record",
+        |tx, secret| tx.list("v").push_map().text("t").insert(0, secret),
+        |tx, _| _ = tx.list("v").remove(0),
+    ),
+    ("set", |tx, secret| tx.set("v").insert(secret), |tx, secret| tx.set("v").remove(secret)),
+    ("remove-wins-set", |tx, secret| tx.rw_set("v").insert(secret), |tx, _| tx.delete("v")),
+    ("log", |tx, secret| tx.log("v").append(secret), |tx, _| tx.delete("v")),
+    (
+        "link",
+        |tx, secret| {
+            tx.text("v").insert(0, "see here");
+            tx.text("v").mark(4..8, "link", secret, Expand::None);
+        },
+        |tx, _| tx.text("v").delete(4..8),
+    ),
+    (
+        "tree",
+        |tx, secret| {
+            let node = tx.tree("v").create(None, Position::Last);
+            tx.tree("v").data(node).unwrap().put("name", secret);
+        },
+        |tx, _| {
+            let node = tx.tree("v").children(None)[0];
+            tx.tree("v").remove(node);
+            tx.tree("v").purge();
+        },
+    ),
+];
+
+/// Downloads and backups are compressed, so only their sizes show whether they have a secret, which is random.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_secret_in_each_kind_of_value_leaves_downloads_and_backups() {
+    const SECRET_BYTES: usize = 20_000;
+    let dir = tempfile::tempdir().unwrap();
+    let hub = start(&dir.path().join("data"), &[], &[("", Duration::ZERO)]).await;
+    let download = async |name: &str| get(address(&hub), &format!("{name}?format=native")).await.body.len();
+    for (name, plant, delete) in HIDINGS {
+        let secret: String = noise(SECRET_BYTES).iter().map(|byte| char::from(b'0' + byte % 64)).collect();
+        let planted = secret.clone();
+        let written = hub.transact(&id(name), move |tx| plant(tx, &planted)).await.unwrap();
+        hub.wait_durable(&id(name), &written.version).await.unwrap();
+        assert!(download(name).await > SECRET_BYTES / 2, "{name}");
+        hub.transact(&id(name), move |tx| delete(tx, &secret)).await.unwrap().into_value();
+    }
+    for (name, ..) in HIDINGS {
+        until(name, async || download(name).await < 500).await;
+    }
+    program(&["backup", "backup"]).to(address(&hub)).in_dir(&dir).run().await.success();
+    let backup = std::fs::read(dir.path().join("backup")).unwrap();
+    assert!(backup.len() < SECRET_BYTES / 4, "{} bytes", backup.len());
 }

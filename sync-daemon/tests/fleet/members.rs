@@ -236,3 +236,30 @@ async fn a_damaged_row_is_sent_again_by_a_client_that_has_it() {
     has(&b, "notes/a", json!({"x": 1, "y": 2})).await;
     has(&fleet.member("c").await, "notes/a", json!({"x": 1, "y": 2})).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_is_reused_across_members_and_an_edge_cannot_delete_an_unrelated_document() {
+    let Some(fleet) = Fleet::start() else { return };
+    let (a, b) = tokio::join!(fleet.member("a"), fleet.member("b"));
+    let reader = app(address(&b), Interest::one(id("notes/a"))).await;
+    for round in 0..3 {
+        let content = json!({format!("round {round}"): round});
+        assert_eq!(merge(address(&a), "notes/a", content.clone()).await, "201 durable");
+        has(&reader, "notes/a", content).await;
+        assert_eq!(send(address(&a), "DELETE notes/a", &[], "").await.status, 200);
+        assert_eq!(
+            send(address(&b), "POST /v1/reuse/notes/a", &[], "").await.json(),
+            json!({"reused": true})
+        );
+    }
+
+    put_durably(&a, "notes/b", "kept", 1).await;
+    let edge = Peer::start(daemon("edge", &[])).await.unwrap();
+    edge.transact(&id("notes/b"), |tx| tx.put("hello", 1)).await.unwrap().into_value();
+    edge.delete(&id("notes/b")).await.unwrap();
+    edge.add_peer(&address(&b).to_string()).await.unwrap();
+    until("the conflict is reported", async || b.status().await.unwrap().deletion_conflicts == ["notes/b"])
+        .await;
+    a.copy_to_reused_name(&id("notes/b")).await.unwrap();
+    has(&edge, "notes/b", json!({"kept": 1})).await;
+}

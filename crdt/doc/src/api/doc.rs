@@ -20,6 +20,7 @@ use crate::backup::BackupSlot;
 use crate::change::{Change, Patch};
 use crate::graph::{Ancestry, EventGraph};
 use crate::history::History;
+use crate::hosted_collection::HostedCollection;
 use crate::lineage::Lineage;
 use crate::observers::Observers;
 use crate::observers::subscribers::Subscription;
@@ -73,6 +74,7 @@ pub struct Doc {
     /// What [`try_transact`](Self::try_transact) needs for a rollback, once it has been called.
     backup: BackupSlot,
     lineage: Lineage,
+    collection: HostedCollection,
     undo_identity: Option<UndoIdentity>,
     authors: Authors,
 }
@@ -100,6 +102,7 @@ impl Doc {
             backup: BackupSlot::default(),
             undo_identity: None,
             lineage: Lineage::default(),
+            collection: HostedCollection::default(),
             authors: Authors::default(),
         }
     }

@@ -12,8 +12,10 @@ use super::doc::Doc;
 use super::edit::{ListMut, Place, Restored, Spot, TreeMut, Tx};
 use crate::change::Origin;
 use crate::state::container::Container;
+use crate::state::gc::is_expired;
 use crate::state::generation::Generation;
 use crate::state::path::{ContainerType, Key, Path};
+use crate::text::Text;
 use crate::undo::field::merges_with_itself;
 use crate::undo::ids::IdMap;
 use crate::undo::inverse::{ElementContent, Existence, Inverse};
@@ -426,7 +428,7 @@ fn is_taken(tx: &mut Tx<'_>, register: &Path, generation: Generation, ids: &IdMa
     held.get() != Some(&generation) && place.state().is_shared(&place.path(), ids.authors())
 }
 
-/// Puts a removed element back at its place. It keeps its id, unless its list is a copy.
+/// Puts a removed element back at its place. It keeps its id, unless its list is a copy or its place has expired.
 fn restore_element(
     tx: &mut Tx<'_>,
     list: &Path,
@@ -444,7 +446,13 @@ fn restore_element(
         // Another replica's undo may have restored a text as a new element.
         let copies = order.filter(|_| is_text).map(|order| order.with_copies(slot)).unwrap_or_default();
         let is_copied = copies.iter().any(|copy| ids.is_of_others(*copy) && list.has(*copy));
-        if ids.is_rebase() || order.is_none_or(|order| order.place_of(slot).is_none()) {
+        let state = list.0.state();
+        // Once the place has expired, others may drop the texts of the element. They never do in a document with moves.
+        let is_kept = |order: &Text| {
+            order.place_of(slot).is_some()
+                && (state.nodes().has_moves() || !is_expired(state.removals(), order, slot))
+        };
+        if ids.is_rebase() || !order.is_some_and(is_kept) {
             placeholder = Some(list.insert_at(spot, holds));
             copy = placeholder.zip(Some(list.0.path().clone()));
         } else if !list.has(current) && !is_copied {

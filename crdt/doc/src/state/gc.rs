@@ -15,7 +15,7 @@ use crdt_core::{Dot, Hlc, VersionVector};
 use super::State;
 use super::nodes::{NodeIdx, NodeRef};
 use super::path::Path;
-use crate::text::Text;
+use crate::text::{Op, Ops, Text};
 
 impl State {
     /// Whether any text still holds tombstones whose expiry event has been garbage-collected.
@@ -44,12 +44,55 @@ impl State {
             };
             self.nodes.rewrite_text(*node, |text| text.forget(&cut, forgotten.removed(), &anchors));
         }
+        self.drop_texts_of_expired_elements(&texts);
         self.nodes.trim_index();
         let has_forgotten_removals = self.removals.get_mut().forget_events(&cut);
         if has_forgotten_removals || !texts.is_empty() {
             self.expiring.merge(&stable.meet(self.version()));
         }
         true
+    }
+
+    /// An emptied text keeps one tombstone, which the next insertion names as its neighbour. Inside a list element
+    /// that is gone for good, there is no next insertion.
+    fn drop_texts_of_expired_elements(&mut self, texts: &[NodeIdx]) {
+        // A record that has moved is still stored in its first element.
+        if self.nodes.has_moves() {
+            return;
+        }
+        let mut settled = texts.to_vec();
+        settled.retain(|node| self.nodes.text(*node).is_settled());
+        let is_settled = |node: NodeIdx| settled.binary_search(&node).is_ok();
+        let mut dropped = Vec::new();
+        for &node in &settled {
+            if !self.nodes.text(node).is_empty() || self.root().marks_at(&self.nodes.path(node)).is_some() {
+                continue;
+            }
+            // Nothing says which tombstone of a list was the last place of an element, so all of them must have expired.
+            let is_gone =
+                |(list, element)| is_settled(list) && self.pointer(&self.nodes.path(element)).is_none();
+            if self.nodes.empty_elements_above(node).any(is_gone) {
+                dropped.push(node);
+            }
+        }
+        self.nodes.drop_texts(texts, &dropped);
+    }
+
+    /// An earlier release undoes the removal of an element in place, even after that has expired. If a text of the
+    /// element was dropped here, this gives it back the tombstone that such operations name.
+    pub(crate) fn restore_dropped_text(&mut self, node: NodeIdx, ops: &Ops<'_>) {
+        if self.nodes.text(node).is_written() {
+            return;
+        }
+        for (_, op) in ops {
+            if let Op::Insert { left: None, right: Some(tombstone), .. } = op
+                && self.forgotten().contains(*tombstone)
+            {
+                let text = Text::of_expired_tombstone(*tombstone, self.forgotten());
+                self.nodes.restore_text(node, text);
+                return;
+            }
+        }
     }
 
     /// Whether tombstones may be waiting to [expire](Self::expire).
@@ -120,6 +163,33 @@ mod tests {
     use crate::Doc;
     use crdt_core::ReplicaId;
     use crdt_core::Replicated;
+
+    fn collect(doc: &mut Doc) {
+        for _ in 0..3 {
+            doc.forget(&doc.version().clone());
+            doc.expire();
+        }
+    }
+
+    /// An earlier release does that when it undoes the removal of the element.
+    #[test]
+    fn a_dropped_text_takes_the_edits_of_a_replica_that_still_has_it() {
+        let [mut ada, mut bob] = [1, 2].map(|id| Doc::new(ReplicaId::from_u128(id)));
+        ada.transact(0, |tx| tx.list("cards").push_map().text("notes").insert(0, "tent"));
+        let path = ada.state().texts().paths().find(Path::is_text).unwrap();
+        ada.transact(1, |tx| tx.list("cards").delete(0));
+        bob.merge(&ada).unwrap();
+        ada.forget(&ada.version().clone());
+        ada.expire();
+        bob.merge(&ada).unwrap();
+        collect(&mut ada);
+        assert!(!ada.state().texts().contains(&path));
+
+        bob.transact(2, |tx| tx.place(&path).into_text().insert(0, "rope"));
+        ada.apply(&bob.delta_since(ada.version())).unwrap();
+        let loaded = Doc::load(&ada.save(), ReplicaId::from_u128(3)).unwrap();
+        assert_eq!(loaded.state().texts().get(&path).unwrap().to_string(), "rope");
+    }
 
     /// A member can say that it ended an event which it had not seen, and which is not stable yet.
     #[test]

@@ -23,11 +23,7 @@ impl<D: Document> Docs<D> {
                 return Err(OpenError::TooMany);
             }
             // The nil id never writes.
-            let author = if self.is_lost(id) {
-                ReplicaId::MIN
-            } else {
-                self.author_of(id)
-            };
+            let author = if self.is_lost(id) { ReplicaId::MIN } else { self.author_of(id) };
             let doc = D::create(kind, author).ok_or(OpenError::UnknownKind(kind))?;
             self.insert(id.clone(), DocSlot::new(doc, 0));
         }

@@ -42,7 +42,9 @@ impl<D: Document> Node<D> {
     /// Whether to receive a document that is not here.
     pub(super) fn wants_new(&self, doc: &DocId, kind: Kind) -> bool {
         // The npm package has one document for each name, and adds a later one itself once it has left the earlier ones.
-        let is_unwanted = || self.ignored.contains(doc) || doc.generation() > 0 || D::create(kind, self.config.id).is_none();
+        let is_unwanted = || {
+            self.ignored.contains(doc) || doc.generation() > 0 || D::create(kind, self.config.id).is_none()
+        };
         self.config.interest.includes(doc) && !(D::IS_CLIENT_ONLY && kind != Kind::DELETED && is_unwanted())
     }
 }

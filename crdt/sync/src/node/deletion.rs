@@ -110,7 +110,6 @@ impl<D: Document> Node<D> {
         self.author_checks.next_deleter()
     }
 
-
     /// Replaces a document by its tombstone. Returns `false` if this program does not support tombstones.
     pub(super) fn replace_with_tombstone(&mut self, id: &DocId, is_swept: bool) -> bool {
         let Some((seen, mut tombstone)) = self.docs.get(id).and_then(|slot| slot.tombstone(is_swept)) else {
@@ -183,7 +182,13 @@ impl<D: Document> Node<D> {
 
     /// Deletes a document if the peer's tombstone covers it. Otherwise it reports a conflict, unless `is_partial` says
     /// that `theirs` may be only a part of the tombstone's version.
-    pub(super) fn judge_deletion(&mut self, id: LinkId, doc: &DocId, theirs: &VersionVector, is_partial: bool) {
+    pub(super) fn judge_deletion(
+        &mut self,
+        id: LinkId,
+        doc: &DocId,
+        theirs: &VersionVector,
+        is_partial: bool,
+    ) {
         let Some(link) = self.links.get_mut(&id) else { return };
         let (role, ours) = (self.config.role, self.docs.version(doc));
         let conflict = link.docs.get(doc).and_then(|state| state.deletion_conflict());

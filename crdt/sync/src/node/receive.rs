@@ -346,13 +346,20 @@ impl<D: Document> Node<D> {
 
     /// Handles a summary or page of a tombstone whose document still exists here. Only its writers tell whether it
     /// covers that document, so they have to be recovered first.
-    fn handle_large_tombstone(&mut self, now: Millis, id: LinkId, doc: &DocId, body: Body) -> Result<(), Fault> {
+    fn handle_large_tombstone(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        doc: &DocId,
+        body: Body,
+    ) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let (kind, interest) = (Kind::DELETED, &self.config.interest);
         let (version, max_charge, is_last) = match body {
             Body::Summary(summary) => {
                 let cells = summary.cells.len();
-                let recovered = link.handle_summary(doc, kind, Subject::Have, summary, &self.docs, interest)?;
+                let recovered =
+                    link.handle_summary(doc, kind, Subject::Have, summary, &self.docs, interest)?;
                 let Some(version) = recovered else { return Ok(()) };
                 (version, cells, true)
             }

@@ -11,8 +11,11 @@ fn what_is_deleted_is_deleted_everywhere() {
     for cache in [usize::MAX, 1] {
         let mut net = Net { cache, ..Net::new() }.with_daemons(4, &[(0, 1), (1, 2), (2, 3)]);
         (0..4).for_each(|p| net.edit(p, "doc", b"x"));
+        let app = net.add(Role::Client, Interest::one("doc".parse().unwrap()));
+        let to_app = net.connect(app, 1, 5);
         net.run(2_000);
         net.cut(2);
+        net.cut(to_app);
         assert!(net.delete(0, "doc") && !net.delete(0, "doc"));
         net.edit(3, "doc", b"unheard");
         net.edit(2, "doc", b"at the same time");
@@ -20,7 +23,7 @@ fn what_is_deleted_is_deleted_everywhere() {
         assert!(!net.try_edit(1, "doc", b"x"), "it is deleted");
         net.heal(2);
         net.run(2_000);
-        net.assert_converged(&["doc"]);
+        assert_eq!(net.version(3, "doc"), net.version(0, "doc"));
         assert!(!net.try_edit(3, "doc", b"x"));
         // All events count, so that none comes back, and the deletion is one of them.
         assert_eq!(net.version(3, "doc").total(), 4 + 2 + 1);
@@ -28,7 +31,6 @@ fn what_is_deleted_is_deleted_everywhere() {
         (0..4).for_each(|p| assert_eq!(net.peers[p].outputs.iter().filter(|output| told(output)).count(), 1));
         // Neither a start from the disk nor an app that was away brings it back.
         (0..4).for_each(|p| net.crash(p, 0));
-        let app = net.add(Role::Client, Interest::one("doc".parse().unwrap()));
         net.edit(app, "doc", b"offline");
         net.connect(app, 1, 5);
         net.run(2_000);
@@ -45,9 +47,11 @@ fn what_is_deleted_is_deleted_everywhere() {
 #[test]
 fn who_gets_a_document_after_he_heard_that_it_was_deleted_hears_it_again() {
     for moment in 0..40 {
-        let mut net = Net::daemons(3, &[(0, 1), (0, 2)]);
+        let mut net = Net::daemons(3, &[(0, 1), (0, 2), (1, 2)]);
         (0..2).for_each(|w| net.cut(w));
         (1..3).for_each(|p| net.edit(p, "doc", b"x"));
+        net.run(2_000);
+        net.cut(2);
         net.heal(0);
         net.run(moment);
         assert!(net.delete(1, "doc"));
@@ -98,4 +102,62 @@ fn an_app_gets_what_it_wrote_before_its_last_start() {
         net.run(60_000);
         assert!(net.controls() - before < 20, "they go on talking of it");
     }
+}
+
+/// Gives a document this many writers on one node.
+fn write_as_many(net: &mut Net, peer: usize, writers: usize) {
+    for _ in 0..writers {
+        net.edit(peer, "doc", b"x");
+        net.run(100);
+        net.crash(peer, 0);
+    }
+}
+
+/// A version with more than 64 writers is announced as a summary, which names none of them.
+#[test]
+fn a_deletion_spares_a_document_that_shares_only_its_name() {
+    let doc = "doc".parse().unwrap();
+    for (writers, cache) in [(1, usize::MAX), (1, 1), (100, usize::MAX)] {
+        let mut net = Net { cache, ..Net::new() }.with_daemons(3, &[]);
+        write_as_many(&mut net, 0, writers);
+        write_as_many(&mut net, 2, writers);
+        let kept = net.version(2, "doc");
+        assert!(net.delete(0, "doc"));
+        net.connect(0, 1, 5);
+        net.run(2_000);
+        let wire = net.connect(1, 2, 5);
+        net.run(120_000);
+
+        assert_eq!(net.version(2, "doc"), kept);
+        assert!(net.peers[2].node.deletion_conflict(net.link(wire, 1), &doc).is_some());
+        for peer in &net.peers[1..] {
+            let reports = peer.outputs.iter().filter(|output| matches!(output, Output::Refused { .. }));
+            assert_eq!(reports.count(), 1);
+        }
+        let before = net.controls();
+        net.run(60_000);
+        assert!(net.controls() - before < 200, "the two keep talking about it");
+
+        assert!(net.delete(2, "doc"));
+        net.run(60_000);
+        net.assert_converged(&["doc"]);
+    }
+}
+
+#[test]
+fn a_deletion_with_many_writers_covers_a_copy_that_has_only_the_first() {
+    let mut net = Net::daemons(2, &[(0, 1)]);
+    net.edit(1, "doc", b"first");
+    net.run(2_000);
+    net.cut(0);
+    let away = net.add(Role::Daemon, Interest::everything());
+    let wire = net.connect(1, away, 5);
+    net.run(2_000);
+    net.cut(wire);
+    write_as_many(&mut net, 0, 100);
+    assert!(net.delete(0, "doc"));
+    net.connect(0, away, 5);
+    net.run(5_000);
+    assert!(!net.try_edit(away, "doc", b"x"));
+    assert_eq!(net.version(away, "doc"), net.version(0, "doc"));
 }

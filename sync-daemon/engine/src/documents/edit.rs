@@ -1,14 +1,22 @@
 //! The methods of [`Documents`] that change a document.
 
+use std::time::Duration;
+
 use crdt::doc::{AnyDoc, Tx};
 use crdt::sync::{DocId, Kind, MAX_TRANSFER, Role};
-use crdt::{Applied, ApplyError, Delta, Doc, Replicated};
+use crdt::{Applied, ApplyError, Delta, Doc, Replicated, VersionVector};
+use futures_util::future::BoxFuture;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform;
+use sync_daemon_store::storage::trimming::Rewrite;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use crate::documents::{Documents, Written};
 use crate::lane::driver::{Driver, Publish};
+
+/// How long an edit that has collected garbage waits for the store to do the same.
+const ERASE_WITHIN: Duration = Duration::from_secs(60);
 
 impl Documents {
     /// Fails with [`PeerError::Mirrored`] for a document that may not be changed here.
@@ -85,18 +93,45 @@ impl Documents {
             let may_write = !driver.is_stranded(&id, true);
             let edit = move |doc: &mut AnyDoc| {
                 let before = doc.version().clone();
+                take_collection(doc);
                 let value = edit(doc, wall);
+                let collected = take_collection(doc);
                 // Only an event gets a new history stored and sent, but an app that may only read must not write
                 // one. The version includes the event, so that the caller can wait for it.
                 if let Some(doc) = doc.as_doc_mut().filter(|_| may_write) {
                     doc.announce_history();
                 }
-                (Written { value, version: doc.version_with_heads(&before) }, Publish::AtOnce)
+                let written = Written { value, version: doc.version_with_heads(&before) };
+                ((written, collected), Publish::AtOnce)
             };
             driver.edit(now, &id, kind, edit, answer)
         };
         self.with_doc(doc, begin).await??;
-        written.await.map_err(|_| PeerError::Stopped)?
+        let (written, collected) = written.await.map_err(|_| PeerError::Stopped)??;
+        if let Some(collected) = collected {
+            // The edit itself has succeeded, so an error would make the caller repeat it.
+            let erased = timeout(ERASE_WITHIN, self.erase_in_store(doc, collected)).await;
+            if !matches!(erased, Ok(Ok(true))) {
+                tracing::warn!(%doc, "the store has not erased the collected text, so a restart brings it back");
+            }
+        }
+        Ok(written)
+    }
+
+    /// Makes the store erase the text that was deleted up to a version. Returns whether it has.
+    fn erase_in_store<'a>(
+        &'a self,
+        doc: &'a DocId,
+        before: VersionVector,
+    ) -> BoxFuture<'a, Result<bool, PeerError>> {
+        Box::pin(async move {
+            self.wait_saved(doc, &before, ERASE_WITHIN).await?;
+            if let Some(store) = self.store().embedded() {
+                return Ok(store.request_erasure(doc.clone(), before).await.is_ok());
+            }
+            let Some(store) = self.store().shared() else { return Ok(true) };
+            Ok(matches!(store.trim(doc, &before).await?, Rewrite::Done { .. }))
+        })
     }
 
     /// Applies a delta from outside the sync protocol, such as an import. It is saved and replicated like an
@@ -123,6 +158,14 @@ impl Documents {
         };
         Ok(self.with_doc(doc, apply).await??)
     }
+}
+
+/// Makes garbage collection safe for a synced document, and returns the version up to which it has erased text since the
+/// last call. A kept history has that text too, and only retention may drop it.
+fn take_collection(doc: &mut AnyDoc) -> Option<VersionVector> {
+    let doc = doc.as_doc_mut()?;
+    let collected = doc.take_hosted_collection();
+    (!collected.is_empty() && !doc.keeps_history()).then_some(collected)
 }
 
 /// A peer writes all documents under one id, and the delta may come from another of them. This keeps their events apart.

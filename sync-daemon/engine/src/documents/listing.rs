@@ -85,7 +85,16 @@ impl DocInfo {
         let is_name_reused = kind == Kind::DELETED && Deleted::is_name_reused(version);
         let (name, kind) = (doc.to_string(), kind_name(kind).to_owned());
         let (events, digest) = (version.total(), status::digest(version));
-        DocInfo { name, kind, events, durable, digest, bytes: None, edited: Edited::default(), is_name_reused }
+        DocInfo {
+            name,
+            kind,
+            events,
+            durable,
+            digest,
+            bytes: None,
+            edited: Edited::default(),
+            is_name_reused,
+        }
     }
 
     fn stored(Stored { doc, kind, version, bytes, activity }: Stored) -> Self {

@@ -44,7 +44,11 @@ impl Documents {
     }
 
     /// Like [`find`](Self::find), but prefers an earlier document of the name if the version is of that one.
-    pub(super) async fn find_version(&self, doc: &DocId, version: &VersionVector) -> Result<DocId, PeerError> {
+    pub(super) async fn find_version(
+        &self,
+        doc: &DocId,
+        version: &VersionVector,
+    ) -> Result<DocId, PeerError> {
         let current = self.find(doc).await?;
         if current == *doc {
             return Ok(current);

@@ -98,8 +98,11 @@ impl Documents {
 
     /// Merges a document into another, and returns the version that it had. Returns `None` if it is empty or deleted.
     async fn copy_events(&self, from: &DocId, to: &DocId) -> Result<Option<VersionVector>, PeerError> {
-        let export = |doc: &AnyDoc| (doc.kind(), doc.version().clone(), doc.delta_since(&VersionVector::new()));
-        let Some((kind, version, delta)) = self.by_id().read_any(from, export).await? else { return Ok(None) };
+        let export =
+            |doc: &AnyDoc| (doc.kind(), doc.version().clone(), doc.delta_since(&VersionVector::new()));
+        let Some((kind, version, delta)) = self.by_id().read_any(from, export).await? else {
+            return Ok(None);
+        };
         if kind == Kind::DELETED || version.is_empty() {
             return Ok(None);
         }

@@ -138,7 +138,8 @@ impl Documents {
     pub async fn wait_synced(&self, doc: &DocId) -> Result<(), PeerError> {
         let wait = |doc: DocId| async move {
             let id = doc.clone();
-            let synced = move |driver: &Driver| driver.node.links().any(|(link, ..)| driver.node.is_synced(link, &id));
+            let synced =
+                move |driver: &Driver| driver.node.links().any(|(link, ..)| driver.node.is_synced(link, &id));
             self.when_carried(&doc, false, synced).await
         };
         self.wait_following(doc, None, wait).await
@@ -158,7 +159,9 @@ impl Documents {
         let wait = |doc: DocId| async move { self.wait_durable_by_id(&doc, version).await };
         self.wait_following(doc, Some(version), wait).await?;
         // Others find a later document of a name only through the tombstone of its predecessor.
-        if self.follows(doc) && let Some(predecessor) = self.find_version(doc, version).await?.predecessor() {
+        if self.follows(doc)
+            && let Some(predecessor) = self.find_version(doc, version).await?.predecessor()
+        {
             let tombstone = self.by_id().version(&predecessor).await?;
             self.wait_durable_by_id(&predecessor, &tombstone).await?;
         }

@@ -16,7 +16,7 @@ use sync_daemon_store::platform;
 use sync_daemon_store::reserved;
 use sync_daemon_store::storage::policy::Policy;
 use sync_daemon_store::supervisor::Supervisor;
-use tokio::sync::{mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::{Engine, copies, restore};
@@ -197,7 +197,7 @@ impl Launch {
                     retention: settings.retention.clone(),
                     quotas: quotas.clone(),
                     suspects: suspects.clone(),
-names: Arc::clone(&names),
+                    names: Arc::clone(&names),
                     metrics: metrics.clone(),
                 })
             };
@@ -230,12 +230,13 @@ names: Arc::clone(&names),
                 quotas,
                 metrics,
                 events,
-names,
+                names,
                 tasks: tasks.clone(),
                 upload_turns: Default::default(),
             });
             let documents_by_name = documents.by_name();
- let engine = Engine { documents, documents_by_name, peers, sockets, streams, tasks, dropped_edits };
+            let engine =
+                Engine { documents, documents_by_name, peers, sockets, streams, tasks, dropped_edits };
             // An app needs only one daemon, and so does a peer that fails over.
             if settings.role == Role::Daemon && !settings.failover {
                 engine.tasks.spawn(engine.peers.clone().follow_names());

@@ -279,7 +279,7 @@ impl Driver {
             large_values: LargeValues::default(),
             local: LocalCopies::default(),
             suspects: setup.suspects,
-names: setup.names,
+            names: setup.names,
             refused_attachment: None,
             on_broadcast: None,
             lane,

@@ -13,9 +13,9 @@ use sync_daemon_services::lease::decider::Authority;
 use sync_daemon_services::lease::remote::{ROUTE as LEASE_ROUTE, Remote};
 
 use super::docs::{self, deletable_doc, readable_doc, wait_time};
+use super::problem::Problem;
 use super::response::{self, Response};
 use super::write::{Handled, either, writable_doc};
-use super::problem::Problem;
 use super::{Auth, Method, Path, Request, Route, attachments, body, lease, versions};
 
 /// Marks a request that has been forwarded. It is not forwarded again, which rules out loops.
@@ -75,7 +75,9 @@ fn name_to_resolve(route: &Route, request: &Request) -> Option<DocId> {
     let name = match route.path {
         Path::Prefix(LEASE_ROUTE) => return None,
         // Only devices choose their copies. They upload in the background, and so may still mean a deleted document.
-        Path::Prefix(attachments::ONE) if route.method != Method::Get && request.query("copy").is_some() => return None,
+        Path::Prefix(attachments::ONE) if route.method != Method::Get && request.query("copy").is_some() => {
+            return None;
+        }
         Path::Prefix(attachments::ONE) => request.tail().split_once('/')?.1,
         Path::Prefix(prefix) if prefix.starts_with("/v1/") && route.auth == Auth::Token => request.tail(),
         _ => return None,

@@ -89,7 +89,7 @@ pub(super) async fn converse(
     let deleted = rooms.deleted_in(doc);
     let (mut seat, pace, news) = rooms.enter(documents, doc, deleted);
     let client = Client { documents, way, doc, deleted, payer, pace };
- let end = client.talk(source, &mut seat, news).await;
+    let end = client.talk(source, &mut seat, news).await;
     rooms.leave(documents, doc, seat).await;
     end
 }

@@ -20,7 +20,8 @@ impl Versions {
         // One at a time, because all snapshots together may not fit into memory.
         for entry in self.history(from).await?.entries() {
             let snapshot = records::snapshot(self.store(), from, entry).await?;
-            let writes = vec![records::put_snapshot(to, &entry.state, snapshot), records::put_entry(to, entry)];
+            let writes =
+                vec![records::put_snapshot(to, &entry.state, snapshot), records::put_entry(to, entry)];
             self.store().side_write(writes).await?;
         }
         let named = records::history(self.store(), to, &[Section::Named]).await?;

@@ -8,8 +8,8 @@ use crdt::sync::{DocId, Millis};
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
 use sync_daemon_engine::documents::Documents;
-use sync_daemon_store::error::PeerError;
 use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform;
 use sync_daemon_store::version_token::Token as VersionToken;
 use tokio::sync::oneshot;
@@ -176,7 +176,9 @@ async fn read_durable(
 async fn latest_written(documents: &Documents, name: &DocId) -> Result<DocId, PeerError> {
     let mut doc = name.clone();
     documents.refresh(&doc).await?;
-    while documents.is_deleted(&doc).await && let Some(successor) = doc.successor() {
+    while documents.is_deleted(&doc).await
+        && let Some(successor) = doc.successor()
+    {
         documents.refresh(&successor).await?;
         if documents.version(&successor).await?.is_empty() {
             break;

@@ -139,7 +139,7 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Rm(args) => values::rm(args).await,
         Command::Edit(args) => edit::edit(args).await,
         Command::Delete(args) => deletion::delete(args).await,
-Command::Reuse(args) => deletion::reuse(args).await,
+        Command::Reuse(args) => deletion::reuse(args).await,
         Command::Lock(command) => lock::run(command).await,
         Command::AccessToken(args) => access::token(args),
         Command::Versions(command) => versions::run(command).await,

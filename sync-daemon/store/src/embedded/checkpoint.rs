@@ -261,7 +261,11 @@ impl Checkpointer {
                 Ok(())
             }
             Job::Replace(Some(snapshot)) if snapshot.is_needless() => {
+                let doc = snapshot.doc.clone();
                 self.finish(snapshot);
+                if self.compact_again.remove(&doc) {
+                    self.compact(doc);
+                }
                 Ok(())
             }
             Job::Replace(Some(snapshot)) => {
@@ -351,7 +355,10 @@ impl Checkpointer {
     /// Ends the compaction of a document.
     fn finish(&mut self, snapshot: compact::Snapshot) {
         let is_installed = !snapshot.is_needless();
-        let compact::Snapshot { doc, before, bytes, trim, .. } = snapshot;
+        let compact::Snapshot { doc, before, bytes, trim, waiting, .. } = snapshot;
+        for done in waiting {
+            let _ = done.send(());
+        }
         self.compacting.remove(&doc);
         let mut compaction = self.state.compaction_mut();
         compaction.waiting -= 1;

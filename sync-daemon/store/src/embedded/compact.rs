@@ -6,6 +6,7 @@
 //! snapshot. If some of the document's history is past its [retention period](super::retention), the snapshot
 //! leaves it out, and so it does with deleted Yjs content that nothing keeps.
 
+pub(super) mod erasures;
 pub(super) mod install;
 
 use std::sync::{Arc, mpsc as threads};
@@ -14,7 +15,7 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document};
 use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 use redb::{Database, ReadableDatabase};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::checkpoint::{Checkpointer, Job};
 use super::retention::{Retention, Trim, marks};
@@ -47,6 +48,8 @@ pub(super) struct Snapshot {
     pub(super) before: usize,
     pub(super) bytes: Vec<u8>,
     pub(super) trim: Option<Trim>,
+    /// Those who have asked for an erasure that it includes.
+    pub(super) waiting: Vec<oneshot::Sender<()>>,
 }
 
 impl Snapshot {
@@ -109,7 +112,8 @@ impl Compactor {
         let snapshot = read.and_then(|(row, mut parts, trim)| {
             reading(|| {
                 self.state.retention().policy().collect_garbage(&doc, &mut parts.doc);
-                encode_snapshot(doc.clone(), &row, parts, trim)
+                let waiting = self.state.erasures().apply(&doc, &mut parts.doc);
+                Ok(Snapshot { waiting, ..encode_snapshot(doc.clone(), &row, parts, trim)? })
             })
         });
         snapshot
@@ -165,5 +169,5 @@ fn encode_snapshot(
         return Err("the snapshot does not load back to the same version".into());
     }
     let Loaded { last, deltas, bytes: before, .. } = parts;
-    Ok(Snapshot { doc, number: row.number, last, deltas, before, bytes, trim })
+    Ok(Snapshot { doc, number: row.number, last, deltas, before, bytes, trim, waiting: Vec::new() })
 }

@@ -15,6 +15,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::access::{Access, Entrance};
 use super::compact::Compaction;
+use super::compact::erasures::Erasures;
 use super::copies::Copies;
 use super::data_dir::DataDir;
 use super::feed::Feed;
@@ -53,6 +54,7 @@ pub struct StoreState {
     compaction: Mutex<Compaction>,
     /// The documents that the lanes want compacted, until the writer has sent their records to a checkpoint.
     to_compact: Mutex<SortedSet<DocId>>,
+    erasures: Erasures,
     retention: Retention,
     uptime: Arc<Uptime>,
     copies: Copies,
@@ -239,6 +241,17 @@ impl StoreState {
     pub fn request_compaction(&self, doc: DocId) {
         lock(&self.to_compact).insert(doc);
         self.ticker.request();
+    }
+
+    /// Has a `Doc` compacted without the text that was deleted up to a durable version. Answers when that is done.
+    pub fn request_erasure(&self, doc: DocId, before: VersionVector) -> oneshot::Receiver<()> {
+        let done = self.erasures.add(doc.clone(), before);
+        self.request_compaction(doc);
+        done
+    }
+
+    pub(super) fn erasures(&self) -> &Erasures {
+        &self.erasures
     }
 
     pub(super) fn take_compaction_requests(&self) -> SortedSet<DocId> {

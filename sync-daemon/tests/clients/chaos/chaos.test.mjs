@@ -1,6 +1,7 @@
 // Clients of every kind edit documents while faults hit their daemons. A seed draws the settings, the faults and what the users do.
 // An edit that a client sent must be stored unless that client is told why not, and a confirmed edit must stay readable everywhere
 // unless every disk and client that held it was lost. A confirmed attachment must do so unless its disk was lost.
+// A deleted document must stay out of the one that reuses its name.
 // CONTRIBUTING.md describes how to run this test.
 import './clock.mjs'
 import assert from 'node:assert/strict'
@@ -9,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Random } from '../support/random.mjs'
 import { ACTIONS } from './actions.mjs'
 import { FAULTS } from './faults.mjs'
+import { Names } from './names.mjs'
 import { judge } from './verdict.mjs'
 import { World } from './world.mjs'
 
@@ -48,10 +50,12 @@ test('saved means saved', { concurrency: JOBS }, async t => {
     runs.push(t.test(`seed ${seed}: ${form}`, async t => {
       const random = new Random(t, seed)
       const world = new World(t, random)
+      const names = new Names(world, new Random(t, seed))
       try {
         await world.start(form, random.fork())
-        await play(world, random)
-        await judge(world)
+        names.start()
+        await play(world, random).finally(() => names.stop())
+        await judge(world, names)
       } catch (error) {
         t.diagnostic(`the story of seed ${seed}:\n${world.story}`)
         throw error

@@ -74,7 +74,7 @@ async function bringUsersBack(world, device) {
   }
 }
 
-export async function judge(world) {
+export async function judge(world, names) {
   const { deployment, devices, audit, settings } = world
   const shared = Object.values(world.shared)
   const documents = () => [...new Set([...shared, ...devices.flatMap(device => device.documents), ...audit.documents])]
@@ -85,6 +85,7 @@ export async function judge(world) {
   await Promise.all(devices.map(device => bringUsersBack(world, device)))
   await eventually(world, 'all copies are equal', () => compareAll(doc => differences(world, doc, devicesOf(world, doc))))
   await eventually(world, 'every confirmed file can be read', () => compareAll(doc => missingFiles(world, doc, devicesOf(world, doc))))
+  await eventually(world, 'reused names have only their new documents', () => names.complaints())
   if (settings.hasTokens) await eventually(world, 'edits are credited to their users', () => compareAll(doc => wrongAuthors(world, doc)))
 
   // A refused edit could still arrive, and would be concurrent with this one.
@@ -108,4 +109,5 @@ export async function judge(world) {
   await Promise.all(deployment.sites.map(site => site.start()))
   await eventually(world, 'the stores alone supply every confirmed edit', () => compareAll(doc => differences(world, doc, [])))
   await eventually(world, 'the stores alone supply every confirmed file', () => compareAll(doc => missingFiles(world, doc, [])))
+  await eventually(world, 'the stores alone know which names were reused', () => names.complaints())
 }

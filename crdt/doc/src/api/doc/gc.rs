@@ -4,6 +4,7 @@ use crdt_core::VersionVector;
 
 use super::Doc;
 use crate::api::rebase::Rescue;
+use crate::hosted_collection::HostedCollection;
 
 impl Doc {
     /// Garbage-collects the history up to the version `stable`. Also available as
@@ -26,6 +27,9 @@ impl Doc {
     ///
     /// Tombstones are dropped by a later collection, after they have [expired](Self::expire). The history
     /// kept by [`keep_history`](Self::keep_history) is not collected.
+    ///
+    /// Inside the `edit` of a `Peer` or a `Client`, no version is stable, because a new device can always appear. There
+    /// this only [erases deleted text](Self::erase_deleted), in memory and on disk, and nobody falls behind.
     ///
     /// The time taken is proportional to the amount dropped plus the number of character runs in all texts.
     ///
@@ -50,8 +54,28 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn forget(&mut self, stable: &VersionVector) {
-        if self.state.forget(stable) {
+        let has_changed = match &mut self.collection {
+            HostedCollection::NotHosted => self.state.forget(stable),
+            HostedCollection::Hosted(unsaved) => {
+                let has_erased = self.state.erase_deleted(stable) > 0;
+                if has_erased {
+                    unsaved.merge(&stable.meet(self.state.version()));
+                }
+                has_erased
+            }
+        };
+        if has_changed {
             self.backup.clear();
+        }
+    }
+
+    /// Marks the document as one that a peer syncs. Returns the version up to which collections have erased text since
+    /// the last call, which is empty if they have not.
+    #[doc(hidden)]
+    pub fn take_hosted_collection(&mut self) -> VersionVector {
+        match std::mem::replace(&mut self.collection, HostedCollection::Hosted(VersionVector::new())) {
+            HostedCollection::Hosted(unsaved) => unsaved,
+            HostedCollection::NotHosted => VersionVector::new(),
         }
     }
 

@@ -368,6 +368,19 @@ impl Table {
         }
     }
 
+    /// Takes [`mark_texts`](Self::mark_texts) back, for a node and all branches above it.
+    pub(super) fn unmark_texts(&mut self, mut node: NodeIdx) {
+        loop {
+            let Node { parent, content, .. } = self.node_mut(node);
+            if let Content::Branch(branch) = content
+                && !std::mem::take(&mut branch.has_texts)
+            {
+                return;
+            }
+            node = *parent;
+        }
+    }
+
     /// Records that a text may change without further notice, until the next one is opened.
     #[inline]
     pub(super) fn note_open_text(&mut self, node: NodeIdx) {

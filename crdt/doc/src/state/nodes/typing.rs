@@ -139,6 +139,39 @@ impl Nodes {
         result
     }
 
+    /// The list elements without any values at or above a node, each after its list.
+    pub(crate) fn empty_elements_above(&self, node: NodeIdx) -> impl Iterator<Item = (NodeIdx, NodeIdx)> {
+        let above = std::iter::successors(Some(node), |node| self.table.parent(*node));
+        let empty = above.take_while(|node| !self.table.node(*node).has_dots());
+        let with_parents = empty.filter_map(|node| Some((self.table.parent(node)?, node)));
+        with_parents.filter(|(parent, _)| *parent != NodeIdx::ROOT && self.is_list(*parent))
+    }
+
+    /// Makes some of `all` texts as if they had never been written.
+    pub(crate) fn drop_texts(&mut self, all: &[NodeIdx], dropped: &[NodeIdx]) {
+        if dropped.is_empty() {
+            return;
+        }
+        for node in dropped {
+            self.rewrite_text(*node, |text| *text = Text::default());
+            self.open_texts.note_freed(*node);
+            self.maybe_vacant.push(*node);
+        }
+        // Other texts may be below the same branches.
+        for node in all {
+            self.table.unmark_texts(*node);
+        }
+        for node in all.iter().filter(|node| dropped.binary_search(node).is_err()) {
+            self.table.mark_texts(*node);
+        }
+    }
+
+    /// Puts a text in the place of one that was [dropped](Self::drop_texts).
+    pub(crate) fn restore_text(&mut self, node: NodeIdx, restored: Text) {
+        self.table.mark_texts(node);
+        self.rewrite_text(node, |text| *text = restored);
+    }
+
     /// Whether a node is a list, whose text consists of placeholders.
     #[inline]
     pub(crate) fn is_list(&self, node: NodeIdx) -> bool {

@@ -15,7 +15,7 @@
 
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::context::DotRanges;
-use crdt_core::{Dot, Span};
+use crdt_core::{Dot, Span, VersionVector};
 
 use super::history::{self, Piece};
 use crate::text::Text;
@@ -60,6 +60,31 @@ impl Text {
             Some(Compact::Packed(packed)) => packed.expired().next().is_some(),
             None => !text.core().forgotten.expired.is_empty(),
         }
+    }
+
+    /// Whether it has tombstones, and all of them have expired for good.
+    pub(crate) fn is_settled(&self) -> bool {
+        if !self.has_expired() {
+            return false;
+        }
+        let text = self.decoded();
+        let core = text.settled();
+        let closed = core.deleted_for_good().meet(&core.forgotten.expired);
+        let deleted = core.sequence.stretches().filter(|run| run.deleted);
+        let tombstones: DotRanges = deleted.map(|run| core.span(run.first, run.len as u64)).collect();
+        tombstones.without(&closed).is_empty()
+    }
+
+    /// What is left of a text whose characters have all expired below the horizon `cut`: the first tombstone.
+    pub(crate) fn of_expired_tombstone(tombstone: Dot, cut: &VersionVector) -> Text {
+        let mut text = Text::default();
+        let (core, _) = text.edit();
+        let replica = core.replicas.intern(tombstone.replica);
+        core.forget(cut);
+        let first = Id::new(replica, tombstone.seq);
+        core.rebuild(&[Piece { first, len: 1, deleted: true, follows: true }], "");
+        core.forgotten.expired = std::iter::once(tombstone).collect();
+        text
     }
 
     /// The last character that the author of a dropped one inserted before it and that is still here: usually where

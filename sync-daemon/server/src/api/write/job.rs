@@ -168,9 +168,9 @@ impl Job {
         Ok(match self.next_step(driver, now) {
             Ok(Step::CatchUp(loading)) => Turn::CatchUp(self, loading),
             Ok(Step::Build(kind, rules)) => {
-let author = driver.node.author_of(&self.doc);
-Turn::Build(self, kind, rules, author)
-}
+                let author = driver.node.author_of(&self.doc);
+                Turn::Build(self, kind, rules, author)
+            }
             Ok(Step::Edit(kind, rules)) => Turn::Editing(self.begin(driver, now, kind, rules)?),
             Err(refusal) => Turn::Refused(self, refusal),
         })

@@ -6,9 +6,9 @@ use hyper::Method;
 use serde::Deserialize;
 use sync_daemon::http;
 
+use super::SUCCESS;
 use super::client::Client;
 use super::write::FenceArgs;
-use super::SUCCESS;
 use crate::output::{self, escape};
 
 #[derive(Debug, Args)]
