@@ -60,6 +60,7 @@ pages! {
     pairing: "docs/pairing.md",
     peers: "docs/peers.md",
     quotas: "docs/quotas.md",
+    deleting: "docs/deleting.md",
     retention: "docs/retention.md",
     rich_text_format: "docs/rich-text-format.md",
     scaling: "docs/scaling.md",

@@ -203,6 +203,6 @@ messages! { OpenError {
     Self::Parked => "the document is on disk and not in memory yet; it is unchanged",
     Self::Lost => "the document could not be read back from disk, so it cannot be edited here; nothing was changed",
     Self::NotCarried => "this daemon does not carry documents with that name; nothing was changed",
-    Self::Deleted => "the document was deleted, and its name has not been reused; nothing was changed",
+    Self::Deleted => "the document was deleted, and its name cannot be used again without an explicit reuse; nothing was changed",
     Self::TooManyWriters => "the document has the maximum number of writers; nothing was changed. Continue in a new one",
 } }

@@ -354,6 +354,28 @@ impl Net {
         deleted
     }
 
+    /// Deletes the documents that a deletion has spared, as their users would, until no conflict is left. Returns the
+    /// name for each deletion. It checks that no spared document has a writer of the tombstone that it has met.
+    pub(crate) fn end_conflicts(&mut self) -> Vec<String> {
+        let mut deleted = Vec::new();
+        while let Some((keeper, deleter, doc)) = self.first_conflict() {
+            let tombstone = self.version(deleter, &doc);
+            assert!(self.version(keeper, &doc).meet(&tombstone).is_empty(), "{doc} was wrongly spared");
+            assert!(self.delete(keeper, &doc));
+            deleted.push(doc);
+            self.run(40_000);
+        }
+        deleted
+    }
+
+    fn first_conflict(&self) -> Option<(usize, usize, String)> {
+        let mut sides = self.wires.iter().flat_map(|wire| [(wire, 0), (wire, 1)]);
+        sides.find_map(|(wire, end)| {
+            let doc = self.peers[wire.ends[end]].node.deletion_conflicts(wire.ids[end]).next()?;
+            Some((wire.ends[end], wire.ends[1 - end], doc.to_string()))
+        })
+    }
+
     /// The disk gives a node a document.
     fn load(&mut self, p: usize, doc: &DocId) {
         let toy = self.stored(p, doc);

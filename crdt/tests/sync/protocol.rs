@@ -704,6 +704,9 @@ proptest! {
         }
         (0..net.wires()).for_each(|w| net.heal(w));
         net.run(20_000);
+        for doc in net.end_conflicts() {
+            edits[DOCS.iter().position(|name| *name == doc).unwrap()] += 1;
+        }
         net.assert_converged(&DOCS);
         // A disk may have lost the deletion before anybody else heard of it.
         for doc in deleted.into_iter().filter(|_| !lossy) {

@@ -193,6 +193,17 @@ impl Documents {
         kind.is_ok_and(|kind| kind == Some(Kind::DELETED))
     }
 
+    /// Whether a linked peer has a tombstone that has spared the local document.
+    #[doc(hidden)]
+    pub async fn has_deletion_conflict(&self, doc: &DocId) -> bool {
+        let id = doc.clone();
+        let look = move |driver: &mut Driver, _| {
+            let node = &driver.node;
+            node.links().any(|(link, ..)| node.deletion_conflict(link, &id).is_some())
+        };
+        self.with(doc, look).await.unwrap_or(false)
+    }
+
     /// The version of a document. It is empty if this peer does not have the document.
     ///
     /// # Errors

@@ -143,8 +143,15 @@ impl Engine {
         };
         _ = timeout(limit, wait).await;
         while !events.is_empty() {
-            if let Ok(Event::Deleted { doc }) = events.try_recv() {
-                self.note_deleted_edits(&doc).await;
+            match events.try_recv() {
+                Ok(Event::Deleted { doc }) => self.note_deleted_edits(&doc).await,
+                // Without a store, a document that the deletion has spared ends with the app.
+                Ok(Event::Refused { doc, .. })
+                    if !has_store && self.documents.has_deletion_conflict(&doc).await =>
+                {
+                    self.note_loss_to_deletion(&doc);
+                }
+                _ => {}
             }
         }
     }
@@ -155,8 +162,12 @@ impl Engine {
         let id = doc.clone();
         let author = self.documents.with(doc, move |driver, _| driver.node.author_of(&id)).await;
         if last_state.zip(author.ok()).is_some_and(|(state, author)| state.version().get(author) > 0) {
-            _ = self.dropped_edits.set(format!("of {doc}, which someone else has deleted"));
+            self.note_loss_to_deletion(doc);
         }
+    }
+
+    fn note_loss_to_deletion(&self, doc: &DocId) {
+        _ = self.dropped_edits.set(format!("of {}, which someone else has deleted", doc.name()));
     }
 
     /// The edits that were lost when the engine stopped.

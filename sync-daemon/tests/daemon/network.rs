@@ -33,6 +33,9 @@ async fn an_app_has_what_it_wrote_in_a_document_that_was_deleted_meanwhile() {
         let (address, dir) = (free_address(), tempfile::tempdir().unwrap());
         let config = PeerConfig { data_dir: Some(dir.path().into()), ..client(&[format!("ws://{address}")]) };
         let mut app = Peer::start(config.clone()).await.unwrap();
+        put(&app, "x", 1).await;
+        let shared =
+            app.read(&note(), |doc| doc.delta_since(&crdt::VersionVector::new())).await.unwrap().unwrap();
         put(&app, "offline", 2).await;
         if restarts {
             app.shutdown().await;
@@ -40,7 +43,7 @@ async fn an_app_has_what_it_wrote_in_a_document_that_was_deleted_meanwhile() {
         }
         let mut events = app.events();
         let daemon = Peer::start(PeerConfig { listen: Some(address), ..daemon("n1", &[]) }).await.unwrap();
-        put(&daemon, "x", 1).await;
+        daemon.apply(&note(), crdt::sync::Kind::DOC, shared).await.unwrap();
         assert!(daemon.delete(&note()).await.unwrap().is_some());
         let told = async { while !matches!(events.recv().await.unwrap(), Event::Deleted { .. }) {} };
         within("the deletion at the app", told).await;

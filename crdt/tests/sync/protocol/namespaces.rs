@@ -87,6 +87,7 @@ proptest! {
         }
         (0..net.wires()).for_each(|w| net.heal(w));
         net.run(20_000);
+        net.end_conflicts();
         assert_each_where_it_belongs(&net, &edges);
         let before = net.deltas();
         net.run(60_000);
@@ -139,6 +140,7 @@ proptest! {
         // An app that has to load a document before it deletes it drops the tombstone's delta. It shows the deletion at
         // once, but gets the tombstone's version only with the next regular digest, after up to 30 seconds.
         net.run(40_000);
+        net.end_conflicts();
         for (p, doc) in (1..n).flat_map(|p| DOCS.map(|doc| (p, doc))) {
             let (theirs, ours, id) = (net.version(p, doc), net.version(0, doc), doc.parse().unwrap());
             let wants = net.peers[p].node.config().interest.includes(&id);

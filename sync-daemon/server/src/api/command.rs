@@ -103,7 +103,7 @@ pub(super) async fn post(request: Request) -> Response {
 }
 
 async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
-    let doc = writable_doc(&request)?;
+    let name = writable_doc(&request)?;
     let conditions = Conditions::parse(&request)?;
     let mut permit = body::WRITES.permit();
     let CommandRequest { id, command, disks, wait } = request.json(MAX_REQUEST_BYTES, &mut permit).await?;
@@ -118,9 +118,14 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
     }
     let (documents, concern) = (request.documents(), Concern::new(disks, wait_time(wait)));
     let subject = request.granted().ok().and_then(Granted::subject);
+    // A client probes with an unknown id, and has to get its answer even while the database is away.
+    if command.is_none() && !request.recent_commands().contains(&name, &id) {
+        return Ok(respond(&CommandReply::new(CommandOutcome::Unknown)));
+    }
+    let doc = documents.resolve(&name).await.map_err(Problem::from)?;
     documents.prepare_quotas(&doc).await;
     let mut reservation = Reservation::new(documents.quotas().clone(), subject.cloned(), doc.clone());
-    if command.is_some() && !request.recent_commands().contains(&doc, &id) {
+    if command.is_some() && !request.recent_commands().contains(&name, &id) {
         reservation.admit(permit.held()).map_err(|exceeded| over_quota(&exceeded))?;
         // The command runs even if the client disconnects.
         reservation.keep();
@@ -134,7 +139,7 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
             command.map(|command| run(documents.clone(), doc.clone(), command, subject.cloned()).boxed())
         }
     };
-    let Some(execution) = request.recent_commands().get_or_start(&doc, id.clone(), run) else {
+    let Some(execution) = request.recent_commands().get_or_start(&name, id.clone(), run) else {
         return Ok(respond(&CommandReply::new(CommandOutcome::Unknown)));
     };
     let result = if is_conditional {
@@ -160,7 +165,7 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
             respond(&CommandReply { reason: Some(reason), ..CommandReply::new(CommandOutcome::Failed) })
         }
         Err(NotRun::Refused(problem)) => {
-            request.recent_commands().forget(&doc, &id);
+            request.recent_commands().forget(&name, &id);
             problem.into()
         }
         Err(NotRun::Stopping) => response::stopping(),

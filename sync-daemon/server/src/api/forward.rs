@@ -9,6 +9,7 @@ use http_body_util::Full;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
 use sync_daemon_services::auth::Denied;
+use sync_daemon_services::command::ROUTE as COMMAND_ROUTE;
 use sync_daemon_services::lease::decider::Authority;
 use sync_daemon_services::lease::remote::{ROUTE as LEASE_ROUTE, Remote};
 
@@ -74,6 +75,8 @@ async fn handle_here(route: &Route, mut request: Request) -> Response {
 fn name_to_resolve(route: &Route, request: &Request) -> Option<DocId> {
     let name = match route.path {
         Path::Prefix(LEASE_ROUTE) => return None,
+        // Only its body tells whether the request is about the document.
+        Path::Prefix(COMMAND_ROUTE) => return None,
         // Only devices choose their copies. They upload in the background, and so may still mean a deleted document.
         Path::Prefix(attachments::ONE) if route.method != Method::Get && request.query("copy").is_some() => {
             return None;

@@ -133,7 +133,9 @@ impl Pair {
     ) -> Result<Option<Vec<Cause>>, Error> {
         let Sides { documents, carriers, keyring } = sides;
         let is_deleted_here = documents.is_deleted(doc).await;
-        let is_deleted_there = carriers.client().is_deleted(&self.carrier).await;
+        let client = carriers.client();
+        let is_deleted_there =
+            client.is_deleted(&self.carrier).await || client.has_deletion_conflict(&self.carrier).await;
         if !is_deleted_here && !is_deleted_there {
             return Ok(None);
         }
@@ -155,7 +157,7 @@ impl Pair {
                 Err(error) => return Ok(Some(vec![Cause::Unsent(error)])),
             }
         }
-        carriers.client().delete(&self.carrier).await?;
+        client.delete(&self.carrier).await?;
         Ok(Some(Vec::new()))
     }
 

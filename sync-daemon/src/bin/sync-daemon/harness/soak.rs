@@ -164,6 +164,13 @@ async fn settle(cluster: &Cluster) -> Option<Duration> {
         let mut all = Vec::new();
         for i in 0..cluster.members.len() {
             match cluster.status(i).await {
+                // Writers that were cut off have created unrelated documents with one name, and one of those is deleted.
+                Ok(status) if !status.deletion_conflicts.is_empty() => {
+                    for doc in &status.deletion_conflicts {
+                        // After a failure, the next round tries again.
+                        let _ = cluster.delete(i, doc).await;
+                    }
+                }
                 Ok(status) if status.undurable == 0 => all.push(status.fingerprint),
                 _ => break,
             }
