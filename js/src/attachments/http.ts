@@ -100,7 +100,10 @@ export async function request(
   { name, hash, copy }: FileId,
   options: RequestOptions,
 ): Promise<Response> {
-  const url = new URL(`v1/attachment/${hash}/${encodeURIComponent(idOf(name))}`, server.href.replace(/^ws/, 'http'))
+  const url = new URL(
+    `v1/attachment/${hash}/${encodeURIComponent(idOf(name))}`,
+    server.href.replace(/^ws/, 'http'),
+  )
   if (copy !== undefined) url.searchParams.set('copy', copy)
   const headers = {
     accept: 'application/problem+json, */*',

@@ -4,6 +4,7 @@ import type { LocalFile, UploadProgress } from '../sync/messages.js'
 import { messageOf, SyncError, type StatusError } from '../status.js'
 import { coalesce, unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
+import { hasUnsentReuse } from '../storage/note.js'
 import { Refusal, request, Watchdog, type Access, type RequestOptions } from './http.js'
 import { isDeleted, isPending, keyOf, PIECE_BYTES } from './local.js'
 
@@ -79,6 +80,8 @@ export class Uploader {
   }
 
   #isDue(file: LocalFile): boolean {
+    // The daemon may yet refuse to give the name to the file's document.
+    if (hasUnsentReuse(this.#data.catalogue.entries.get(file.name))) return false
     return !this.#done.has(file) && !this.#postponed.has(file) && this.#isResponsibleFor(file.name)
   }
 

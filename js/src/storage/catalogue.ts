@@ -22,6 +22,7 @@ export interface Entry {
   readonly deletion?: string
   /** The tombstones of the documents that had its name before it. */
   readonly predecessors?: readonly string[]
+  readonly sentPredecessors?: number
   readonly unsynced: number
   /** Without it, an earlier release has written the entry, and may have counted initial content as an edit. */
   readonly format?: 2

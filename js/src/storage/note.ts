@@ -7,6 +7,8 @@ export interface Note {
   readonly isDownloaded?: true
   /** The version of its tombstone, in Base64. */
   readonly deletion?: string
+  /** This device has deleted it without ever having had it. */
+  readonly isDeletedByName?: true
   /** A daemon has the deletion. */
   readonly isDeletionSent?: true
   /** The tombstones of the documents that had its name before it, oldest first and in Base64. */
@@ -25,16 +27,26 @@ export interface Note {
   readonly isDismissed?: true
 }
 
+function joinVersions(...versions: (string | undefined)[]): string {
+  return toBase64(joinSpans(versions.filter((version) => version !== undefined).map(fromBase64)))
+}
+
 export function joinNotes(a: Note, b: Note): Note {
   const joined = { ...a, ...b }
   for (const field of ['deletion', 'collected'] as const) {
     const [first, second] = [a[field], b[field]]
-    if (first !== undefined && second !== undefined) joined[field] = toBase64(joinSpans([first, second].map(fromBase64)))
+    if (first !== undefined && second !== undefined) joined[field] = joinVersions(first, second)
   }
   if (a.dropped !== undefined && b.dropped !== undefined)
     joined.dropped = [...new Set([...a.dropped, ...b.dropped])].sort()
-  if (a.predecessors !== undefined && a.predecessors.length > generationOf(b)) joined.predecessors = a.predecessors
-  if (a.sentPredecessors !== undefined) joined.sentPredecessors = Math.max(a.sentPredecessors, b.sentPredecessors ?? 0)
+  if (a.predecessors !== undefined && b.predecessors !== undefined) {
+    const length = Math.max(generationOf(a), generationOf(b))
+    joined.predecessors = Array.from({ length }, (_, at) =>
+      joinVersions(a.predecessors?.[at], b.predecessors?.[at]),
+    )
+  }
+  if (a.sentPredecessors !== undefined)
+    joined.sentPredecessors = Math.max(a.sentPredecessors, b.sentPredecessors ?? 0)
   return joined
 }
 
@@ -44,8 +56,8 @@ export function generationOf(note: Pick<Note, 'predecessors'> | undefined): numb
 }
 
 /** Whether this device has reused the name, and no daemon has confirmed that. */
-export function hasUnsentReuse(note: Note): boolean {
-  return generationOf(note) > (note.sentPredecessors ?? 0)
+export function hasUnsentReuse(note: Pick<Note, 'predecessors' | 'sentPredecessors'> | undefined): boolean {
+  return generationOf(note) > (note?.sentPredecessors ?? 0)
 }
 
 /** Whether the document is deleted, and another one has got its name. */

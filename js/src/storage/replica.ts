@@ -124,7 +124,7 @@ export class Replica {
   }
 
   describe(name: string, basis: number): Entry {
-    const { deletion, predecessors, isDownloaded } = this.#note
+    const { deletion, predecessors, sentPredecessors = 0, isDownloaded } = this.#note
     const offered = this.#outbox.offered(this.engine.raw)
     return {
       name,
@@ -135,7 +135,7 @@ export class Replica {
       ...(!this.isEmpty && { version: toBase64(this.version) }),
       ...(offered && { offered: offered.length === noSpans().length ? '' : toBase64(offered) }),
       ...(deletion !== undefined && { deletion }),
-      ...(predecessors && { predecessors }),
+      ...(predecessors && { predecessors, sentPredecessors }),
       ...(isDownloaded && { isDownloaded }),
       ...(this.isForgotten && { isForgotten: true }),
       ...(this.dropped && { hasDropped: true }),

@@ -7,7 +7,7 @@ import { newReplicaId } from '../replica-id.js'
 import { recordsKey } from '../storage/catalogue.js'
 import { generationOf, hasUnsentReuse, isSuperseded, noteOfSuccessor, type Note } from '../storage/note.js'
 import { decodeRecord, epochOf } from '../storage/record.js'
-import { noSpans } from '../storage/replica.js'
+import { noSpans, type Replica } from '../storage/replica.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
 import { addRecords } from './moves.js'
@@ -15,9 +15,14 @@ import { OTHER_DELETED, SyncError } from '../status.js'
 
 /** About the size of the record that replaces a copy. */
 const PROBE_BYTES = 512
+const NOTICE_WITHIN_MS = 1000
 
 /** Works on the copy that the app has open in this tab, or else on one that is loaded for the purpose. */
-async function change<Result>(data: LocalData, name: string, work: (copy: Copy) => Promise<Result>): Promise<Result> {
+async function change<Result>(
+  data: LocalData,
+  name: string,
+  work: (copy: Copy) => Promise<Result>,
+): Promise<Result> {
   await data.whenLoaded()
   if (data.ended !== undefined) throw new SyncError(data.ended)
   // Another copy may hold an acknowledgement that the store does not have yet.
@@ -41,12 +46,29 @@ export function collectGarbage(data: LocalData, name: string): Promise<void> {
   return change(data, name, (copy) => copy.collectGarbage())
 }
 
+function noteOfDeletion({ note, version, isEmpty }: Replica): Note {
+  const { deletion, isDeletionSent, isDeletedByName } = note
+  if (deletion !== undefined)
+    return {
+      deletion,
+      ...(isDeletionSent && { isDeletionSent }),
+      ...(isDeletedByName && { isDeletedByName }),
+    }
+  const tombstone = withEvent(version, newReplicaId())
+  if (!isEmpty || note.isForgotten) return { deletion: toBase64(tombstone) }
+  // A tombstone with one event deletes whatever the daemon has, which is not meant if the name is known to be unused.
+  if (note.isDownloaded || hasUnsentReuse(note))
+    return { deletion: toBase64(withEvent(tombstone, newReplicaId())) }
+  return { deletion: toBase64(tombstone), isDeletedByName: true }
+}
+
 export async function deleteDocument(data: LocalData, name: string): Promise<void> {
   await checkRoom(data)
   await change(data, name, (copy) => {
-    const { deletion = toBase64(withEvent(copy.replica.version, newReplicaId())), isDeletionSent } =
-      copy.replica.note
-    return copy.replaceBy({ note: { deletion, ...(isDeletionSent && { isDeletionSent }) } })
+    const { note } = copy.replica
+    if (isSuperseded(note))
+      throw new Error(`${name} was deleted and its name was reused; close or discard the old document first`)
+    return copy.replaceBy({ note: noteOfDeletion(copy.replica) })
   })
   await data.files.removeAll(name)
   data.states.noteDiscard(name)
@@ -62,6 +84,9 @@ export async function reuseName(data: LocalData, name: string): Promise<boolean>
     if (note.deletion !== undefined) {
       // The app has to decide what becomes of the changes that came too late for the old document.
       if (obstacle !== undefined) throw unsentError(name)
+      // Only the daemon knows which document such a deletion hits.
+      if (note.isDeletedByName && !note.isDeletionSent && data.account.servers.length > 0)
+        throw unsentError(name)
       await data.files.removeAll(name)
       await copy.replaceBy({ note: noteOfSuccessor(note, fromBase64(note.deletion), false) })
       return true
@@ -70,6 +95,7 @@ export async function reuseName(data: LocalData, name: string): Promise<boolean>
     if (refusal?.error.message === OTHER_DELETED.message) {
       copy.addNote(noteOfSuccessor(note, noSpans(), false))
       await copy.flush()
+      await untilRefusalEnds(data, name)
       return true
     }
     if (exists) throw new Error(`${name} exists; delete it before you reuse its name`)
@@ -77,9 +103,19 @@ export async function reuseName(data: LocalData, name: string): Promise<boolean>
   })
 }
 
+/** Waits briefly until the connection has noticed that its refusal is out of date, so that no wait rejects with it. */
+async function untilRefusalEnds({ states }: LocalData, name: string): Promise<void> {
+  // The connection may belong to a tab that the browser has frozen.
+  const deadline = performance.now() + NOTICE_WITHIN_MS
+  while (states.get(name).refusal?.isCurrent && performance.now() < deadline)
+    await new Promise((resolve) => setTimeout(resolve, 10))
+}
+
 /** The note that remains of a deleted document whose content is dropped. */
 function noteAfterDeletion(note: Note, deletion: string): Note {
-  return isSuperseded(note) ? noteOfSuccessor(note, fromBase64(deletion), true) : { deletion, isDeletionSent: true }
+  return isSuperseded(note)
+    ? noteOfSuccessor(note, fromBase64(deletion), true)
+    : { deletion, isDeletionSent: true }
 }
 
 /**

@@ -176,7 +176,8 @@ export class Coordinator {
     if (note.deletion !== undefined && !isSuperseded(note)) return
     this.#awaitsSuccessor = false
     // If that fails, the status still says that the document is deleted.
-    if (isSuperseded(note)) await dropDeleted(this.#hub.data, this.#name, this.#presence.id).catch(() => undefined)
+    if (isSuperseded(note))
+      await dropDeleted(this.#hub.data, this.#name, this.#presence.id).catch(() => undefined)
   }
 
   #empty(): void {

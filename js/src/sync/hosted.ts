@@ -10,6 +10,9 @@ import { generationOf, hasUnsentReuse, noteOfSuccessor } from '../storage/note.j
 import { noSpans, type Spans } from '../storage/replica.js'
 import type { StatusError } from '../status.js'
 
+const MISSED_DELETION =
+  'the deletion, because the name was reused without this device knowing; delete it again'
+
 export interface HostedEvents {
   /** `update` is due. */
   onChange(): void
@@ -108,10 +111,14 @@ export class Hosted {
       if (copy.isSettled) this.#events.onConflict()
       return
     }
+    if (hasUnsentReuse(replica.note)) {
+      this.#confirmReuse()
+      return
+    }
+    this.#completePredecessors()
     if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
     if (this.#isRequested) this.#supply()
     const tombstone = session.tombstone(this.id)
-    this.#confirmReuse()
     if (session.isNameReused(this.id) && this.#followName(tombstone)) return
     if (tombstone !== undefined) {
       this.#noteDeletion(tombstone)
@@ -186,14 +193,22 @@ export class Hosted {
     this.copy.addNote({ deletion: toBase64(deletion), ...(isSent && { isDeletionSent: true }) })
   }
 
-  /** Records that the daemon has stored this device's reuse of the name, if it has. */
+  /** Records that the daemon has stored the oldest unsent reuse of the name, if it has. */
   #confirmReuse(): void {
     const { name, replica } = this.copy
-    if (!hasUnsentReuse(replica.note)) return
     const { predecessors = [], sentPredecessors = 0 } = replica.note
-    const isConfirmed = (tombstone: string, generation: number) =>
-      generation < sentPredecessors || covers(this.#session.acknowledged(idOf(name, generation)), fromBase64(tombstone))
-    if (predecessors.every(isConfirmed)) this.copy.addNote({ sentPredecessors: predecessors.length })
+    const tombstone = predecessors[sentPredecessors]
+    const acknowledged = this.#session.acknowledged(idOf(name, sentPredecessors))
+    if (tombstone !== undefined && covers(acknowledged, fromBase64(tombstone)))
+      this.copy.addNote({ sentPredecessors: sentPredecessors + 1 })
+  }
+
+  /** The copy follows a name before the tombstone has arrived. A restored daemon needs the writers in that. */
+  #completePredecessors(): void {
+    const { name, replica } = this.copy
+    const known = (generation: number) => this.#session.tombstone(idOf(name, generation)) ?? noSpans()
+    const predecessors = replica.note.predecessors?.map((_, generation) => toBase64(known(generation)))
+    if (predecessors !== undefined) this.copy.addNote({ predecessors })
   }
 
   /**
@@ -204,6 +219,10 @@ export class Hosted {
     const { name, replica } = this.copy
     const note = noteOfSuccessor(replica.note, tombstone ?? noSpans(), true)
     const hasFiles = this.#data.files.of(name).length > 0
+    if (replica.note.isDeletedByName && !replica.note.isDeletionSent) {
+      this.copy.replaceBy({ note: { ...note, dropped: [MISSED_DELETION] } }).catch(() => undefined)
+      return true
+    }
     if (replica.note.deletion !== undefined) {
       if (!replica.isUnedited || replica.unsynced > 0 || hasFiles) return false
       this.copy.replaceBy({ note }).catch(() => undefined)

@@ -4,7 +4,7 @@ import { idOf, nameOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
 import { FORBIDDEN, isRefusal, OTHER_DELETED, READ_ONLY, type StatusError } from '../status.js'
 import { contentOf, type Entry } from '../storage/catalogue.js'
-import { generationOf } from '../storage/note.js'
+import { generationOf, hasUnsentReuse } from '../storage/note.js'
 import { noSpans, type Spans } from '../storage/replica.js'
 import { unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
@@ -51,6 +51,7 @@ interface Exchange {
 
 function toldOf(stored: Entry | undefined): string {
   if (stored === undefined) return NOTHING
+  if (hasUnsentReuse(stored)) return `${String(stored.sentPredecessors)} predecessors`
   if (stored.deletion !== undefined) return DELETED
   return stored.isForgotten ? FORGOTTEN : stored.epoch
 }
@@ -328,10 +329,12 @@ export class Session {
     exchange.told = told
 
     // The daemon may not have heard of the reuse yet, or may have been restored from before it.
-    for (const [generation, tombstone] of stored?.predecessors?.entries() ?? []) {
+    // A daemon that refuses one deletion must get nothing of the later documents, which the app may still discard.
+    const { predecessors = [], sentPredecessors = 0 } = stored ?? {}
+    for (const [generation, tombstone] of predecessors.slice(0, sentPredecessors + 1).entries()) {
       this.raw.learn(performance.now(), idOf(name, generation), fromBase64(tombstone), true, edits > 0)
     }
-    if (told === FORGOTTEN) this.raw.ignore(this.#idOf(name))
+    if (told === FORGOTTEN || hasUnsentReuse(stored)) this.raw.ignore(this.#idOf(name))
     else {
       // The version in a stale entry may be too high. The session gets the right one when it loads the document.
       const content = stored === undefined || isStale ? undefined : contentOf(stored)
@@ -359,7 +362,11 @@ export class Session {
     const isAnswer = event.type === 'acknowledged' || event.type === 'withheld'
     const isRelevant = event.name === this.#idOf(name) || (isAnswer && this.#isUnsent(name))
     if (isRelevant) this.#handle({ ...event, name })
-    else this.#hasExchanged = true
+    else {
+      this.#hasExchanged = true
+      // The tombstone of a predecessor may have grown.
+      if (this.#hosted.get(name) !== undefined) this.#mark(name)
+    }
   }
 
   #handle(event: SessionEvent): void {

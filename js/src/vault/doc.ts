@@ -24,7 +24,9 @@ export interface Owner {
 
 /** The proof of a deletion in a vault covers the name, and so would delete the next document too. */
 export function refuseReuse(): Promise<never> {
-  return Promise.reject(new TypeError('a vault cannot reuse the name of a deleted document; choose another name'))
+  return Promise.reject(
+    new TypeError('a vault cannot reuse the name of a deleted document; choose another name'),
+  )
 }
 
 /** A document of a vault. It is stored as one without a server, and takes all else from its carrier. */

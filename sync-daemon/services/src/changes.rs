@@ -1,20 +1,19 @@
 //! [`Feed`]: reads the change feed of a running peer.
 
+mod names;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdt::sorted::SortedSet;
-use crdt::sync::{DocId, Interest};
+use crdt::sync::Interest;
 use futures_util::future::BoxFuture;
 use sync_daemon_engine::store_handle::StoreHandle;
-use sync_daemon_store::feed::{Change, ChangeKind, ChangePage, ChangeQuery, Cursor, FeedError};
+use sync_daemon_store::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
 use sync_daemon_store::reserved;
-use sync_daemon_store::storage::{Selection, Storage};
+use sync_daemon_store::storage::Storage;
 
 /// The most changes that a shared store counts for a backlog.
 const MAX_COUNTED: u32 = 10_000;
-/// How many names are looked up in the store at once.
-const NAMES_PER_LOOKUP: usize = 256;
 
 #[derive(Clone, Debug)]
 pub struct Feed {
@@ -48,27 +47,8 @@ impl Feed {
         query: &ChangeQuery,
     ) -> Result<ChangePage, FeedError> {
         let mut page = self.read_page(readable, query).await?;
-        // A tombstone appears again whenever it grows. A reader would take that for the deletion of its successor.
-        let succeeded = self.deleted_with_successor(&page.changes).await?;
-        page.changes.retain(|change| !succeeded.contains(&change.doc));
-        for change in &mut page.changes {
-            change.doc = change.doc.name();
-        }
+        page.changes = names::by_name(&*self.store_with_feed()?, page.changes).await?;
         Ok(page)
-    }
-
-    /// The deleted documents among these changes whose successors are in the store.
-    async fn deleted_with_successor(&self, changes: &[Change]) -> Result<SortedSet<DocId>, FeedError> {
-        let deletions = changes.iter().filter(|change| change.change == ChangeKind::Deleted);
-        let successors = Vec::from_iter(deletions.filter_map(|change| change.doc.successor()));
-        let mut succeeded = SortedSet::new();
-        for names in successors.chunks(NAMES_PER_LOOKUP) {
-            let selection = Selection::new(Interest { prefixes: Vec::new(), names: names.to_vec() }, "", "");
-            let listed = self.store_with_feed()?.list(selection, names.len()).await;
-            let (stored, _) = listed.map_err(|error| FeedError::Store(error.to_string()))?;
-            succeeded.extend(stored.iter().filter_map(|successor| successor.doc.predecessor()));
-        }
-        Ok(succeeded)
     }
 
     fn read_page<'a>(

@@ -188,3 +188,55 @@ async fn a_name_that_is_too_long_stays_deleted() {
     assert!(matches!(peer.reuse_name(&name).await, Err(PeerError::NameTooLong)));
     assert!(matches!(peer.open(&name, Kind::DOC).await, Err(PeerError::Open(OpenError::Deleted))));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_feed_ignores_a_later_document_until_that_has_the_name_here() {
+    let (home, laptop) = (Server::start().await, Server::start().await);
+    merge(home.address, NOTE, json!({"home": 1})).await;
+    put(&laptop.peer, "first", 1).await;
+    delete_and_reuse(&laptop.peer).await;
+    put(&laptop.peer, "second", 1).await;
+    let deletion = laptop.peer.delete(&note()).await.unwrap().unwrap();
+    laptop.peer.add_peer(&url(&home.peer)).await.unwrap();
+    within("home has it", home.peer.wait_durable(&note().successor().unwrap(), &deletion)).await.unwrap();
+
+    let changes = async || column(&home.get("/v1/changes").await.json()["changes"], "change");
+    assert_eq!(changes().await, json!(["created"]));
+    home.send("DELETE notes/a", &[], "").await;
+    assert_eq!(changes().await, json!(["deleted"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_copy_does_not_bring_a_deleted_document_back() {
+    let server = Server::start().await;
+    put(&server.peer, "secret", 1).await;
+    server.peer.documents().begin_copy(&note()).await.unwrap();
+    delete_and_reuse(&server.peer).await;
+    assert_eq!(server.get(NOTE).await.status, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_app_whose_deletion_is_refused_never_counts_as_synced() {
+    let (server, app) = (Server::start().await, Peer::start(client(&[])).await.unwrap());
+    put(&server.peer, "kept", 1).await;
+    put(&app, "draft", 1).await;
+    delete_and_reuse(&app).await;
+    app.add_peer(&url(&server.peer)).await.unwrap();
+    let synced = within("the app is told", app.wait_synced(&note())).await;
+    assert!(matches!(synced, Err(PeerError::Refused { .. })), "{synced:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_app_that_reuses_a_name_at_each_start_gets_its_confirmations() {
+    let (server, dir) = (Server::start().await, tempfile::tempdir().unwrap());
+    for round in 0..8 {
+        let app = start_in(&dir, client(&[url(&server.peer)])).await;
+        if round > 0 {
+            delete_and_reuse(&app).await;
+        }
+        let version = put(&app, "round", round).await;
+        within("the daemon has it", app.wait_durable(&note(), &version)).await.unwrap();
+        has(&app, &put(&server.peer, "seen", round).await).await;
+        app.shutdown().await;
+    }
+}

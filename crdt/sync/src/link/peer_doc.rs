@@ -270,6 +270,8 @@ impl PeerDocState {
         (self.have_sent, self.announced, self.too_large, self.refused) = (false, None, false, false);
         self.readability = Readability::Readable;
         self.deletion_conflict = None;
+        // A peer that had the tombstone first has ignored the earlier acknowledgements.
+        self.acked = VersionVector::new();
     }
 
     /// Starts afresh with a document that was forgotten here at a version that is safe elsewhere. The peer does not know of
@@ -277,7 +279,6 @@ impl PeerDocState {
     pub(super) fn forget(&mut self, had: &VersionVector) {
         self.reported.merge(had);
         (self.has_version, self.synced, self.caught_up_at) = (true, false, 0);
-        self.acked = VersionVector::new();
     }
 
     /// Records that the peer may have events which it has not mentioned, because this node did not want them.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document, Kind, OpenError};
+use crdt::sync::{Deleted, DocId, Document, Kind, OpenError};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::reserved;
@@ -30,11 +30,25 @@ impl Documents {
         // In a fleet, another member may just have deleted it.
         self.refresh(doc).await?;
         if self.is_deleted(doc).await {
+            self.drop_unfinished_copy(doc).await?;
             self.pass_name_on(doc).await?;
             return Ok(true);
         }
         let is_free = self.by_id().version(doc).await?.is_empty();
         if is_free { Ok(false) } else { Err(PeerError::NameInUse) }
+    }
+
+    /// A copy that was interrupted has left a successor with the content of the deleted document. This deletes it too.
+    async fn drop_unfinished_copy(&self, deleted: &DocId) -> Result<(), PeerError> {
+        let successor = deleted.successor().ok_or(PeerError::NameTooLong)?;
+        let (tombstone, copied) =
+            (self.by_id().version(deleted).await?, self.by_id().version(&successor).await?);
+        let has_edits = Deleted::identifying_writers(&copied).next().is_some();
+        if has_edits && tombstone.covers(&copied) && !Deleted::is_name_reused(&tombstone) {
+            self.by_id().delete(&successor).await?;
+            self.pass_name_on(&successor).await?;
+        }
+        Ok(())
     }
 
     /// Ends a [`PeerError::DeletionConflict`] in favor of the local document. Copies it with its history and

@@ -142,6 +142,13 @@ impl Documents {
                 move |driver: &Driver| driver.node.links().any(|(link, ..)| driver.node.is_synced(link, &id));
             self.when_carried(&doc, false, synced).await
         };
+        // The daemon has another document under the name if it has refused the deletion of the predecessor.
+        if self.follows(doc)
+            && let Some(predecessor) = self.find(doc).await?.predecessor()
+        {
+            self.follow(doc).await?;
+            wait(predecessor).await?;
+        }
         self.wait_following(doc, None, wait).await
     }
 

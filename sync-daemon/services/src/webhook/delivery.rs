@@ -172,20 +172,15 @@ async fn read_durable(
     Ok((VersionToken::short(version), content))
 }
 
-/// The last document with a name that has any events. It may have arrived before the tombstone that leads to it.
+/// The last document that has had a name, and has any events.
 async fn latest_written(documents: &Documents, name: &DocId) -> Result<DocId, PeerError> {
-    let mut doc = name.clone();
+    // The feed may be ahead of what this member of a fleet knows about the holder.
+    documents.refresh(&documents.resolve(name).await?).await?;
+    let doc = documents.resolve(name).await?;
+    let Some(predecessor) = doc.predecessor() else { return Ok(doc) };
     documents.refresh(&doc).await?;
-    while documents.is_deleted(&doc).await
-        && let Some(successor) = doc.successor()
-    {
-        documents.refresh(&successor).await?;
-        if documents.version(&successor).await?.is_empty() {
-            break;
-        }
-        doc = successor;
-    }
-    Ok(doc)
+    let is_written = !documents.version(&doc).await?.is_empty();
+    Ok(if is_written { doc } else { predecessor })
 }
 
 fn content(doc: &AnyDoc, view: View) -> Option<Content> {

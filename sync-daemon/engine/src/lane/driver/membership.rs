@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crdt::sorted::SortedSet;
-use crdt::sync::{DocId, Interest, LinkId, Role};
+use crdt::sync::{DocId, Interest, Kind, LinkId, Role};
 use crdt::{ReplicaId, VersionVector};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::{platform, reserved};
@@ -125,7 +125,9 @@ impl Membership {
         if written && self.is_stranded(node, doc, true) {
             return Some(PeerError::ReadOnly { writable: words(true) });
         }
-        written.then(|| refusal(node, doc)).flatten().map(|reason| PeerError::Refused { reason })
+        // A daemon that refuses a deletion never gets in sync with the tombstone either.
+        let is_sent = written || node.kind(doc) == Some(Kind::DELETED);
+        is_sent.then(|| refusal(node, doc)).flatten().map(|reason| PeerError::Refused { reason })
     }
 }
 

@@ -43,7 +43,13 @@ pub(super) async fn delete(request: Request) -> Handled {
         return Ok(concern::respond(&concern.wait(documents, &doc, &version).await.map_err(Problem::from)?));
     }
     match documents.wait_durable(&doc, &version).await {
-        Ok(()) => Ok(text(StatusCode::OK, "durable\n")),
+        Ok(()) => {
+            // A daemon that is linked next must not get the attachments. After a failure, the regular sweep removes them.
+            if documents.store().embedded().is_some() {
+                let _ = documents.sweep_attachments(&doc).await;
+            }
+            Ok(text(StatusCode::OK, "durable\n"))
+        }
         Err(PeerError::NoStore) => Ok(text(StatusCode::OK, "in memory only\n")),
         Err(error) => Err(Problem::general(StatusCode::SERVICE_UNAVAILABLE, &error.to_string()).into()),
     }

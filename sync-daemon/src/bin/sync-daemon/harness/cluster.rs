@@ -335,7 +335,7 @@ impl Cluster {
     pub(crate) async fn delete(&self, i: usize, doc: &str) -> anyhow::Result<()> {
         let host = self.members[i].address.to_string();
         let path = format!("/v1/doc/{}", http::encode_percent(doc));
-        http::ask(&Default::default(), hyper::Method::DELETE, &host, &path, Duration::from_secs(60)).await?;
+        http::ask(&Default::default(), &host, hyper::Method::DELETE, &path, Duration::from_secs(60)).await?;
         Ok(())
     }
 }
