@@ -105,7 +105,7 @@ export const READ_ONLY: StatusError = {
 
 export const DROPPED: StatusError = {
   code: 'edits-dropped',
-  message: 'edits had no place in the copy that replaced the local one; open it to see them',
+  message: 'edits or a deletion had no place in the copy that replaced the local one; open it to see them',
 }
 
 const CAUSES_OF_LOSS = {

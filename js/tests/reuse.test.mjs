@@ -221,3 +221,15 @@ test('deleting a name that this device has just freed spares what another has wr
   await assert.rejects(notes.whenSynced(), { code: 'edits-refused' })
   assert.deepEqual(await backend.read(NAME), { title: 'theirs' })
 })
+
+test("deleting a blank draft spares the daemon's document", async t => {
+  const { wire, backend, server } = await setUp(t)
+  wire.disconnect()
+  const notes = await openNotes(t, { server })
+  await (await notes.open(NAME)).close()
+  await notes.delete(NAME)
+  wire.connect()
+
+  await assert.rejects(notes.whenSynced(), { code: 'edits-refused', message: /unrelated/ })
+  assert.deepEqual(await backend.read(NAME), { title: 'old' })
+})

@@ -411,3 +411,24 @@ test('the example of the manual runs', async t => {
   await import(`data:text/javascript,${encodeURIComponent(local)}`)
   assert.deepEqual(namesOf(log.mock.calls[0].arguments[0]), ['diary/today'])
 })
+
+for (const [kind, write] of [['edits', doc => doc.put('title', 'draft')], ['only initial content', doc => doc.initialize({ body: 'x' })]]) {
+  test(`deleting a draft with ${kind} spares an unrelated document, and can be taken back`, async t => {
+    const world = await World.start(t)
+    const ada = await world.create()
+    const bob = await world.invite(ada, 'Bob')
+    const { wire } = await world.device('Bob')
+    wire.disconnect()
+    await setTitle(ada, 'a', 'precious')
+    await ada.whenSynced()
+    await visit(bob, 'a', write)
+    await bob.delete('a')
+    wire.connect()
+    bob.retry()
+    await assert.rejects(bob.whenSynced(), { code: 'edits-refused' })
+
+    await bob.discard('a')
+    await eventually(() => titlesOf(bob), ['precious'])
+    assert.deepEqual(titlesOf(ada), ['precious'])
+  })
+}

@@ -46,7 +46,7 @@ export function collectGarbage(data: LocalData, name: string): Promise<void> {
   return change(data, name, (copy) => copy.collectGarbage())
 }
 
-function noteOfDeletion({ note, version, isEmpty }: Replica): Note {
+function noteOfDeletion({ note, version, isEmpty }: Replica, isByName: boolean): Note {
   const { deletion, isDeletionSent, isDeletedByName } = note
   if (deletion !== undefined)
     return {
@@ -57,18 +57,26 @@ function noteOfDeletion({ note, version, isEmpty }: Replica): Note {
   const tombstone = withEvent(version, newReplicaId())
   if (!isEmpty || note.isForgotten) return { deletion: toBase64(tombstone) }
   // A tombstone with one event deletes whatever the daemon has, which is not meant if the name is known to be unused.
-  if (note.isDownloaded || hasUnsentReuse(note))
+  if (!isByName || note.isDownloaded || hasUnsentReuse(note))
     return { deletion: toBase64(withEvent(tombstone, newReplicaId())) }
   return { deletion: toBase64(tombstone), isDeletedByName: true }
 }
 
-export async function deleteDocument(data: LocalData, name: string): Promise<void> {
+/**
+ * `isByName` says that an empty copy stands for whichever document a daemon has under the name. A user who has seen the
+ * empty copy means that blank draft instead.
+ */
+export async function deleteDocument(
+  data: LocalData,
+  name: string,
+  isByName = !data.copies.wasOpened(name),
+): Promise<void> {
   await checkRoom(data)
   await change(data, name, (copy) => {
     const { note } = copy.replica
     if (isSuperseded(note))
       throw new Error(`${name} was deleted and its name was reused; close or discard the old document first`)
-    return copy.replaceBy({ note: noteOfDeletion(copy.replica) })
+    return copy.replaceBy({ note: noteOfDeletion(copy.replica, isByName) })
   })
   await data.files.removeAll(name)
   data.states.noteDiscard(name)
@@ -166,6 +174,16 @@ export async function discardChanges(data: LocalData, name: string): Promise<voi
   }
   data.states.noteDiscard(name)
   await data.states.save()
+}
+
+export async function hasUnsentDeletion(data: LocalData, name: string): Promise<boolean> {
+  const note = await change(data, name, (copy) => Promise.resolve(copy.replica.note))
+  return note.deletion !== undefined && !note.isDeletionSent
+}
+
+/** Replaces a tombstone with an empty copy, which takes the document again. */
+export function undoDeletion(data: LocalData, name: string): Promise<void> {
+  return change(data, name, (copy) => copy.replaceBy({ note: {} }))
 }
 
 function unsentError(name: string): SyncError {

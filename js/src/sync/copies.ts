@@ -42,6 +42,7 @@ export class Copies implements Others {
   readonly #tabs: AccountTabs
   readonly #id = newReplicaId()
   readonly #byName = new Map<string, Map<Copy, Use>>()
+  readonly #everOpened = new Set<string>()
   readonly #held = new Map<string, Copy>()
   readonly #changes = new Listeners<{ copy: Copy; isLeaving: boolean }>()
   readonly #summaryChanges = new Listeners<string>()
@@ -80,6 +81,11 @@ export class Copies implements Others {
   /** A loaded copy that the app has open in this tab. */
   opened(name: string): Copy | undefined {
     return this.#of(name).find((copy) => copy.isLoaded && this.#byName.get(name)?.get(copy)?.role === 'open')
+  }
+
+  /** Whether the app has had a document open in this tab, or has it open in another. */
+  wasOpened(name: string): boolean {
+    return this.#everOpened.has(name) || this.isOpen(name)
   }
 
   /** A loaded copy. One that is open is preferred, because it has the latest edits. */
@@ -133,6 +139,7 @@ export class Copies implements Others {
   }
 
   create(name: string, replica: Replica, role: Role, events: CopyEvents): Copy {
+    if (role === 'open') this.#everOpened.add(name)
     let hasLoaded = false
     const onChange = () => {
       if (copy.isLoaded && !hasLoaded) {

@@ -12,7 +12,7 @@ import { Lock } from './lock.js'
 import type { Interest, Report } from './messages.js'
 import { isWithoutNetwork } from './page.js'
 import { isLoopback, isReachable, probe, withToken } from './server.js'
-import { FORBIDDEN, messageOf, SyncError, type StatusError } from '../status.js'
+import { FORBIDDEN, messageOf, OTHER_DELETED, SyncError, type StatusError } from '../status.js'
 import { MAX_SILENT_TICKS } from './tabs.js'
 import { subjectOf, TOKEN_PATIENCE_MS, type TokenSource } from './token.js'
 
@@ -178,7 +178,9 @@ export class Scope implements Member {
       const permission = session.raw.permission(interest.name, interest.isPrefix)
       const problems = session.problemsIn(interest)
       // The error of a single document stays in its status while the next attempt is made.
-      if (permission !== Permission.Unknown) this.#error = interest.isPrefix ? undefined : problems[0]
+      // A conflict about its name does not, because `reuseName` ends that and connects again.
+      const lasting = problems.find(({ message }) => message !== OTHER_DELETED.message)
+      if (permission !== Permission.Unknown) this.#error = interest.isPrefix ? undefined : lasting
       // One lane can refuse an edit before the others have greeted, while the prefix has no permission yet.
       if (permission === Permission.None) this.#leave?.({ error: FORBIDDEN, isOnPurpose: false })
       else if (problems.some(({ code }) => code === 'read-only')) this.#leaveSoon()

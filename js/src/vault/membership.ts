@@ -168,6 +168,13 @@ export class Membership {
     await this.#deletions.whenStored().catch(() => undefined) // the status has the error
   }
 
+  /** Takes back the proof of a deletion that no daemon has accepted, so that it cannot vouch for a later one. */
+  async withdrawDeletion(carrier: string): Promise<void> {
+    if (entryOf(this.#deletions, carrier) === undefined) return
+    writeEntries(this.#deletions, [], [carrier])
+    await this.#deletions.whenStored().catch(() => undefined) // the status has the error
+  }
+
   /** Removes the records that were not accepted from the carrier. */
   clean(): void {
     if (this.#faults.length > 0)

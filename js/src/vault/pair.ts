@@ -6,6 +6,7 @@ import type { SyncedDoc } from '../open.js'
 import { newReplicaId } from '../replica-id.js'
 import { DELETED, messageOf, SyncError, type StatusError } from '../status.js'
 import { noSpans, type Spans } from '../storage/replica.js'
+import { deleteDocument } from '../sync/changes.js'
 import { newReplica } from '../sync/copies.js'
 import type { Copy } from '../sync/copy.js'
 import type { LocalData } from '../sync/local-data.js'
@@ -252,7 +253,7 @@ export class Pair {
   }
 
   #followDeletion(copy: Copy, carrier: SyncedDoc): StatusError[] {
-    const [{ membership, carriers }, { replica }] = [this.#sides, copy]
+    const [{ membership, sealed }, { replica }] = [this.#sides, copy]
     const isProven = membership.provesDeletion(this.id)
     if (replica.note.deletion === undefined) {
       if (!isProven) return [ERASED]
@@ -262,7 +263,7 @@ export class Pair {
     } else if (!replica.note.isDeletionSent && this.#failure === undefined) {
       const pass = async () => {
         if (!isProven) await membership.proveDeletion(this.id)
-        await carriers.delete(carrier.name)
+        await deleteDocument(sealed, carrier.name, replica.note.isDeletedByName === true)
         copy.addNote({ isDeletionSent: true })
       }
       this.#run(pass())

@@ -11,7 +11,7 @@ import {
   type StatusError,
   type Unsent,
 } from '../status.js'
-import { discardChanges } from '../sync/changes.js'
+import { discardChanges, hasUnsentDeletion, undoDeletion } from '../sync/changes.js'
 import { unsentIn } from '../sync/doc-state.js'
 import type { Hub } from '../sync/hub.js'
 import { StatusSource, type Reading } from '../sync/status-source.js'
@@ -271,7 +271,13 @@ export class Vault<Row = unknown> extends Workspace<Row> {
       const uploads = sealed.data.files.pending.filter(
         (file) => file.name === carrier && file.state === 'upload',
       )
+      // The decrypted copy counts its deletion as sent once the carrier has it, although a daemon may still refuse it.
+      const isDeletionUndone = await hasUnsentDeletion(sealed.data, carrier)
       await carriers.discard(carrier)
+      if (isDeletionUndone) {
+        await this.#parts.membership.withdrawDeletion(id)
+        await undoDeletion(plain.data, name)
+      }
       await discardChanges(plain.data, name)
       for (const file of uploads) await plain.data.files.put({ ...file, name }, 'deleted')
     })

@@ -328,3 +328,21 @@ async fn documents_whose_key_is_lost_go_only_to_their_own_vault() {
     let again = within("the recovery", Vault::recover(world.config("ada"), &phrase, "")).await.unwrap();
     assert_eq!(text(&again).await, "diary");
 }
+
+#[tokio::test]
+async fn deleting_a_draft_spares_an_unrelated_document_of_that_name() {
+    let world = World::start().await;
+    let ada = world.create().await;
+    world.invite(&ada, Role::Writer, "Bob").await.shutdown().await.unwrap();
+    write(&ada, "precious").await;
+    sync(&ada).await.unwrap();
+    let bob = Vault::open(world.offline("Bob")).await.unwrap();
+    write(&bob, "draft").await;
+    bob.delete(&note()).await.unwrap();
+    bob.shutdown().await.unwrap();
+
+    let bob = Vault::open(world.config("Bob")).await.unwrap();
+    assert!(sync(&bob).await.is_err());
+    let eve = world.invite(&ada, Role::Reader, "Eve").await;
+    shows(&eve, "precious").await;
+}
