@@ -154,3 +154,23 @@ async fn members_work_through_pgbouncer_in_transaction_mode() {
     assert_eq!(merge(address(&members[0]), "notes/a", json!({"n": 1})).await, "201 durable");
     shows(address(&members[1]), "notes/a", json!({"n": 1})).await;
 }
+
+#[tokio::test]
+async fn a_schema_may_have_capitals_and_its_default_grantees_get_nothing() {
+    let Some(fleet) = Fleet::start() else { return };
+    fleet.sql(
+        r#"CREATE SCHEMA "Notes"; CREATE ROLE anon; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO anon"#,
+    );
+    let store = format!("{}?schema=Notes", fleet.postgres.url());
+    member_at(&fleet, &store).await.unwrap().shutdown().await;
+    assert_eq!(fleet.sql("SELECT DISTINCT schemaname FROM pg_tables WHERE tablename LIKE 'sync%'"), "Notes");
+    assert_eq!(
+        fleet.sql("SELECT count(*) FROM information_schema.table_privileges WHERE grantee = 'anon'"),
+        "0"
+    );
+
+    // An earlier release has left such rights in place.
+    fleet.sql(r#"GRANT SELECT ON "Notes".sync_deltas TO anon"#);
+    let process = Process::try_run(&["--store", &store], &[]).await.unwrap();
+    until("the log names the role", async || process.log().contains("anon")).await;
+}

@@ -27,6 +27,12 @@ const LOCK_HOLDERS: &str = "
     FROM pg_locks l JOIN pg_stat_activity a USING (pid) JOIN pg_class c ON c.oid = l.relation
     WHERE l.granted AND a.datname = current_database() AND starts_with(c.relname, 'sync_') AND pg_table_is_visible(c.oid)
         AND coalesce(a.xact_start < now() - interval '250 ms', true)";
+/// The roles that have rights on the tables, and that the owner's default privileges name.
+const DEFAULT_GRANTEES: &str = "
+    SELECT string_agg(DISTINCT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END, ', ')
+    FROM pg_class c, aclexplode(c.relacl) a, pg_default_acl d, aclexplode(d.defaclacl) given
+    WHERE starts_with(c.relname, 'sync_') AND pg_table_is_visible(c.oid) AND a.grantee <> c.relowner
+        AND d.defaclrole = c.relowner AND d.defaclnamespace IN (0, c.relnamespace) AND given.grantee = a.grantee";
 
 /// Creates the tables, or brings them to the latest format. Returns the name of their schema.
 pub(super) async fn migrate(pool: &Pool) -> Result<String, QueryError> {
@@ -39,6 +45,15 @@ pub(super) async fn migrate(pool: &Pool) -> Result<String, QueryError> {
         );
     }
     migrate_from(pool, found).await?;
+    // In an existing store, other members or a backup job may rely on these rights.
+    let roles: Option<String> = pool.query_one(DEFAULT_GRANTEES, &[]).await?.try_get(0)?;
+    if let Some(roles) = roles {
+        tracing::warn!(
+            roles,
+            schema,
+            "default privileges let other roles use the tables of the store; revoke their rights"
+        );
+    }
     Ok(schema)
 }
 
@@ -60,7 +75,8 @@ async fn migrate_from(pool: &Pool, found: usize) -> Result<(), QueryError> {
         )));
     }
     for (from, script) in MIGRATIONS.iter().enumerate().skip(found) {
-        let done = run_when_unlocked(pool, script).await;
+        let revoke = if found == 0 { include_str!("revoke_defaults.sql") } else { "" };
+        let done = run_when_unlocked(pool, &format!("{script};\n{revoke}")).await;
         // Another daemon may have been first, which makes the script fail as a whole.
         if done.is_err() && format(pool).await? <= from {
             done.map_err(with_advice)?;

@@ -200,7 +200,7 @@ async fn a_member_logs_in_with_certificates_and_picks_up_renewed_ones() {
         (anonymous_store.clone(), "requires a valid client certificate"),
         (format!("{store}&sslcertmode=disable"), "requires a valid client certificate"),
         (store_as("stranger"), "cannot use the database"),
-        (store_as("missing"), "missing.crt"),
+        (store_as("missing"), "requires a valid client certificate"),
         (store.replace("client.key", "server.key"), "not the key of"),
     ] {
         check(&store, &bus, None, cause).await;

@@ -10,12 +10,11 @@ impl Dialer {
         self.url.service().is_some()
     }
 
-    /// Asks all sentinels, because one that is cut off from the others still names the old primary. The one that knows
-    /// of the latest failover counts.
+    /// Asks all sentinels, because one that is cut off from the others still names the old primary.
     pub(in crate::bus) async fn ask_sentinels(&self) -> Result<Address, Fault> {
         let sentinels = self.seeds();
         let answers = join_all(sentinels.iter().map(|sentinel| self.ask_sentinel(sentinel))).await;
-        if let Some((_, primary)) = answers.iter().flatten().max() {
+        if let Some(primary) = elect(&Vec::from_iter(answers.iter().flatten())) {
             return Ok(primary.clone());
         }
         let faults =
@@ -47,6 +46,14 @@ impl Dialer {
     }
 }
 
+/// The sentinels that know of the latest failover count. Among those, the majority decides.
+fn elect<'a, A: Ord>(answers: &[&'a (u64, A)]) -> Option<&'a A> {
+    let votes = |answer| answers.iter().filter(|other| **other == answer).count();
+    // The address breaks a tie, so that all members choose the same server.
+    let ranked = answers.iter().map(|answer| (answer.0, votes(*answer), &answer.1));
+    ranked.max().map(|(.., primary)| primary)
+}
+
 fn checked(reply: Value, service: &str) -> Result<Value, Fault> {
     let Value::ServerError(error) = reply else { return Ok(reply) };
     let details = error.details().unwrap_or_default();
@@ -68,4 +75,15 @@ fn needs_password() -> Fault {
 fn address(reply: &Value) -> Option<Address> {
     let [host, port] = reply.as_sequence()? else { return None };
     Some(Address { host: text(host)?, port: text(port)?.parse().ok()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::elect;
+
+    #[test]
+    fn one_sentinel_outvotes_two_only_with_a_later_failover() {
+        assert_eq!(elect(&[&(0, "a"), &(0, "b"), &(0, "a")]), Some(&"a"));
+        assert_eq!(elect(&[&(0, "b"), &(1, "a"), &(0, "b")]), Some(&"a"));
+    }
 }

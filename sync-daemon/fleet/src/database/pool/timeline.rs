@@ -2,7 +2,7 @@
 //!
 //! PostgreSQL starts a new timeline, with a higher number, whenever it promotes a standby.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, Once, PoisonError};
 
 use crdt::sorted::SortedMap;
 use sync_daemon_store::throttle::warn_throttled;
@@ -30,7 +30,17 @@ impl Timeline {
         let is_refusal = |code: &str| !PASSING.iter().any(|class| code.starts_with(class));
         match client.query_typed_one(READ, &[]).await {
             Ok(row) => Ok(Some(Timeline { cluster: row.try_get(0)?, number: row.try_get(1)? })),
-            Err(error) if error.code().is_some_and(|code| is_refusal(code.code())) => Ok(None),
+            Err(error) if error.code().is_some_and(|code| is_refusal(code.code())) => {
+                static WARNING: Once = Once::new();
+                WARNING.call_once(|| {
+                    tracing::warn!(
+                        cause = error.as_db_error().map(|error| error.message()),
+                        "cannot check the database's timeline, so a former primary would go unnoticed; let the role \
+                         execute pg_control_system, pg_current_wal_lsn and pg_walfile_name"
+                    );
+                });
+                Ok(None)
+            }
             Err(error) => Err(error),
         }
     }

@@ -74,7 +74,8 @@ fn session(url: &Url, given: &mut Parameters) -> Result<Config, String> {
     let schema = given.take(&["search_path", "schema", "currentschema"]);
     let schema =
         schema.filter(|schema| schema != "public" || options.iter().any(|it| it.contains("search_path")));
-    options.extend(schema.map(|schema| format!("-c search_path={}", schema.replace(' ', "\\ "))));
+    options
+        .extend(schema.map(|schema| format!("-c search_path={}", search_path(&schema).replace(' ', "\\ "))));
     if !options.is_empty() {
         config.options(options.join(" "));
     }
@@ -91,6 +92,15 @@ fn session(url: &Url, given: &mut Parameters) -> Result<Config, String> {
     given.choice("target_session_attrs", &["read-write", "primary", "any"])?;
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
     Ok(config)
+}
+
+/// The server folds a name without quotes to lower case. A store may be in the schema with that name, so it comes first.
+fn search_path(schema: &str) -> String {
+    let is_plain_name = !schema.contains([',', '"']);
+    if is_plain_name && schema.contains(char::is_uppercase) {
+        return format!("{schema},\"{schema}\"");
+    }
+    schema.to_owned()
 }
 
 /// By default, a host that has vanished from the network is given up after about six seconds.

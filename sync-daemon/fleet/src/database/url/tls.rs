@@ -1,8 +1,10 @@
 //! [`Tls`]: the meaning of `sslmode` and the other parameters that start with `ssl`.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use sync_daemon_engine::net::tls::{Certificate, Check, Trust, client_certificate};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio_postgres::Config;
 use tokio_postgres::config::{SslMode, SslNegotiation};
 use tokio_rustls::rustls::{ClientConfig, SupportedProtocolVersion, version};
@@ -122,6 +124,14 @@ impl Tls {
     /// The daemon's own certificate, if it has one.
     fn certificate(&self) -> Result<Option<Certificate>, String> {
         if self.mode == Mode::Disable || !self.may_send_certificate {
+            return Ok(None);
+        }
+        // libpq ignores a missing file, and some platforms set PGSSLCERT to such a path on purpose.
+        if let Some(chain) = &self.chain
+            && let Err(error) = chain.metadata()
+            && matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+        {
+            warn_throttled!(file = %chain.display(), "the client certificate does not exist; connecting without one");
             return Ok(None);
         }
         let chain = self.chain.clone().or_else(|| self.default_file("postgresql.crt"));
