@@ -41,11 +41,11 @@ function command(words: string[], seen: Map<string, string[]>): string {
     if (section.startsWith('Usage: ')) return fenced('text', section.replace(/^.{7}/gm, ''))
     const [, title, body = ''] = /^(.*):\n( [^]*)/.exec(section) ?? []
     if (title === undefined) return /\n {2}/.test(section) ? fenced('text', section) : prose(section)
-    if (title === 'Commands') {
+    if (title.startsWith('Commands')) {
       const listed = entries(body).filter(([name]) => name !== 'help')
       subcommands.push(...listed.map(([name]) => [...words, name]))
       return table(
-        ['command', 'purpose'],
+        [title === 'Commands' ? 'command' : title.toLowerCase(), 'purpose'],
         listed.map(([name, purpose]) => [linkTo([...words, name]), prose(purpose)]),
       )
     }

@@ -99,7 +99,9 @@ pub use sync_daemon_services::auth::{
     AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights, SeparateRights,
 };
 pub use sync_daemon_services::decision::conditional::Condition;
-pub use sync_daemon_services::devices::{BadTicket, DeviceOptions, PairError, Ticket};
+pub use sync_daemon_services::devices::{
+    BadTicket, DeviceOptions, OpenTicket, PairError, SharingChange, Ticket,
+};
 pub use sync_daemon_store::embedded::Compaction;
 pub use sync_daemon_store::error::{PeerError, StartError};
 pub use sync_daemon_store::platform::wall_clock_ms;

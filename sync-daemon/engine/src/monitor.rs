@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use crdt::sync::Interest;
 use futures_util::future::BoxFuture;
 use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
 use sync_daemon_store::supervisor::Supervisor;
 
 use crate::documents::Documents;
@@ -52,6 +54,13 @@ impl Monitor {
         Box::pin(async move { self.of_lanes(0, |driver| driver.brief_status("", 0)).await })
     }
 
+    /// A hash of the versions of these documents and their attachments. It is equal on daemons that have the same.
+    pub async fn fingerprint(&self, docs: &Interest) -> Result<u64, PeerError> {
+        let docs = reserved::extend(docs);
+        let of_lanes = self.documents.lanes().with_each(move |driver| driver.fingerprint_of(&docs)).await?;
+        Ok(of_lanes.into_iter().fold(0, u64::wrapping_add))
+    }
+
     /// A summary of the task that has died, if any. It reveals no panic message.
     pub fn death(&self) -> Option<String> {
         self.supervisor.death().map(|death| death.summary())
@@ -66,6 +75,7 @@ impl Monitor {
         let mut status = lanes.next().ok_or(PeerError::Stopped)?;
         lanes.for_each(|lane| status.add(lane, list));
         status.peers = self.peers.statuses();
+        status.devices = self.peers.device_statuses();
         status.read_only = self.documents.is_read_only();
         status.withheld = self.documents.metrics().withheld().names();
         let (clients, gateway_traffic) = self.clients.totals();

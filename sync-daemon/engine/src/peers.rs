@@ -8,8 +8,8 @@ mod rotation;
 mod saved;
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::{fmt, io};
 
 use serde::Serialize;
@@ -22,7 +22,7 @@ use crate::dial::{Credentials, Dialer};
 use crate::lane::Lanes;
 use crate::net::address::Target;
 use crate::net::tls;
-use crate::status::PeerStatus;
+use crate::status::{DeviceStatus, PeerStatus};
 pub(crate) use connection::Connector;
 use dialed::Dialed;
 pub(crate) use handshake::Handshake;
@@ -118,7 +118,15 @@ fn dialer_for(members: &[Member], credentials: &Credentials) -> Result<Dialer, S
     Dialer::new(credentials, &Vec::from_iter(members.iter().map(|member| member.target.clone())))
 }
 
-/// The daemons that a peer dials.
+/// The peers that are found and recognized by their keys, instead of by a URL and a token.
+pub trait Paired: Send + Sync {
+    fn statuses(&self) -> Vec<DeviceStatus>;
+
+    /// Whether any of them may change documents here.
+    fn has_writers(&self) -> bool;
+}
+
+/// The daemons that a peer dials, and those that it is paired with.
 #[derive(Clone)]
 pub struct Peers(Arc<Inner>);
 
@@ -135,8 +143,9 @@ struct Inner {
     /// Changes take turns with this lock.
     saved: Mutex<SavedPeers>,
     lanes: Lanes,
-    /// The lanes set this when a daemon links to this peer.
+    /// The lanes set this when a daemon other than a paired device links to this peer.
     has_met_daemon: Arc<AtomicBool>,
+    paired: OnceLock<Weak<dyn Paired>>,
 }
 
 impl Peers {
@@ -150,7 +159,14 @@ impl Peers {
     ) -> Self {
         let Initial { dialer, members, saved } = initial;
         let dialed = Dialed::start(members, connector, supervisor);
-        Peers(Arc::new(Inner { dialer, dialed, saved: Mutex::new(saved), lanes, has_met_daemon }))
+        Peers(Arc::new(Inner {
+            dialer,
+            dialed,
+            saved: Mutex::new(saved),
+            lanes,
+            has_met_daemon,
+            paired: OnceLock::new(),
+        }))
     }
 
     pub fn dialer(&self) -> &Dialer {
@@ -198,15 +214,27 @@ impl Peers {
         self.0.dialed.redial_unconnected();
     }
 
-    /// Whether this peer has no address to dial, and no daemon has linked to it since it started. A name that leads only to
-    /// this daemon counts as an address, because other daemons may be starting behind it.
+    /// Whether no other daemon can change documents here: this peer has no address to dial and no device that may write, and
+    /// no other daemon has linked to it since it started. A name that leads only to this daemon counts as an address, because
+    /// other daemons may be starting behind it.
     pub fn is_alone(&self) -> bool {
+        if self.paired().is_some_and(|paired| paired.has_writers()) {
+            return false;
+        }
         !self.0.has_met_daemon.load(Ordering::SeqCst) && self.0.dialed.members().is_empty()
     }
 
-    /// Records that this peer shares documents with another daemon, even if they have not linked since it started.
-    pub fn mark_not_alone(&self) {
-        self.0.has_met_daemon.store(true, Ordering::SeqCst);
+    pub fn set_paired(&self, paired: Weak<dyn Paired>) {
+        let _ = self.0.paired.set(paired);
+    }
+
+    fn paired(&self) -> Option<Arc<dyn Paired>> {
+        self.0.paired.get()?.upgrade()
+    }
+
+    /// The state of each paired device, without the figures that only the lanes know.
+    pub(crate) fn device_statuses(&self) -> Vec<DeviceStatus> {
+        self.paired().map(|paired| paired.statuses()).unwrap_or_default()
     }
 
     /// Starts to dial another peer. Returns `false` if it is dialed already.

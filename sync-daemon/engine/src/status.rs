@@ -93,7 +93,7 @@ pub struct Status {
     /// The devices that it is paired with.
     #[serde(default)]
     pub devices: Vec<DeviceStatus>,
-    /// What the lanes know about the configured peers that have answered, by URL, and the lag of the others.
+    /// What the lanes know about the peers that have answered, by URL or device id, and the lag of the others.
     #[serde(skip)]
     pub(crate) reached: SortedMap<String, Reached>,
     #[serde(skip)]
@@ -103,7 +103,7 @@ pub struct Status {
     /// How many clients are connected, by protocol: `native`, `y-websocket`, `hocuspocus` and `automerge-repo`.
     #[serde(default)]
     pub clients: BTreeMap<String, usize>,
-    /// How many documents it has.
+    /// How many documents it has, without their attachments.
     #[serde(default)]
     pub documents: usize,
     /// How many documents are in memory.
@@ -236,6 +236,9 @@ pub struct LinkStatus {
     /// If it did, the [`url`](PeerStatus::url) of the configured peer.
     #[serde(default)]
     pub url: Option<String>,
+    /// The [id](DeviceStatus::id) of the paired device that it leads to.
+    #[serde(default)]
+    pub device: Option<String>,
     /// Between daemons, the events that the peer has not confirmed. Otherwise, those that have not been sent to it.
     pub behind: u64,
     /// Whether the two are still exchanging what differed when they linked.
@@ -270,6 +273,12 @@ pub struct DocStatus {
 }
 
 impl Status {
+    /// The daemons that should be connected: the configured peers, and the paired devices with `device:NAME/ID` as their URL.
+    pub fn expected_peers(&self) -> Vec<PeerStatus> {
+        let devices = self.devices.iter().map(DeviceStatus::as_peer);
+        self.peers.iter().cloned().chain(devices).collect()
+    }
+
     /// Adds the report of another lane.
     pub(crate) fn add(&mut self, other: Status, list: usize) {
         self.names.extend(other.names);
@@ -316,6 +325,14 @@ impl Status {
     pub(crate) fn complete(mut self, clients: BTreeMap<String, usize>, gateway_traffic: Traffic) -> Self {
         for peer in &mut self.peers {
             peer.complete(self.reached.get(&peer.url), self.unreached);
+        }
+        for device in &mut self.devices {
+            device.complete(self.reached.get(&device.id), self.unreached);
+        }
+        for link in self.links.iter_mut().filter(|link| link.device.is_some()) {
+            // A device introduces itself with its address for clients, which is usually on its own loopback.
+            let device = self.devices.iter().find(|device| Some(&device.id) == link.device.as_ref());
+            link.address = device.and_then(|device| device.address.clone()).unwrap_or_default();
         }
         self.clients = clients;
         self.client_traffic += gateway_traffic;
@@ -386,6 +403,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         role: if peer.role == Role::Daemon { "daemon" } else { "client" }.to_owned(),
         dialed: false,
         url: None,
+        device: None,
         behind: node.behind(link),
         catching_up: !node.has_caught_up(link),
         lag_ms: 0,
@@ -431,6 +449,25 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         docs: docs.collect(),
         daemon_traffic: node.traffic(Role::Daemon),
         client_traffic: node.traffic(Role::Client),
+    }
+}
+
+/// Counts the documents of a lane without the parts of attachments, which its node takes for documents too.
+#[derive(Default)]
+pub(crate) struct DocumentCount {
+    with_parts: usize,
+    parts: usize,
+}
+
+impl DocumentCount {
+    pub(crate) fn of(&mut self, node: &Node<AnyDoc>) -> usize {
+        // Counting the parts reads their names from disk, so it is repeated only when the total has changed.
+        if self.with_parts != node.written() {
+            let parts = Interest { prefixes: vec![reserved::MARK.into()], names: Vec::new() };
+            self.parts = node.index_of(&parts).len();
+            self.with_parts = node.written();
+        }
+        self.with_parts.saturating_sub(self.parts)
     }
 }
 

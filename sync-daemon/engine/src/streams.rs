@@ -122,6 +122,12 @@ fn failed(error: &Error) -> io::Error {
 }
 
 impl Link {
+    /// Says that the link leads to the paired device with this id.
+    pub fn with_device(self, id: String) -> Self {
+        self.ws.get_ref().wire().meter().set_device(id);
+        self
+    }
+
     /// Syncs until the link ends, and returns the reason. Dropping the future closes the link.
     pub fn run(self) -> BoxFuture<'static, String> {
         Box::pin(async move {

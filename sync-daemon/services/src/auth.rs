@@ -14,6 +14,7 @@
 mod authenticator;
 mod backend;
 mod claims;
+mod conditions;
 mod consultation;
 mod denied;
 mod discovery;

@@ -6,13 +6,18 @@
 //! 1. TLS, in which both sides prove their [`key`]. An address is only a hint, so the dialing side stops here unless
 //!    the key is the expected one.
 //! 2. A [`hello`] from each side, which the accepting side refuses unless the other is paired or has a [`ticket`].
-//! 3. An ordinary link, limited to the documents that the two have agreed on.
+//! 3. An ordinary link, limited to the documents that both are [`sharing`]. A second connection becomes its [`control`]
+//!    channel.
 //!
 //! [`dialing`] and [`accepting`] take these steps, [`device`] has what is known about one paired device, and [`saved`]
 //! keeps it. [`addresses`] and [`discovery`] supply the hints.
 
 mod accepting;
 mod addresses;
+mod admission;
+mod channel;
+mod comparison;
+mod control;
 mod device;
 mod dialing;
 mod discovery;
@@ -20,9 +25,11 @@ mod error;
 mod hello;
 mod invitations;
 mod key;
+mod record;
 mod registry;
 mod revocations;
 mod saved;
+mod sharing;
 mod ticket;
 
 use std::net::SocketAddr;
@@ -34,7 +41,8 @@ use crdt::sync::Interest;
 use futures_util::future::BoxFuture;
 use sync_daemon_engine::access::Granted;
 use sync_daemon_engine::documents::Documents;
-use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::monitor::Monitor;
+use sync_daemon_engine::peers::{Paired, Peers};
 use sync_daemon_engine::quota::Mirrored;
 use sync_daemon_engine::status::{DeviceStatus, Status};
 use sync_daemon_engine::streams::Streams;
@@ -45,13 +53,17 @@ use tokio::sync::OnceCell;
 use crate::auth::{Authenticator, Grant, interest};
 use accepting::Port;
 pub use addresses::check as check_address;
-use device::Device;
+use device::{Connection, Device};
 pub use error::PairError;
 use hello::Hello;
 use invitations::Invitations;
+pub use invitations::OpenTicket;
+use key::DeviceId;
+use record::Record;
 use registry::Registry;
+use saved::Saved;
 pub use saved::forget;
-use saved::{Record, Saved};
+pub use sharing::SharingChange;
 pub use ticket::{BadTicket, Ticket};
 
 /// How long a ticket is valid by default, and at most.
@@ -108,6 +120,7 @@ pub struct Host {
     pub documents: Documents,
     pub longest_pause: Duration,
     pub authenticator: Authenticator,
+    pub monitor: Monitor,
     pub peers: Peers,
     pub streams: Streams,
     pub tasks: Tasks,
@@ -128,6 +141,16 @@ struct Inner {
     publishing: Mutex<()>,
     /// Opened when it is first needed.
     port: OnceCell<Port>,
+}
+
+impl Paired for Inner {
+    fn statuses(&self) -> Vec<DeviceStatus> {
+        self.registry.all().iter().map(|device| device.status()).collect()
+    }
+
+    fn has_writers(&self) -> bool {
+        self.registry.all().iter().any(|device| device.may_write())
+    }
 }
 
 impl std::fmt::Debug for Devices {
@@ -152,6 +175,7 @@ impl Devices {
                 invitations,
                 port: OnceCell::new(),
             }));
+            devices.0.host.peers.set_paired(Arc::<Inner>::downgrade(&devices.0));
             devices.publish_mirrored();
             let paired = devices.0.registry.all();
             if devices.0.options.discover || !paired.is_empty() {
@@ -164,10 +188,12 @@ impl Devices {
         })
     }
 
-    /// Closes the port, so that it is free when this returns.
+    /// Closes the port, so that it is free when this returns, and saves when the devices were last seen.
     pub async fn stop(&self) {
         if let Some(port) = self.0.port.get() {
             port.close().await;
+            self.save().await;
+            self.0.registry.close().await;
         }
     }
 
@@ -197,12 +223,46 @@ impl Devices {
         })
     }
 
+    pub fn tickets(&self) -> Vec<OpenTicket> {
+        self.0.invitations.open()
+    }
+
+    pub fn cancel_ticket(&self, id: &str) -> Result<OpenTicket, PairError> {
+        self.0.invitations.cancel(id)
+    }
+
     /// Pairs with the device that has made a ticket. This goes on even if the caller stops waiting.
-    pub fn join<'a>(&'a self, ticket: &'a Ticket) -> BoxFuture<'a, Result<DeviceStatus, PairError>> {
+    pub fn join<'a>(
+        &'a self,
+        ticket: &'a Ticket,
+        user: Option<Arc<str>>,
+    ) -> BoxFuture<'a, Result<DeviceStatus, PairError>> {
         Box::pin(async move {
-            let task = tokio::spawn(dialing::join(self.clone(), ticket.clone()));
+            let task = tokio::spawn(dialing::join(self.clone(), ticket.clone(), user));
             task.await.unwrap_or(Err(PairError::Stopped))
         })
+    }
+
+    /// Changes what a device may do here. It learns of that with its next link.
+    pub fn share<'a>(
+        &'a self,
+        name: &'a str,
+        change: SharingChange,
+    ) -> BoxFuture<'a, Result<DeviceStatus, PairError>> {
+        Box::pin(async move {
+            let device = self.0.registry.find(name)?;
+            // Otherwise the device could repeat its `join`, and get back what the ticket has granted.
+            self.0.invitations.withdraw_from(device.id());
+            self.edit(device.id(), move |record| record.share(&change)).await?;
+            let status = device.status();
+            tracing::info!(device = status.id, ?status.read, ?status.write, "changed what is shared with a device");
+            Ok(status)
+        })
+    }
+
+    /// Asks the devices what they have, and returns a sentence for each that is away or differs from this daemon.
+    pub fn compare(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async move { comparison::problems(self, &Interest::everything(), Vec::new()).await })
     }
 
     /// Forgets a device and ends its link. It is named by its name, its id or the start of its id.
@@ -227,13 +287,13 @@ impl Devices {
     }
 
     pub fn statuses(&self) -> Vec<DeviceStatus> {
-        self.0.registry.all().iter().map(|device| device.status()).collect()
+        self.0.statuses()
     }
 
-    /// Adds the cluster and the devices to a peer's status.
+    /// Adds the cluster and this daemon's device id to a peer's status.
     pub fn complete(&self, mut status: Status) -> Status {
         status.cluster = self.0.host.streams.greeting().cluster().map(str::to_owned);
-        (status.device, status.devices) = (self.id(), self.statuses());
+        status.device = self.id();
         status
     }
 
@@ -251,7 +311,8 @@ impl Devices {
         addresses::own(&self.0.options.addresses, port.address())
     }
 
-    fn hello(&self, port: &Port) -> Hello {
+    fn hello(&self, port: &Port, to: DeviceId) -> Hello {
+        let sharing = self.0.registry.get(to).map(|device| device.record().ours);
         let cluster = self.0.host.streams.greeting().cluster().map(str::to_owned);
         let name = self.0.host.documents.config().name.clone();
         let addresses = self.own_addresses(port);
@@ -263,6 +324,8 @@ impl Devices {
             run: self.0.run,
             secret: None,
             polls: false,
+            controls: false,
+            sharing: Some(sharing.unwrap_or_default()),
         }
     }
 
@@ -281,34 +344,77 @@ impl Devices {
         // The lock keeps an older list from replacing a newer one.
         let _turn = self.0.publishing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut mirrored = Mirrored::default();
-        let records = self.0.registry.all().into_iter().map(|device| device.record());
-        for record in records.filter(|record| !record.mirrored.is_empty()) {
-            let written = interest(&Vec::from_iter(record.shared().cloned())).unwrap_or_default();
-            mirrored.add(record.id.to_string(), interest(&record.mirrored).unwrap_or_default(), written);
+        for device in self.0.registry.all() {
+            let record = device.record();
+            if !record.mirrored.is_empty() {
+                mirrored.add(record.id.to_string(), record.mirrored(), record.written_there());
+            }
+            if !record.relayed.is_empty() {
+                mirrored.add_relay(record.id.to_string(), sharing::documents(&record.relayed));
+            }
         }
         self.0.host.documents.quotas().set_mirrored(mirrored);
     }
 
-    /// Saves a new pairing, which replaces an earlier one with the same device.
-    async fn add(&self, record: Record) -> Result<Arc<Device>, PairError> {
-        let device = self.0.registry.insert(record).await?;
+    /// Saves a pairing, which `fill` writes into a new record or into that of an earlier pairing.
+    async fn add(&self, id: DeviceId, fill: impl Fn(&mut Record)) -> Result<Arc<Device>, PairError> {
+        let (device, is_new) = self.0.registry.insert(id, fill).await?;
         self.publish_mirrored();
-        tracing::info!(device = %device.id(), name = device.status().name, "paired with a device");
-        self.keep_linked(Arc::clone(&device));
+        tracing::info!(device = %id, name = device.status().name, "paired with a device");
+        if is_new {
+            self.keep_linked(Arc::clone(&device));
+        }
         Ok(device)
     }
 
+    /// Changes a pairing and restarts its link. This goes on even if the caller stops waiting.
+    async fn edit(
+        &self,
+        id: DeviceId,
+        edit: impl Fn(&mut Record) -> Result<(), PairError> + Send + Sync + 'static,
+    ) -> Result<(), PairError> {
+        let devices = self.clone();
+        let task = tokio::spawn(async move {
+            devices.0.registry.edit(id, edit).await?;
+            devices.publish_mirrored();
+            Ok(())
+        });
+        task.await.unwrap_or(Err(PairError::Stopped))
+    }
+
     fn keep_linked(&self, device: Arc<Device>) {
-        self.0.host.peers.mark_not_alone();
         self.0.host.tasks.spawn(dialing::keep_linked(self.clone(), device));
     }
 
-    /// Remembers the name that a device has given, and where it can be reached.
-    async fn update(&self, device: &Device, hello: &Hello, reached_at: String) {
-        if device.update(hello, reached_at)
-            && let Err(error) = self.0.registry.save().await
-        {
-            tracing::warn!(%error, "cannot save the new addresses of a device");
+    /// Runs a link in a task of its own, unless a simultaneous one wins.
+    fn hold(&self, device: Arc<Device>, connection: Connection, running: BoxFuture<'static, String>) {
+        let status = device.status();
+        let Some(held) = device.hold(connection, running) else { return };
+        if let Some(warning) = status.warning {
+            tracing::warn!(device = status.name, "{warning}");
+        }
+        let devices = self.clone();
+        self.0.host.tasks.spawn(async move {
+            held.await;
+            // The record now says when the device was last seen.
+            devices.save().await;
+        });
+    }
+
+    /// Remembers what a device has said about itself, and where it can be reached.
+    async fn update(&self, device: &Device, hello: &Hello, reached_at: Option<String>) {
+        if device.update(hello, reached_at) {
+            self.publish_mirrored();
+            self.save().await;
+        }
+    }
+
+    async fn save(&self) {
+        // A save that was cancelled halfway would release its lock while the file is still being written.
+        let devices = self.clone();
+        let task = tokio::spawn(async move { devices.0.registry.save().await });
+        if let Ok(Err(PairError::Save(error))) = task.await {
+            tracing::warn!(%error, "cannot save the latest state of the paired devices");
         }
     }
 }

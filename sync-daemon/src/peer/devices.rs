@@ -8,7 +8,7 @@ use sync_daemon_services::devices::TICKET_LIFETIME;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Peer;
-use crate::{DeviceStatus, Grant, PairError, Ticket};
+use crate::{DeviceStatus, Grant, OpenTicket, PairError, SharingChange, Ticket};
 
 impl Peer {
     /// Makes a ticket with which one other daemon can [`join`](Self::join) this one, within ten minutes and before this
@@ -58,7 +58,29 @@ impl Peer {
     /// # Errors
     /// See [`PairError`]. It is safe to try again with the same ticket.
     pub async fn join(&self, ticket: &Ticket) -> Result<DeviceStatus, PairError> {
-        self.0.devices.join(ticket).await
+        self.0.devices.join(ticket, None).await
+    }
+
+    /// The tickets of this daemon that can still be used.
+    pub fn tickets(&self) -> Vec<OpenTicket> {
+        self.0.devices.tickets()
+    }
+
+    /// Ends a ticket before it is used.
+    ///
+    /// # Errors
+    /// [`PairError::UnknownTicket`] if no open ticket has this [id](OpenTicket::id).
+    pub fn cancel_ticket(&self, id: &str) -> Result<OpenTicket, PairError> {
+        self.0.devices.cancel_ticket(id)
+    }
+
+    /// Changes what a paired device, named as for [`unpair`](Self::unpair), may do here. A withdrawal holds at once.
+    /// Further documents sync when the device shares them too; until then, it sees them as [offered](DeviceStatus::offered).
+    ///
+    /// # Errors
+    /// See [`PairError`]. Nothing has changed then.
+    pub async fn share(&self, device: &str, change: SharingChange) -> Result<DeviceStatus, PairError> {
+        self.0.devices.share(device, change).await
     }
 
     /// Forgets a device, and ends its link at once. `device` is its name, its id, or at least four characters from the

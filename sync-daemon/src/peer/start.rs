@@ -108,6 +108,7 @@ impl Peer {
                 documents: documents.clone(),
                 longest_pause: config.dial_backoff_max,
                 authenticator: authenticator.clone(),
+                monitor: engine.monitor(),
                 peers: peers.clone(),
                 streams: engine.streams().clone(),
                 tasks: tasks.clone(),

@@ -329,7 +329,17 @@ test('devices are paired, shown and unpaired', async t => {
     await sees(second, '#devices-result', result)
   }
   await sees(first, '#device-table', 'connected')
+  await first.locator('#device-table').getByRole('button', { name: 'Share' }).click()
+  await first.getByLabel('Names or prefixes').fill('photos/*')
+  await first.getByRole('button', { name: 'Apply' }).click()
+  await sees(second, '#device-table', 'it offers photos/*')
+
+  await first.getByLabel('What the device may do').selectOption('read')
+  await first.getByRole('button', { name: 'Make a ticket' }).click()
+  await sees(first, '#ticket-table', 'notes/* (read only)')
   await look(first, 'devices')
+  await first.locator('#ticket-table').getByRole('button', { name: 'Cancel' }).click()
+  await sees(first, '#devices-result', 'cancelled')
 
   await first.locator('#device-table').getByRole('button', { name: 'Unpair' }).click()
   await first.locator('#unpair').click()

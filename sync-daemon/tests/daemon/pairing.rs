@@ -1,5 +1,8 @@
 //! Pairing on loopback. `tests/clients/lan.test.mjs` has discovery, changing addresses and firewalls.
 
+mod sharing;
+mod status;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -20,6 +23,18 @@ async fn start(name: &str) -> Peer {
 
 fn everything() -> Grant {
     Grant { write: vec!["*".into()], ..Grant::default() }
+}
+
+fn writing(pattern: &str) -> Grant {
+    Grant { write: vec![pattern.into()], ..Grant::default() }
+}
+
+fn reading(pattern: &str) -> Grant {
+    Grant { read: vec![pattern.into()], ..Grant::default() }
+}
+
+async fn pair(maker: &Peer, joiner: &Peer, grant: &Grant) {
+    joiner.join(&maker.pair(grant).await.unwrap()).await.unwrap();
 }
 
 async fn write(peer: &Peer, name: &str, key: &'static str) {
@@ -111,7 +126,7 @@ async fn a_device_that_may_only_read_refuses_changes() {
 }
 
 #[tokio::test]
-async fn one_of_two_copies_of_a_device_is_refused_with_the_reason() {
+async fn the_copy_of_a_linked_device_is_refused_with_the_reason() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let (desktop, laptop) =
         (start("desktop").await, try_start("laptop", Some(dirs[0].path()), None).await.unwrap());
@@ -120,7 +135,9 @@ async fn one_of_two_copies_of_a_device_is_refused_with_the_reason() {
     let copy = try_start("laptop", Some(dirs[1].path()), None).await.unwrap();
     let is_told =
         |peer: &Peer| peer.devices()[0].error.as_ref().is_some_and(|it| it.contains("new-identity"));
-    until("one of them is told", async || is_told(&laptop) || is_told(&copy)).await;
+    until("the copy is told", async || is_told(&copy)).await;
+    write(&laptop, "a", "x").await;
+    arrives(&desktop, "a", "x").await;
 }
 
 #[tokio::test]
@@ -206,7 +223,7 @@ async fn the_commands_pair_show_and_unpair() {
         "{status}"
     );
     write(&laptop, "private", "x").await;
-    until_says(address(&laptop), &["status", "--cluster"], 0, "only that link and its lag are checked").await;
+    until_says(address(&laptop), &["status", "--cluster"], 0, "covers the documents that they share").await;
     program(&["unpair", "laptop"]).to(address(&desktop)).run().await.says(0, "unpaired laptop");
     until_says(address(&laptop), &["status", "--cluster"], 3, "not connected to the device desktop").await;
     program(&["unpair", "laptop"]).to(address(&desktop)).run().await.fails(1, "no paired device");

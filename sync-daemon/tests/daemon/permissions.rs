@@ -321,6 +321,7 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /metrics", "", "", MONITORS),
     ("GET /v1/network", "", "", MONITORS),
     ("GET /v1/status", "", "", NOBODY),
+    ("GET /v1/devices/comparison", "", "", NOBODY),
     ("GET /v1/clients", "", "", NOBODY),
     ("GET /v1/cluster", "", "", VALID),
     ("GET /v1/openapi.json", "", "", ANYONE),
@@ -357,6 +358,9 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("POST /v1/peers", "", r#"{"url":"SILENT/new"}"#, NOBODY),
     ("DELETE /v1/peers", "?url=SILENT/old", "", NOBODY),
     ("POST /v1/tickets", "", r#"{"write":["*"]}"#, NOBODY),
+    ("GET /v1/tickets", "", "", NOBODY),
+    ("DELETE /v1/tickets", "?id=0", "", NOBODY),
+    ("PATCH /v1/devices", "?device=laptop", "{}", NOBODY),
     ("GET /v1/devices", "", "", NOBODY),
     ("POST /v1/devices", "", r#"{"ticket":"sync1"}"#, NOBODY),
     ("DELETE /v1/devices", "?device=laptop", "", NOBODY),
@@ -399,8 +403,10 @@ async fn routes() {
         let has_reached_handler = match *route {
             // An embedded peer has no configuration file to reload.
             "POST /v1/reload" => status > 405,
-            // There is no other device.
-            "POST /v1/devices" | "DELETE /v1/devices" => [400, 404].contains(&status),
+            // There is no other device, and no such ticket.
+            "DELETE /v1/tickets" | "PATCH /v1/devices" | "POST /v1/devices" | "DELETE /v1/devices" => {
+                [400, 404].contains(&status)
+            }
             _ => status < 300 || status == 426,
         };
         assert!(has_reached_handler, "{route}: {status} {}", String::from_utf8_lossy(&received));

@@ -34,11 +34,19 @@ pub async fn race<A, T, F: Future<Output = io::Result<T>>>(
         running.extend(waiting.next().map(&attempt));
         match tokio::time::timeout(ATTEMPT_DELAY, running.next()).await {
             Ok(Some(Ok(connection))) => return Ok(connection),
-            // A rejected certificate says more than another address that is down.
-            Ok(Some(Err(error))) if failure.kind() != io::ErrorKind::InvalidData => failure = error,
+            Ok(Some(Err(error))) if weight(&error) >= weight(&failure) => failure = error,
             Ok(None) => return Err(failure),
             Ok(Some(Err(_))) | Err(_) => {}
         }
+    }
+}
+
+/// A rejected certificate says more than an address that is down, and that says more than an address that leads nowhere.
+fn weight(error: &io::Error) -> u8 {
+    match error.kind() {
+        io::ErrorKind::InvalidData => 2,
+        io::ErrorKind::NotFound => 0,
+        _ => 1,
     }
 }
 

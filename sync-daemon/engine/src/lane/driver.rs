@@ -43,6 +43,7 @@ use super::waiters::{Condition, Waiters};
 use crate::event::Events;
 use crate::metrics::Metrics;
 use crate::quota::Quotas;
+use crate::status::DocumentCount;
 use crate::wire::Wire;
 use connections::Connections;
 use departures::Departures;
@@ -216,6 +217,7 @@ pub struct Driver {
     silences: Silences,
     membership: Membership,
     lag: Lag,
+    document_count: DocumentCount,
     ids: IdTracker,
     outbox: Outbox,
     offloader: Offloader,
@@ -265,6 +267,7 @@ impl Driver {
                 setup.has_met_daemon,
                 storage.is_some(),
             ),
+            document_count: DocumentCount::default(),
             lag: Lag::new(clock, metrics.clone()),
             ids: IdTracker::new(clock, quotas.clone(), setup.is_read_only),
             outbox: setup.outbox.saved_to(store.clone()),

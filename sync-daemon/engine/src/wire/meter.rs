@@ -18,6 +18,8 @@ pub struct Meter {
     protocol: OnceLock<Protocol>,
     /// For a dialed connection: the configured peer.
     url: OnceLock<String>,
+    /// For a link to a paired device: its id.
+    device: OnceLock<String>,
     subject: OnceLock<Arc<str>>,
     /// The name of an app that speaks the native protocol.
     app: OnceLock<String>,
@@ -64,6 +66,19 @@ impl Meter {
 
     pub(crate) fn url(&self) -> Option<&str> {
         self.url.get().map(String::as_str)
+    }
+
+    pub(crate) fn set_device(&self, id: String) {
+        let _ = self.device.set(id);
+    }
+
+    pub(crate) fn device(&self) -> Option<&str> {
+        self.device.get().map(String::as_str)
+    }
+
+    /// The URL of a configured peer, or the id of a paired device. The daemon misses both kinds when they are away.
+    pub(crate) fn expected_as(&self) -> Option<&str> {
+        self.url().or(self.device())
     }
 
     /// Records why the connection ends. The first reason is the cause, and later ones follow from it.

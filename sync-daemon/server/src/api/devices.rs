@@ -1,4 +1,4 @@
-//! Pairing: `/v1/tickets` makes a ticket, and `/v1/devices` lists, joins and unpairs devices.
+//! Pairing: `/v1/tickets` for the tickets of this daemon, and `/v1/devices` for the devices that it is paired with.
 
 use std::time::Duration;
 
@@ -10,15 +10,19 @@ use sync_daemon_engine::net::budget::Budget;
 use sync_daemon_services::auth::Grant;
 use sync_daemon_services::devices::{PairError, TICKET_LIFETIME, Ticket};
 
-use super::Auth::Admin;
-use super::Method::{Delete, Get, Post};
+use super::Auth::{Admin, ReadAll};
+use super::Method::{Delete, Get, Patch, Post};
 use super::Path::Exact;
 use super::peers::json_response;
-use super::response::{Response, text};
+use super::response::{Response, text, unavailable};
 use super::{Request, Route, route};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Post, Exact("/v1/tickets"), Admin, |r| pair(r).boxed()),
+    route(Get, Exact("/v1/tickets"), Admin, |r| tickets(r).boxed()),
+    route(Delete, Exact("/v1/tickets"), Admin, |r| cancel(r).boxed()).taking(&["id"]),
+    route(Get, Exact("/v1/devices/comparison"), ReadAll, |r| compare(r).boxed()),
+    route(Patch, Exact("/v1/devices"), Admin, |r| share(r).boxed()).taking(&["device"]),
     route(Get, Exact("/v1/devices"), Admin, |r| list(r).boxed()),
     route(Post, Exact("/v1/devices"), Admin, |r| join(r).boxed()),
     route(Delete, Exact("/v1/devices"), Admin, |r| unpair(r).boxed()).taking(&["device"]),
@@ -68,9 +72,47 @@ async fn pair(mut request: Request) -> Response {
     }
 }
 
+async fn tickets(request: Request) -> Response {
+    json_response(StatusCode::OK, &json!({ "tickets": request.services().devices.tickets() }))
+}
+
+async fn cancel(request: Request) -> Response {
+    let Some(id) = request.query("id") else {
+        return text(StatusCode::BAD_REQUEST, "name the ticket to cancel with ?id=ID\n");
+    };
+    match request.services().devices.cancel_ticket(&id) {
+        Ok(ticket) => json_response(StatusCode::OK, &json!(ticket)),
+        Err(error) => failure(&error),
+    }
+}
+
 async fn list(request: Request) -> Response {
-    let devices = &request.services().devices;
-    json_response(StatusCode::OK, &json!({ "id": devices.id(), "devices": devices.statuses() }))
+    let id = request.services().devices.id();
+    match request.services().monitor.brief_status().await {
+        Ok(status) => json_response(StatusCode::OK, &json!({ "id": id, "devices": status.devices })),
+        Err(error) => unavailable(error),
+    }
+}
+
+async fn compare(request: Request) -> Response {
+    let problems = request.services().devices.compare().await;
+    json_response(StatusCode::OK, &json!({ "problems": problems }))
+}
+
+async fn share(mut request: Request) -> Response {
+    let Some(name) = request.query("device") else {
+        return text(StatusCode::BAD_REQUEST, "name the device with ?device=ID\n");
+    };
+    let change = match request.json(MAX_BODY, &mut BODIES.permit()).await {
+        Ok(change) => change,
+        Err(refusal) => return *refusal,
+    };
+    match request.services().devices.share(&name, change).await {
+        Ok(device) => {
+            json_response(StatusCode::OK, &json!({ "device": device, "saved": is_saved(&request) }))
+        }
+        Err(error) => failure(&error),
+    }
 }
 
 async fn join(mut request: Request) -> Response {
@@ -85,7 +127,8 @@ async fn join(mut request: Request) -> Response {
     let joining = async {
         let ticket =
             addresses.iter().rev().try_fold(ticket, |ticket, address| ticket.with_address(address))?;
-        request.services().devices.join(&ticket).await
+        let user = request.granted().ok().and_then(|granted| granted.subject()).cloned();
+        request.services().devices.join(&ticket, user).await
     };
     match joining.await {
         Ok(device) => {
@@ -114,7 +157,7 @@ fn is_saved(request: &Request) -> bool {
 fn failure(error: &PairError) -> Response {
     let status = match error {
         PairError::Invalid(_) | PairError::Grant(_) => StatusCode::BAD_REQUEST,
-        PairError::Unknown => StatusCode::NOT_FOUND,
+        PairError::Unknown | PairError::UnknownTicket => StatusCode::NOT_FOUND,
         // A proxy or the console would take a 502 for a daemon that is down.
         PairError::Unreachable(_) | PairError::Refused(_) | PairError::Listen { .. } => StatusCode::CONFLICT,
         PairError::Stopped => StatusCode::SERVICE_UNAVAILABLE,

@@ -32,6 +32,8 @@ const REMEMBER_FOR: Duration = Duration::from_secs(5);
 const MAX_REMEMBERED: usize = 10_000;
 /// The header with the verified claims of a signed token.
 const CLAIMS: HeaderName = HeaderName::from_static("sync-claims");
+/// A claim with more bytes than this is left out for a backend that refuses the whole header.
+const LONG_CLAIM: usize = 1024;
 /// An answer must have one of these, so that a page which happens to be JSON is not taken for one.
 const PERMISSIONS: [&str; 6] = ["read", "write", "sync_open", "sync_edit", "sync_admin", "sync_metrics"];
 
@@ -65,7 +67,8 @@ impl Credentials {
             return Err(Denied::NoToken);
         }
         if let Some(claims) = claims {
-            credentials.insert(CLAIMS, HeaderValue::try_from(ascii_json(claims)).map_err(Denied::claims)?);
+            credentials
+                .insert(CLAIMS, HeaderValue::try_from(ascii_json(claims.all())).map_err(Denied::claims)?);
         }
         Ok(Credentials(credentials))
     }
@@ -185,7 +188,7 @@ impl Backend {
     }
 
     async fn decide(&self, request: HeaderMap, deadline: Instant) -> Result<Answer, Denied> {
-        let statement = match self.ask(request, deadline).await {
+        let statement = match self.ask_within_limit(request, deadline).await {
             Ok((StatusCode::OK, body)) => parse(&body),
             Ok((StatusCode::UNAUTHORIZED, _)) => return Ok(Answer::UnknownClient),
             Ok((StatusCode::FORBIDDEN, _)) => return Ok(Answer::Forbidden),
@@ -202,6 +205,24 @@ impl Backend {
                 Err(Denied::Unavailable)
             }
         }
+    }
+
+    /// A token with many groups and its claims together exceed what Node accepts by default. Such a backend is asked again
+    /// without the long claims, which it can still read from the token.
+    async fn ask_within_limit(
+        &self,
+        mut request: HeaderMap,
+        deadline: Instant,
+    ) -> Result<(StatusCode, Bytes), String> {
+        let answer = self.ask(request.clone(), deadline).await?;
+        if answer.0 == StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE
+            && let Some(shorter) = request.get(CLAIMS).and_then(without_long_claims)
+        {
+            warn_throttled!(url = %self.endpoint, "the backend refuses long headers; leaving long claims out of Sync-Claims");
+            request.insert(CLAIMS, shorter);
+            return self.ask(request, deadline).await;
+        }
+        Ok(answer)
     }
 
     async fn ask(&self, request: HeaderMap, deadline: Instant) -> Result<(StatusCode, Bytes), String> {
@@ -260,11 +281,24 @@ fn parse(body: &[u8]) -> Result<Statement, String> {
     Ok(Statement { grant, separate, rights })
 }
 
+/// Replaces the long claims in a header with `sync_omitted`, which lists their names.
+fn without_long_claims(header: &HeaderValue) -> Option<HeaderValue> {
+    let mut claims: serde_json::Map<_, _> = serde_json::from_slice(header.as_bytes()).ok()?;
+    let long = claims.iter().filter(|(_, value)| value.to_string().len() > LONG_CLAIM);
+    let omitted = Vec::from_iter(long.map(|(name, _)| name.clone()));
+    if omitted.is_empty() {
+        return None;
+    }
+    claims.retain(|name, _| !omitted.contains(name));
+    claims.insert("sync_omitted".to_owned(), omitted.into());
+    HeaderValue::try_from(ascii_json(&claims)).ok()
+}
+
 /// The claims as JSON that any HTTP server passes on unchanged.
-fn ascii_json(claims: &Claims) -> String {
+fn ascii_json(claims: &impl serde::Serialize) -> String {
     let escape = |unit: u16| match u8::try_from(unit) {
         Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
         _ => format!("\\u{unit:04x}"),
     };
-    serde_json::to_string(claims.all()).unwrap_or_default().encode_utf16().map(escape).collect()
+    serde_json::to_string(claims).unwrap_or_default().encode_utf16().map(escape).collect()
 }

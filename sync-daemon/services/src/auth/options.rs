@@ -31,9 +31,10 @@ pub struct AuthOptions {
     /// The name that the `aud` claim of the provider's tokens must contain. Without it, tokens with that claim are refused.
     /// [`Keys`](crate::auth::Keys) have their [own](crate::auth::Keys::with_audience).
     pub audience: Option<String>,
-    /// Further names of which the `aud` claim may contain one instead.
+    /// Further names of which the `aud` claim may contain one instead. `ISSUER|NAME` applies only to that issuer.
     pub more_audiences: Vec<String>,
     /// Claims that the provider's tokens must have: `CLAIM=VALUE`, or `CLAIM` for any value. Values of one claim are alternatives.
+    /// `ISSUER|CLAIM=VALUE` applies only to that issuer.
     pub required_claims: Vec<String>,
     /// How long a token is accepted before its `nbf` and after its `exp`; at most one hour.
     pub clock_leeway: Duration,

@@ -7,20 +7,21 @@ use std::time::Duration;
 use jsonwebtoken::AlgorithmFamily;
 use serde_json::Value;
 use sync_daemon_store::error::StartError;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::claims::{Claims, Jwt};
+use super::conditions::Conditions;
 use super::denied::Received;
 use super::key_cache::{KeyCache, Reload};
 use super::key_set::PublicKey;
 use super::mapping::Mapping;
-use super::{AuthOptions, Denied, Signer, Verified, invalid};
+use super::{AuthOptions, Denied, Signer, Verified};
 use crate::metrics::Instruments;
 
 #[derive(Debug)]
 pub(super) struct Providers {
     all: Vec<Provider>,
-    audiences: Vec<String>,
-    required: Vec<Requirement>,
+    conditions: Conditions,
     mapping: Mapping,
     leeway: Duration,
 }
@@ -33,13 +34,6 @@ struct Provider {
     issuers: Vec<String>,
     /// What is put before its subjects, since two providers may use the same one for different people.
     subject_prefix: Option<String>,
-}
-
-/// A claim that a token must have, with one of these values if there are any.
-#[derive(Debug)]
-struct Requirement {
-    claim: String,
-    values: Vec<String>,
 }
 
 impl Providers {
@@ -67,8 +61,7 @@ impl Providers {
         }
         Ok(Some(Providers {
             all,
-            audiences: options.audience.iter().chain(&options.more_audiences).cloned().collect(),
-            required: requirements(&options.required_claims)?,
+            conditions: Conditions::new(options)?,
             mapping: Mapping::new(options)?,
             leeway: options.clock_leeway,
         }))
@@ -92,29 +85,12 @@ impl Providers {
         };
         let key = provider.signer(token).await?;
         token.check_purpose(&claims)?;
-        self.check_claims(&claims)?;
+        self.conditions.check(&claims)?;
+        warn_of_overage(&claims);
         self.qualify_subject(provider, &mut claims)?;
         let granted =
             super::permissions(&self.mapping.apply(&claims)?, self.leeway, Some(Signer::Provider(key)))?;
         Ok(Verified { granted, claims })
-    }
-
-    fn check_claims(&self, claims: &Claims) -> Result<(), Denied> {
-        claims.check_times()?;
-        claims.check_audience(&self.audiences)?;
-        if claims.get("aud").is_none() && !self.audiences.is_empty() {
-            return Err(Denied::OtherAudience(Received::of(None)));
-        } else if claims.get("exp").is_none() {
-            return Err(Denied::NoExpiry);
-        }
-        for Requirement { claim, values } in &self.required {
-            let found = claims.texts(claim);
-            if !found.iter().any(|text| values.is_empty() || values.contains(text)) {
-                let value = claims.get(claim).cloned().or_else(|| (!found.is_empty()).then(|| found.into()));
-                return Err(Denied::Required(claim.clone(), Received::of(value.as_ref())));
-            }
-        }
-        Ok(())
     }
 
     /// Keeps the users of different providers apart.
@@ -155,24 +131,15 @@ impl Provider {
     }
 }
 
-/// Parses `CLAIM=VALUE` and `CLAIM`. The values of one claim are alternatives.
-fn requirements(texts: &[String]) -> Result<Vec<Requirement>, StartError> {
-    let mut all: Vec<Requirement> = Vec::new();
-    for text in texts {
-        let (claim, value) =
-            text.split_once('=').map_or((text.as_str(), None), |(claim, value)| (claim, Some(value.trim())));
-        let claim = claim.trim();
-        if claim.is_empty() || value == Some("") {
-            return Err(invalid(
-                "--require-claim",
-                format!("{text:?}: expected CLAIM=VALUE, or CLAIM for any value"),
-            ));
-        }
-        let value = value.map(str::to_owned);
-        match all.iter_mut().find(|known| known.claim == claim) {
-            Some(known) => known.values.extend(value),
-            None => all.push(Requirement { claim: claim.to_owned(), values: Vec::from_iter(value) }),
+/// Entra ID leaves out the groups of a user who has too many, who then silently lacks what `{groups}` would grant.
+fn warn_of_overage(claims: &Claims) {
+    for claim in ["_claim_names", "hasgroups"] {
+        if claims.get(claim).is_some() {
+            warn_throttled!(
+                claim,
+                user = claims.get("sub").and_then(|subject| subject.as_str()),
+                "a token has an overage claim instead of its groups; have the provider send only the groups of this app"
+            );
         }
     }
-    Ok(all)
 }

@@ -157,7 +157,7 @@ impl Revocations {
     }
 
     /// Merges the entries of another daemon.
-    fn merge(&self, entries: Vec<Entry>) {
+    pub(crate) fn merge(&self, entries: Vec<Entry>) {
         let merged = self.change(|list, now| list.merge(entries, now));
         if merged.changed > 0 {
             tracing::info!(changes = merged.changed, "received revocations from another daemon");

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -12,11 +12,10 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use super::addresses::{self, DEFAULT_PORT};
-use super::device::Device;
-use super::hello::{self, Hello, Reply, printable};
-use super::key::{DeviceId, DeviceKey};
-use super::saved::Record;
-use super::{Devices, PairError, dialing, discovery, revocations};
+use super::admission::admit;
+use super::hello::{self, Hello, Reply};
+use super::key::DeviceKey;
+use super::{Devices, PairError, control, dialing, discovery, revocations};
 
 /// How long a connection may take to become a link, and how many may be on that way at once.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
@@ -40,8 +39,18 @@ impl Port {
     }
 
     async fn listen(devices: Devices) -> Result<Port, PairError> {
-        let (listener, address) = bind(devices.0.options.listen, devices.0.registry.port().await).await?;
-        let key = devices.0.registry.open(address.port()).await?;
+        let configured = devices.0.options.listen;
+        let has_fixed_port = configured.is_some_and(|address| address.port() != 0);
+        let saved = devices.0.registry.port().await.filter(|_| !has_fixed_port);
+        let (listener, address) = bind(configured, saved).await?;
+        // Firewalls and routers expect the saved port, so a substitute lasts only for this run.
+        let usual = saved.unwrap_or(address.port());
+        if usual != address.port() {
+            tracing::warn!(port = usual, %address, "the port for devices is busy; using another until the next start");
+        } else if configured.is_none() && usual != DEFAULT_PORT {
+            tracing::warn!(%address, "devices link on another port than {DEFAULT_PORT}; --pair-listen chooses it");
+        }
+        let key = devices.0.registry.open(usual).await?;
         tracing::info!(%address, device = %key.id(), "listening for devices");
         let (id, tasks) = (key.id(), devices.0.host.tasks.clone());
         let task = tokio::spawn(async move {
@@ -72,7 +81,7 @@ impl Port {
     }
 }
 
-/// Unless a port is configured, this prefers that of the last run, which the paired devices remember.
+/// Unless a port is configured, this prefers the saved one, which the paired devices remember.
 async fn bind(
     configured: Option<SocketAddr>,
     last: Option<u16>,
@@ -145,12 +154,12 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
     let (mut stream, id) = port.key().accept(stream).await?;
     let connection = dialing::connection(&stream, id < port.key().id())?;
     let theirs: Hello = hello::receive(&mut stream, hello::MAX_HELLO).await?;
-    let polls = theirs.polls;
+    let Hello { polls, controls, .. } = theirs;
     let mut reached_at = connection.remote;
     reached_at.set_port(theirs.port);
 
     // Saving a pairing must not be cut short by the time limit.
-    let admission = tokio::spawn(admit(devices.clone(), id, theirs, reached_at.to_string()));
+    let admission = tokio::spawn(admit(devices.clone(), id, theirs, Some(reached_at.to_string())));
     let admitted = admission.await?.and_then(|device| Ok((device.granted(&host.authenticator)?, device)));
     let (granted, device) = match admitted {
         Ok(admitted) => admitted,
@@ -159,7 +168,11 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
             return hello::send(&mut stream, &Reply::Refused(reason)).await;
         }
     };
-    hello::send(&mut stream, &Reply::Welcome(devices.hello(port))).await?;
+    hello::send(&mut stream, &Reply::Welcome(devices.hello(port, id))).await?;
+    if controls {
+        host.tasks.spawn(control::run(devices.clone(), device, stream));
+        return Ok(());
+    }
     if polls {
         let answer = revocations::answer(host.authenticator.clone(), stream, granted);
         // A poll waits for longer than a handshake may take.
@@ -168,42 +181,7 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
         }
         return Ok(());
     }
-    let link = host.streams.accept(stream, granted).await?;
-    if let Some(held) = device.hold(connection, link.run()) {
-        host.tasks.spawn(held);
-    }
+    let link = host.streams.accept(stream, granted).await?.with_device(id.to_string());
+    devices.hold(device, connection, link.run());
     Ok(())
-}
-
-/// Returns the paired device with this id, or the reason to give to it.
-async fn admit(
-    devices: Devices,
-    id: DeviceId,
-    theirs: Hello,
-    reached_at: String,
-) -> Result<Arc<Device>, String> {
-    let greeting = devices.0.host.streams.greeting();
-    if greeting.check_cluster(theirs.cluster.as_deref()).is_err() {
-        // The device may be a stranger, so it is not told this cluster's name.
-        let other = printable(&theirs.cluster.unwrap_or_default());
-        return Err(format!("the devices belong to different clusters; one of them is {other:?}"));
-    }
-    let Some(secret) = &theirs.secret else {
-        let device =
-            devices.0.registry.get(id).ok_or("the devices are not paired; pair again, or unpair here too")?;
-        if device.is_copy(theirs.run) {
-            return Err(
-                "another daemon with this device's key is linked; if this data directory is a copy, \
-                        run `sync-daemon new-identity` on it"
-                    .to_owned(),
-            );
-        }
-        devices.update(&device, &theirs, reached_at).await;
-        return Ok(device);
-    };
-    let grant = devices.0.invitations.redeem(secret, id)?;
-    let addresses = addresses::merge([reached_at].into_iter().chain(theirs.addresses));
-    let name = printable(&theirs.name);
-    let record = Record { id, name, read: grant.read, write: grant.write, mirrored: Vec::new(), addresses };
-    devices.add(record).await.map_err(|error| error.to_string())
 }

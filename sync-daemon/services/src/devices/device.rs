@@ -1,32 +1,37 @@
 //! [`Device`]: one pairing, the hints about where its device is, and which link to it counts.
 
 use std::collections::VecDeque;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crdt::sorted::SortedSet;
+use crdt::sync::Interest;
+use serde::de::DeserializeOwned;
 use sync_daemon_engine::access::{Granted, Withdrawable};
 use sync_daemon_engine::status::DeviceStatus;
 use sync_daemon_store::platform::wall_clock_ms;
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::addresses;
+use super::channel::{Channel, Request};
 use super::hello::{Hello, printable};
 use super::key::DeviceId;
-use super::saved::Record;
-use crate::auth::Authenticator;
+use super::record::Record;
+use crate::auth::{Authenticator, Grant};
 
 /// Two links that begin within this time come from both sides dialing at once.
 const SIMULTANEOUS: Duration = Duration::from_secs(3);
 /// How many announcements of one id are kept. Anybody can make one, so a new one must not simply replace the last.
 const MAX_ANNOUNCEMENTS: usize = 4;
+/// How long a linked daemon has to show that it still runs, when another one arrives with its key.
+const ALIVE_WITHIN: Duration = Duration::from_secs(2);
 
 pub(super) struct Device {
     state: watch::Sender<State>,
-    has_ended: Ended,
     /// Notified when an attempt to connect has a better chance than the last.
     news: Notify,
 }
@@ -36,6 +41,11 @@ struct State {
     /// The name and the addresses of each announcement, the latest first.
     announced: VecDeque<(String, Vec<String>)>,
     link: Option<Connection>,
+    channel: Option<Arc<Channel>>,
+    /// Whether the device's release is too old for a channel.
+    is_outdated: bool,
+    /// Ends the permissions of all links so far. It is replaced when the record changes, and stays set after unpairing.
+    ended: Ended,
     error: Option<String>,
     since_ms: u64,
     /// The [run](Hello::run) that the device has named last, and the one before.
@@ -61,10 +71,39 @@ impl Withdrawable for Ended {
     }
 }
 
+/// Makes permissions end with those of another subject.
+#[derive(Debug)]
+struct Alias(Granted);
+
+impl Withdrawable for Alias {
+    fn is_withdrawn(&self) -> bool {
+        self.0.is_withdrawn()
+    }
+}
+
 impl State {
+    fn open_channel(&self) -> Option<Arc<Channel>> {
+        self.channel.clone().filter(|channel| channel.is_open())
+    }
+
+    fn warning(&self) -> Option<&'static str> {
+        if self.record.may_write_all() {
+            None
+        } else if self.is_outdated {
+            Some("it exchanges no revocations with this daemon until it is upgraded")
+        } else if !self.record.may_revoke() && !self.record.takes_revocations() {
+            Some(
+                "it exchanges no revocations with this daemon; pair again, with a ticket of the side that issues them",
+            )
+        } else {
+            None
+        }
+    }
+
     fn unlink(&mut self, reason: String) {
         if self.link.take().is_some() {
             self.since_ms = wall_clock_ms();
+            self.record.last_seen_ms = Some(self.since_ms);
         }
         self.error = Some(reason);
     }
@@ -77,7 +116,7 @@ impl State {
     fn addresses(&self) -> Vec<String> {
         let (last, older) = self.record.addresses.split_at(self.record.addresses.len().min(1));
         let mut seen = SortedSet::new();
-        let all = [last, &self.announced(), older].concat().into_iter();
+        let all = [last, &self.announced(), &self.record.typed_addresses, older].concat().into_iter();
         all.filter(|address| seen.insert(address.clone())).collect()
     }
 }
@@ -88,11 +127,14 @@ impl Device {
             record,
             announced: VecDeque::new(),
             link: None,
+            channel: None,
+            is_outdated: false,
+            ended: Ended::default(),
             error: None,
             since_ms: wall_clock_ms(),
             runs: [0; 2],
         };
-        Device { state: watch::Sender::new(state), has_ended: Ended::default(), news: Notify::new() }
+        Device { state: watch::Sender::new(state), news: Notify::new() }
     }
 
     pub(super) fn id(&self) -> DeviceId {
@@ -100,56 +142,145 @@ impl Device {
     }
 
     pub(super) fn record(&self) -> Record {
-        self.state.borrow().record.clone()
+        let state = self.state.borrow();
+        let mut record = state.record.clone();
+        if state.link.is_some() {
+            record.last_seen_ms = Some(wall_clock_ms());
+        }
+        record
+    }
+
+    pub(super) fn may_write(&self) -> bool {
+        !self.state.borrow().record.ours.write.is_empty()
+    }
+
+    /// See [`Record::mirrored`](Record::mirrored()).
+    pub(super) fn mirrored(&self) -> Interest {
+        self.state.borrow().record.mirrored()
     }
 
     pub(super) fn status(&self) -> DeviceStatus {
-        let (state, mut status) = (self.state.borrow(), DeviceStatus::default());
-        let Record { id, name, read, write, mirrored, .. } = state.record.clone();
-        status.mirrored = mirrored;
-        (status.id, status.name, status.read, status.write) = (id.to_string(), name, read, write);
-        (status.connected, status.since_ms) = (state.link.is_some(), state.since_ms);
-        (status.addresses, status.error) = (state.addresses(), state.error.clone());
+        let state = self.state.borrow();
+        let record = state.record.clone();
+        let mut status = DeviceStatus::default();
+        status.id = record.id.to_string();
+        status.name = record.name;
+        status.paired_by = record.paired_by;
+        status.paired_ms = record.paired_ms;
+        status.warning = state.warning().map(str::to_owned);
+
+        if let Some(theirs) = &record.theirs {
+            status.offered = theirs.beyond(&record.ours);
+            status.unaccepted = record.ours.beyond(theirs);
+        }
+        status.read = record.ours.read;
+        status.write = record.ours.write;
+        status.mirrored = record.mirrored;
+
+        status.connected = state.link.is_some();
+        status.since_ms = state.since_ms;
+        status.last_seen_ms = record.last_seen_ms.filter(|_| state.link.is_none());
+        status.address = record.addresses.first().cloned();
+        status.addresses = state.addresses();
+        status.error.clone_from(&state.error);
         status
     }
 
-    /// The permissions of a link, which end with the pairing.
+    /// The permissions of a link. They end when the pairing ends or changes, or the device is revoked.
     pub(super) fn granted(&self, authenticator: &Authenticator) -> Result<Granted, String> {
-        let granted = authenticator.grant(&self.record().grant());
-        let granted = granted.map_err(|_| "the device has been revoked".to_owned())?;
-        Ok(granted.depending_on(self.has_ended.clone()))
+        let state = self.state.borrow();
+        if state.ended.is_withdrawn() {
+            return Err("the device was unpaired".to_owned());
+        }
+        let revoked = |_| "the device has been revoked".to_owned();
+        let granted = authenticator.grant(&state.record.grant()).map_err(revoked)?;
+        // People revoke the short id that they see, possibly on a daemon that does not know the whole one.
+        let short_id = state.record.id.to_string().chars().take(DeviceStatus::SHORT_ID).collect();
+        let alias =
+            authenticator.grant(&Grant { sub: Some(short_id), ..Grant::default() }).map_err(revoked)?;
+        Ok(granted.depending_on(Alias(alias)).depending_on(state.ended.clone()))
+    }
+
+    /// Changes the record, and ends the link, whose permissions came from the old one.
+    pub(super) fn edit(&self, edit: impl FnOnce(&mut Record)) {
+        self.state.send_modify(|state| {
+            edit(&mut state.record);
+            std::mem::take(&mut state.ended).0.store(true, Ordering::Release);
+            state.unlink("reconnecting, because the pairing has changed".to_owned());
+        });
+        self.news.notify_one();
     }
 
     /// Ends the pairing and its link.
     pub(super) fn end(&self) {
-        self.has_ended.0.store(true, Ordering::Release);
-        self.state.send_modify(|state| state.unlink("the device was unpaired".to_owned()));
+        self.state.send_modify(|state| {
+            state.ended.0.store(true, Ordering::Release);
+            state.channel = None;
+            state.unlink("the device was unpaired".to_owned());
+        });
         self.news.notify_one();
     }
 
     pub(super) fn has_ended(&self) -> bool {
-        self.has_ended.is_withdrawn()
+        self.state.borrow().ended.is_withdrawn()
     }
 
-    /// Whether a run is back although another has replaced it and is linked. A restarted daemon never does that.
-    pub(super) fn is_copy(&self, run: u64) -> bool {
-        let state = self.state.borrow();
-        state.link.is_some() && run != 0 && state.runs[1] == run
+    /// Makes a channel the current one, and returns when it no longer is.
+    pub(super) async fn hold_channel(&self, channel: &Arc<Channel>) {
+        self.state.send_modify(|state| state.channel = Some(Arc::clone(channel)));
+        let is_current = |state: &State| state.channel.as_ref().is_some_and(|it| Arc::ptr_eq(it, channel));
+        let _ = self.state.subscribe().wait_for(|state| !is_current(state)).await;
+    }
+
+    /// Makes a request of the linked device.
+    pub(super) async fn ask<T: DeserializeOwned>(&self, request: Request, within: Duration) -> io::Result<T> {
+        if self.state.borrow().is_outdated {
+            return Err(io::Error::other("it runs an earlier release; upgrade it"));
+        }
+        // The channel opens a moment after the link.
+        let is_settled = |state: &State| state.link.is_none() || state.open_channel().is_some();
+        let _ = timeout(within, self.state.subscribe().wait_for(is_settled)).await;
+        let channel = self.state.borrow().open_channel().ok_or(io::ErrorKind::NotConnected)?;
+        channel.ask(request, within).await
+    }
+
+    /// Fails for a daemon that has this device's key, while another [run](Hello::run) is linked and alive.
+    pub(super) async fn check_not_copy(&self, run: u64) -> Result<(), &'static str> {
+        let [linked, replaced] = self.state.borrow().runs;
+        if !self.is_linked() || run == linked {
+            return Ok(());
+        }
+        // An earlier release cannot be pinged. But a run that comes back after it was replaced is no restart either.
+        let is_back = run != 0 && run == replaced;
+        if is_back || self.ask::<()>(Request::Ping, ALIVE_WITHIN).await.is_ok() {
+            return Err(
+                "another daemon with this device's key is linked; if this data directory is a copy, \
+                        run `sync-daemon new-identity` on it",
+            );
+        }
+        Ok(())
     }
 
     /// Takes over what the device has said about itself. Returns whether the record has changed.
-    pub(super) fn update(&self, hello: &Hello, reached_at: String) -> bool {
-        self.state.send_if_modified(|State { record, runs, .. }| {
+    pub(super) fn update(&self, hello: &Hello, reached_at: Option<String>) -> bool {
+        self.state.send_if_modified(|State { record, runs, is_outdated, .. }| {
             if runs[0] != hello.run {
                 *runs = [hello.run, runs[0]];
             }
-            let addresses = [&[reached_at][..], &hello.addresses, &record.addresses].concat();
-            let new = Record {
-                name: printable(&hello.name),
-                addresses: addresses::merge(addresses),
-                ..record.clone()
-            };
-            std::mem::replace(record, new) != *record
+            *is_outdated = !hello.has_channel();
+            let old = record.clone();
+            record.name = printable(&hello.name);
+            if let Some(reached_at) = reached_at {
+                record.addresses =
+                    addresses::merge([&[reached_at][..], &hello.addresses, &old.addresses].concat());
+            }
+            // A device that joins has not applied the ticket yet.
+            if let Some(sharing) = &hello.sharing
+                && hello.secret.is_none()
+            {
+                record.set_theirs(sharing.clone());
+            }
+            *record != old
         })
     }
 
@@ -225,7 +356,7 @@ impl Device {
             let wins = |old: Connection| {
                 old.is_preferred && !link.is_preferred && old.began.elapsed() < SIMULTANEOUS
             };
-            if self.has_ended() || state.link.is_some_and(wins) {
+            if state.ended.is_withdrawn() || state.link.is_some_and(wins) {
                 return false;
             }
             if state.link.replace(link).is_none() {

@@ -8,14 +8,16 @@ use sync_daemon_engine::dial::{Proxy, happy_eyeballs};
 use sync_daemon_engine::status::DeviceStatus;
 use sync_daemon_store::backoff::{Backoff, jitter};
 use sync_daemon_store::platform::TcpStream;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsStream;
 
+use super::channel::Request;
 use super::device::{Connection, Device};
 use super::hello::{self, Hello, Reply, printable};
 use super::key::{DeviceId, DeviceKey};
-use super::saved::Record;
-use super::{Devices, PairError, Ticket, addresses, revocations};
+use super::record::Side;
+use super::{Devices, PairError, Ticket, addresses, control, revocations};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 /// The time for one address, and for the greetings.
@@ -30,7 +32,11 @@ struct Welcomed {
     hello: Hello,
 }
 
-pub(super) async fn join(devices: Devices, ticket: Ticket) -> Result<DeviceStatus, PairError> {
+pub(super) async fn join(
+    devices: Devices,
+    ticket: Ticket,
+    user: Option<Arc<str>>,
+) -> Result<DeviceStatus, PairError> {
     if devices.0.registry.id() == Some(ticket.device()) {
         return Err(PairError::Invalid(
             "this daemon has made the ticket itself, or has a copy of that daemon's data directory; \
@@ -38,26 +44,47 @@ pub(super) async fn join(devices: Devices, ticket: Ticket) -> Result<DeviceStatu
         ));
     }
     devices.check_carried(&ticket.grant())?;
-    let (addresses, secret) = (addresses::merge(ticket.addresses().to_vec()), Some(ticket.secret()));
-    let welcomed =
-        greet(&devices, ticket.device(), addresses.clone(), |hello| Hello { secret, ..hello }).await?;
-    // To deliver the documents that this side may only read, the other must be allowed to write them here.
-    let grant = ticket.grant();
-    let device = devices
-        .add(Record {
-            id: ticket.device(),
-            name: printable(&welcomed.hello.name),
-            read: Vec::new(),
-            mirrored: grant.read.iter().filter(|it| !grant.write.contains(it)).cloned().collect(),
-            write: [grant.write, grant.read].concat(),
-            addresses: addresses::merge([welcomed.address.clone()].into_iter().chain(addresses)),
-        })
-        .await?;
+    let addresses = addresses::merge(ticket.addresses().to_vec());
+    let with_secret = |hello| Hello { secret: Some(ticket.secret()), ..hello };
+    let (hello, dialed) = match greet(&devices, ticket.device(), addresses.clone(), with_secret).await {
+        Ok(Welcomed { stream, address, hello }) => (hello, Some((stream, address))),
+        Err(error @ PairError::Unreachable(_)) => {
+            let own = with_secret(devices.hello(devices.port().await?, ticket.device()));
+            let reply = join_on_channel(&devices, ticket.device(), own).await.ok_or(error)?;
+            (welcome(reply)?, None)
+        }
+        Err(error) => return Err(error),
+    };
+
+    // An address that the device does not name itself was added to the ticket by the user.
+    let typed = Vec::from_iter(addresses.iter().filter(|it| !hello.addresses.contains(it)).cloned());
+    let added = devices.add(ticket.device(), |record| {
+        record.name = printable(&hello.name);
+        record.addresses = addresses::merge([&record.addresses[..], &addresses].concat());
+        record.typed_addresses = addresses::merge([&typed[..], &record.typed_addresses].concat());
+        record.pair(&ticket.grant(), Side::There, user.as_deref());
+    });
+    let device = added.await?;
     // The two are paired now. If this link fails, the next attempt follows.
-    if let Err(reason) = link(&devices, &device, welcomed).await {
+    if let Some((stream, address)) = dialed
+        && let Err(reason) = link(&devices, &device, Welcomed { stream, address, hello }).await
+    {
         device.fail(reason);
     }
     Ok(device.status())
+}
+
+/// A device that cannot be dialed may have dialed this one, if they are paired already.
+async fn join_on_channel(devices: &Devices, id: DeviceId, own: Hello) -> Option<Reply> {
+    let device = devices.0.registry.get(id)?;
+    device.ask(Request::Join(Box::new(own)), STEP_WITHIN).await.ok()
+}
+
+fn welcome(reply: Reply) -> Result<Hello, PairError> {
+    match reply {
+        Reply::Welcome(hello) => Ok(hello),
+        Reply::Refused(reason) => Err(PairError::Refused(printable(&reason))),
+    }
 }
 
 /// Dials a device whenever there is no link to it, until it is unpaired. Both sides do so, because a firewall may block
@@ -104,35 +131,60 @@ async fn dial(devices: &Devices, device: &Arc<Device>, addresses: Vec<String>) -
             PairError::Unreachable(reason) => reason,
             error => error.to_string(),
         })?;
+    // A copy announces itself on the local network like the original.
+    device.check_not_copy(welcomed.hello.run).await?;
     link(devices, device, welcomed).await
 }
 
 /// Starts a link, which then runs in a task of its own.
 async fn link(devices: &Devices, device: &Arc<Device>, welcomed: Welcomed) -> Result<(), String> {
     let (Welcomed { stream, address, hello }, host) = (welcomed, &devices.0.host);
-    devices.update(device, &hello, address.clone()).await;
+    devices.update(device, &hello, Some(address.clone())).await;
     let connection = connection(&stream, devices.0.registry.id() < Some(device.id()));
     let connection = connection.map_err(|error| error.to_string())?;
     let link = host.streams.connect(stream, device.granted(&host.authenticator)?).await;
-    let link = link.map_err(|error| error.to_string())?;
-    let (owner, id, name) = (devices.clone(), device.id(), device.status().name);
+    let link = link.map_err(|error| error.to_string())?.with_device(device.id().to_string());
+    let channel = keep_channel(devices.clone(), Arc::clone(device), address.clone());
+    let polls = keep_polling(devices.clone(), Arc::clone(device), address);
+    let has_channel = hello.has_channel();
+    let needs_polls = !has_channel && device.record().may_write_all();
     let running = async move {
-        let open = || async {
-            let welcomed =
-                greet(&owner, id, vec![address.clone()], |hello| Hello { polls: true, ..hello }).await;
-            welcomed.map(|welcomed| welcomed.stream).map_err(|error| error.to_string())
-        };
-        let is_trusted = owner.0.registry.get(id).is_some_and(|device| device.record().may_write_all());
         tokio::select! {
             biased;
             reason = link.run() => reason,
-            () = revocations::follow(&owner.0.host.authenticator, name, open), if is_trusted => String::new(),
+            () = channel, if has_channel => String::new(),
+            () = polls, if needs_polls => String::new(),
         }
     };
-    if let Some(held) = Arc::clone(device).hold(connection, running) {
-        host.tasks.spawn(held);
-    }
+    devices.hold(Arc::clone(device), connection, Box::pin(running));
     Ok(())
+}
+
+/// Keeps a control channel open. That is up to the side that has dialed the link, as the other may be unable to.
+async fn keep_channel(devices: Devices, device: Arc<Device>, address: String) {
+    let mut backoff = Backoff::new(FIRST_PAUSE, STEP_WITHIN);
+    loop {
+        let purpose = |hello| Hello { controls: true, ..hello };
+        if let Ok(welcomed) = greet(&devices, device.id(), vec![address.clone()], purpose).await {
+            let running = control::run(devices.clone(), Arc::clone(&device), welcomed.stream);
+            let (alive, ended) = oneshot::channel::<()>();
+            devices.0.host.tasks.spawn(async move {
+                running.await;
+                drop(alive);
+            });
+            let _ = ended.await;
+        }
+        sleep(backoff.advance()).await;
+    }
+}
+
+async fn keep_polling(devices: Devices, device: Arc<Device>, address: String) {
+    let open = || async {
+        let purpose = |hello| Hello { polls: true, ..hello };
+        let welcomed = greet(&devices, device.id(), vec![address.clone()], purpose).await;
+        welcomed.map(|welcomed| welcomed.stream).map_err(|error| error.to_string())
+    };
+    revocations::follow(&devices.0.host.authenticator, device.status().name, open).await;
 }
 
 pub(super) fn connection(stream: &TlsStream<TcpStream>, is_preferred: bool) -> io::Result<Connection> {
@@ -152,13 +204,11 @@ async fn greet(
     let unreachable = |error: io::Error| PairError::Unreachable(error.to_string());
     let (mut stream, address) = find(port.key(), id, &addresses).await.map_err(unreachable)?;
     let exchange = async {
-        hello::send(&mut stream, &purpose(devices.hello(port))).await?;
+        hello::send(&mut stream, &purpose(devices.hello(port, id))).await?;
         hello::receive(&mut stream, hello::MAX_HELLO).await
     };
-    match in_time(exchange).await.map_err(|error| unreachable(at(&address, &error)))? {
-        Reply::Welcome(hello) => Ok(Welcomed { stream, address, hello }),
-        Reply::Refused(reason) => Err(PairError::Refused(printable(&reason))),
-    }
+    let reply = in_time(exchange).await.map_err(|error| unreachable(at(&address, &error)))?;
+    Ok(Welcomed { stream, address, hello: welcome(reply)? })
 }
 
 /// Races the addresses. Only a handshake with the right key counts as a success.

@@ -27,7 +27,8 @@ pub enum PairError {
     },
     /// The device that has made the ticket was not found at any of its addresses.
     #[error(
-        "cannot reach the device that made the ticket: {0}; if it has another address, pass that with --address"
+        "cannot reach the device that made the ticket: {0}; if it has another address, pass that with --address; \
+         if it can only dial out, swap the sides: run `pair` here, and `join` there"
     )]
     Unreachable(String),
     /// That device has refused the ticket or this daemon.
@@ -36,6 +37,9 @@ pub enum PairError {
     /// No paired device has this name or id.
     #[error("no paired device has that name or id; `sync-daemon status` lists them")]
     Unknown,
+    /// No open ticket has this id.
+    #[error("no open ticket has that id; `sync-daemon pair --list` lists them")]
+    UnknownTicket,
     /// The key or the list of devices cannot be written to the data directory. Nothing has changed.
     #[error("cannot save the paired devices: {0}")]
     Save(io::Error),

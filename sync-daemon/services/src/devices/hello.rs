@@ -6,9 +6,9 @@ use std::io;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::streams::ByteStream;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+use super::sharing::Sharing;
 use super::ticket::Secret;
 
 /// How many characters of another device's text are kept.
@@ -31,6 +31,18 @@ pub(super) struct Hello {
     /// Whether a [poll for revocations](super::revocations) follows instead of a link.
     #[serde(default)]
     pub(super) polls: bool,
+    /// Whether a [control channel](super::channel) follows instead of a link.
+    #[serde(default)]
+    pub(super) controls: bool,
+    /// What the sender lets the receiver do.
+    pub(super) sharing: Option<Sharing>,
+}
+
+impl Hello {
+    /// The releases that have no control channel also do not say what they share.
+    pub(super) fn has_channel(&self) -> bool {
+        self.sharing.is_some()
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -40,7 +52,7 @@ pub(super) enum Reply {
     Refused(String),
 }
 
-pub(super) async fn send(stream: &mut impl ByteStream, message: &impl Serialize) -> io::Result<()> {
+pub(super) async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
     let json = serde_json::to_vec(message)?;
     let length = u32::try_from(json.len()).map_err(io::Error::other)?;
     stream.write_all(&[&length.to_be_bytes()[..], &json].concat()).await?;
@@ -49,7 +61,7 @@ pub(super) async fn send(stream: &mut impl ByteStream, message: &impl Serialize)
 
 /// Receives a message of at most `limit` bytes.
 pub(super) async fn receive<T: DeserializeOwned>(
-    stream: &mut impl ByteStream,
+    stream: &mut (impl AsyncRead + Unpin),
     limit: usize,
 ) -> io::Result<T> {
     let (length, invalid) =

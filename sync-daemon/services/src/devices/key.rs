@@ -2,7 +2,7 @@
 //!
 //! There are no certificates, so no names, dates or authorities can be wrong.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::{fmt, io};
 
 use data_encoding::BASE32_NOPAD;
@@ -105,11 +105,12 @@ impl DeviceKey {
         stream: TcpStream,
         expected: DeviceId,
     ) -> io::Result<TlsStream<TcpStream>> {
+        let verifier = Arc::new(Verifier { expected: Some(expected), seen: OnceLock::new() });
         let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
         let config = config
             .map_err(io::Error::other)?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Verifier(Some(expected))))
+            .with_custom_certificate_verifier(verifier.clone())
             .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(Arc::clone(
                 &self.key,
             ))));
@@ -117,6 +118,10 @@ impl DeviceKey {
         let name = ServerName::from(stream.peer_addr()?.ip());
         let connected = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
         connected.map(TlsStream::from).map_err(|error| match error.kind() {
+            // Some addresses exist on many machines, such as that of Docker's bridge.
+            _ if verifier.seen.get() == Some(&self.id) => {
+                io::Error::new(io::ErrorKind::NotFound, "that address leads to this daemon itself")
+            }
             io::ErrorKind::InvalidData => {
                 io::Error::new(error.kind(), "something answers there without the device's key")
             }
@@ -129,7 +134,7 @@ impl DeviceKey {
         let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
         let mut config = config
             .map_err(io::Error::other)?
-            .with_client_cert_verifier(Arc::new(Verifier(None)))
+            .with_client_cert_verifier(Arc::new(Verifier::default()))
             .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&self.key))));
         config.send_tls13_tickets = 0;
         let stream = TlsAcceptor::from(Arc::new(config)).accept(stream).await?;
@@ -139,9 +144,13 @@ impl DeviceKey {
     }
 }
 
-/// Checks that the other side has the private key for its public one. A server's must also have this id.
-#[derive(Debug)]
-struct Verifier(Option<DeviceId>);
+/// Checks that the other side has the private key for its public one.
+#[derive(Debug, Default)]
+struct Verifier {
+    /// The id that a server must have, and the one that it has shown.
+    expected: Option<DeviceId>,
+    seen: OnceLock<DeviceId>,
+}
 
 /// The methods that the traits for clients and servers have in common.
 macro_rules! verify_raw_keys {
@@ -186,7 +195,9 @@ impl ServerCertVerifier for Verifier {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.0 == Some(DeviceId::of(key)) {
+        let id = DeviceId::of(key);
+        let _ = self.seen.set(id);
+        if self.expected == Some(id) {
             Ok(ServerCertVerified::assertion())
         } else {
             Err(CertificateError::ApplicationVerificationFailure.into())

@@ -7,7 +7,8 @@ use crdt::sorted::SortedMap;
 use super::PairError;
 use super::device::Device;
 use super::key::{DeviceId, DeviceKey};
-use super::saved::{Content, Record, Saved};
+use super::record::Record;
+use super::saved::{Content, Saved};
 
 const MAX_DEVICES: usize = 1_000;
 /// How much of an id names a device.
@@ -64,7 +65,7 @@ impl Registry {
         }
     }
 
-    /// The port of the last run, if there was one.
+    /// The saved port, if there is one.
     pub(super) async fn port(&self) -> Option<u16> {
         self.saved.lock().await.content().map(|content| content.port)
     }
@@ -82,39 +83,78 @@ impl Registry {
         Ok(key)
     }
 
-    pub(super) async fn insert(&self, record: Record) -> Result<Arc<Device>, PairError> {
+    /// Edits the record of a device, which is added if it is not paired yet. Also returns whether it is new.
+    pub(super) async fn insert(
+        &self,
+        id: DeviceId,
+        edit: impl Fn(&mut Record),
+    ) -> Result<(Arc<Device>, bool), PairError> {
+        let mut saved = self.saved.lock().await;
+        let known = self.get(id);
+        if known.is_none() && self.devices().len() >= MAX_DEVICES {
+            return Err(PairError::Invalid("this daemon is paired with 1,000 devices already"));
+        }
+        let mut record = known.as_ref().map_or_else(|| Record::new(id), |device| device.record());
+        edit(&mut record);
+        self.write(&mut saved, |records| drop(records.insert(id, record.clone()))).await?;
+        if let Some(device) = known {
+            device.edit(edit);
+            return Ok((device, false));
+        }
         let device = Arc::new(Device::new(record));
-        self.change(|devices| {
-            devices.insert(device.id(), Arc::clone(&device));
-        })
-        .await?;
-        Ok(device)
+        self.devices().insert(id, Arc::clone(&device));
+        Ok((device, true))
+    }
+
+    /// Edits the record of a paired device.
+    pub(super) async fn edit(
+        &self,
+        id: DeviceId,
+        edit: impl Fn(&mut Record) -> Result<(), PairError>,
+    ) -> Result<(), PairError> {
+        let mut saved = self.saved.lock().await;
+        let device = self.get(id).ok_or(PairError::Unknown)?;
+        let mut record = device.record();
+        edit(&mut record)?;
+        self.write(&mut saved, |records| drop(records.insert(id, record))).await?;
+        // The edit is repeated, because the device may have named new addresses meanwhile.
+        device.edit(|record| drop(edit(record)));
+        Ok(())
     }
 
     pub(super) async fn remove(&self, id: DeviceId) -> Result<(), PairError> {
-        self.change(|devices| drop(devices.remove(&id))).await
+        let mut saved = self.saved.lock().await;
+        self.write(&mut saved, |records| drop(records.remove(&id))).await?;
+        let removed = self.devices().remove(&id);
+        if let Some(device) = removed {
+            device.end();
+        }
+        Ok(())
     }
 
     /// Saves the devices as they are now.
     pub(super) async fn save(&self) -> Result<(), PairError> {
-        self.change(|_| ()).await
+        self.write(&mut *self.saved.lock().await, |_| ()).await
     }
 
-    async fn change(&self, change: impl FnOnce(&mut Paired)) -> Result<(), PairError> {
-        let mut saved = self.saved.lock().await;
-        let mut devices = self.devices().clone();
-        change(&mut devices);
-        if devices.len() > MAX_DEVICES.max(self.devices().len()) {
-            return Err(PairError::Invalid("this daemon is paired with 1,000 devices already"));
-        }
-        let mut content = saved.content().cloned().ok_or(PairError::Unknown)?;
-        content.devices = devices.values().map(|device| device.record()).collect();
-        saved.replace(content).await.map_err(PairError::Save)?;
+    /// Refuses all further changes, since another daemon may take over the data directory.
+    pub(super) async fn close(&self) {
+        self.saved.lock().await.close();
+    }
 
-        let old = std::mem::replace(&mut *self.devices(), devices.clone());
-        let is_kept =
-            |device: &Arc<Device>| devices.get(&device.id()).is_some_and(|new| Arc::ptr_eq(new, device));
-        old.values().filter(|device| !is_kept(device)).for_each(|device| device.end());
-        Ok(())
+    async fn write(
+        &self,
+        saved: &mut Saved,
+        change: impl FnOnce(&mut SortedMap<DeviceId, Record>),
+    ) -> Result<(), PairError> {
+        let mut content = saved.content().cloned().ok_or(PairError::Stopped)?;
+        let mut records = self.all().iter().map(|device| (device.id(), device.record())).collect();
+        change(&mut records);
+        let records = Vec::from_iter(records.values().cloned());
+        if records == content.devices {
+            return Ok(());
+        }
+        content.devices = records;
+        saved.replace(content).await.map_err(PairError::Save)
     }
 }

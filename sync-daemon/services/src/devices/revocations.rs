@@ -1,4 +1,4 @@
-//! Exchanges revocations between devices that share all documents, as [linked peers](exchange) do.
+//! Exchanges revocations with a device of an earlier release, which has no control channel, if it shares all documents.
 //!
 //! The device that has dialed the link polls the other, each time on a new connection.
 

@@ -8,48 +8,18 @@ use serde::{Deserialize, Serialize};
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::platform;
 
-use super::key::{DeviceId, DeviceKey};
-use crate::auth::Grant;
+use super::key::DeviceKey;
+use super::record::Record;
 
 const FILE: &str = "devices.json";
 const FORMAT: u32 = 1;
-
-/// What is saved about a paired device.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Record {
-    pub(super) id: DeviceId,
-    pub(super) name: String,
-    pub(super) read: Vec<String>,
-    pub(super) write: Vec<String>,
-    /// The patterns of `write` under which this daemon may only read there.
-    #[serde(default)]
-    pub(super) mirrored: Vec<String>,
-    pub(super) addresses: Vec<String>,
-}
-
-impl Record {
-    pub(super) fn may_write_all(&self) -> bool {
-        self.shared().any(|pattern| pattern == "*")
-    }
-
-    /// The patterns under which both sides may write.
-    pub(super) fn shared(&self) -> impl Iterator<Item = &String> {
-        self.write.iter().filter(|pattern| !self.mirrored.contains(pattern))
-    }
-
-    /// A device relays the edits of others, so it links as a daemon.
-    pub(super) fn grant(&self) -> Grant {
-        let (read, write) = (self.read.clone(), self.write.clone());
-        Grant { sub: Some(self.id.to_string()), read, write, daemon: true, ..Grant::default() }
-    }
-}
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Content {
     format: u32,
     /// The private key, in PKCS #8 and base64.
     key: String,
-    /// The port on which this device last listened.
+    /// The port at which other devices and firewalls expect this one.
     pub(super) port: u16,
     pub(super) devices: Vec<Record>,
 }
@@ -93,6 +63,12 @@ impl Saved {
         self.content.as_ref()
     }
 
+    /// Lets go of the file.
+    pub(super) fn close(&mut self) {
+        self.path = None;
+        self.content = None;
+    }
+
     /// Replaces the file atomically and durably. Only its owner can read it.
     pub(super) async fn replace(&mut self, content: Content) -> io::Result<()> {
         if let Some(path) = self.path.clone() {
@@ -121,9 +97,12 @@ fn read(path: &Path) -> io::Result<Option<Content>> {
     if serde_json::from_str::<Head>(text)?.format != FORMAT {
         return Err(io::Error::other("a later version has written it"));
     }
-    let content: Content = serde_json::from_str(text)?;
+    let mut content: Content = serde_json::from_str(text)?;
     content.key()?;
     content.devices.iter().try_for_each(|record| record.grant().check()).map_err(io::Error::other)?;
+    for record in &mut content.devices {
+        record.infer_ticket_maker();
+    }
     Ok(Some(content))
 }
 

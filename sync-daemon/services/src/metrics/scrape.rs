@@ -11,7 +11,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use sync_daemon_engine::metrics::backlog::Lag;
-use sync_daemon_engine::status::Status;
+use sync_daemon_engine::status::{PeerStatus, Status};
 use sync_daemon_engine::store_handle::StoreHandle;
 use sync_daemon_store::storage::trimming::Trimmed;
 
@@ -234,22 +234,27 @@ impl Scrape {
 
     fn peers(&mut self, status: &Status) {
         let label = |peer: &str| labels([("peer", peer)]);
-        let configured: SortedMap<&str, _> = status.peers.iter().map(|peer| (&*peer.url, peer)).collect();
+        let expected = status.expected_peers();
+        let configured: SortedMap<&str, _> = expected.iter().map(|peer| (&*peer.url, peer)).collect();
         let down = || configured.values().filter(|peer| !peer.connected);
-        self.gauge("peers_disconnected", "Configured peers without a connection", down().count() as u64);
+        self.gauge(
+            "peers_disconnected",
+            "Configured peers and paired devices without a connection",
+            down().count() as u64,
+        );
         let up = configured.iter().map(|(url, peer)| (label(url), peer.connected.into()));
-        self.gauges("peer_up", "1 if a configured peer is connected", up);
+        self.gauges("peer_up", "1 if a configured peer or a paired device is connected", up);
         let since = configured.iter().map(|(url, peer)| (label(url), peer.since_ms / 1000));
-        let help = "When a configured peer last became connected or disconnected";
+        let help = "When a configured peer or a paired device last became connected or disconnected";
         self.gauges("peer_state_change_timestamp_seconds", help, since);
         let reasons = down().map(|peer| {
             let reason = peer.error.as_deref().unwrap_or("connecting");
             let reason: String = reason.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();
             (labels([("peer", &peer.url), ("reason", &reason)]), 1)
         });
-        self.gauges("peer_down_info", "Why a configured peer is down", reasons);
+        self.gauges("peer_down_info", "Why a configured peer or a paired device is down", reasons);
 
-        let lags = lags(status);
+        let lags = lags(status, &expected);
         let events = lags.iter().map(|(peer, lag)| (label(peer), lag.events));
         self.gauges("peer_lag_events", "Events that another daemon has not confirmed", events);
         let seconds = lags.iter().map(|(peer, lag)| (label(peer), ConstGauge::new(lag.ms as f64 / 1000.0)));
@@ -275,16 +280,16 @@ impl Scrape {
     }
 }
 
-/// The lag of the configured peers by their URL, and of other linked daemons by their name. Of daemons with the same name,
+/// The lag of the expected peers by their URL, and of other linked daemons by their name. Of daemons with the same name,
 /// the one furthest behind counts.
-fn lags(status: &Status) -> SortedMap<&str, Lag> {
-    let configured: SortedSet<&str> = status.peers.iter().filter_map(|peer| peer.id.as_deref()).collect();
+fn lags<'a>(status: &'a Status, expected: &'a [PeerStatus]) -> SortedMap<&'a str, Lag> {
+    let configured: SortedSet<&str> = expected.iter().filter_map(|peer| peer.id.as_deref()).collect();
     let others = status.links.iter().filter(|link| link.role == "daemon" && !configured.contains(&*link.id));
     let mut others: Vec<_> = others.collect();
     others.sort_by_key(|link| Reverse(link.lag_ms));
     others.truncate(MAX_OTHER_PEERS);
     let others = others.iter().rev().map(|link| (&*link.name, Lag { events: link.behind, ms: link.lag_ms }));
-    let peers = status.peers.iter().map(|peer| (&*peer.url, Lag { events: peer.behind, ms: peer.lag_ms }));
+    let peers = expected.iter().map(|peer| (&*peer.url, Lag { events: peer.behind, ms: peer.lag_ms }));
     let mut lags = SortedMap::new();
     lags.extend(others.chain(peers)); // a later entry replaces an earlier one
     lags

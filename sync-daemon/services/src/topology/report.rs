@@ -59,6 +59,7 @@ pub(super) struct Neighbour {
 impl Report {
     pub(super) async fn of(monitor: &Monitor, store: &StoreHandle) -> Result<Report, PeerError> {
         let status = monitor.brief_status().await?;
+        let expected = status.expected_peers();
         let mut traffic = status.daemon_traffic;
         traffic += status.client_traffic;
         let figures = Figures {
@@ -75,7 +76,7 @@ impl Report {
             bytes_in: traffic.bytes_in,
             bytes_out: traffic.bytes_out,
         };
-        let down = status.peers.into_iter().filter(|peer| !peer.connected).map(Neighbour::from);
+        let down = expected.into_iter().filter(|peer| !peer.connected).map(Neighbour::from);
         let up = status.links.into_iter().filter(|link| link.role == "daemon").map(Neighbour::from);
         let neighbours = up.chain(down).take(MAX_NEIGHBOURS).collect();
         Ok(Report { id: status.id, name: status.name, address: status.address, figures, neighbours })

@@ -1,6 +1,7 @@
 //! The command line: subcommands, and dispatch to the module that implements each command.
 
 mod access;
+mod attachments;
 mod authors;
 mod backup;
 mod client;
@@ -11,6 +12,7 @@ mod devices;
 mod docs;
 mod edit;
 mod editor;
+mod help;
 mod inspect;
 mod json;
 mod lock;
@@ -30,7 +32,7 @@ mod watch;
 mod write;
 
 use anyhow::bail;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::exit_code::{
     CLOSED_PIPE, FAILED, INTERRUPTED, NOT_CONVERGED, SUCCESS, UNREACHABLE, USAGE, WRITE_NOT_RECEIVED,
@@ -66,7 +68,6 @@ pub(crate) struct Args {
     command: Command,
 }
 
-// `--help` lists the commands in this order.
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Start a daemon in the foreground
@@ -87,6 +88,9 @@ enum Command {
     Rm(values::RmArgs),
     /// Edit a text field of a document
     Edit(edit::EditArgs),
+    /// Put, list and fetch the files that are attached to a document
+    #[command(subcommand)]
+    Attachments(attachments::Command),
     /// Permanently delete a document from all daemons and apps
     Delete(deletion::DeleteArgs),
     /// Free the name of a deleted document
@@ -126,6 +130,11 @@ enum Command {
     MakeTrace(demo::MakeArgs),
 }
 
+/// Parses the arguments of this process.
+pub(crate) fn parse() -> Result<Args, clap::Error> {
+    input::parse(help::arrange(Args::command()))
+}
+
 /// Runs a command and returns its exit code.
 pub(crate) async fn run(args: Args) -> u8 {
     let result = match args.command {
@@ -138,6 +147,7 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Add(args) => typed::add(args).await,
         Command::Rm(args) => values::rm(args).await,
         Command::Edit(args) => edit::edit(args).await,
+        Command::Attachments(command) => attachments::run(command).await,
         Command::Delete(args) => deletion::delete(args).await,
         Command::Reuse(args) => deletion::reuse(args).await,
         Command::Lock(command) => lock::run(command).await,

@@ -11,8 +11,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, Parser};
 
 /// Parses the arguments of this process.
-pub(crate) fn parse<P: Parser>() -> Result<P, clap::Error> {
-    let mut command = relax(P::command());
+pub(crate) fn parse<P: Parser>(command: Command) -> Result<P, clap::Error> {
+    let mut command = relax(command);
     let mut matches = command.try_get_matches_from_mut(std::env::args_os()).map_err(add_tip)?;
     P::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }

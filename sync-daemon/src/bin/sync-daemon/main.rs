@@ -39,7 +39,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> ExitCode {
-    let args = match input::parse() {
+    let args = match cli::parse() {
         Ok(args) => args,
         Err(usage) => return ExitCode::from(cli::print_usage(&usage)),
     };

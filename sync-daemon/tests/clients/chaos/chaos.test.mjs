@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Random } from '../support/random.mjs'
 import { ACTIONS } from './actions.mjs'
 import { FAULTS } from './faults.mjs'
+import { Branches } from './branches.mjs'
 import { Names } from './names.mjs'
 import { judge } from './verdict.mjs'
 import { World } from './world.mjs'
@@ -53,9 +54,11 @@ test('saved means saved', { concurrency: JOBS }, async t => {
       const names = new Names(world, new Random(t, seed))
       try {
         await world.start(form, random.fork())
+        const branches = new Branches(world)
+        await branches.start(t)
         names.start()
-        await play(world, random).finally(() => names.stop())
-        await judge(world, names)
+        await play(world, random).finally(() => Promise.all([names.stop(), branches.stop()]))
+        await judge(world, names, branches)
       } catch (error) {
         t.diagnostic(`the story of seed ${seed}:\n${world.story}`)
         throw error

@@ -86,6 +86,10 @@ export class Deployment {
     return deployment
   }
 
+  get isPaired() {
+    return this.#pairs.length > 0
+  }
+
   get stores() {
     return [...new Set(this.sites.map(site => site.store))]
   }

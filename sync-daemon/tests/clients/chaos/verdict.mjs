@@ -74,7 +74,7 @@ async function bringUsersBack(world, device) {
   }
 }
 
-export async function judge(world, names) {
+export async function judge(world, names, branches) {
   const { deployment, devices, audit, settings } = world
   const shared = Object.values(world.shared)
   const documents = () => [...new Set([...shared, ...devices.flatMap(device => device.documents), ...audit.documents])]
@@ -85,6 +85,7 @@ export async function judge(world, names) {
   await Promise.all(devices.map(device => bringUsersBack(world, device)))
   await eventually(world, 'all copies are equal', () => compareAll(doc => differences(world, doc, devicesOf(world, doc))))
   await eventually(world, 'every confirmed file can be read', () => compareAll(doc => missingFiles(world, doc, devicesOf(world, doc))))
+  await eventually(world, 'revocations reach limited devices, and none comes from them', () => branches.complaints())
   await eventually(world, 'reused names have only their new documents', () => names.complaints())
   if (settings.hasTokens) await eventually(world, 'edits are credited to their users', () => compareAll(doc => wrongAuthors(world, doc)))
 

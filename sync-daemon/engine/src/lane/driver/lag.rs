@@ -19,7 +19,7 @@ use crate::wire::Wire;
 pub(super) struct Lag {
     clock: Clock,
     metrics: Metrics,
-    /// By the number of their store and their name, which outlast a restart. One that is down stays only if it was dialed.
+    /// By the number of their store and their name, which outlast a restart. One that is down stays only if it is expected.
     daemons: SortedMap<(u64, String), Follower>,
     /// All edits since the start, none of which a peer that was never reached has confirmed.
     all_edits: Batch,
@@ -30,8 +30,8 @@ pub(super) struct Lag {
 
 struct Follower {
     id: ReplicaId,
-    /// The configured peers that led to it.
-    urls: SortedSet<String>,
+    /// The URLs of the configured peers that led to it, and its id as a paired device.
+    expected_as: SortedSet<String>,
     interest: Interest,
     /// There are two if both sides have dialed.
     links: SortedMap<LinkId, Arc<Wire>>,
@@ -46,7 +46,7 @@ impl Follower {
     fn new(peer: &PeerInfo, missed: Batch) -> Self {
         Follower {
             id: peer.id,
-            urls: SortedSet::new(),
+            expected_as: SortedSet::new(),
             interest: Interest::everything(),
             links: SortedMap::new(),
             backlog: Backlog::new(missed),
@@ -123,11 +123,11 @@ impl Lag {
     fn add_link(&mut self, now: Millis, link: LinkId, peer: &PeerInfo, wire: &Arc<Wire>) -> &mut Follower {
         let mut missed = Batch::default();
         let key = (platform::store_of(peer.id), peer.name.clone());
-        if let Some(url) = wire.meter().url() {
+        if let Some(key_of_peer) = wire.meter().expected_as() {
             // Another daemon may have taken over the address.
             missed = self.all_edits;
             for (_, former) in self.daemons.iter_mut().filter(|(known, _)| **known != key) {
-                if former.urls.remove(url) {
+                if former.expected_as.remove(key_of_peer) {
                     missed = former.backlog.unconfirmed();
                 }
             }
@@ -135,7 +135,7 @@ impl Lag {
         }
         let follower = self.daemons.entry(key).or_insert_with(|| Follower::new(peer, missed));
         follower.id = peer.id;
-        follower.urls.extend(wire.meter().url().map(ToOwned::to_owned));
+        follower.expected_as.extend(wire.meter().expected_as().map(ToOwned::to_owned));
         follower.links.insert(link, Arc::clone(wire));
         follower.restart(now);
         follower
@@ -150,7 +150,7 @@ impl Lag {
     }
 
     fn forget_unconfigured(&mut self) {
-        self.daemons.retain(|_, follower| !follower.links.is_empty() || !follower.urls.is_empty());
+        self.daemons.retain(|_, follower| !follower.links.is_empty() || !follower.expected_as.is_empty());
     }
 
     fn of_link(&mut self, link: LinkId) -> Option<&mut Follower> {
@@ -222,6 +222,7 @@ impl Lag {
         for link in &mut status.links {
             let Some(wire) = connections.wire(LinkId(link.link)) else { continue };
             link.dialed = connections.dialed(LinkId(link.link)) == Some(true);
+            link.device = wire.meter().device().map(ToOwned::to_owned);
             link.url = wire.meter().url().map(ToOwned::to_owned);
         }
         for ((_, name), follower) in &self.daemons {
@@ -235,8 +236,8 @@ impl Lag {
                     (link.behind, link.lag_ms) = (lag.events, lag.ms);
                 }
             }
-            for url in &follower.urls {
-                status.reached.insert(url.clone(), Reached { id: follower.id, name: name.clone(), lag });
+            for key in &follower.expected_as {
+                status.reached.insert(key.clone(), Reached { id: follower.id, name: name.clone(), lag });
             }
         }
         status.unreached = self.all_edits.lag(now);

@@ -157,7 +157,11 @@ impl Driver {
         }
         tracing::info!(link = link.0, peer = %peer.name, "connected");
         if peer.role == Role::Daemon {
-            self.membership.mark_daemon_linked();
+            // A device counts for as long as its pairing lets it write, which `Peers::is_alone` looks up.
+            let is_device = self.connections.wire(link).is_some_and(|wire| wire.meter().device().is_some());
+            if !is_device {
+                self.membership.mark_daemon_linked();
+            }
             if let Some(store) = &self.store {
                 store.state.copies().mark_linked();
             }

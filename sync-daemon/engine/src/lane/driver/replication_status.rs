@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crdt::sync::{DocId, Kind};
+use crdt::sync::{DocId, Interest, Kind};
 use crdt::{Hlc, ReplicaId, VersionVector};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform;
@@ -103,6 +103,10 @@ impl Driver {
         Status { undurable: status::undurable(&self.node), ..self.brief_status(prefix, list) }
     }
 
+    pub(crate) fn fingerprint_of(&self, docs: &Interest) -> u64 {
+        self.node.index_of(docs).fingerprint()
+    }
+
     /// The status without [`Status::undurable`], whose cost grows with the number of documents in memory.
     pub(crate) fn brief_status(&mut self, prefix: &str, list: usize) -> Status {
         self.handle_outputs(); // edits are counted from these
@@ -112,6 +116,9 @@ impl Driver {
         }
         let mut status =
             Status { uptime_ms: self.now(), early: self.early(), ..status::of(&self.node, prefix, list) };
+        if prefix.is_empty() {
+            status.documents = self.document_count.of(&self.node);
+        }
         self.lag.report(&self.connections, &mut status);
         status
     }

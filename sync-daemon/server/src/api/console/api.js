@@ -117,12 +117,13 @@ export async function getText(path, signal, limit = Infinity) {
  * @template T
  * @param {string} path
  * @param {object} [json]
+ * @param {'POST' | 'PATCH'} [method]
  * @returns {Promise<T>}
  * @throws {Refused | Unreachable}
  */
-export async function post(path, json) {
+export async function post(path, json, method = 'POST') {
   const content = json && { headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(json) }
-  return JSON.parse(await send(path, { method: 'POST', ...content }) ?? '')
+  return JSON.parse(await send(path, { method, ...content }) ?? '')
 }
 
 /**

@@ -1,6 +1,7 @@
-// The Devices view: the paired devices, and pairing and unpairing them.
+// The Devices view: the paired devices, what is shared with them, and tickets.
 import { Refused, explain, getJson, post, remove } from './api.js'
 import { byId, find, setText, showText, table } from './dom.js'
+import { count, duration } from './format.js'
 
 /** @import { Column } from './dom.js' */
 /**
@@ -11,33 +12,73 @@ import { byId, find, setText, showText, table } from './dom.js'
  * @property {string[]} write
  * @property {string[]} mirrored
  * @property {boolean} connected
- * @property {string[]} addresses
+ * @property {string[]} offered
+ * @property {string[]} unaccepted
+ * @property {string | null} address
+ * @property {number} behind
+ * @property {number | null} last_seen_ms
+ * @property {string | null} paired_by
+ * @property {string | null} warning
  * @property {string | null} error
  */
+/** @typedef {{ id: string, read: string[], write: string[], expires_ms: number, made_by: string | null }} Ticket */
 
 const SHOWN_ID = 12
 
 const confirmation = find('confirm-unpair', HTMLDialogElement)
+const sharing = find('sharing', HTMLDialogElement)
+const shareField = find('share-patterns', HTMLInputElement)
 const grantField = find('ticket-grant', HTMLInputElement)
 const ticketField = find('join-ticket', HTMLInputElement)
 
-/** @param {Device} device */
-const describeGrant = ({ read, write, mirrored }) => [
+/** @param {HTMLInputElement} field */
+const patternsIn = field => field.value.split(',').map(name => name.trim()).filter(name => name !== '')
+
+/** @param {{ read: string[], write: string[], mirrored?: string[] }} grant */
+const describeGrant = ({ read, write, mirrored = [] }) => [
   ...write.map(name => (mirrored.includes(name) ? `${name} (read only here)` : name)),
   ...read.map(name => `${name} (read only)`),
 ].join(', ')
 
+/** @param {Device} device */
+function describeSharing(device) {
+  const parts = [describeGrant(device) || 'nothing']
+  if (device.offered.length > 0) parts.push(`it offers ${device.offered.join(', ')}`)
+  if (device.unaccepted.length > 0) parts.push(`it has not accepted ${device.unaccepted.join(', ')}`)
+  return parts.join('; ')
+}
+
+/** @param {Device} device */
+function describeState(device) {
+  const parts = [device.connected ? 'connected' : device.error ?? 'connecting']
+  if (device.last_seen_ms !== null) parts.unshift(`last seen ${duration(Math.max(0, Date.now() - device.last_seen_ms))} ago`)
+  if (device.warning !== null) parts.push(device.warning)
+  return parts.join('; ')
+}
+
 const showDevices = table(byId('device-table'), device => device.id, /** @type {Column<Device>[]} */ ([
   { title: 'Device', text: device => device.name },
-  { title: 'Id', layout: 'wide', text: device => device.id.slice(0, SHOWN_ID) },
-  { title: 'Documents', text: describeGrant },
-  { title: 'Addresses', layout: 'wide', text: device => device.addresses.join(', ') },
+  { title: 'Id', text: device => device.id.slice(0, SHOWN_ID) },
+  { title: 'Paired by', text: device => device.paired_by ?? '' },
+  { title: 'Behind', layout: 'number', text: device => count(device.behind) },
+  { title: 'Documents', layout: 'wide', text: describeSharing },
+  { title: 'Address', layout: 'wide', text: device => device.address ?? '' },
   {
     title: 'State',
-    text: device => (device.connected ? 'connected' : device.error ?? 'connecting'),
-    style: device => `state ${device.connected ? 'good' : 'bad'}`,
+    layout: 'wide',
+    text: describeState,
+    style: device => `state ${device.connected && device.warning === null ? 'good' : 'bad'}`,
   },
+  { title: '', text: () => 'Share', action: askToShare },
   { title: '', text: () => 'Unpair', action: askToUnpair },
+]))
+
+const showTickets = table(byId('ticket-table'), ticket => ticket.id, /** @type {Column<Ticket>[]} */ ([
+  { title: 'Ticket', text: ticket => ticket.id },
+  { title: 'Documents', layout: 'wide', text: describeGrant },
+  { title: 'Made by', text: ticket => ticket.made_by ?? '' },
+  { title: 'Expires in', text: ticket => duration(Math.max(0, ticket.expires_ms - Date.now())) },
+  { title: '', text: () => 'Cancel', action: cancelTicket },
 ]))
 
 /** @param {AbortSignal} signal */
@@ -48,6 +89,10 @@ export async function refreshDevices(signal) {
     const { id, devices } = await getJson('v1/devices', signal)
     setText(byId('device-id'), id === null ? '' : `This device: ${id.slice(0, SHOWN_ID)}`)
     showDevices(devices, 'This daemon is not paired with any device.')
+    /** @type {{ tickets: Ticket[] }} */
+    const { tickets } = await getJson('v1/tickets', signal)
+    showTickets(tickets)
+    byId('open-tickets').hidden = tickets.length === 0
   } catch (error) {
     refusal = explain(error)
   }
@@ -87,15 +132,44 @@ function askToUnpair({ id, name }) {
   confirmation.showModal()
 }
 
+/** @param {Device} device */
+function askToShare({ id, name, offered }) {
+  setText(byId('sharing-title'), `Share with ${name}`)
+  shareField.value = ''
+  shareField.placeholder = offered.join(', ') || 'photos/*'
+  byId('share').onsubmit = event => {
+    event.preventDefault()
+    sharing.close()
+    const change = { [find('share-right', HTMLSelectElement).value]: patternsIn(shareField) }
+    act(async () => {
+      /** @type {{ device: Device }} */
+      const { device } = await post(`v1/devices?device=${id}`, change, 'PATCH')
+      return `Shared with ${name}: ${describeSharing(device)}.`
+    })
+  }
+  sharing.showModal()
+}
+
+/** @param {Ticket} ticket */
+function cancelTicket({ id }) {
+  act(async () => {
+    await remove(`v1/tickets?id=${id}`)
+    return 'The ticket is cancelled.'
+  })
+}
+
+byId('cancel-share').addEventListener('click', () => sharing.close())
 byId('cancel-unpair').addEventListener('click', () => confirmation.close())
 byId('make-ticket').addEventListener('submit', event => {
   event.preventDefault()
-  const write = grantField.value.split(',').map(name => name.trim()).filter(name => name !== '')
+  const patterns = patternsIn(grantField)
+  const right = find('ticket-right', HTMLSelectElement).value
+  const verb = right === 'write' ? 'read and write' : 'read'
   act(async () => {
     /** @type {{ ticket: string }} */
-    const { ticket } = await post('v1/tickets', { write })
+    const { ticket } = await post('v1/tickets', { [right]: patterns })
     showText(byId('ticket'), ticket)
-    return `Join with this ticket on the other device within ten minutes. It works once, and lets that device read and write ${write.join(', ')}.`
+    return `Join with this ticket on the other device within ten minutes. It works once, and lets that device ${verb} ${patterns.join(', ')}.`
   })
 })
 byId('join').addEventListener('submit', event => {

@@ -1,4 +1,4 @@
-// One open document: its size, its live value, its versions and its writers.
+// One open document: its size, its live value, its versions, its attachments and its writers.
 import { Refused, explain, getJson, getText } from './api.js'
 import { byId, html, keyedList, setText, showText, table } from './dom.js'
 import { bytes, count } from './format.js'
@@ -9,6 +9,7 @@ import { hideVersions, openVersions, refreshVersions } from './versions.js'
 /** @import { Column } from './dom.js' */
 /** @typedef {{ replica: string, subject: string | null, role: string | null, events: number }} Author */
 /** @typedef {{ subject: string | null, role: string | null, replicas: string[], events: number }} Writer */
+/** @typedef {{ hash: string, type: string, size: number, stored: number }} Attachment */
 
 /** A larger value is loaded only on request, and not again at each change. */
 const LIVE_BYTES = 2 << 20
@@ -53,6 +54,12 @@ const showWriters = table(byId('writers'), writerKey, /** @type {Column<Writer>[
   { title: 'Replicas', layout: 'wide', text: ({ replicas }) => (replicas.length === 1 ? replicas[0] : count(replicas.length)) },
 ]))
 
+const showAttachments = table(byId('attachments'), file => file.hash, /** @type {Column<Attachment>[]} */ ([
+  { title: 'Hash', text: file => file.hash },
+  { title: 'Type', text: file => file.type },
+  { title: 'Size', layout: 'number', text: ({ size, stored }) => (stored === size ? bytes(size) : `${bytes(stored)} of ${bytes(size)}`) },
+]))
+
 /**
  * Opens a document, or none for an empty name.
  * @param {string} name
@@ -76,6 +83,7 @@ function showNothing(reason) {
   open.json = undefined
   showValue(undefined)
   hideVersions()
+  byId('attachments-section').hidden = true
   showText(byId('value-note'), reason)
   byId('load-value').hidden = byId('download').hidden = byId('writers-section').hidden = true
 }
@@ -111,6 +119,7 @@ export async function refreshDocument(signal) {
       describe(info)
     }
     if (info.kind !== 'deleted' && info.kind !== 'typed') await refreshVersions(signal)
+    if (info.kind !== 'deleted') await loadAttachments(path, signal)
   } catch (error) {
     showNothing(explain(error))
     showFacts([])
@@ -141,6 +150,23 @@ async function loadValue(path, signal) {
   showText(byId('value-note'), text === undefined ? note : '')
   byId('load-value').hidden = text !== undefined
   byId('download').hidden = !open.json
+}
+
+/**
+ * Attachments do not change the digest of their document, so they are asked for each time.
+ * @param {string} path
+ * @param {AbortSignal} signal
+ */
+async function loadAttachments(path, signal) {
+  try {
+    /** @type {{ attachments: Attachment[] }} */
+    const { attachments } = await getJson(`v1/attachments/${path}`, signal)
+    showAttachments(attachments)
+    byId('attachments-section').hidden = attachments.length === 0
+  } catch (error) {
+    showAttachments([], explain(error))
+    byId('attachments-section').hidden = false
+  }
 }
 
 /**

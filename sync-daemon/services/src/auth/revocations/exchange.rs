@@ -77,6 +77,28 @@ pub async fn answer(
     None
 }
 
+/// Passes the list to `send`, now and after each change, for a peer that has a connection open for that. Returns the first error.
+pub(crate) async fn push<E, F>(revocations: &Revocations, send: impl Fn(Vec<Entry>) -> F) -> E
+where
+    F: Future<Output = Result<(), E>>,
+{
+    let mut changes = revocations.0.list.subscribe();
+    let mut sent = None;
+    loop {
+        let list = revocations.list();
+        if sent.as_deref() != Some(list.digest()) {
+            let entries = list.entries().cloned().collect();
+            if let Err(error) = send(entries).await {
+                return error;
+            }
+            sent = Some(list.digest().to_owned());
+        }
+        // `revocations` holds the sender, so the channel cannot close.
+        let _ = changes.changed().await;
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
 /// Polls every linked peer and saves what arrives, until the peer stops.
 pub(in crate::auth) async fn run(revocations: Revocations, peers: Peers, requires_tokens: bool) {
     let (mut tasks, mut polled) = (JoinSet::new(), SortedMap::<Target, AbortHandle>::new());

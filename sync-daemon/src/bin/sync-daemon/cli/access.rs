@@ -102,7 +102,7 @@ pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
             .with_context(|| format!("cannot create the key file {}", args.keys.display()))?;
         errln!("created the key file {}; start your daemons with --keys {0}", args.keys.display());
     }
-    let keys = read(&args.keys)?.with_audiences(&audiences(&args.audience));
+    let keys = read(&args.keys)?.with_audiences(&own_audiences(&args.audience));
     outln!("{}", keys.sign_with_separate(&grant, rights, &separate)?)?;
     Ok(super::SUCCESS)
 }
@@ -110,6 +110,13 @@ pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
 /// The audiences that flags name. An empty one is ignored, because templates expand unset variables to that.
 pub(super) fn audiences(given: &[String]) -> Vec<String> {
     given.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
+}
+
+/// The audiences for tokens that are signed with --keys: all but those of the form `ISSUER|NAME`.
+pub(super) fn own_audiences(given: &[String]) -> Vec<String> {
+    let mut names = audiences(given);
+    names.retain(|name| name.split_once('|').is_none_or(|(start, _)| !start.contains("://")));
+    names
 }
 
 /// Reads a key file.

@@ -2,7 +2,8 @@
 
 use crdt::sorted::{SortedMap, SortedSet};
 use futures_util::future::join_all;
-use sync_daemon::{DeviceStatus, LinkStatus, Status};
+use hyper::Method;
+use sync_daemon::{LinkStatus, Status};
 
 use super::client::{Client, Refused, Unreachable};
 use super::{NOT_CONVERGED, SUCCESS};
@@ -34,7 +35,7 @@ pub(super) async fn check(client: &Client, share_token: bool, json: bool) -> any
     let mut survey = Survey::discover(first, &others).await;
     survey.check_size();
     survey.check_configured_peers(&others).await;
-    survey.check_devices();
+    survey.check_devices().await;
     survey.check_health();
     let daemons = serde_json::to_value(survey.statuses().collect::<Vec<_>>())?;
     survey.narrow_fleet_members();
@@ -64,9 +65,9 @@ impl Survey {
         let mut survey = Survey { members: Vec::new(), unreachable: SortedSet::new(), problems: Vec::new() };
         let mut found = vec![first];
         while !found.is_empty() {
-            let links = found.iter().flat_map(|Member { status, .. }| {
-                daemon_links(status).filter(|link| !is_to_device(status, link))
-            });
+            let links = found
+                .iter()
+                .flat_map(|Member { status, .. }| daemon_links(status).filter(|link| link.device.is_none()));
             let links: Vec<LinkStatus> = links.filter(|link| seen.insert(link.id.clone())).cloned().collect();
             survey.members.append(&mut found);
             let answers = join_all(links.iter().map(|link| query_neighbour(link, others))).await;
@@ -130,23 +131,15 @@ impl Survey {
         self.problems.extend(problems);
     }
 
-    /// A paired device has no port at which to ask it, and may share only some documents. So its link is all that is checked.
-    fn check_devices(&mut self) {
-        for Member { status, .. } in &self.members {
-            let name = &status.name;
-            for device in status.devices.iter().filter(|device| !device.connected) {
-                let error = device.error.as_deref().unwrap_or("connecting");
-                self.problems.push(format!("{name}: not connected to the device {}: {error}", device.name));
-            }
-            for link in daemon_links(status).filter(|link| is_to_device(status, link)) {
-                let device = &link.name;
-                if link.behind > 0 {
-                    self.problems
-                        .push(format!("{name}: the device {device} is {} events behind", link.behind));
-                } else if link.catching_up {
-                    self.problems.push(format!("{name}: still catching up with the device {device}"));
-                }
-            }
+    /// A paired device has no port at which this command could ask it, so the daemon that it is paired with does.
+    async fn check_devices(&mut self) {
+        for Member { client, status } in
+            self.members.iter().filter(|member| !member.status.devices.is_empty())
+        {
+            let problems = compare_with_devices(client).await.unwrap_or_else(|error| {
+                vec![format!("cannot compare the documents with its devices: {error:#}")]
+            });
+            self.problems.extend(problems.iter().map(|problem| format!("{}: {problem}", status.name)));
         }
     }
 
@@ -255,7 +248,7 @@ impl Survey {
             }
             for device in &status.devices {
                 outln!(
-                    "{} is paired with {}: only that link and its lag are checked, not the device's documents",
+                    "{} is paired with {}, which the table does not show: the verdict covers the documents that they share",
                     status.name,
                     device.name
                 )?;
@@ -310,11 +303,16 @@ fn daemon_links(status: &Status) -> impl Iterator<Item = &LinkStatus> {
     status.links.iter().filter(|link| link.role == "daemon")
 }
 
-fn is_to_device(status: &Status, link: &LinkStatus) -> bool {
-    // Links and devices clean up a name in different ways.
-    let letters = |name: &str| String::from_iter(name.chars().filter(|it| it.is_alphanumeric()));
-    let is_it = |device: &DeviceStatus| device.connected && letters(&device.name) == letters(&link.name);
-    link.url.is_none() && status.devices.iter().any(is_it)
+async fn compare_with_devices(client: &Client) -> anyhow::Result<Vec<String>> {
+    #[derive(serde::Deserialize)]
+    struct Comparison {
+        problems: Vec<String>,
+    }
+    let (status, body) = client.request(Method::GET, "/v1/devices/comparison", client.timeout()).await?;
+    if !status.is_success() {
+        return Err(client.refused(status, &body));
+    }
+    Ok(serde_json::from_str::<Comparison>(&body)?.problems)
 }
 
 fn lists_all(status: &Status) -> bool {

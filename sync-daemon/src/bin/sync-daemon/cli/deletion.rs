@@ -36,10 +36,9 @@ The next write creates a new document, which never gets the content, versions, a
 pub(crate) struct ReuseArgs {
     /// Name of the document
     doc: String,
-    /// Delete the existing document, and give the name to a copy
-    ///
+    /// Delete the existing document, and give the name to a copy.
     /// This ends a conflict with a device that has deleted an unrelated document of that name. The copy has the attachments,
-    /// and the versions that this daemon has saved. It lacks the edits that other devices have not sent yet.
+    /// and the versions that this daemon has saved. It lacks the edits that other devices have not sent yet
     #[arg(long)]
     copy: bool,
     #[command(flatten)]

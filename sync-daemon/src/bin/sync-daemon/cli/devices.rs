@@ -1,4 +1,6 @@
-//! The commands that pair daemons: `pair`, `join` and `unpair`.
+//! The commands that pair daemons: `pair`, `join`, `share` and `unpair`.
+
+mod describe;
 
 use std::io::{IsTerminal, Read};
 use std::time::Duration;
@@ -10,18 +12,20 @@ use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 use serde::Deserialize;
 use serde_json::json;
-use sync_daemon::{DeviceStatus, Ticket, http};
+use sync_daemon::{DeviceStatus, OpenTicket, Ticket, http};
 
 use super::SUCCESS;
+use super::backup::progress::date;
 use super::peers::Options;
 use crate::output::{self, errln, outln};
+pub(super) use describe::show;
+use describe::{describe_grant, note_ended, note_single_documents, show_open_steps};
 
+const TICKETS: &str = "/v1/tickets";
 const ROUTE: &str = "/v1/devices";
 /// The least time for the daemon to try all addresses of a ticket.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_INPUT: u64 = 64 << 10;
-/// How much of a device id a table shows. `unpair` accepts that much.
-const SHOWN_ID: usize = 12;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -29,6 +33,8 @@ pub(super) enum Command {
     Pair(PairArgs),
     /// Pair with the daemon that has printed a ticket, and sync with it from now on
     Join(JoinArgs),
+    /// Change which documents are shared with a paired device
+    Share(ShareArgs),
     /// Forget a paired device, and end the link to it
     Unpair(UnpairArgs),
 }
@@ -44,10 +50,10 @@ Only the ticket goes to standard output.")]
 pub(super) struct PairArgs {
     /// Let the device read a document, but not change it. A trailing * matches all names with that prefix. Can be
     /// repeated
-    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    #[arg(long, value_name = "PATTERN", value_parser = pattern, value_delimiter = ',')]
     read: Vec<String>,
     /// Let the device read, change and delete documents. Can be repeated [default: *, unless --read is given]
-    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    #[arg(long, value_name = "PATTERN", value_parser = pattern, value_delimiter = ',')]
     write: Vec<String>,
     /// Lifetime of the ticket, at most 7d. The pairing itself does not expire
     #[arg(long = "for", value_name = "DURATION", value_parser = super::duration, default_value = "10m")]
@@ -55,6 +61,12 @@ pub(super) struct PairArgs {
     /// Show the QR code even if standard error is not a terminal
     #[arg(long)]
     qr: bool,
+    /// List the tickets that can still be used, instead of making one
+    #[arg(long, conflicts_with_all = ["read", "write", "cancel"])]
+    list: bool,
+    /// Cancel the ticket with this id, as --list shows it
+    #[arg(long, value_name = "ID", conflicts_with_all = ["read", "write"])]
+    cancel: Option<String>,
     #[command(flatten)]
     options: Options,
 }
@@ -67,6 +79,28 @@ pub(super) struct JoinArgs {
     /// Also look for the other device here, such as at a forwarded port. Can be repeated
     #[arg(long = "address", value_name = "HOST:PORT", value_parser = sync_daemon::check_device_address)]
     addresses: Vec<String>,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true), after_help = "\
+Examples:
+  sync-daemon share laptop --write 'photos/*'      Offer another folder
+  sync-daemon share home --write 'photos/*'        Accept it, on the laptop
+  sync-daemon share laptop --withdraw 'notes/*'    Stop sharing a folder at once")]
+pub(super) struct ShareArgs {
+    /// Name or id of the device, as `status` shows it
+    device: String,
+    /// Let the device read these documents, but not change them. Can be repeated
+    #[arg(long, value_name = "PATTERN", value_parser = pattern, value_delimiter = ',', group = "change")]
+    read: Vec<String>,
+    /// Let the device read, change and delete these documents. This also accepts its offer of them. Can be repeated
+    #[arg(long, value_name = "PATTERN", value_parser = pattern, value_delimiter = ',', group = "change")]
+    write: Vec<String>,
+    /// Stop sharing these documents. Both sides keep their copies. Can be repeated
+    #[arg(long, value_name = "PATTERN", value_parser = pattern, value_delimiter = ',', group = "change")]
+    withdraw: Vec<String>,
     #[command(flatten)]
     options: Options,
 }
@@ -87,6 +121,16 @@ struct Made {
 }
 
 #[derive(Deserialize)]
+struct Tickets {
+    tickets: Vec<OpenTicket>,
+}
+
+#[derive(Default, Deserialize)]
+struct Paired {
+    devices: Vec<DeviceStatus>,
+}
+
+#[derive(Deserialize)]
 struct Changed {
     device: DeviceStatus,
     saved: bool,
@@ -94,20 +138,22 @@ struct Changed {
 
 pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
     match command {
+        Command::Pair(PairArgs { list: true, options, .. }) => list_tickets(&options).await,
+        Command::Pair(PairArgs { cancel: Some(id), options, .. }) => cancel_ticket(&id, &options).await,
         Command::Pair(args) => pair(args).await,
         Command::Join(args) => join(args).await,
+        Command::Share(args) => share(args).await,
         Command::Unpair(args) => unpair(args).await,
     }?;
     Ok(SUCCESS)
 }
 
-async fn pair(PairArgs { read, mut write, lifetime, qr, options }: PairArgs) -> anyhow::Result<()> {
+async fn pair(PairArgs { read, mut write, lifetime, qr, options, .. }: PairArgs) -> anyhow::Result<()> {
     if read.is_empty() && write.is_empty() {
         write.push("*".to_owned());
     }
     let body = json!({ "read": read, "write": write, "lifetime": lifetime.as_secs_f64() });
-    let answer =
-        options.client.send_json(Method::POST, "/v1/tickets", &body, options.client.timeout()).await?;
+    let answer = options.client.send_json(Method::POST, TICKETS, &body, options.client.timeout()).await?;
     let Some(Made { ticket, addresses, saved }) = options.read(answer)? else { return Ok(()) };
     if qr || std::io::stderr().is_terminal() {
         show_qr_code(&ticket)?;
@@ -122,8 +168,29 @@ async fn pair(PairArgs { read, mut write, lifetime, qr, options }: PairArgs) -> 
         "and is trusted to pass on the edits of others. It will look for this one at {}.",
         addresses.join(", ")
     );
+    note_single_documents(&read, &write);
     note_unless_saved(saved);
     Ok(())
+}
+
+async fn list_tickets(options: &Options) -> anyhow::Result<()> {
+    let answer = options.client.request(Method::GET, TICKETS, options.client.timeout()).await?;
+    let Some(Tickets { tickets }) = options.read(answer)? else { return Ok(()) };
+    if tickets.is_empty() {
+        return Ok(outln!("no ticket is open")?);
+    }
+    let rows = tickets.into_iter().map(|ticket| {
+        let grant = describe_grant(&ticket.read, &ticket.write);
+        vec![ticket.id, grant, ticket.made_by.unwrap_or_else(|| "-".to_owned()), date(ticket.expires_ms)]
+    });
+    Ok(output::table(&["id", "lets a device", "made by", "expires"], rows)?)
+}
+
+async fn cancel_ticket(id: &str, options: &Options) -> anyhow::Result<()> {
+    let path = format!("{TICKETS}?id={}", http::encode_percent(id));
+    let answer = options.client.request(Method::DELETE, &path, options.client.timeout()).await?;
+    let Some(ticket) = options.read::<OpenTicket>(answer)? else { return Ok(()) };
+    Ok(outln!("cancelled the ticket {}", ticket.id)?)
 }
 
 fn show_qr_code(ticket: &str) -> anyhow::Result<()> {
@@ -145,6 +212,9 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
         std::io::stdin().take(MAX_INPUT).read_to_string(&mut text).context("cannot read the ticket")?;
     }
     let ticket: Ticket = text.parse()?;
+    // If the daemon refuses this, it also refuses the next request, which reports that.
+    let (_, list) = options.client.request(Method::GET, ROUTE, options.client.timeout()).await?;
+    let before: Paired = serde_json::from_str(&list).unwrap_or_default();
     let body = json!({ "ticket": ticket.to_string(), "addresses": addresses });
     let answer = options
         .client
@@ -152,11 +222,12 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
         .await?;
     let Some(Changed { device, saved }) = options.read(answer)? else { return Ok(()) };
     let grant = ticket.grant();
-    outln!("paired with {} ({})", device.name, short_id(&device.id))?;
+    outln!("paired with {} ({})", device.name, device.short_id())?;
     outln!("this daemon may {} there", describe_grant(&grant.read, &grant.write))?;
     outln!("{} may {} here", device.name, describe_grant(&device.read, &device.write))?;
-    if grant.write != ["*"] {
-        errln!("note: this replaces whatever the two have shared before");
+    outln!("the revocations of {} also hold here", device.name)?;
+    if let Some(before) = before.devices.iter().find(|other| other.id == device.id) {
+        note_ended(before, &device);
     }
     if !device.mirrored.is_empty() {
         errln!(
@@ -168,45 +239,34 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
     Ok(())
 }
 
+async fn share(ShareArgs { device, read, write, withdraw, options }: ShareArgs) -> anyhow::Result<()> {
+    let path = format!("{ROUTE}?device={}", http::encode_percent(&device));
+    let body = json!({ "read": read, "write": write, "withdraw": withdraw });
+    let answer = options.client.send_json(Method::PATCH, &path, &body, options.client.timeout()).await?;
+    let Some(Changed { device, saved }) = options.read(answer)? else { return Ok(()) };
+    outln!("{} may {} here", device.name, describe_grant(&device.read, &device.write))?;
+    show_open_steps(&device)?;
+    note_single_documents(&read, &write);
+    note_unless_saved(saved);
+    Ok(())
+}
+
 async fn unpair(UnpairArgs { device, options }: UnpairArgs) -> anyhow::Result<()> {
     let path = format!("{ROUTE}?device={}", http::encode_percent(&device));
     let answer = options.client.request(Method::DELETE, &path, options.client.timeout()).await?;
     let Some(Changed { device, .. }) = options.read(answer)? else { return Ok(()) };
-    outln!("unpaired {} ({})", device.name, short_id(&device.id))?;
+    outln!("unpaired {} ({})", device.name, device.short_id())?;
     errln!("note: it keeps its documents, and still syncs through other devices that it is paired with");
+    errln!(
+        "note: if it is lost, ban it on all daemons with `sync-daemon revoke --device {}`",
+        device.short_id()
+    );
     Ok(())
 }
 
-/// The part of `status` about paired devices.
-pub(super) fn show(devices: &[DeviceStatus]) -> anyhow::Result<()> {
-    let row = |device: &DeviceStatus| {
-        let state = match &device.error {
-            _ if device.connected => "connected".to_owned(),
-            Some(error) => format!("down: {error}"),
-            None => "connecting".to_owned(),
-        };
-        let mut access = describe_grant(&device.read, &device.write);
-        if !device.mirrored.is_empty() {
-            access += &format!("; this daemon only reads {}", device.mirrored.join(", "));
-        }
-        vec![device.name.clone(), short_id(&device.id), access, device.addresses.join(" "), state]
-    };
-    if !devices.is_empty() {
-        output::table(&["device", "id", "may", "addresses", "state"], devices.iter().map(row))?;
-    }
-    Ok(())
-}
-
-fn short_id(id: &str) -> String {
-    id.chars().take(SHOWN_ID).collect()
-}
-
-fn describe_grant(read: &[String], write: &[String]) -> String {
-    let documents =
-        |names: &[String]| if names == ["*"] { "all documents".to_owned() } else { names.join(", ") };
-    let rights =
-        [("read and write", write), ("read", read)].into_iter().filter(|(_, names)| !names.is_empty());
-    Vec::from_iter(rights.map(|(right, names)| format!("{right} {}", documents(names)))).join(", and ")
+/// People put a space after the commas of a list.
+fn pattern(text: &str) -> Result<String, std::convert::Infallible> {
+    Ok(text.trim().to_owned())
 }
 
 fn describe_time(time: Duration) -> String {

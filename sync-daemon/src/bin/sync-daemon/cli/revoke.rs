@@ -8,6 +8,7 @@ use hyper::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use sync_daemon::DeviceStatus;
 
 use super::SUCCESS;
 use super::client::Client;
@@ -19,7 +20,7 @@ const END_OF_DATES: u64 = 253_402_300_800;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Revoke a user or an access token on all daemons, and end its connections
+    /// Revoke a user, a device or an access token on all daemons, and end its connections
     Revoke(RevokeArgs),
 }
 
@@ -36,6 +37,9 @@ pub(super) struct RevokeArgs {
     /// Refuse every token and session of this user (the `sub` claim), including new ones
     #[arg(long, visible_alias = "sub", value_name = "SUBJECT", group = "what")]
     user: Option<String>,
+    /// Refuse the paired device with this id, as `status` shows it. It is listed as a user of that name
+    #[arg(long, value_name = "ID", group = "what", value_parser = device_id)]
+    device: Option<String>,
     /// Refuse this token. With -, it is read from standard input
     #[arg(long, value_name = "TOKEN", group = "what")]
     token: Option<String>,
@@ -110,13 +114,16 @@ async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
         token => token.map(str::to_owned),
     };
     let token = token.as_deref().map(without_scheme).map(str::to_owned);
-    let [user, token, token_id] = [&args.user, &token, &args.token_id]
+    // A device links under its id as the subject.
+    let user = args.user.clone().or(args.device.clone());
+    let [user, token, token_id] = [&user, &token, &args.token_id]
         .map(|text| text.as_deref().map(|text| text.trim_start_matches('\u{feff}').trim()));
     let body = json!({ "user": user, "token": token, "token_id": token_id });
     let path = if args.undo { format!("{ROUTE}/undo") } else { ROUTE.to_owned() };
     let answer = args.client.send_json(Method::POST, &path, &body, args.client.timeout()).await?;
     let Some(Changed { revocation, saved }) = args.read(answer)? else { return Ok(()) };
-    let (kind, name) = (revocation.kind(), revocation.name());
+    let kind = if args.device.is_some() { "device" } else { revocation.kind() };
+    let name = revocation.name();
     outln!("the {kind} {name} is {}", if args.undo { "no longer revoked" } else { "revoked" })?;
     if token.is_some_and(|token| token.split('.').count() != 3) {
         errln!("note: this is not a JSON Web Token, so only a token with exactly this text is affected");
@@ -125,6 +132,16 @@ async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
         errln!("note: the daemon has no data directory, so only its peers remember this when it stops");
     }
     Ok(())
+}
+
+fn device_id(text: &str) -> Result<String, &'static str> {
+    const WHOLE_ID: usize = 52;
+    let id = text.trim().to_ascii_lowercase();
+    let is_base32 = id.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'2'..=b'7'));
+    if !is_base32 || ![DeviceStatus::SHORT_ID, WHOLE_ID].contains(&id.len()) {
+        return Err("expected the id that `sync-daemon status` shows for the device");
+    }
+    Ok(id.chars().take(DeviceStatus::SHORT_ID).collect())
 }
 
 /// A token that may have been copied from an `Authorization` header.

@@ -197,7 +197,8 @@ pub(super) struct Settings {
     #[arg(long, value_name = "FILE", env = "SYNC_KEYS", help_heading = SECURITY)]
     pub(super) keys: Option<PathBuf>,
     /// Name of this service in access tokens. A token with an `aud` claim is accepted only if the claim
-    /// contains this name. Tokens of an identity provider must have the claim. Can be repeated
+    /// contains this name. Tokens of an identity provider must have the claim. ISSUER|NAME applies only to that
+    /// --issuer. Can be repeated
     #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE", value_delimiter = ',', help_heading = SECURITY)]
     pub(super) audience: Vec<String>,
     #[command(flatten, next_help_heading = SECURITY)]

@@ -19,8 +19,8 @@ pub(super) struct AuthArgs {
     /// take effect without a restart
     #[arg(long, value_name = "FILE|URL", env = "SYNC_JWKS")]
     jwks: Option<String>,
-    /// A claim that the provider's tokens must have, such as azp=web. Values for one claim are alternatives. Can be
-    /// repeated
+    /// A claim that the provider's tokens must have, such as azp=web. Values for one claim are alternatives.
+    /// ISSUER|CLAIM=VALUE applies only to that --issuer. Can be repeated
     #[arg(long, value_name = "CLAIM=VALUE", env = "SYNC_REQUIRE_CLAIM", value_delimiter = ',')]
     require_claim: Vec<String>,
     /// Let every user of the provider read a document, or a prefix followed by *. A claim in braces, such as {sub} or

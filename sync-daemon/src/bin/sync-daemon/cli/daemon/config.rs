@@ -199,7 +199,7 @@ fn keys(settings: &Settings, values: &Values) -> anyhow::Result<Option<Keys>> {
         return Ok(None);
     };
     let keys = access::read(path).map_err(|error| values.invalid("keys", error))?;
-    Ok(Some(keys.with_audiences(&audiences)))
+    Ok(Some(keys.with_audiences(&access::own_audiences(&audiences))))
 }
 
 /// The daemon's own token. If it is given both directly and as a file, the stronger source decides.

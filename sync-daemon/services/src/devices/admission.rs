@@ -1,0 +1,44 @@
+//! Decides about a device that has proved its key: it must be paired, or have a ticket.
+
+use std::sync::Arc;
+
+use super::Devices;
+use super::device::Device;
+use super::hello::{Hello, printable};
+use super::key::DeviceId;
+use super::record::Side;
+
+/// Returns the paired device with this id, or the reason to give to it.
+pub(super) async fn admit(
+    devices: Devices,
+    id: DeviceId,
+    theirs: Hello,
+    reached_at: Option<String>,
+) -> Result<Arc<Device>, String> {
+    let greeting = devices.0.host.streams.greeting();
+    if greeting.check_cluster(theirs.cluster.as_deref()).is_err() {
+        // The device may be a stranger, so it is not told this cluster's name.
+        let other = printable(&theirs.cluster.unwrap_or_default());
+        return Err(format!("the devices belong to different clusters; one of them is {other:?}"));
+    }
+    let known = devices.0.registry.get(id);
+    if let Some(device) = &known {
+        device.check_not_copy(theirs.run).await?;
+    }
+    let device = match &theirs.secret {
+        None => known.ok_or("the devices are not paired; pair again, or unpair here too")?,
+        Some(secret) => {
+            let (grant, user) = devices.0.invitations.redeem(secret, id)?;
+            let added = devices.add(id, |record| {
+                record.name = printable(&theirs.name);
+                record.pair(&grant, Side::Here, user.as_deref());
+            });
+            added.await.map_err(|error| error.to_string())?
+        }
+    };
+    // The greeting of a control channel may be older than that of the latest link.
+    if !theirs.controls {
+        devices.update(&device, &theirs, reached_at).await;
+    }
+    Ok(device)
+}

@@ -1,0 +1,100 @@
+//! Changes to pairings, and the rights of limited devices.
+
+use super::*;
+
+async fn command(peer: &Peer, args: &[&str]) -> String {
+    program(args).to(address(peer)).run().await.success()
+}
+
+#[tokio::test]
+async fn a_prefix_is_added_by_both_sides_and_withdrawn_by_one() {
+    let (home, laptop) = (start("home").await, start("laptop").await);
+    pair(&home, &laptop, &writing("notes/*")).await;
+    write(&laptop, "photos/private", "x").await;
+    command(&home, &["share", "laptop", "--write", "photos/*"]).await;
+    until_says(address(&laptop), &["status"], 0, "home offers photos/*").await;
+    until_says(address(&home), &["status", "--cluster"], 0, "CONVERGED").await;
+    assert!(!holds(&home, "photos/private", "x").await);
+
+    command(&laptop, &["share", "home", "--write", "photos/*"]).await;
+    arrives(&home, "photos/private", "x").await;
+    write(&home, "notes/a", "before").await;
+    arrives(&laptop, "notes/a", "before").await;
+
+    let narrower = program(&["share", "laptop", "--withdraw", "notes/a"]).to(address(&home)).run().await;
+    narrower.fails(1, "a wider pattern");
+    command(&home, &["share", "laptop", "--withdraw", "notes/"]).await;
+    write(&home, "notes/a", "after").await;
+    until_says(address(&home), &["status", "--cluster"], 0, "CONVERGED").await;
+    assert!(!holds(&laptop, "notes/a", "after").await);
+}
+
+#[tokio::test]
+async fn only_the_maker_of_the_ticket_can_make_the_other_side_a_mirror() {
+    let (home, laptop) = (start("home").await, start("laptop").await);
+    pair(&home, &laptop, &Grant { write: vec!["a/*".into(), "b/*".into()], ..Grant::default() }).await;
+    command(&laptop, &["share", "home", "--read", "a/*"]).await;
+    command(&home, &["share", "laptop", "--read", "b/*"]).await;
+    until("the laptop mirrors b/", async || laptop.devices()[0].mirrored == ["b/*"]).await;
+    assert!(matches!(laptop.delete(&id("b/1")).await, Err(PeerError::Mirrored)));
+    assert!(home.devices()[0].mirrored.is_empty());
+}
+
+#[tokio::test]
+async fn a_reader_gets_the_edits_of_its_source_through_a_relay() {
+    let (home, relay, laptop) = (start("home").await, start("relay").await, start("laptop").await);
+    pair(&home, &relay, &everything()).await;
+    pair(&home, &laptop, &reading("news/*")).await;
+    // This cuts the direct link, while the laptop still takes home for its source.
+    home.unpair("laptop").await.unwrap();
+    write(&home, "news/a", "x").await;
+    pair(&laptop, &relay, &everything()).await;
+    arrives(&laptop, "news/a", "x").await;
+}
+
+#[tokio::test]
+async fn only_a_device_that_may_write_stops_a_daemon_from_deciding() {
+    let (home, display) = (start("home").await, start("display").await);
+    pair(&home, &display, &reading("news/*")).await;
+    write(&home, "news/a", "x").await;
+    arrives(&display, "news/a", "x").await;
+    assert!(home.decides());
+    pair(&home, &display, &writing("news/*")).await;
+    assert!(!home.decides());
+    home.unpair("display").await.unwrap();
+    assert!(home.decides());
+}
+
+#[tokio::test]
+async fn a_limited_device_receives_revocations_and_cannot_issue_them() {
+    for grant in [writing("notes/*"), reading("*")] {
+        let (office, branch) = (start("office").await, start("branch").await);
+        command(&branch, &["revoke", "--user", "boss"]).await;
+        pair(&office, &branch, &grant).await;
+        command(&office, &["revoke", "--user", "eve"]).await;
+        until_says(address(&branch), &["revoke", "--list"], 0, "eve").await;
+        assert!(!command(&office, &["revoke", "--list"]).await.contains("boss"));
+    }
+}
+
+#[tokio::test]
+async fn a_device_is_banned_from_a_daemon_that_it_is_not_paired_with() {
+    let (home, laptop, phone) = (start("home").await, start("laptop").await, start("phone").await);
+    pair(&laptop, &phone, &everything()).await;
+    let lost = laptop.devices().remove(0);
+    pair(&home, &laptop, &everything()).await;
+    command(&home, &["revoke", "--device", lost.short_id()]).await;
+    until_says(address(&phone), &["status"], 0, "the device has been revoked").await;
+}
+
+#[tokio::test]
+async fn tickets_are_listed_and_cancelled() {
+    let (home, laptop) = (start("home").await, start("laptop").await);
+    let made = program(&["pair", "--write", "notes"]).to(address(&home)).run().await;
+    made.says(0, "shares nothing under notes/");
+    let open = home.tickets().remove(0);
+    assert!(command(&home, &["pair", "--list"]).await.contains(&open.id));
+    command(&home, &["pair", "--cancel", &open.id]).await;
+    assert_refused(laptop.join(&made.success().parse().unwrap()).await, "has been cancelled");
+    assert!(home.tickets().is_empty());
+}
