@@ -277,7 +277,7 @@ impl Index {
     }
 
     /// The fingerprint that it would have with the `added` items, and without the `removed` ones, which it must contain.
-    pub(crate) fn fingerprint_with(&self, added: &[Item], removed: &[Item]) -> u64 {
+    pub fn fingerprint_with(&self, added: &[Item], removed: &[Item]) -> u64 {
         let mut total = self.total(Prefix::ROOT).with(Total::of(added));
         removed.iter().for_each(|item| total.take(item));
         total.fingerprint()

@@ -262,7 +262,9 @@ impl Devices {
 
     /// Asks the devices what they have, and returns a sentence for each that is away or differs from this daemon.
     pub fn compare(&self) -> BoxFuture<'_, Vec<String>> {
-        Box::pin(async move { comparison::problems(self, &Interest::everything(), Vec::new()).await })
+        Box::pin(async move {
+            comparison::problems(self, &Interest::everything(), Vec::new(), comparison::ANSWER_WITHIN).await
+        })
     }
 
     /// Forgets a device and ends its link. It is named by its name, its id or the start of its id.

@@ -338,6 +338,8 @@ test('devices are paired, shown and unpaired', async t => {
   await first.getByRole('button', { name: 'Make a ticket' }).click()
   await sees(first, '#ticket-table', 'notes/* (read only)')
   await look(first, 'devices')
+  await first.setViewportSize({ width: 375, height: 700 })
+  await look(first, 'devices-narrow')
   await first.locator('#ticket-table').getByRole('button', { name: 'Cancel' }).click()
   await sees(first, '#devices-result', 'cancelled')
 

@@ -42,9 +42,12 @@ pub struct DeviceStatus {
     pub paired_by: Option<String>,
     /// What is wrong with the pairing, although documents may sync.
     pub warning: Option<String>,
+    /// Whether the revocations of this daemon do not reach it directly.
+    pub misses_revocations: bool,
     /// Its replica id when it last answered. Only a daemon's whole status has this and the following fields.
     pub replica: Option<String>,
-    /// Events that it has not confirmed. They keep adding up while it is down.
+    /// Events that it has not confirmed. They keep adding up while it is down. Until it has answered after a start of
+    /// this daemon, only the events since that start count.
     pub behind: u64,
     /// The age of the oldest of these events, in milliseconds; 0 if there is none.
     pub lag_ms: u64,

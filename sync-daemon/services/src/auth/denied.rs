@@ -30,7 +30,7 @@ pub enum Denied {
     NoExpiry,
     #[error("this is a logout or security event token, not an access token")]
     Event,
-    #[error("the access token's aud claim is {0}, but this daemon runs without --audience")]
+    #[error("the access token's aud claim is {0}, but this daemon runs without --audience for such tokens")]
     NoAudience(Received),
     #[error("the access token's aud claim is {0}, which does not name this daemon's audience")]
     OtherAudience(Received),

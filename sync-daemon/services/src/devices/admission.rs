@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::Devices;
-use super::device::Device;
+use super::device::{Device, unless_revoked};
 use super::hello::{Hello, printable};
 use super::key::DeviceId;
-use super::record::Side;
+use super::record::{Record, Side};
 
 /// Returns the paired device with this id, or the reason to give to it.
 pub(super) async fn admit(
@@ -21,6 +21,7 @@ pub(super) async fn admit(
         let other = printable(&theirs.cluster.unwrap_or_default());
         return Err(format!("the devices belong to different clusters; one of them is {other:?}"));
     }
+    unless_revoked(&Record::new(id), &devices.0.host.authenticator)?;
     let known = devices.0.registry.get(id);
     if let Some(device) = &known {
         device.check_not_copy(theirs.run).await?;

@@ -32,6 +32,7 @@ pub(super) enum Request {
     Compare {
         docs: Vec<String>,
         visited: Vec<DeviceId>,
+        within: Duration,
     },
     /// Asks which documents the receiver syncs with this third device.
     Relayed(DeviceId),

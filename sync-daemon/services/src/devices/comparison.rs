@@ -16,7 +16,7 @@ use super::hello::printable;
 use super::key::DeviceId;
 use super::sharing::{documents, overlap, patterns};
 
-const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 
 /// The answer to [`Request::Compare`].
 #[derive(Serialize, Deserialize)]
@@ -29,11 +29,16 @@ pub(super) struct Description {
 }
 
 /// Returns a sentence for each device that shares some of `docs`, and is not known to have the same versions of them.
-pub(super) async fn problems(devices: &Devices, docs: &Interest, mut visited: Vec<DeviceId>) -> Vec<String> {
+pub(super) async fn problems(
+    devices: &Devices,
+    docs: &Interest,
+    mut visited: Vec<DeviceId>,
+    within: Duration,
+) -> Vec<String> {
     let mut asked = devices.0.registry.all();
     asked.retain(|device| !visited.contains(&device.id()) && overlap(docs, &shared(devices, device)));
     visited.extend(devices.0.registry.id());
-    let results = join_all(asked.iter().map(|device| compare(devices, device, docs, &visited))).await;
+    let results = join_all(asked.iter().map(|device| compare(devices, device, docs, &visited, within))).await;
     results.into_iter().filter_map(Result::err).collect()
 }
 
@@ -42,25 +47,28 @@ async fn compare(
     device: &Device,
     docs: &Interest,
     visited: &[DeviceId],
+    within: Duration,
 ) -> Result<(), String> {
     let status = device.status();
     let name = status.name;
     if !status.connected {
         let error = status.error.as_deref().unwrap_or("connecting");
-        return Err(format!("not connected to the device {name}: {error}"));
+        return Err(format!(
+            "not connected to the device {name}: {error}; if it is gone for good, unpair it"
+        ));
     }
     let failed = |cause: String| format!("cannot compare the documents with the device {name}: {cause}");
     let docs = docs.meet(&shared(devices, device));
     // The device need not ask those that this daemon compares on the same documents.
     let mut visited = visited.to_vec();
     for other in devices.0.registry.all() {
-        if shared(devices, &other).includes_all(&docs) {
+        let accepted = other.record().theirs.unwrap_or_default().readable();
+        if shared(devices, &other).meet(&accepted).includes_all(&docs) {
             visited.push(other.id());
         }
     }
-    let request = Request::Compare { docs: patterns(&docs), visited };
-    let theirs: Description =
-        device.ask(request, ANSWER_WITHIN).await.map_err(|error| failed(error.to_string()))?;
+    let request = Request::Compare { docs: patterns(&docs), visited, within };
+    let theirs: Description = device.ask(request, within).await.map_err(|error| failed(error.to_string()))?;
 
     let docs = docs.meet(&documents(&theirs.docs));
     let ours = devices.0.host.monitor.fingerprint(&docs).await.map_err(|error| failed(error.to_string()))?;
@@ -80,12 +88,15 @@ pub(super) async fn describe(
     asker: &Device,
     docs: &[String],
     visited: Vec<DeviceId>,
+    within: Duration,
 ) -> io::Result<Description> {
     let monitor = &devices.0.host.monitor;
     let docs = documents(docs).meet(&shared(devices, asker));
     let status = monitor.status("", 0).await.map_err(io::Error::other)?;
     let mut problem = own_problem(&status);
-    if problem.is_none() && !problems(devices, &docs, visited).await.is_empty() {
+    // A further device that is silent must time out here first, or the asker would blame this one.
+    let within = within.min(ANSWER_WITHIN).mul_f32(0.8);
+    if problem.is_none() && !problems(devices, &docs, visited, within).await.is_empty() {
         problem = Some("another of its devices is away or differs; run this check there");
     }
     let fingerprint = monitor.fingerprint(&docs).await.map_err(io::Error::other)?;
@@ -97,8 +108,9 @@ fn own_problem(status: &Status) -> Option<&'static str> {
         return Some("it has failed or has damaged documents; see its status");
     }
     let mut peers = status.links.iter().filter(|link| link.role == "daemon" && link.device.is_none());
+    let is_cut_off = status.cluster_size > Some(1) && peers.clone().next().is_none();
     let is_behind = peers.any(|link| link.behind > 0 || link.catching_up);
-    let is_away = status.peers.iter().any(|peer| !peer.connected);
+    let is_away = is_cut_off || status.peers.iter().any(|peer| !peer.connected);
     (is_behind || is_away).then_some("one of its peers is away or behind; run this check there")
 }
 

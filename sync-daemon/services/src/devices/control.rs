@@ -15,7 +15,7 @@ use super::hello::{Hello, Reply};
 use super::key::DeviceId;
 use super::sharing::{documents, patterns};
 use super::{Devices, admission, comparison};
-use crate::auth::revocations::exchange;
+use crate::auth::revocations::{Entry, exchange};
 
 /// Pings find a dead connection, and keep an idle one in the tables of routers.
 const PING_EVERY: Duration = Duration::from_secs(30);
@@ -28,7 +28,7 @@ pub(super) fn run(devices: Devices, device: Arc<Device>, stream: impl ByteStream
         let (channel, queue) = Channel::new();
         let session = Session { devices, device, channel: Arc::new(channel) };
         let revocations = session.devices.0.host.authenticator.revocations();
-        let send_revocations = |entries| session.send_revocations(Request::Revocations(entries));
+        let send_revocations = |entries| session.send_revocations(entries);
         let result = tokio::select! {
             biased;
             () = session.device.hold_channel(&session.channel) => Ok(()),
@@ -54,12 +54,29 @@ impl Session {
         self.device.granted(&self.devices.0.host.authenticator).map(drop).map_err(io::Error::other)
     }
 
-    async fn send_revocations(&self, list: Request) -> io::Result<()> {
+    async fn send_revocations(&self, mut entries: Vec<Entry>) -> io::Result<()> {
         self.check_access()?;
-        if !self.device.record().takes_revocations() {
+        let record = self.device.record();
+        if !record.takes_revocations() {
             return Ok(());
         }
-        self.channel.ask(list, ANSWER_WITHIN).await
+        if !record.has_joined() {
+            entries.retain(|entry| entry.via.is_none());
+        }
+        self.channel.ask(Request::Revocations(entries), ANSWER_WITHIN).await
+    }
+
+    fn receive_revocations(&self, mut entries: Vec<Entry>) {
+        let record = self.device.record();
+        if !record.may_revoke() {
+            return;
+        }
+        if !record.may_write_all() {
+            for entry in &mut entries {
+                entry.via = Some(record.id.to_string());
+            }
+        }
+        self.devices.0.host.authenticator.revocations().merge(entries);
     }
 
     async fn keep_alive(&self) -> io::Result<()> {
@@ -100,13 +117,11 @@ impl Session {
         Ok(match request {
             Request::Ping => Value::Null,
             Request::Revocations(entries) => {
-                if self.device.record().may_revoke() {
-                    self.devices.0.host.authenticator.revocations().merge(entries);
-                }
+                self.receive_revocations(entries);
                 Value::Null
             }
-            Request::Compare { docs, visited } => {
-                to_value(comparison::describe(&self.devices, &self.device, &docs, visited).await?)?
+            Request::Compare { docs, visited, within } => {
+                to_value(comparison::describe(&self.devices, &self.device, &docs, visited, within).await?)?
             }
             Request::Relayed(source) => to_value(self.received_from(source))?,
             Request::Join(hello) => to_value(self.admit(*hello).await?)?,

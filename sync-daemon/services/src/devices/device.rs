@@ -81,12 +81,31 @@ impl Withdrawable for Alias {
     }
 }
 
+/// The permissions in a record, which end when its device is revoked.
+pub(super) fn unless_revoked(record: &Record, authenticator: &Authenticator) -> Result<Granted, String> {
+    let revoked = |_| "the device has been revoked".to_owned();
+    let granted = authenticator.grant(&record.grant()).map_err(revoked)?;
+    // People revoke the short id that they see, possibly on a daemon that does not know the whole one.
+    let short_id = record.id.to_string().chars().take(DeviceStatus::SHORT_ID).collect();
+    let alias = authenticator.grant(&Grant { sub: Some(short_id), ..Grant::default() }).map_err(revoked)?;
+    Ok(granted.depending_on(Alias(alias)))
+}
+
 impl State {
     fn open_channel(&self) -> Option<Arc<Channel>> {
         self.channel.clone().filter(|channel| channel.is_open())
     }
 
-    fn warning(&self) -> Option<&'static str> {
+    fn warning(&self) -> Option<String> {
+        let mut warnings = Vec::from_iter(self.warning_about_revocations().map(str::to_owned));
+        let one_sided = self.record.one_sided().join(", ");
+        if !one_sided.is_empty() {
+            warnings.push(format!("it does not take this daemon's edits in {}", printable(&one_sided)));
+        }
+        (!warnings.is_empty()).then(|| warnings.join("; "))
+    }
+
+    fn warning_about_revocations(&self) -> Option<&'static str> {
         if self.record.may_write_all() {
             None
         } else if self.is_outdated {
@@ -167,10 +186,12 @@ impl Device {
         status.name = record.name;
         status.paired_by = record.paired_by;
         status.paired_ms = record.paired_ms;
-        status.warning = state.warning().map(str::to_owned);
+        status.warning = state.warning();
+        status.misses_revocations =
+            if state.is_outdated { !state.record.may_write_all() } else { !state.record.takes_revocations() };
 
+        status.offered = state.record.offered();
         if let Some(theirs) = &record.theirs {
-            status.offered = theirs.beyond(&record.ours);
             status.unaccepted = record.ours.beyond(theirs);
         }
         status.read = record.ours.read;
@@ -192,13 +213,7 @@ impl Device {
         if state.ended.is_withdrawn() {
             return Err("the device was unpaired".to_owned());
         }
-        let revoked = |_| "the device has been revoked".to_owned();
-        let granted = authenticator.grant(&state.record.grant()).map_err(revoked)?;
-        // People revoke the short id that they see, possibly on a daemon that does not know the whole one.
-        let short_id = state.record.id.to_string().chars().take(DeviceStatus::SHORT_ID).collect();
-        let alias =
-            authenticator.grant(&Grant { sub: Some(short_id), ..Grant::default() }).map_err(revoked)?;
-        Ok(granted.depending_on(Alias(alias)).depending_on(state.ended.clone()))
+        Ok(unless_revoked(&state.record, authenticator)?.depending_on(state.ended.clone()))
     }
 
     /// Changes the record, and ends the link, whose permissions came from the old one.

@@ -29,6 +29,9 @@ pub(super) struct Record {
     /// The addresses that a user has typed. Newer ones do not push them out.
     #[serde(default)]
     pub(super) typed_addresses: Vec<String>,
+    /// The patterns that the device still shares after they were withdrawn here. They are no offer.
+    #[serde(default)]
+    withdrawn: Vec<String>,
     ticket_maker: Option<Side>,
     pub(super) paired_by: Option<String>,
     pub(super) paired_ms: Option<u64>,
@@ -54,6 +57,7 @@ impl Record {
             relayed: Vec::new(),
             addresses: Vec::new(),
             typed_addresses: Vec::new(),
+            withdrawn: Vec::new(),
             ticket_maker: None,
             paired_by: None,
             paired_ms: None,
@@ -90,12 +94,17 @@ impl Record {
     }
 
     pub(super) fn share(&mut self, change: &SharingChange) -> Result<(), PairError> {
+        let offered = self.offered();
         self.ours = self.ours.clone().changed(change)?;
+        let left_over = self.offered().into_iter().filter(|pattern| !offered.contains(pattern));
+        self.withdrawn.extend(left_over);
         self.update_mirrored(&documents(&change.write));
         Ok(())
     }
 
     pub(super) fn set_theirs(&mut self, theirs: Sharing) {
+        let unmatched = theirs.beyond(&self.ours);
+        self.withdrawn.retain(|pattern| unmatched.contains(pattern));
         self.theirs = Some(theirs);
         self.update_mirrored(&Interest::default());
     }
@@ -136,6 +145,27 @@ impl Record {
         has_all(&self.ours.write) && !has_all(&self.mirrored)
     }
 
+    /// Whether the device has joined a ticket of this daemon.
+    pub(super) fn has_joined(&self) -> bool {
+        self.ticket_maker == Some(Side::Here)
+    }
+
+    /// What the device shares and this daemon does not, unless a user here has withdrawn it.
+    pub(super) fn offered(&self) -> Vec<String> {
+        let mut offered = self.theirs.as_ref().map(|theirs| theirs.beyond(&self.ours)).unwrap_or_default();
+        offered.retain(|pattern| !self.withdrawn.contains(pattern));
+        offered
+    }
+
+    /// The shared documents in which edits are allowed here, although the device does not take them.
+    pub(super) fn one_sided(&self) -> Vec<String> {
+        let mut read_only = self.theirs.as_ref().map(|theirs| theirs.read.clone()).unwrap_or_default();
+        read_only.retain(|pattern| !self.mirrored.contains(pattern));
+        read_only.retain(|pattern| overlap(&self.ours.readable(), &matching(pattern)));
+        read_only.retain(|pattern| !self.written_there().includes_all(&matching(pattern)));
+        read_only
+    }
+
     /// Whether the device's revocations count here. As between peers, they go to the side that was given limited rights.
     pub(super) fn may_revoke(&self) -> bool {
         self.ticket_maker == Some(Side::There) || self.may_write_all()
@@ -143,7 +173,7 @@ impl Record {
 
     /// Whether this daemon's revocations count on the device.
     pub(super) fn takes_revocations(&self) -> bool {
-        self.ticket_maker == Some(Side::Here) || self.written_there().includes_all(&Interest::everything())
+        self.has_joined() || self.written_there().includes_all(&Interest::everything())
     }
 
     /// A device relays the edits of others, so it links as a daemon.

@@ -27,6 +27,7 @@ async fn a_prefix_is_added_by_both_sides_and_withdrawn_by_one() {
     write(&home, "notes/a", "after").await;
     until_says(address(&home), &["status", "--cluster"], 0, "CONVERGED").await;
     assert!(!holds(&laptop, "notes/a", "after").await);
+    assert!(home.devices()[0].offered.is_empty());
 }
 
 #[tokio::test]
@@ -37,6 +38,7 @@ async fn only_the_maker_of_the_ticket_can_make_the_other_side_a_mirror() {
     command(&home, &["share", "laptop", "--read", "b/*"]).await;
     until("the laptop mirrors b/", async || laptop.devices()[0].mirrored == ["b/*"]).await;
     assert!(matches!(laptop.delete(&id("b/1")).await, Err(PeerError::Mirrored)));
+    until_says(address(&home), &["status"], 0, "does not take this daemon's edits in a/*").await;
     assert!(home.devices()[0].mirrored.is_empty());
 }
 
@@ -85,6 +87,8 @@ async fn a_device_is_banned_from_a_daemon_that_it_is_not_paired_with() {
     pair(&home, &laptop, &everything()).await;
     command(&home, &["revoke", "--device", lost.short_id()]).await;
     until_says(address(&phone), &["status"], 0, "the device has been revoked").await;
+    assert_refused(phone.join(&home.pair(&everything()).await.unwrap()).await, "has been revoked");
+    assert_eq!(home.devices().len(), 1);
 }
 
 #[tokio::test]
@@ -97,4 +101,25 @@ async fn tickets_are_listed_and_cancelled() {
     command(&home, &["pair", "--cancel", &open.id]).await;
     assert_refused(laptop.join(&made.success().parse().unwrap()).await, "has been cancelled");
     assert!(home.tickets().is_empty());
+}
+
+#[tokio::test]
+async fn the_revocations_of_a_limited_maker_stay_with_the_device_that_has_joined() {
+    let (home, laptop, shop) = (start("home").await, start("laptop").await, start("shop").await);
+    let list = ["revoke", "--list"];
+    pair(&home, &laptop, &everything()).await;
+    pair(&shop, &laptop, &reading("menu/*")).await;
+    command(&home, &["revoke", "--user", "eve"]).await;
+    until_says(address(&laptop), &list, 0, "eve").await;
+
+    command(&shop, &["revoke", "--user", "eve"]).await;
+    command(&shop, &["revoke", "--undo", "--user", "eve"]).await;
+    command(&shop, &["revoke", "--user", "boss"]).await;
+    until_says(address(&laptop), &list, 0, "boss").await;
+    assert!(command(&laptop, &list).await.contains("eve"));
+
+    let revoked = program(&["revoke", "--user", "mallory"]).to(address(&laptop)).run().await;
+    revoked.says(0, "shop takes no revocations");
+    until_says(address(&home), &list, 0, "mallory").await;
+    assert!(!command(&home, &list).await.contains("boss"));
 }

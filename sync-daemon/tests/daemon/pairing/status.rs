@@ -34,7 +34,7 @@ async fn the_check_finds_a_refused_edit_even_behind_another_device() {
 #[tokio::test]
 async fn attachments_are_compared_but_not_counted_as_documents() {
     let (home, laptop) = (start("home").await, start("laptop").await);
-    pair(&home, &laptop, &writing("notes/*")).await;
+    pair(&home, &laptop, &reading("notes/*")).await;
     write(&home, "notes/a", "x").await;
     let dir = tempfile::tempdir().unwrap();
     for size in [0, (2 << 20) + 1] {
@@ -52,6 +52,10 @@ async fn attachments_are_compared_but_not_counted_as_documents() {
         assert!(std::fs::read(copy).unwrap() == vec![7; size]);
     }
     assert_eq!(laptop.status().await.unwrap().documents, 1);
+
+    // Each side removes the parts with an event of its own, and a reader cannot send that back.
+    home.delete(&id("notes/a")).await.unwrap();
+    until_says(address(&laptop), &["status", "--cluster"], 0, "CONVERGED").await;
 }
 
 #[tokio::test]

@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
+use crdt::sync::reconcile::{Item, VersionHash};
 use crdt::sync::{DocId, Interest, Kind};
 use crdt::{Hlc, ReplicaId, VersionVector};
 use sync_daemon_store::error::PeerError;
-use sync_daemon_store::platform;
+use sync_daemon_store::{platform, reserved};
 
 use super::Driver;
 use super::membership::daemon_links;
@@ -104,7 +105,15 @@ impl Driver {
     }
 
     pub(crate) fn fingerprint_of(&self, docs: &Interest) -> u64 {
-        self.node.index_of(docs).fingerprint()
+        // Each daemon removes the parts of attachments with an event of its own, which a reader cannot send to its source.
+        let parts = docs.meet(&Interest { prefixes: vec![reserved::MARK.into()], names: Vec::new() });
+        let mut ignored = Vec::new();
+        for (part, kind, version) in self.node.versions_within(&parts) {
+            if kind == Kind::DELETED && !version.is_empty() {
+                ignored.push(Item::new(part, kind, VersionHash::of(version)));
+            }
+        }
+        self.node.index_of(docs).fingerprint_with(&[], &ignored)
     }
 
     /// The status without [`Status::undurable`], whose cost grows with the number of documents in memory.

@@ -15,6 +15,7 @@ import { count, duration } from './format.js'
  * @property {string[]} offered
  * @property {string[]} unaccepted
  * @property {string | null} address
+ * @property {string | null} replica
  * @property {number} behind
  * @property {number | null} last_seen_ms
  * @property {string | null} paired_by
@@ -60,7 +61,7 @@ const showDevices = table(byId('device-table'), device => device.id, /** @type {
   { title: 'Device', text: device => device.name },
   { title: 'Id', text: device => device.id.slice(0, SHOWN_ID) },
   { title: 'Paired by', text: device => device.paired_by ?? '' },
-  { title: 'Behind', layout: 'number', text: device => count(device.behind) },
+  { title: 'Behind', layout: 'number', text: device => (device.replica === null ? 'unknown' : count(device.behind)) },
   { title: 'Documents', layout: 'wide', text: describeSharing },
   { title: 'Address', layout: 'wide', text: device => device.address ?? '' },
   {

@@ -37,12 +37,15 @@ pub struct Entry {
     /// When the token expires, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) exp: Option<u64>,
+    /// The id of the limited device that it came from. Such an entry only goes on to devices that have joined this daemon.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) via: Option<String>,
 }
 
 impl Entry {
     /// Of two entries for one target, the greater wins: the later one, and in a tie the one that refuses more.
-    fn rank(&self) -> (u64, bool, u64) {
-        (self.at_ms, self.revoked, self.exp.unwrap_or(u64::MAX))
+    fn rank(&self) -> (u64, bool, u64, bool) {
+        (self.at_ms, self.revoked, self.exp.unwrap_or(u64::MAX), self.via.is_none())
     }
 
     fn withdrawal(&self) -> Option<Withdrawal> {
@@ -119,7 +122,7 @@ impl List {
         if in_force >= MAX_IN_FORCE && !self.is_revoked(&target, now_ms) {
             return Err(Rejected::Full);
         }
-        Ok(self.decide(Entry { target, revoked: true, at_ms: now_ms, exp }, now_ms))
+        Ok(self.decide(Entry { target, revoked: true, at_ms: now_ms, exp, via: None }, now_ms))
     }
 
     /// Ends the revocation that this list has. A later one, which has not arrived yet, stays in force.
@@ -134,7 +137,10 @@ impl List {
             self.entries().filter(|entry| entry.withdrawal().is_some()).map(|entry| entry.at_ms).max();
         let at_ms = latest.map_or(now_ms, |latest| now_ms.max(latest.saturating_add(1)));
         // With a time of expiry in the past, a daemon of any release drops it before a revocation.
-        self.decide(Entry { target: withdrawal.target(), revoked: false, at_ms, exp: Some(0) }, now_ms);
+        self.decide(
+            Entry { target: withdrawal.target(), revoked: false, at_ms, exp: Some(0), via: None },
+            now_ms,
+        );
     }
 
     /// The withdrawals that an earlier state of this list did not have.
@@ -167,6 +173,9 @@ impl List {
         let mut merged = Merged::default();
         for entry in entries.into_iter().filter(|entry| entry.target.is_valid()) {
             let winner = match self.entries.get(&entry.target) {
+                // A limited device must not take over a revocation of another source, since it could then undo it.
+                Some(own) if entry.via.is_some() && own.revoked && own.via != entry.via => continue,
+                Some(own) if own.via.is_some() && entry.revoked && entry.via.is_none() => entry,
                 Some(own) if own.rank() >= entry.rank() => continue,
                 Some(own) if entry.undoes_by_wrong_clock(own, now_ms) => {
                     Entry { at_ms: entry.at_ms.saturating_add(1), ..own.clone() }
@@ -217,7 +226,8 @@ mod tests {
 
     #[test]
     fn a_tie_revokes_in_either_order() {
-        let entry = |revoked| Entry { target: Target::user("ada"), revoked, at_ms: NOW, exp: None };
+        let entry =
+            |revoked| Entry { target: Target::user("ada"), revoked, at_ms: NOW, exp: None, via: None };
         for order in [[true, false], [false, true]] {
             let mut list = List::default();
             list.merge(order.map(entry).into(), NOW);
@@ -233,8 +243,13 @@ mod tests {
         let later = NOW + 61_000 + KEEP_EXPIRED * 1_000;
         list.merge(Vec::new(), later);
         assert_eq!([later, NOW].map(|now| list.is_revoked(&token, now)), [false, true]);
-        let undone =
-            |n: usize| Entry { target: Target::user(&n.to_string()), revoked: false, at_ms: 0, exp: None };
+        let undone = |n: usize| Entry {
+            target: Target::user(&n.to_string()),
+            revoked: false,
+            at_ms: 0,
+            exp: None,
+            via: None,
+        };
         assert_eq!(list.merge((0..MAX_ENTRIES).map(undone).collect(), later).lost, 0);
         assert!(!list.is_revoked(&token, NOW));
     }
@@ -260,6 +275,7 @@ mod tests {
     #[test]
     fn a_full_list_refuses_revocations_and_drops_undone_ones_first() {
         let entry = |n: usize| Entry {
+            via: None,
             target: Target::user(&n.to_string()),
             revoked: n < MAX_IN_FORCE,
             at_ms: n as u64,

@@ -16,7 +16,7 @@ use super::SUCCESS;
 use super::backup::progress::size;
 use super::client::Client;
 use super::peers::Options;
-use crate::output::{self, WriteError, outln};
+use crate::output::{self, WriteError, errln, outln};
 
 /// How much one request uploads. The daemon takes whole mebibytes, and the timeout applies to each request.
 const PART_BYTES: u64 = 1 << 20;
@@ -108,9 +108,12 @@ async fn put(PutArgs { doc, file: path, media_type, client }: PutArgs) -> anyhow
         let answer = connection.send(request, client.timeout()).await;
         let answer = accepted(&client, answer.map_err(|error| client.unreachable(Some(error)))?).await?;
         // After an interruption, the daemon has more than this run has sent.
-        let Listed { stored, .. } = serde_json::from_slice(&answer.bytes().await?)?;
+        let Listed { stored, media_type: kept, .. } = serde_json::from_slice(&answer.bytes().await?)?;
         ensure!(stored >= end, "the daemon has not stored what was sent");
         if stored >= total {
+            if !kept.eq_ignore_ascii_case(&media_type) {
+                errln!("note: the document has this file already, and it keeps the type {kept}");
+            }
             return Ok(outln!("{hash}")?);
         }
         offset = stored;

@@ -248,7 +248,8 @@ impl Survey {
             }
             for device in &status.devices {
                 outln!(
-                    "{} is paired with {}, which the table does not show: the verdict covers the documents that they share",
+                    "{} is paired with {}, which the table does not show: the verdict covers the documents that they share, \
+                     but not on daemons that are linked to that device with --peer",
                     status.name,
                     device.name
                 )?;

@@ -16,6 +16,7 @@ use sync_daemon::{DeviceStatus, OpenTicket, Ticket, http};
 
 use super::SUCCESS;
 use super::backup::progress::date;
+use super::client::Client;
 use super::peers::Options;
 use crate::output::{self, errln, outln};
 pub(super) use describe::show;
@@ -212,9 +213,7 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
         std::io::stdin().take(MAX_INPUT).read_to_string(&mut text).context("cannot read the ticket")?;
     }
     let ticket: Ticket = text.parse()?;
-    // If the daemon refuses this, it also refuses the next request, which reports that.
-    let (_, list) = options.client.request(Method::GET, ROUTE, options.client.timeout()).await?;
-    let before: Paired = serde_json::from_str(&list).unwrap_or_default();
+    let before = paired(&options.client).await?;
     let body = json!({ "ticket": ticket.to_string(), "addresses": addresses });
     let answer = options
         .client
@@ -226,7 +225,7 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
     outln!("this daemon may {} there", describe_grant(&grant.read, &grant.write))?;
     outln!("{} may {} here", device.name, describe_grant(&device.read, &device.write))?;
     outln!("the revocations of {} also hold here", device.name)?;
-    if let Some(before) = before.devices.iter().find(|other| other.id == device.id) {
+    if let Some(before) = before.iter().find(|other| other.id == device.id) {
         note_ended(before, &device);
     }
     if !device.mirrored.is_empty() {
@@ -237,6 +236,12 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
     }
     note_unless_saved(saved);
     Ok(())
+}
+
+/// The devices of a daemon. One that cannot list them, such as an early release, has none.
+pub(super) async fn paired(client: &Client) -> anyhow::Result<Vec<DeviceStatus>> {
+    let (_, list) = client.request(Method::GET, ROUTE, client.timeout()).await?;
+    Ok(serde_json::from_str::<Paired>(&list).unwrap_or_default().devices)
 }
 
 async fn share(ShareArgs { device, read, write, withdraw, options }: ShareArgs) -> anyhow::Result<()> {

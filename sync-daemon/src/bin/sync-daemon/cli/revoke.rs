@@ -120,7 +120,12 @@ async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
         .map(|text| text.as_deref().map(|text| text.trim_start_matches('\u{feff}').trim()));
     let body = json!({ "user": user, "token": token, "token_id": token_id });
     let path = if args.undo { format!("{ROUTE}/undo") } else { ROUTE.to_owned() };
+    // The revocation may end the token of this command, so the devices are asked for first.
+    let devices = super::devices::paired(&args.client).await?;
     let answer = args.client.send_json(Method::POST, &path, &body, args.client.timeout()).await?;
+    if answer.0.is_success() {
+        note_devices(&devices, args.device.as_deref());
+    }
     let Some(Changed { revocation, saved }) = args.read(answer)? else { return Ok(()) };
     let kind = if args.device.is_some() { "device" } else { revocation.kind() };
     let name = revocation.name();
@@ -132,6 +137,20 @@ async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
         errln!("note: the daemon has no data directory, so only its peers remember this when it stops");
     }
     Ok(())
+}
+
+/// Names the devices that a revocation will not reach, and an id that may be mistyped.
+fn note_devices(devices: &[DeviceStatus], banned: Option<&str>) {
+    let is_banned = |device: &DeviceStatus| Some(device.short_id()) == banned;
+    for device in devices.iter().filter(|device| device.misses_revocations && !is_banned(device)) {
+        errln!(
+            "warning: the device {} takes no revocations from this daemon; run this command there too",
+            device.name
+        );
+    }
+    if banned.is_some() && !devices.iter().any(is_banned) {
+        errln!("note: no device with this id is paired with this daemon; check the id");
+    }
 }
 
 fn device_id(text: &str) -> Result<String, &'static str> {

@@ -35,7 +35,8 @@ fn row(device: &DeviceStatus) -> Vec<String> {
         access,
         device.paired_by.as_deref().unwrap_or("-").to_owned(),
         device.addresses.first().cloned().unwrap_or_default(),
-        format!("{} events", device.behind),
+        // What the device lacked before this daemon started is known only once it answers.
+        if device.replica.is_some() { format!("{} events", device.behind) } else { "unknown".to_owned() },
         state,
     ]
 }
@@ -55,6 +56,9 @@ pub(super) fn show_open_steps(device: &DeviceStatus) -> anyhow::Result<()> {
             "{} will not sync until {name} accepts that with `sync-daemon share`",
             device.unaccepted.join(", ")
         )?;
+    }
+    if device.misses_revocations {
+        outln!("{name} takes no revocations from this daemon")?;
     }
     if let Some(warning) = &device.warning {
         outln!("warning about {name}: {warning}")?;
