@@ -145,7 +145,21 @@ struct Inner {
 
 impl Paired for Inner {
     fn statuses(&self) -> Vec<DeviceStatus> {
-        self.registry.all().iter().map(|device| device.status()).collect()
+        let devices = self.registry.all();
+        let mut limited_makers = Vec::from_iter(devices.iter().map(|device| device.record()));
+        limited_makers.retain(|record| record.may_revoke() && !record.may_write_all());
+        let mut statuses = Vec::new();
+        for device in devices {
+            let mut status = device.status();
+            if let Some(maker) = limited_makers.iter().find(|maker| device.record().is_cut_off_from(maker)) {
+                let warning =
+                    format!("the revocations of {} are not passed on to it; repeat them there", maker.name);
+                status.warning =
+                    Some(status.warning.map(|other| format!("{other}; {warning}")).unwrap_or(warning));
+            }
+            statuses.push(status);
+        }
+        statuses
     }
 
     fn has_writers(&self) -> bool {

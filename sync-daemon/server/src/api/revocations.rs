@@ -82,7 +82,8 @@ async fn change(mut request: Request, action: Action) -> Response {
         return response::unauthorized(Denied::Expired);
     };
     let authenticator = &request.services().authenticator;
-    if !authenticator.is_required() {
+    // Devices prove themselves with their keys, so a daemon without tokens can still ban one.
+    if !authenticator.is_required() && request.services().devices.id().is_none() {
         return text(StatusCode::CONFLICT, NO_AUTHENTICATION);
     }
     let (target, expires) = match named.resolve(authenticator.has_backend()) {

@@ -73,7 +73,8 @@ impl Session {
         }
         if !record.may_write_all() {
             for entry in &mut entries {
-                entry.via = Some(record.id.to_string());
+                // An entry keeps its first source, or those of two sources would overwrite each other here.
+                entry.via.get_or_insert_with(|| record.id.to_string());
             }
         }
         self.devices.0.host.authenticator.revocations().merge(entries);

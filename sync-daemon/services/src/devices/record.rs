@@ -150,6 +150,11 @@ impl Record {
         self.ticket_maker == Some(Side::Here)
     }
 
+    /// Whether the device gets documents of a limited `maker` through this daemon, but not its revocations.
+    pub(super) fn is_cut_off_from(&self, maker: &Record) -> bool {
+        self.id != maker.id && !self.has_joined() && overlap(&self.ours.readable(), &maker.ours.readable())
+    }
+
     /// What the device shares and this daemon does not, unless a user here has withdrawn it.
     pub(super) fn offered(&self) -> Vec<String> {
         let mut offered = self.theirs.as_ref().map(|theirs| theirs.beyond(&self.ours)).unwrap_or_default();

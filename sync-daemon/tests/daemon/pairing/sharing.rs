@@ -71,8 +71,8 @@ async fn only_a_device_that_may_write_stops_a_daemon_from_deciding() {
 async fn a_limited_device_receives_revocations_and_cannot_issue_them() {
     for grant in [writing("notes/*"), reading("*")] {
         let (office, branch) = (start("office").await, start("branch").await);
-        command(&branch, &["revoke", "--user", "boss"]).await;
         pair(&office, &branch, &grant).await;
+        command(&branch, &["revoke", "--user", "boss"]).await;
         command(&office, &["revoke", "--user", "eve"]).await;
         until_says(address(&branch), &["revoke", "--list"], 0, "eve").await;
         assert!(!command(&office, &["revoke", "--list"]).await.contains("boss"));

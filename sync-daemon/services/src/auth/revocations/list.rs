@@ -42,10 +42,17 @@ pub struct Entry {
     pub(crate) via: Option<String>,
 }
 
+/// Each limited device has entries of its own, so that it cannot undo what another source has revoked.
+type Key = (Target, Option<String>);
+
 impl Entry {
-    /// Of two entries for one target, the greater wins: the later one, and in a tie the one that refuses more.
-    fn rank(&self) -> (u64, bool, u64, bool) {
-        (self.at_ms, self.revoked, self.exp.unwrap_or(u64::MAX), self.via.is_none())
+    fn key(&self) -> Key {
+        (self.target.clone(), self.via.clone())
+    }
+
+    /// Of two entries with one key, the greater wins: the later one, and in a tie the one that refuses more.
+    fn rank(&self) -> (u64, bool, u64) {
+        (self.at_ms, self.revoked, self.exp.unwrap_or(u64::MAX))
     }
 
     fn withdrawal(&self) -> Option<Withdrawal> {
@@ -94,7 +101,9 @@ pub(super) struct Merged {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct List {
-    entries: SortedMap<Target, Entry>,
+    entries: SortedMap<Key, Entry>,
+    /// Those of the entries that revoke, by their target.
+    revoking: SortedMap<Target, Vec<Entry>>,
     digest: String,
 }
 
@@ -109,7 +118,7 @@ impl List {
     }
 
     pub(super) fn is_revoked(&self, target: &Target, now_ms: u64) -> bool {
-        self.entries.get(target).is_some_and(|entry| entry.is_in_force(now_ms))
+        self.revoking.get(target).into_iter().flatten().any(|entry| entry.is_in_force(now_ms))
     }
 
     pub(super) fn revoke(
@@ -125,10 +134,13 @@ impl List {
         Ok(self.decide(Entry { target, revoked: true, at_ms: now_ms, exp, via: None }, now_ms))
     }
 
-    /// Ends the revocation that this list has. A later one, which has not arrived yet, stays in force.
+    /// Ends the revocations that this list has. A later one, which has not arrived yet, stays in force.
     pub(super) fn undo(&mut self, target: &Target, now_ms: u64) -> Result<Entry, Rejected> {
-        let entry = self.entries.get(target).filter(|entry| entry.revoked).ok_or(Rejected::NotRevoked)?;
-        Ok(self.decide(Entry { revoked: false, ..entry.clone() }, now_ms))
+        let mut undone = Err(Rejected::NotRevoked);
+        for entry in self.revoking.get(target).cloned().unwrap_or_default() {
+            undone = Ok(self.decide(Entry { revoked: false, ..entry }, now_ms));
+        }
+        undone
     }
 
     /// Records a withdrawal as the latest one, whatever the clocks of other daemons have said.
@@ -145,23 +157,23 @@ impl List {
 
     /// The withdrawals that an earlier state of this list did not have.
     pub(super) fn withdrawals_since(&self, earlier: &List) -> Vec<Withdrawal> {
-        let is_new = |entry: &&Entry| earlier.entries.get(&entry.target) != Some(entry);
+        let is_new = |entry: &&Entry| earlier.entries.get(&entry.key()) != Some(entry);
         self.entries().filter(is_new).filter_map(Entry::withdrawal).collect()
     }
 
     /// Keeps only the latest withdrawals, because every change sends the whole list to other daemons.
     fn drop_old_withdrawals(&mut self) {
         let withdrawals = self.entries().filter(|entry| entry.withdrawal().is_some());
-        let mut by_time = Vec::from_iter(withdrawals.map(|entry| (entry.at_ms, entry.target.clone())));
+        let mut by_time = Vec::from_iter(withdrawals.map(|entry| (entry.at_ms, entry.key())));
         by_time.sort();
-        for (_, target) in by_time.iter().rev().skip(MAX_KEPT) {
-            self.entries.remove(target);
+        for (_, key) in by_time.iter().rev().skip(MAX_KEPT) {
+            self.entries.remove(key);
         }
     }
 
     /// Records a decision. It overrides the previous one, even if that came from a clock that is ahead.
     fn decide(&mut self, mut entry: Entry, now_ms: u64) -> Entry {
-        if let Some(previous) = self.entries.get(&entry.target) {
+        if let Some(previous) = self.entries.get(&entry.key()) {
             entry.at_ms = entry.at_ms.max(previous.at_ms.saturating_add(1));
         }
         self.merge(vec![entry.clone()], now_ms);
@@ -172,17 +184,14 @@ impl List {
     pub(super) fn merge(&mut self, entries: Vec<Entry>, now_ms: u64) -> Merged {
         let mut merged = Merged::default();
         for entry in entries.into_iter().filter(|entry| entry.target.is_valid()) {
-            let winner = match self.entries.get(&entry.target) {
-                // A limited device must not take over a revocation of another source, since it could then undo it.
-                Some(own) if entry.via.is_some() && own.revoked && own.via != entry.via => continue,
-                Some(own) if own.via.is_some() && entry.revoked && entry.via.is_none() => entry,
+            let winner = match self.entries.get(&entry.key()) {
                 Some(own) if own.rank() >= entry.rank() => continue,
                 Some(own) if entry.undoes_by_wrong_clock(own, now_ms) => {
                     Entry { at_ms: entry.at_ms.saturating_add(1), ..own.clone() }
                 }
                 _ => entry,
             };
-            self.entries.insert(winner.target.clone(), winner);
+            self.entries.insert(winner.key(), winner);
             merged.changed += 1;
         }
         self.drop_old_withdrawals();
@@ -190,9 +199,13 @@ impl List {
             let mut by_importance = Vec::from_iter(self.entries().cloned());
             by_importance.sort_by_key(|entry| Reverse(entry.importance(now_ms)));
             for entry in by_importance.iter().skip(MAX_ENTRIES) {
-                self.entries.remove(&entry.target);
+                self.entries.remove(&entry.key());
                 merged.lost += usize::from(entry.is_in_force(now_ms));
             }
+        }
+        self.revoking.clear();
+        for entry in self.entries.values().filter(|entry| entry.revoked) {
+            self.revoking.entry(entry.target.clone()).or_default().push(entry.clone());
         }
         let json = serde_json::to_string(&Vec::from_iter(self.entries())).unwrap_or_default();
         self.digest = if self.entries.is_empty() { String::new() } else { fingerprint(&json) };
@@ -208,6 +221,28 @@ mod tests {
 
     fn entries(list: &List) -> Vec<Entry> {
         list.entries().cloned().collect()
+    }
+
+    #[test]
+    fn a_limited_device_undoes_only_its_own_revocation_in_any_order() {
+        let ada = Target::user("ada");
+        let entry = |via: Option<&str>, revoked, at_ms| Entry {
+            target: ada.clone(),
+            revoked,
+            at_ms,
+            exp: None,
+            via: via.map(str::to_owned),
+        };
+        for other in [None, Some("home")] {
+            let all = [entry(other, true, 1), entry(Some("shop"), true, 2), entry(Some("shop"), false, 3)];
+            for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+                let mut list = List::default();
+                list.merge(order.map(|at| all[at].clone()).to_vec(), NOW);
+                assert!(list.is_revoked(&ada, NOW), "{order:?}");
+                list.undo(&ada, NOW).unwrap();
+                assert!(!list.is_revoked(&ada, NOW), "{order:?}");
+            }
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! `status --cluster`: discovers the daemons of a cluster and checks that they have converged.
 
 use crdt::sorted::{SortedMap, SortedSet};
+use crdt::sync::DocId;
 use futures_util::future::join_all;
 use hyper::Method;
 use sync_daemon::{LinkStatus, Status};
@@ -275,7 +276,9 @@ impl Survey {
             .statuses()
             .map(|status| digest(status, doc).unwrap_or(if carries(status, doc) { "-" } else { "" }));
         let state = if self.agree_on(doc) { "converged" } else { "differ" };
-        let cells = [doc].into_iter().chain(digests).chain([state]).map(str::to_owned);
+        // A name that was reused has a row for each of its documents.
+        let name = doc.replace(DocId::GENERATION_MARK, " #");
+        let cells = [name.as_str()].into_iter().chain(digests).chain([state]).map(str::to_owned);
         cells.chain([format!("{behind} events")]).collect()
     }
 }
