@@ -168,7 +168,7 @@ describe('team documents', { concurrency: true }, () => {
       [`POST /v1/attachments/${name}`, SECRET, 'text/plain'], [`PUT /v1/attachment/${hash}/${name}`, SECRET, 'text/plain'], [`GET /v1/attachments/${name}`],
       [`GET /v1/attachment/${hash}/${name}`], [`DELETE /v1/attachment/${hash}/${name}`],
       [`POST /v1/lease/${name}`], [`GET /v1/lease/${name}`], [`PUT /v1/lease/${name}?fence=1`], [`DELETE /v1/lease/${name}?fence=1`],
-      [`DELETE /v1/doc/${name}2`],
+      [`DELETE /v1/doc/${name}2`], [`POST /v1/reuse/${name}3`],
     ]
     for (const [index, [line, ...body]] of requests.entries()) {
       const refused = await call(daemon, bob, line, ...body)

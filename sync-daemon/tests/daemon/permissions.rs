@@ -161,7 +161,7 @@ impl World {
         let credentials = Credentials { access_token, ..Credentials::default() };
         if !body.is_empty() {
             let content_type = match method.as_str() {
-                "PATCH" => "application/merge-patch+json",
+                "PATCH" if path.starts_with("/v1/doc/") => "application/merge-patch+json",
                 "POST" if path.starts_with("/v1/doc/") => "application/octet-stream",
                 _ => "application/json",
             };

@@ -17,7 +17,7 @@ use crate::renumber::Functions;
 /// Few functions have more parameters than this.
 const FIRST_LOCAL: usize = 8;
 /// Few functions need numbers beyond this for their 32-bit locals.
-const FIRST_WIDE_LOCAL: usize = 32;
+const FIRST_WIDE_LOCAL: usize = 48;
 
 pub fn make_uniform(module: &[u8]) -> Result<Vec<u8>> {
     let mut rewriter = Rewriter { parameter_counts: Functions::of(module)?.parameter_counts() };
