@@ -116,11 +116,12 @@ test('one Hocuspocus connection syncs 1,500 documents', async t => {
 
 // automerge-repo never closes a document. A repo takes minutes to open this many, so the test sends the messages itself.
 test('one automerge-repo connection gets answers for 17,000 documents', async t => {
+  // On a busy machine, this takes longer than a new connection may stay silent.
+  const unanswered = new Set(Array.from({ length: 17_000 }, () => parseAutomergeUrl(generateAutomergeUrl()).documentId))
   const socket = new Socket(`${(await Daemon.start(t)).url}/automerge-repo`)
   defer(t, () => socket.terminate())
   await once(socket, 'open')
   const send = message => socket.send(cbor.encode({ senderId: 'app', ...message }))
-  const unanswered = new Set(Array.from({ length: 17_000 }, () => parseAutomergeUrl(generateAutomergeUrl()).documentId))
   socket.on('message', message => unanswered.delete(cbor.decode(message).documentId))
   const [, data] = Automerge.generateSyncMessage(Automerge.init(), Automerge.initSyncState())
   send({ type: 'join', supportedProtocolVersions: ['1'] })

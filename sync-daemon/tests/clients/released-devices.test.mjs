@@ -67,6 +67,7 @@ test('the command line reads all of a ticket', async t => {
   // A daemon would dial the address in the ticket, so a stand-in takes the request.
   const requests = []
   const server = http.createServer(async (request, response) => {
+    if (request.method === 'GET') return response.end(JSON.stringify({ devices: [] }))
     requests.push(await json(request))
     const device = { ...answers.laptop[0], connected: true, addresses: [], error: null, since_ms: 0 }
     response.writeHead(201, { 'content-type': 'application/json' })

@@ -67,7 +67,7 @@ impl Registry {
 
     /// The saved port, if there is one.
     pub(super) async fn port(&self) -> Option<u16> {
-        self.saved.lock().await.content().map(|content| content.port)
+        self.saved.lock().await.content().map(|content| content.port).filter(|port| *port != 0)
     }
 
     /// Saves the port, and a new key if there is none. Returns the key.
