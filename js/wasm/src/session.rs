@@ -322,7 +322,10 @@ impl RawSession {
         Ok(match node.deletion_conflict(LINK, &name) {
             Some(conflict) => conflict.is_name_reused,
             // The daemon announces a tombstone before it sends it.
-            None => node.is_name_reused(&name) || node.peer_version(LINK, &name).is_some_and(Deleted::is_name_reused),
+            None => {
+                node.is_name_reused(&name)
+                    || node.peer_version(LINK, &name).is_some_and(Deleted::is_name_reused)
+            }
         })
     }
 
