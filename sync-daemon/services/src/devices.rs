@@ -53,6 +53,7 @@ use tokio::sync::OnceCell;
 use crate::auth::{Authenticator, Grant, interest};
 use accepting::Port;
 pub use addresses::check as check_address;
+pub use comparison::Comparison;
 use device::{Connection, Device};
 pub use error::PairError;
 use hello::Hello;
@@ -145,21 +146,7 @@ struct Inner {
 
 impl Paired for Inner {
     fn statuses(&self) -> Vec<DeviceStatus> {
-        let devices = self.registry.all();
-        let mut limited_makers = Vec::from_iter(devices.iter().map(|device| device.record()));
-        limited_makers.retain(|record| record.may_revoke() && !record.may_write_all());
-        let mut statuses = Vec::new();
-        for device in devices {
-            let mut status = device.status();
-            if let Some(maker) = limited_makers.iter().find(|maker| device.record().is_cut_off_from(maker)) {
-                let warning =
-                    format!("the revocations of {} are not passed on to it; repeat them there", maker.name);
-                status.warning =
-                    Some(status.warning.map(|other| format!("{other}; {warning}")).unwrap_or(warning));
-            }
-            statuses.push(status);
-        }
-        statuses
+        self.registry.all().iter().map(|device| device.status()).collect()
     }
 
     fn has_writers(&self) -> bool {
@@ -274,10 +261,11 @@ impl Devices {
         })
     }
 
-    /// Asks the devices what they have, and returns a sentence for each that is away or differs from this daemon.
-    pub fn compare(&self) -> BoxFuture<'_, Vec<String>> {
+    /// Asks the devices what they have, and compares that with this daemon.
+    pub fn compare(&self) -> BoxFuture<'_, Comparison> {
         Box::pin(async move {
-            comparison::problems(self, &Interest::everything(), Vec::new(), comparison::ANSWER_WITHIN).await
+            comparison::compare_all(self, &Interest::everything(), Vec::new(), comparison::ANSWER_WITHIN)
+                .await
         })
     }
 

@@ -95,8 +95,8 @@ async fn list(request: Request) -> Response {
 }
 
 async fn compare(request: Request) -> Response {
-    let problems = request.services().devices.compare().await;
-    json_response(StatusCode::OK, &json!({ "problems": problems }))
+    let comparison = request.services().devices.compare().await;
+    json_response(StatusCode::OK, &json!(comparison))
 }
 
 async fn share(mut request: Request) -> Response {

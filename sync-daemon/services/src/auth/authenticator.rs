@@ -139,7 +139,7 @@ impl Authenticator {
             }
             let token = token.filter(|token| !token.is_empty());
             let granted = self.identify(token, headers, question).await?;
-            let holder = self.0.revocations.holder(granted.subject().map(|subject| &**subject), token);
+            let holder = self.0.revocations.holder(&granted, token);
             if holder.is_withdrawn() {
                 return Err(Denied::Revoked);
             }
@@ -155,7 +155,7 @@ impl Authenticator {
             rights: Rights::default(),
         };
         let granted = super::permissions(&statement, Duration::ZERO, None)?;
-        let holder = self.0.revocations.holder(grant.sub.as_deref(), None);
+        let holder = self.0.revocations.holder(&granted, None);
         if holder.is_withdrawn() { Err(Denied::Revoked) } else { Ok(granted.depending_on(holder)) }
     }
 

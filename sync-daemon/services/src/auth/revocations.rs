@@ -21,8 +21,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use crdt::sync::Interest;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::access::Withdrawable;
+use sync_daemon_engine::access::{Granted, Withdrawable};
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::platform;
 use sync_daemon_store::storage::shared::SharedStore;
@@ -70,12 +71,13 @@ struct Stored {
 pub(super) struct Holder {
     revocations: Revocations,
     targets: [Option<Target>; 2],
+    readable: Interest,
 }
 
 impl Withdrawable for Holder {
     fn is_withdrawn(&self) -> bool {
         let (list, now_ms) = (self.revocations.0.list.borrow(), platform::wall_clock_ms());
-        self.targets.iter().flatten().any(|target| list.is_revoked(target, now_ms))
+        self.targets.iter().flatten().any(|target| list.refuses(target, &self.readable, now_ms))
     }
 }
 
@@ -122,9 +124,13 @@ impl Revocations {
         }
     }
 
-    pub(super) fn holder(&self, subject: Option<&str>, token: Option<&str>) -> Holder {
-        let targets = [subject.map(Target::user), token.map(|token| TokenFacts::of(token).target)];
-        Holder { revocations: self.clone(), targets }
+    pub(super) fn holder(&self, granted: &Granted, token: Option<&str>) -> Holder {
+        let user = granted.subject().map(|subject| Target::user(subject));
+        let token = token.map(|token| TokenFacts::of(token).target);
+        // An admin can take a backup, and the app's backend may allow any document later.
+        let is_unlimited = granted.is_admin() || granted.has_arbiter();
+        let readable = if is_unlimited { Interest::everything() } else { granted.access().readable() };
+        Holder { revocations: self.clone(), targets: [user, token], readable }
     }
 
     fn list(&self) -> Arc<List> {

@@ -3,10 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use crdt::sorted::SortedMap;
 use crdt::sync::Interest;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::status::Status;
+use sync_daemon_engine::status::{LinkStatus, Status};
 use sync_daemon_store::reserved;
 
 use super::Devices;
@@ -26,29 +27,50 @@ pub(super) struct Description {
     fingerprint: u64,
     /// Why the device does not count as converged, even with an equal fingerprint. It names no document and no daemon.
     problem: Option<String>,
+    /// The ids of the peers of this device and of those that it has asked.
+    peers: Vec<String>,
 }
 
-/// Returns a sentence for each device that shares some of `docs`, and is not known to have the same versions of them.
-pub(super) async fn problems(
+/// The result of asking the paired devices what they have.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Comparison {
+    /// A sentence for each device that is away or differs.
+    pub problems: Vec<String>,
+    /// The ids of the daemons that are linked to devices with `--peer`, each with the name of the device that leads to it.
+    /// A device cannot ask its peers, so these are not compared.
+    pub peers: SortedMap<String, String>,
+}
+
+/// Compares `docs` with each device that shares some of them.
+pub(super) async fn compare_all(
     devices: &Devices,
     docs: &Interest,
     mut visited: Vec<DeviceId>,
     within: Duration,
-) -> Vec<String> {
+) -> Comparison {
     let mut asked = devices.0.registry.all();
     asked.retain(|device| !visited.contains(&device.id()) && overlap(docs, &shared(devices, device)));
     visited.extend(devices.0.registry.id());
     let results = join_all(asked.iter().map(|device| compare(devices, device, docs, &visited, within))).await;
-    results.into_iter().filter_map(Result::err).collect()
+    let mut comparison = Comparison::default();
+    for (device, result) in asked.iter().zip(results) {
+        match result {
+            Ok(peers) => comparison.peers.extend(peers.into_iter().map(|id| (id, device.status().name))),
+            Err(problem) => comparison.problems.push(problem),
+        }
+    }
+    comparison
 }
 
+/// Returns the ids of the peers behind a device that has the same versions, or else a sentence about the problem.
 async fn compare(
     devices: &Devices,
     device: &Device,
     docs: &Interest,
     visited: &[DeviceId],
     within: Duration,
-) -> Result<(), String> {
+) -> Result<Vec<String>, String> {
     let status = device.status();
     let name = status.name;
     if !status.connected {
@@ -78,7 +100,7 @@ async fn compare(
     }
     match theirs.problem {
         Some(problem) => Err(format!("the device {name} reports that {}", printable(&problem))),
-        None => Ok(()),
+        None => Ok(theirs.peers),
     }
 }
 
@@ -96,22 +118,26 @@ pub(super) async fn describe(
     let mut problem = own_problem(&status);
     // A further device that is silent must time out here first, or the asker would blame this one.
     let within = within.min(ANSWER_WITHIN).mul_f32(0.8);
-    if problem.is_none() && !problems(devices, &docs, visited, within).await.is_empty() {
+    let further = compare_all(devices, &docs, visited, within).await;
+    if problem.is_none() && !further.problems.is_empty() {
         problem = Some("another of its devices is away or differs; run this check there");
     }
     let fingerprint = monitor.fingerprint(&docs).await.map_err(io::Error::other)?;
-    Ok(Description { docs: patterns(&docs), fingerprint, problem: problem.map(str::to_owned) })
+    let peers = peer_links(&status).map(|link| link.id.clone()).chain(further.peers.into_keys()).collect();
+    Ok(Description { docs: patterns(&docs), fingerprint, problem: problem.map(str::to_owned), peers })
 }
 
 fn own_problem(status: &Status) -> Option<&'static str> {
     if status.failure.is_some() || status.store.starts_with("failed") || !status.quarantined.is_empty() {
         return Some("it has failed or has damaged documents; see its status");
     }
-    let mut peers = status.links.iter().filter(|link| link.role == "daemon" && link.device.is_none());
-    let is_cut_off = status.cluster_size > Some(1) && peers.clone().next().is_none();
-    let is_behind = peers.any(|link| link.behind > 0 || link.catching_up);
+    let is_cut_off = status.cluster_size > Some(1) && peer_links(status).next().is_none();
     let is_away = is_cut_off || status.peers.iter().any(|peer| !peer.connected);
-    (is_behind || is_away).then_some("one of its peers is away or behind; run this check there")
+    is_away.then_some("one of its peers is away; run this check there")
+}
+
+fn peer_links(status: &Status) -> impl Iterator<Item = &LinkStatus> {
+    status.links.iter().filter(|link| link.role == "daemon" && link.device.is_none())
 }
 
 /// The documents that this daemon carries and shares with a device.

@@ -54,14 +54,10 @@ impl Session {
         self.device.granted(&self.devices.0.host.authenticator).map(drop).map_err(io::Error::other)
     }
 
-    async fn send_revocations(&self, mut entries: Vec<Entry>) -> io::Result<()> {
+    async fn send_revocations(&self, entries: Vec<Entry>) -> io::Result<()> {
         self.check_access()?;
-        let record = self.device.record();
-        if !record.takes_revocations() {
+        if !self.device.record().takes_revocations() {
             return Ok(());
-        }
-        if !record.has_joined() {
-            entries.retain(|entry| entry.via.is_none());
         }
         self.channel.ask(Request::Revocations(entries), ANSWER_WITHIN).await
     }
@@ -72,10 +68,13 @@ impl Session {
             return;
         }
         if !record.may_write_all() {
+            let shared = record.ours.readable();
             for entry in &mut entries {
+                entry.docs = patterns(&entry.scope().meet(&shared));
                 // An entry keeps its first source, or those of two sources would overwrite each other here.
                 entry.via.get_or_insert_with(|| record.id.to_string());
             }
+            entries.retain(|entry| !entry.docs.is_empty());
         }
         self.devices.0.host.authenticator.revocations().merge(entries);
     }

@@ -145,16 +145,6 @@ impl Record {
         has_all(&self.ours.write) && !has_all(&self.mirrored)
     }
 
-    /// Whether the device has joined a ticket of this daemon.
-    pub(super) fn has_joined(&self) -> bool {
-        self.ticket_maker == Some(Side::Here)
-    }
-
-    /// Whether the device gets documents of a limited `maker` through this daemon, but not its revocations.
-    pub(super) fn is_cut_off_from(&self, maker: &Record) -> bool {
-        self.id != maker.id && !self.has_joined() && overlap(&self.ours.readable(), &maker.ours.readable())
-    }
-
     /// What the device shares and this daemon does not, unless a user here has withdrawn it.
     pub(super) fn offered(&self) -> Vec<String> {
         let mut offered = self.theirs.as_ref().map(|theirs| theirs.beyond(&self.ours)).unwrap_or_default();
@@ -178,7 +168,7 @@ impl Record {
 
     /// Whether this daemon's revocations count on the device.
     pub(super) fn takes_revocations(&self) -> bool {
-        self.has_joined() || self.written_there().includes_all(&Interest::everything())
+        self.ticket_maker == Some(Side::Here) || self.written_there().includes_all(&Interest::everything())
     }
 
     /// A device relays the edits of others, so it links as a daemon.

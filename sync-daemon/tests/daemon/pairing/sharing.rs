@@ -104,7 +104,7 @@ async fn tickets_are_listed_and_cancelled() {
 }
 
 #[tokio::test]
-async fn the_revocations_of_a_limited_maker_stay_with_the_device_that_has_joined() {
+async fn a_limited_maker_undoes_only_its_own_revocations_and_takes_none() {
     let (home, laptop, shop) = (start("home").await, start("laptop").await, start("shop").await);
     let list = ["revoke", "--list"];
     pair(&home, &laptop, &everything()).await;
@@ -121,5 +121,31 @@ async fn the_revocations_of_a_limited_maker_stay_with_the_device_that_has_joined
     let revoked = program(&["revoke", "--user", "mallory"]).to(address(&laptop)).run().await;
     revoked.says(0, "shop takes no revocations");
     until_says(address(&home), &list, 0, "mallory").await;
-    assert!(!command(&home, &list).await.contains("boss"));
+}
+
+#[tokio::test]
+async fn the_revocations_of_a_limited_maker_follow_its_documents_and_concern_no_others() {
+    let mut options = PeerOptions::default();
+    options.devices.listen = Some("127.0.0.1:0".parse().unwrap());
+    let home =
+        Peer::start_with(PeerConfig { keys: Some(keys()), ..daemon("home", &[]) }, options).await.unwrap();
+    let (office, laptop) = (start("office").await, start("laptop").await);
+    pair(&home, &laptop, &everything()).await;
+    pair(&office, &laptop, &writing("work/*")).await;
+    let is_refused = async |prefix: &str| {
+        let grant = Grant { sub: Some("eve".into()), ..writing(&format!("{prefix}*")) };
+        let header = format!("authorization: Bearer {}", keys().sign(&grant).unwrap());
+        send(address(&home), &format!("GET /v1/docs?prefix={prefix}"), &[&header], "").await.status == 401
+    };
+
+    command(&office, &["revoke", "--user", "eve"]).await;
+    until("the revocation arrives", async || is_refused("work/").await).await;
+    assert!(!is_refused("photos/").await);
+
+    command(&office, &["share", "laptop", "--write", "photos/*"]).await;
+    command(&laptop, &["share", "office", "--write", "photos/*"]).await;
+    until("it covers the new prefix", async || is_refused("photos/").await).await;
+
+    command(&office, &["revoke", "--undo", "--user", "eve"]).await;
+    until("the undo arrives", async || !is_refused("work/").await).await;
 }

@@ -76,3 +76,13 @@ async fn a_busy_port_and_a_typed_address_are_remembered() {
     assert_eq!(saved()["port"], port);
     assert_eq!(saved()["devices"][0]["typed_addresses"][0], "127.0.0.1:1");
 }
+
+#[tokio::test]
+async fn the_check_does_not_vouch_for_the_peers_behind_a_device() {
+    let (home, laptop) = (start("home").await, start("laptop").await);
+    let _backup = Peer::start(daemon("backup", &[url(&home)])).await.unwrap();
+    pair(&home, &laptop, &everything()).await;
+    let check = ["status", "--cluster"];
+    until_says(address(&home), &check, 0, "CONVERGED: 2 daemons").await;
+    until_says(address(&laptop), &check, 3, "cannot be compared from here").await;
+}

@@ -7,12 +7,14 @@
 use std::cmp::Reverse;
 
 use crdt::sorted::SortedMap;
+use crdt::sync::Interest;
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::access::fingerprint;
 use thiserror::Error;
 
 use super::withdrawals::MAX_KEPT;
 use super::{Target, Withdrawal};
+use crate::auth::interest;
 use crate::auth::options::MAX_LEEWAY;
 
 /// How many revocations may be in force before a daemon refuses to add one.
@@ -37,15 +39,30 @@ pub struct Entry {
     /// When the token expires, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) exp: Option<u64>,
-    /// The id of the limited device that it came from. Such an entry only goes on to devices that have joined this daemon.
+    /// The id of the limited device that it came from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) via: Option<String>,
+    /// The patterns of the documents that such a device shares. The entry refuses only those who may read one of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) docs: Vec<String>,
 }
 
 /// Each limited device has entries of its own, so that it cannot undo what another source has revoked.
 type Key = (Target, Option<String>);
 
 impl Entry {
+    fn new(target: Target, revoked: bool, at_ms: u64, exp: Option<u64>) -> Self {
+        Entry { target, revoked, at_ms, exp, via: None, docs: Vec::new() }
+    }
+
+    /// The documents that this entry protects.
+    pub(crate) fn scope(&self) -> Interest {
+        match self.via {
+            Some(_) => interest(&self.docs).unwrap_or_default(),
+            None => Interest::everything(),
+        }
+    }
+
     fn key(&self) -> Key {
         (self.target.clone(), self.via.clone())
     }
@@ -117,8 +134,16 @@ impl List {
         &self.digest
     }
 
-    pub(super) fn is_revoked(&self, target: &Target, now_ms: u64) -> bool {
-        self.revoking.get(target).into_iter().flatten().any(|entry| entry.is_in_force(now_ms))
+    fn is_revoked(&self, target: &Target, now_ms: u64) -> bool {
+        self.refuses(target, &Interest::everything(), now_ms)
+    }
+
+    /// Whether a revocation refuses a user or a token that may read these documents.
+    pub(super) fn refuses(&self, target: &Target, readable: &Interest, now_ms: u64) -> bool {
+        let applies =
+            |entry: &&Entry| entry.via.is_none() || entry.scope().meet(readable) != Interest::default();
+        let entries = self.revoking.get(target).into_iter().flatten();
+        entries.filter(applies).any(|entry| entry.is_in_force(now_ms))
     }
 
     pub(super) fn revoke(
@@ -131,7 +156,7 @@ impl List {
         if in_force >= MAX_IN_FORCE && !self.is_revoked(&target, now_ms) {
             return Err(Rejected::Full);
         }
-        Ok(self.decide(Entry { target, revoked: true, at_ms: now_ms, exp, via: None }, now_ms))
+        Ok(self.decide(Entry::new(target, true, now_ms, exp), now_ms))
     }
 
     /// Ends the revocations that this list has. A later one, which has not arrived yet, stays in force.
@@ -149,10 +174,7 @@ impl List {
             self.entries().filter(|entry| entry.withdrawal().is_some()).map(|entry| entry.at_ms).max();
         let at_ms = latest.map_or(now_ms, |latest| now_ms.max(latest.saturating_add(1)));
         // With a time of expiry in the past, a daemon of any release drops it before a revocation.
-        self.decide(
-            Entry { target: withdrawal.target(), revoked: false, at_ms, exp: Some(0), via: None },
-            now_ms,
-        );
+        self.decide(Entry::new(withdrawal.target(), false, at_ms, Some(0)), now_ms);
     }
 
     /// The withdrawals that an earlier state of this list did not have.
@@ -185,6 +207,15 @@ impl List {
         let mut merged = Merged::default();
         for entry in entries.into_iter().filter(|entry| entry.target.is_valid()) {
             let winner = match self.entries.get(&entry.key()) {
+                // One decision can arrive on several paths, each of which shares other documents.
+                Some(own)
+                    if own.rank() == entry.rank() && !entry.docs.iter().all(|it| own.docs.contains(it)) =>
+                {
+                    let mut docs = [&own.docs[..], &entry.docs].concat();
+                    docs.sort();
+                    docs.dedup();
+                    Entry { docs, ..entry }
+                }
                 Some(own) if own.rank() >= entry.rank() => continue,
                 Some(own) if entry.undoes_by_wrong_clock(own, now_ms) => {
                     Entry { at_ms: entry.at_ms.saturating_add(1), ..own.clone() }
@@ -232,6 +263,7 @@ mod tests {
             at_ms,
             exp: None,
             via: via.map(str::to_owned),
+            docs: vec!["menu/*".into()],
         };
         for other in [None, Some("home")] {
             let all = [entry(other, true, 1), entry(Some("shop"), true, 2), entry(Some("shop"), false, 3)];
@@ -261,8 +293,7 @@ mod tests {
 
     #[test]
     fn a_tie_revokes_in_either_order() {
-        let entry =
-            |revoked| Entry { target: Target::user("ada"), revoked, at_ms: NOW, exp: None, via: None };
+        let entry = |revoked| Entry::new(Target::user("ada"), revoked, NOW, None);
         for order in [[true, false], [false, true]] {
             let mut list = List::default();
             list.merge(order.map(entry).into(), NOW);
@@ -284,6 +315,7 @@ mod tests {
             at_ms: 0,
             exp: None,
             via: None,
+            docs: Vec::new(),
         };
         assert_eq!(list.merge((0..MAX_ENTRIES).map(undone).collect(), later).lost, 0);
         assert!(!list.is_revoked(&token, NOW));
@@ -311,6 +343,7 @@ mod tests {
     fn a_full_list_refuses_revocations_and_drops_undone_ones_first() {
         let entry = |n: usize| Entry {
             via: None,
+            docs: Vec::new(),
             target: Target::user(&n.to_string()),
             revoked: n < MAX_IN_FORCE,
             at_ms: n as u64,

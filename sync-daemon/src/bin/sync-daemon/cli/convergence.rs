@@ -5,6 +5,7 @@ use crdt::sync::DocId;
 use futures_util::future::join_all;
 use hyper::Method;
 use sync_daemon::{LinkStatus, Status};
+use sync_daemon_services::devices::Comparison;
 
 use super::client::{Client, Refused, Unreachable};
 use super::{NOT_CONVERGED, SUCCESS};
@@ -137,11 +138,23 @@ impl Survey {
         for Member { client, status } in
             self.members.iter().filter(|member| !member.status.devices.is_empty())
         {
-            let problems = compare_with_devices(client).await.unwrap_or_else(|error| {
+            let problems = self.problems_of_devices(client).await.unwrap_or_else(|error| {
                 vec![format!("cannot compare the documents with its devices: {error:#}")]
             });
             self.problems.extend(problems.iter().map(|problem| format!("{}: {problem}", status.name)));
         }
+    }
+
+    async fn problems_of_devices(&self, client: &Client) -> anyhow::Result<Vec<String>> {
+        let Comparison { mut problems, mut peers, .. } = compare_with_devices(client).await?;
+        peers.retain(|id, _| self.statuses().all(|status| status.id != *id));
+        for device in SortedSet::from_iter(peers.into_values()) {
+            problems.push(format!(
+                "the device {device} has the same documents, but the daemons that are linked behind it with --peer \
+                 cannot be compared from here; run this check on one of them"
+            ));
+        }
+        Ok(problems)
     }
 
     fn check_health(&mut self) {
@@ -249,8 +262,7 @@ impl Survey {
             }
             for device in &status.devices {
                 outln!(
-                    "{} is paired with {}, which the table does not show: the verdict covers the documents that they share, \
-                     but not on daemons that are linked to that device with --peer",
+                    "{} is paired with {}, which the table does not show: the verdict covers the documents that they share",
                     status.name,
                     device.name
                 )?;
@@ -307,16 +319,12 @@ fn daemon_links(status: &Status) -> impl Iterator<Item = &LinkStatus> {
     status.links.iter().filter(|link| link.role == "daemon")
 }
 
-async fn compare_with_devices(client: &Client) -> anyhow::Result<Vec<String>> {
-    #[derive(serde::Deserialize)]
-    struct Comparison {
-        problems: Vec<String>,
-    }
+async fn compare_with_devices(client: &Client) -> anyhow::Result<Comparison> {
     let (status, body) = client.request(Method::GET, "/v1/devices/comparison", client.timeout()).await?;
     if !status.is_success() {
         return Err(client.refused(status, &body));
     }
-    Ok(serde_json::from_str::<Comparison>(&body)?.problems)
+    Ok(serde_json::from_str(&body)?)
 }
 
 fn lists_all(status: &Status) -> bool {
