@@ -158,7 +158,8 @@ fn collected_texts_and_lists_stay_small_under_churn() {
         pull(&mut b, &a.clone());
         pull(&mut a, &b.clone());
         let stable = a.version().clone();
-        [&mut a, &mut b].into_iter().for_each(|doc| doc.collect_garbage(&stable));
+        a.collect_garbage(&stable);
+        b.collect_garbage(&stable);
         sizes.push((a.text("note").unwrap().runs(), a.save().len()));
     }
     assert_eq!(a.save(), b.save());

@@ -198,7 +198,9 @@ fn left_after<T: DotStore + Encode + Decode>(
             all[to].apply(&change);
         }
         let stable = all[0].seen().version().clone();
-        all.iter_mut().for_each(|replica| replica.collect_garbage(&stable));
+        for replica in all.iter_mut() {
+            replica.collect_garbage(&stable);
+        }
     };
     for n in 0..n {
         all[n as usize % 2].update(n.into(), |value, cx| insert(value, n, cx));
@@ -352,7 +354,9 @@ fn removed_document_content_takes_no_space_after_collection() {
                 docs[to].apply(&delta).unwrap();
             }
             let stable = docs[0].version().clone();
-            docs.iter_mut().for_each(|doc| doc.collect_garbage(&stable));
+            for doc in docs.iter_mut() {
+                doc.collect_garbage(&stable);
+            }
         };
         for n in 0..n {
             let doc = &mut docs[n as usize % 2];

@@ -357,7 +357,9 @@ fn newcomers_are_let_in_by_members_and_by_nobody_else() {
     let mut relay = tables(2).remove(1);
     relay.merge(&second).unwrap();
     all[0].merge(&relay).unwrap();
-    assert!(all[0].is_evicted(id(5)) && all[0].is_evicted(id(6)) && !all[0].is_evicted(id(1)));
+    assert!(all[0].is_evicted(id(5)));
+    assert!(all[0].is_evicted(id(6)));
+    assert!(!all[0].is_evicted(id(1)));
 }
 
 #[test]
@@ -373,7 +375,8 @@ fn the_larger_partition_wins_a_mutual_eviction() {
     // One that is out has no say.
     let out = all[3].clone();
     assert_eq!(all[1].merge(&out), Err(LeaseError::Out(id(3))));
-    assert!(!all[1].is_evicted(id(0)) && all[1].is_evicted(id(3)));
+    assert!(!all[1].is_evicted(id(0)));
+    assert!(all[1].is_evicted(id(3)));
 }
 
 #[test]

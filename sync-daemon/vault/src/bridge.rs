@@ -193,7 +193,9 @@ impl Bridge {
 
     fn review_problems(&mut self) {
         for name in self.problems.carriers() {
-            self.carriers.id_of(&name).into_iter().for_each(|id| self.schedule(id, Instant::now()));
+            if let Some(id) = self.carriers.id_of(&name) {
+                self.schedule(id, Instant::now());
+            }
         }
     }
 

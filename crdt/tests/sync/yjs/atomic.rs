@@ -140,10 +140,16 @@ proptest! {
                 36 => network.flush(),
                 37 if n < 24 => network.reconnect(link),
                 38 if n < 24 => in_flight.extend(network.nodes[node].offload(&room()).map(|offloaded| (node, offloaded))),
-                _ => in_flight.pop().into_iter().for_each(|(node, offloaded)| network.give_back(node, offloaded)),
+                _ => {
+                    if let Some((node, offloaded)) = in_flight.pop() {
+                        network.give_back(node, offloaded);
+                    }
+                }
             }
         }
-        in_flight.into_iter().for_each(|(node, offloaded)| network.give_back(node, offloaded));
+        for (node, offloaded) in in_flight {
+            network.give_back(node, offloaded);
+        }
         network.spread();
     }
 }

@@ -56,7 +56,9 @@ fn slow_deltas_queue_for_offloading_without_blocking_the_node() {
         assert!(out.iter().map(Offloaded::id).eq(&docs));
         out.iter_mut().for_each(Offloaded::work);
         let many = out.len();
-        out.into_iter().for_each(|offloaded| b.give_back(0, offloaded));
+        for offloaded in out {
+            b.give_back(0, offloaded);
+        }
         many
     };
     assert_eq!([run_offloaded(), run_offloaded(), run_offloaded()], [2, 1, 0]);
