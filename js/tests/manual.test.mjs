@@ -1,4 +1,4 @@
-// Runs the examples of docs/javascript.md. The first one needs a Vite project, and has a test of its own.
+// Runs the manual's examples. The first one of docs/javascript.md needs a Vite project, and has a test of its own.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,20 +8,31 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { transform } from 'esbuild'
 import { launch, newProfile, servePage } from './support/browser.mjs'
 import { defer } from './support/index.mjs'
+import { sampleOf } from './support/manual.mjs'
 
 const page = readFileSync(new URL('../../docs/javascript.md', import.meta.url), 'utf8')
 const [, ...examples] = Array.from(page.matchAll(/^```[jt]s\r?\n(.*?)^```/gms), ([, code]) => code)
 const needsBrowser = code => code.includes('indexedDB')
 const importing = (location, code) => code.replace("'@sync-daemon/crdt'", JSON.stringify(location))
 
+/** Runs an example in Node, and returns its exports. */
+async function run(example) {
+  const { code } = await transform(importing(import.meta.resolve('@sync-daemon/crdt'), example), { loader: 'ts' })
+  return import(`data:text/javascript,${encodeURIComponent(code)}`)
+}
+
 test('the examples for Node run', async t => {
   t.mock.method(console, 'log', () => {})
   const inNode = examples.filter(code => !needsBrowser(code))
   assert.ok(inNode.length >= 9)
-  for (const example of inNode) {
-    const { code } = await transform(importing(import.meta.resolve('@sync-daemon/crdt'), example), { loader: 'ts' })
-    await import(`data:text/javascript,${encodeURIComponent(code)}`)
-  }
+  for (const example of inNode) await run(example)
+})
+
+test('the examples of moves leave the card in the other list', async () => {
+  const { board } = await run(`${sampleOf('moves.md', 'js')}\nexport { board }`)
+  assert.deepEqual(board.toJSON(), { todo: [], done: [{ id: 1, notes: 'Bring a tent.' }] })
+  const { doc } = await run(`${sampleOf('troubleshooting.md', 'js')}\nexport { doc }`)
+  assert.deepEqual(doc.toJSON(), { todo: [], done: [{ id: 1, title: 'Pack' }] })
 })
 
 test('two tabs that race and reload spend the rights of a stored counter exactly once', async t => {
