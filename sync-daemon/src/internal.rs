@@ -3,7 +3,7 @@
 #[cfg(feature = "small-cli")]
 #[doc(no_inline)]
 pub use crate::http;
-#[cfg(feature = "small-cli")]
+#[cfg(all(feature = "small-cli", feature = "fleet"))]
 #[doc(no_inline)]
 pub use sync_daemon_fleet::internal::local;
 #[doc(no_inline)]
