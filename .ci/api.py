@@ -144,6 +144,11 @@ class Api:
         # This list grows: a signature can hand out a type that has no public path.
         self.reachable = list(self.crates.paths)
         for definition in self.reachable:
+            if definition.kind == "function" and definition in self.crates.items:
+                # Two names of a type must stay one type, but those of a function only need to keep its signature.
+                for path in self.crates.paths[definition]:
+                    self.describe(path, self.crates.items[definition])
+                continue
             for path in self.crates.paths.get(definition, []):
                 self.facts[path].add(f"{definition.kind} {self.name(definition)}")
             if definition in self.crates.items:
