@@ -171,6 +171,9 @@ export class Doc extends MapHandle {
   /**
    * Applies a delta or a snapshot, in any order and any number of times. Returns false if the delta builds on edits that have not
    * arrived. It then waits in memory, and is applied after them.
+   *
+   * If garbage collection prevents the merge, the error's `code` says who has edits that are too old: `behind` for this
+   * document, and `late` for the delta.
    */
   apply(delta: Uint8Array): boolean {
     const isApplied = this.engine.raw.apply(checkBytes(delta, 'delta'))

@@ -63,6 +63,24 @@ test('the edits of an open document are replayed once, in all of its copies', as
   assert.deepEqual(summaryOf((await openDoc(t, { ...options, directory: await restarted(t, options.directory) })).toJSON()), { ...REBASED, votes: 4 })
 })
 
+test('edits that are made while the collected document arrives are replayed once', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const docs = [await openDoc(t, options), await openDoc(t, options)]
+  // The first copy gets the daemon's document just before the second one does.
+  const unsubscribe = docs[0].onChange(() => {
+    unsubscribe()
+    edit(docs[1])
+  })
+  wire.connect()
+  await eventually(async () => summaryOf(await backend.read('notes/a')), REBASED)
+  await eventually(() => docs.map(doc => [summaryOf(doc.toJSON()), doc.status]), docs.map(() => [REBASED, SYNCED]))
+
+  await Promise.all(docs.map(doc => doc.close()))
+  wire.disconnect()
+  const reopened = await openDoc(t, { ...options, directory: await restarted(t, options.directory) })
+  assert.deepEqual(summaryOf(reopened.toJSON()), REBASED)
+})
+
 test('the edits of a closed document are replayed in the background', async t => {
   const { wire, backend, options } = await leftBehind(t)
   const doc = await openDoc(t, options)

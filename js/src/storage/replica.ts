@@ -238,6 +238,13 @@ export class Replica {
     this.announce()
   }
 
+  /** Begins a new epoch with the present content, which replaces that of the other copies. */
+  replaceOthers(): void {
+    this.#epoch = nextEpoch(this.#epoch)
+    this.#note = { ...this.#note, replaced: toBase64(this.version) }
+    this.announce()
+  }
+
   /** Tells the app's listeners of what has arrived. */
   announce(): void {
     this.engine.raw.retry()

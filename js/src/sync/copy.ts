@@ -203,7 +203,13 @@ export class Copy {
     const before = isNewEpoch ? { epoch, version: noSpans(), note: {} } : this.#shared
     const wasShared = isNewEpoch || isEqual(before.note, replica.note)
     replica.enter(epoch)
-    const isApplied = replica.load({ delta, note, outbox: outbox ? [outbox] : [] })
+    let isApplied: boolean
+    try {
+      isApplied = replica.load({ delta, note, outbox: outbox ? [outbox] : [] })
+    } catch (error) {
+      this.#handleRefusal(error)
+      return
+    }
     this.#shared = {
       epoch,
       version: joinSpans([before.version, ...(delta ? [spansOf(delta)] : [])]),
@@ -252,6 +258,19 @@ export class Copy {
       this.#persistence.addOutboxNews(this.replica.saveOutbox())
     this.#isClosed = true
     await (isAbandoned || !this.isLoaded ? this.#persistence.stop() : this.#persistence.close())
+  }
+
+  /**
+   * If one copy accepts a garbage-collected snapshot while another one is being edited, neither can apply the other's delta.
+   * The edited copy wins, because the connection can fetch the snapshot again, and then replays the edits on it.
+   */
+  #handleRefusal(error: unknown): void {
+    const { code } = error as { code?: unknown }
+    // This copy has the snapshot, which is on its way to the sender.
+    if (code === 'late') return
+    if (code !== 'behind') throw error
+    this.replica.replaceOthers()
+    this.save()
   }
 
   #join(): void {

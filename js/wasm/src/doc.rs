@@ -11,7 +11,7 @@ use wasm_bindgen::prelude::*;
 use crate::address::{Edit, Place, Target, pointer_of};
 use crate::changes::ChangeQueue;
 use crate::convert::parse_replica;
-use crate::error::{Result, error, range_error};
+use crate::error::{Result, error, range_error, refused_delta};
 use crate::memory::keep_room;
 use crate::pack::{Packer, to_js};
 use crate::undo::UndoManagers;
@@ -279,7 +279,7 @@ impl RawDoc {
         } else {
             Delta::from_bytes(bytes).map_err(|cause| invalid(&cause))?
         };
-        Ok(!self.early.apply(&mut *doc, &delta).map_err(|cause| invalid(&cause))?.buffered)
+        Ok(!self.early.apply(&mut *doc, &delta).map_err(refused_delta)?.buffered)
     }
 
     pub fn merge(&mut self, other: &RawDoc) -> Result<()> {

@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use crdt::ApplyError;
+use crdt::doc::BufferError;
 use wasm_bindgen::JsValue;
 
 pub(crate) type Result<T> = std::result::Result<T, JsValue>;
@@ -18,9 +20,23 @@ pub(crate) fn range_error(message: impl Display) -> JsValue {
     invalid_argument(js_sys::RangeError::new(&message.to_string()).into())
 }
 
+/// The error for a delta that a document has refused. It has a code if garbage collection is the cause.
+pub(crate) fn refused_delta(cause: BufferError) -> JsValue {
+    let refusal = error(format_args!("cannot apply the delta: {cause}"));
+    match cause {
+        BufferError::Rejected(ApplyError::Behind) => with_code(refusal, "behind"),
+        BufferError::Rejected(ApplyError::Late) => with_code(refusal, "late"),
+        _ => refusal,
+    }
+}
+
 fn invalid_argument(error: JsValue) -> JsValue {
+    with_code(error, "invalid-argument")
+}
+
+fn with_code(error: JsValue, code: &str) -> JsValue {
     // Setting a property of a new error cannot fail.
-    let _ = js_sys::Reflect::set(&error, &"code".into(), &"invalid-argument".into());
+    let _ = js_sys::Reflect::set(&error, &"code".into(), &code.into());
     error
 }
 
