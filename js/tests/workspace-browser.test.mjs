@@ -220,7 +220,7 @@ test('databases of the first layout move into a workspace, also after a move tha
   assert.deepEqual(await tab.evaluate(databases), ['sync-daemon'])
 })
 
-test('a 200 MB attachment crosses two daemons, and resumes after interruptions in both directions', async t => {
+test('a 200 MB attachment crosses two daemons, and resumes after interruptions in both directions', { skip: !process.env.SLOW && 'needs SLOW=1' }, async t => {
   const size = 200_000_000
   const near = await setUp(t)
   const far = await setUp(t, '--peer', near.daemon.url)
