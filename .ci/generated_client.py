@@ -51,6 +51,8 @@ def documents() -> None:
     for operation in ["get_document", "delete_document"]:
         assert call(410, operation, name).code == "deleted"
         assert call(404, operation, "missing").code == "not_found"
+    assert call(200, "reuse_name", name).reused
+    call(201, "put_document", name, body=models.PutDocumentBody.from_dict({"n": 1}))
 
 
 def native_forms_and_versions() -> None:
@@ -95,7 +97,12 @@ def administration() -> None:
     call(200, "remove_peer", url_query=itself)
     ticket = call(201, "create_ticket", body=models.NewTicket(write=["notes/*"])).ticket
     call(400, "join_device", body=models.Joining(ticket=ticket))  # its own ticket
+    [open_ticket] = call(200, "list_tickets").tickets
+    call(200, "cancel_ticket", id=open_ticket.id)
+    assert call(200, "list_tickets").tickets == []
     assert call(200, "list_devices").devices == []
+    assert call(200, "compare_devices").problems == []
+    call(404, "share_with_device", device="laptop", body=models.SharingChange(read=["notes/*"]))
     call(404, "unpair_device", device="laptop")
     call(200, "revoke", body=models.RevocationTarget(user="eve"))
     assert call(200, "list_revocations").revocations[0].user == "eve"
