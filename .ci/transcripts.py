@@ -1,7 +1,7 @@
 """Compares the transcripts of a release and of the current code. Usage: transcripts.py RELEASED CURRENT
 
-Up to 97900dcf, undoing the deletion of a record wrote other events if the record was a text, or if another replica had
-written to it or deleted it too. A session may therefore depart from the release at an undo, and is compared up to there.
+Up to 97900dcf, an undo wrote other events if it restored a text, or a record or a value that another replica had also
+written or deleted. A session may therefore depart from the release at an undo, and is compared up to there.
 """
 
 import re
@@ -11,8 +11,10 @@ from itertools import zip_longest
 
 START = re.compile(r"seed \d+ step 0$")
 UNDO = re.compile(r"\d reverts true ")
-# Few undos restore such a record, so more departures mean that another kind of undo has changed.
+# Few undos restore such a value, so more departures mean that another kind of undo has changed.
 MAX_DEPARTING_SHARE = 0.05
+# Moves have added a field to each change, and a type of container to those that an error names as known.
+ADDED_BY_MOVES = re.compile(r" moves: \[\],|, known: (19|20)\b")
 
 
 def sessions(path: str) -> Iterator[list[str]]:
@@ -22,7 +24,7 @@ def sessions(path: str) -> Iterator[list[str]]:
             if session and START.match(line):
                 yield session
                 session = []
-            session.append(line)
+            session.append(ADDED_BY_MOVES.sub("", line))
     yield session
 
 

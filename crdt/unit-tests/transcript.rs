@@ -1,7 +1,9 @@
 //! Prints the transcripts of random sessions. `.ci/compatibility` builds this against a release and against the current
 //! code, and compares what they print.
 //!
-//! Usage: `transcript FIRST_SEED SEEDS`
+//! - `transcript comparable FIRST_SEED SEEDS` prints sessions for which both builds must write the same bytes.
+//! - `transcript all FIRST_SEED SEEDS` prints sessions with all kinds of edits.
+//! - `transcript load` reads a transcript of the other build, and loads its documents.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
@@ -23,8 +25,39 @@ mod api {
 }
 
 fn main() {
-    let numbers: Vec<u64> = std::env::args().skip(1).map(|number| number.parse().unwrap()).collect();
-    for seed in numbers[0]..numbers[0] + numbers[1] {
-        session::run(seed, &mut |line| println!("{line}"));
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let mode = arguments[0].as_str();
+    if mode == "load" {
+        return load_saved_documents();
     }
+
+    let first_seed: u64 = arguments[1].parse().unwrap();
+    let seeds: u64 = arguments[2].parse().unwrap();
+    for seed in first_seed..first_seed + seeds {
+        session::run(seed, mode == "comparable", &mut |line| println!("{line}"));
+    }
+}
+
+/// Checks that each saved document in the transcript on standard input shows what it showed to its writer.
+fn load_saved_documents() {
+    let mut step = String::new();
+    let mut shown = String::new();
+    let mut loaded = 0;
+    for line in std::io::stdin().lines() {
+        let line = line.unwrap();
+        let (subject, action) = line.split_once(' ').unwrap();
+        if subject == "seed" {
+            step.clone_from(&line);
+        } else if let Some(value) = action.strip_prefix("shows ") {
+            shown = value.to_owned();
+        } else if action.starts_with("saves ") {
+            let start = action.find('[').unwrap();
+            let bytes: Vec<u8> = serde_json::from_str(&action[start..]).unwrap();
+            let doc = api::Doc::load(&bytes, api::ReplicaId::from_u128(99)).expect(&step);
+            assert_eq!(doc.value().to_string(), shown, "{step}");
+            loaded += 1;
+        }
+    }
+    assert!(loaded > 0, "the transcript has no saved document");
+    println!("{loaded} saved documents show the same values");
 }

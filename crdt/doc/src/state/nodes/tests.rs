@@ -25,7 +25,7 @@ use api::{Doc, ReplicaId, Replicated};
 fn transcript(seed: u64, always_joins: bool) -> Vec<String> {
     let mut lines = Vec::new();
     ALWAYS_JOIN.set(always_joins);
-    session::run(seed, &mut |line| lines.push(line));
+    session::run(seed, false, &mut |line| lines.push(line));
     ALWAYS_JOIN.set(false);
     lines
 }

@@ -21,6 +21,10 @@ pub(super) struct Editor {
     pub(super) has_trees: bool,
     /// How many keys of one kind a map can have.
     pub(super) keys: usize,
+    /// Whether some values are written with `reconcile`.
+    pub(super) reconciles: bool,
+    /// Whether texts get marks.
+    pub(super) has_marks: bool,
 }
 
 impl Editor {
@@ -56,7 +60,7 @@ impl Editor {
             0 => map.remove(key),
             1 => map.delete(key),
             2 if matches!(kind, "map" | "list") => drop(map.put_value(key, &self.json())),
-            3 if matches!(kind, "map" | "list") => drop(map.reconcile(key, &self.json())),
+            3 if self.reconciles && matches!(kind, "map" | "list") => drop(map.reconcile(key, &self.json())),
             4 | 5 if kind == "map" => drop(map.create_map(key)),
             4 | 5 if kind == "list" => drop(map.create_list(key)),
             4..=9 if kind == "text" => drop(map.create_text(key)),
@@ -98,7 +102,7 @@ impl Editor {
         match self.dice.below(10) {
             0 | 1 => text.delete(range),
             2 => text.replace(range, "yz"),
-            3 => text.mark(range, "bold", self.scalar(), Expand::After),
+            3 if self.has_marks => text.mark(range, "bold", self.scalar(), Expand::After),
             4 if self.dice.one_in(3) => text.clear(),
             _ => text.insert(start, self.dice.pick(&["x", "é", "a longer piece of text"])),
         }

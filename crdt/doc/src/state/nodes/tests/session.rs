@@ -13,7 +13,10 @@ use super::edits::Editor;
 const REPLICAS: usize = 3;
 
 /// Runs a session, and calls `log` with each line of its transcript.
-pub(super) fn run(seed: u64, log: &mut dyn FnMut(String)) {
+///
+/// Two things write other bytes than in 97900dcf: `reconcile`, and garbage collection of text with marks. A session that
+/// `is_comparable` with that release has neither.
+pub(super) fn run(seed: u64, is_comparable: bool, log: &mut dyn FnMut(String)) {
     let mut dice = Dice::new(seed);
     let steps = dice.pick(&[30, 100, 250]);
     let type_changes = dice.pick(&[2, 8, 1000]);
@@ -23,8 +26,10 @@ pub(super) fn run(seed: u64, log: &mut dyn FnMut(String)) {
     for author in 1..=REPLICAS {
         replicas.push(Replica::new(Doc::new(ReplicaId::from_u128(author as u128)), &mut dice));
     }
-    let editor = Editor { dice, type_changes, has_trees, keys };
-    let mut session = Session { replicas, editor, now: 1_000, log };
+    let has_marks = !is_comparable || seed.is_multiple_of(2);
+    let collects_garbage = !is_comparable || !has_marks;
+    let editor = Editor { dice, type_changes, has_trees, keys, reconciles: !is_comparable, has_marks };
+    let mut session = Session { replicas, editor, collects_garbage, now: 1_000, log };
     for step in 0..steps {
         (session.log)(format!("seed {seed} step {step}"));
         session.step();
@@ -68,6 +73,7 @@ impl Replica {
 struct Session<'a> {
     replicas: Vec<Replica>,
     editor: Editor,
+    collects_garbage: bool,
     now: u64,
     log: &'a mut dyn FnMut(String),
 }
@@ -89,7 +95,7 @@ impl Session<'_> {
             80..=83 => self.send_a_part(here, there),
             84..=88 => self.send_damaged(here, there),
             89..=92 => self.reload(here),
-            93 | 94 => self.collect_garbage(),
+            93 | 94 if self.collects_garbage => self.collect_garbage(),
             95 => self.start_from_snapshot(here),
             _ => self.describe(here),
         }
