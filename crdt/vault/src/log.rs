@@ -31,6 +31,8 @@ pub struct Log {
     carrier: CarrierId,
     name: Option<String>,
     entries: SortedMap<String, Entry>,
+    /// The latest events in all entries that have been read or sealed, including those that are gone.
+    seen: VersionVector,
 }
 
 struct Entry {
@@ -46,6 +48,15 @@ struct Content {
     /// How many events the signer's document had. This sorts most entries after those that they build on.
     events: u64,
     delta: Delta,
+}
+
+impl Content {
+    /// Advances a version to the last events of this entry.
+    fn advance(&self, version: &mut VersionVector) {
+        for span in &self.delta.spans {
+            version.advance(span.replica, span.to);
+        }
+    }
 }
 
 /// One transaction on a carrier.
@@ -79,7 +90,7 @@ impl fmt::Debug for Log {
 impl Log {
     /// An empty log.
     pub fn new(carrier: CarrierId) -> Self {
-        Log { carrier, name: None, entries: SortedMap::new() }
+        Log { carrier, name: None, entries: SortedMap::new(), seen: VersionVector::new() }
     }
 
     /// The name of the document, once a snapshot has been read.
@@ -109,6 +120,9 @@ impl Log {
     pub fn read(&mut self, keyring: &Keyring) {
         for entry in self.entries.values_mut().filter(|entry| matches!(entry.content, Err(Fault::NoKey))) {
             entry.content = open(keyring, self.carrier, &entry.bytes, &mut self.name);
+            if let Ok(content) = &entry.content {
+                content.advance(&mut self.seen);
+            }
         }
     }
 
@@ -160,7 +174,10 @@ impl Log {
     pub fn due(&self, keyring: &Keyring, version: &VersionVector) -> Option<VersionVector> {
         let covered = Some(self.covered(version)).filter(|covered| !covered.covers(version))?;
         let is_own = version.since(&covered).all(|span| may_sign(keyring.device(), &span));
-        Some(if is_own && !self.is_overgrown(version) { covered } else { VersionVector::new() })
+        // Another device may have built on a lost edit, and this one on that device's edit. If one entry had all of this
+        // device's edits since the loss, it and the other device's entry would wait for each other.
+        let needs_snapshot = !is_own || self.has_lost_events(version, &covered) || self.is_overgrown(version);
+        Some(if needs_snapshot { VersionVector::new() } else { covered })
     }
 
     /// A snapshot with fewer bytes than this is worth sealing, because it would halve the carrier. If a daemon has refused
@@ -185,8 +202,8 @@ impl Log {
     /// The latest events in the entries that have been read.
     pub(crate) fn version(&self) -> VersionVector {
         let mut version = VersionVector::new();
-        for span in self.contents().flat_map(|(_, content)| &content.delta.spans) {
-            version.advance(span.replica, span.to);
+        for (_, content) in self.contents() {
+            content.advance(&mut version);
         }
         version
     }
@@ -250,6 +267,7 @@ impl Log {
         removed.iter().for_each(|key| self.set(key, None));
         let (key, content) =
             (key_of(&bytes), Content { signer: keyring.device(), is_snapshot, is_scrubbed, events, delta });
+        content.advance(&mut self.seen);
         self.entries.insert(key.clone(), Entry { bytes: bytes.clone(), content: Ok(content) });
         Ok(Write { key, bytes, removed })
     }
@@ -267,6 +285,16 @@ impl Log {
             Ok(content) => content.delta.is_known_to(version),
             Err(fault) => fault.is_final(),
         })
+    }
+
+    /// Whether the log is known to have covered more of a document's version than it does now.
+    fn has_lost_events(&self, version: &VersionVector, covered: &VersionVector) -> bool {
+        if !covered.covers(&self.seen.meet(version)) {
+            return true;
+        }
+        // After a restart, the only trace of a loss may be that a signer had more events than are left.
+        let left = covered.total();
+        self.contents().any(|(_, content)| content.events > left && content.delta.is_known_to(version))
     }
 
     fn is_overgrown(&self, version: &VersionVector) -> bool {

@@ -110,3 +110,33 @@ fn a_new_device_reads_the_edits_that_build_on_an_entry_that_was_sent_again() {
     let new = ada.invite(Role::Reader, "Dan");
     assert_eq!((new.text(), new.faults()), ("abcd".to_owned(), vec![]));
 }
+
+#[test]
+fn a_new_device_reads_a_repaired_document_whose_writers_took_turns() {
+    for (lost_entries, restarts) in [(1, false), (1, true), (2, false), (2, true)] {
+        let (mut ada, _) = Device::owner();
+        let mut bob = ada.invite(Role::Writer, "Bob");
+        let mut keys_of_bob = Vec::new();
+        for (by_ada, by_bob) in [("a", "b"), ("c", "d")] {
+            ada.write(by_ada);
+            bob.pull(&ada);
+            let earlier = entries(&bob.carrier);
+            bob.write(by_bob);
+            keys_of_bob.extend(entries(&bob.carrier).into_keys().filter(|key| !earlier.contains_key(key)));
+            ada.pull(&bob);
+        }
+
+        for key in &keys_of_bob[..lost_entries] {
+            bob.carrier.transact(9, |tx| tx.map("log").remove(key));
+        }
+        if restarts {
+            bob = bob.clone();
+        }
+        bob.bridge();
+        ada.pull(&bob);
+
+        let new = ada.invite(Role::Reader, "Dan");
+        assert_eq!(new.text(), "abcd", "{lost_entries} lost, restart: {restarts}");
+        assert_eq!(new.faults(), []);
+    }
+}
