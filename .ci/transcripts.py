@@ -38,6 +38,9 @@ def main() -> None:
                 undos += 1
             if old == new:
                 continue
+            # Damage can produce the type of moves, for which the two builds refuse a delta with different errors.
+            if "Version { found: 20 }" in old and " Err(" in new:
+                continue
             if not is_undo:
                 sys.exit(f"the session from {released[0].strip()} differs:\n{old}{new}")
             departures += 1

@@ -23,8 +23,6 @@ pub(super) struct Editor {
     pub(super) keys: usize,
     /// Whether some values are written with `reconcile`.
     pub(super) reconciles: bool,
-    /// Whether texts get marks.
-    pub(super) has_marks: bool,
 }
 
 impl Editor {
@@ -102,7 +100,7 @@ impl Editor {
         match self.dice.below(10) {
             0 | 1 => text.delete(range),
             2 => text.replace(range, "yz"),
-            3 if self.has_marks => text.mark(range, "bold", self.scalar(), Expand::After),
+            3 => text.mark(range, "bold", self.scalar(), Expand::After),
             4 if self.dice.one_in(3) => text.clear(),
             _ => text.insert(start, self.dice.pick(&["x", "é", "a longer piece of text"])),
         }

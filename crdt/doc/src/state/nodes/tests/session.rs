@@ -14,8 +14,8 @@ const REPLICAS: usize = 3;
 
 /// Runs a session, and calls `log` with each line of its transcript.
 ///
-/// Two things write other bytes than in 97900dcf: `reconcile`, and garbage collection of text with marks. A session that
-/// `is_comparable` with that release has neither.
+/// Unlike in 97900dcf, `reconcile` assigns to list elements in place, and garbage collection drops the texts of removed
+/// elements. Both change the bytes, so a session that `is_comparable` with that release does neither.
 pub(super) fn run(seed: u64, is_comparable: bool, log: &mut dyn FnMut(String)) {
     let mut dice = Dice::new(seed);
     let steps = dice.pick(&[30, 100, 250]);
@@ -26,10 +26,8 @@ pub(super) fn run(seed: u64, is_comparable: bool, log: &mut dyn FnMut(String)) {
     for author in 1..=REPLICAS {
         replicas.push(Replica::new(Doc::new(ReplicaId::from_u128(author as u128)), &mut dice));
     }
-    let has_marks = !is_comparable || seed.is_multiple_of(2);
-    let collects_garbage = !is_comparable || !has_marks;
-    let editor = Editor { dice, type_changes, has_trees, keys, reconciles: !is_comparable, has_marks };
-    let mut session = Session { replicas, editor, collects_garbage, now: 1_000, log };
+    let editor = Editor { dice, type_changes, has_trees, keys, reconciles: !is_comparable };
+    let mut session = Session { replicas, editor, collects_garbage: !is_comparable, now: 1_000, log };
     for step in 0..steps {
         (session.log)(format!("seed {seed} step {step}"));
         session.step();
