@@ -9,6 +9,8 @@ export async function oldDatabases(): Promise<Map<string, OldCopy>> {
   const factory = (globalThis as { indexedDB?: Partial<IDBFactory> }).indexedDB
   if (factory?.databases === undefined) return new (factory === undefined ? Map : Unlisted)<string, OldCopy>()
   const ids = (await factory.databases()).flatMap(({ name }) => (name?.startsWith(OLD_PREFIX) ? [name] : []))
+  // WebKit lists databases in no particular order.
+  ids.sort()
   return new Map(ids.map((id) => [id, oldDatabase(id)]))
 }
 
