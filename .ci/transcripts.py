@@ -1,7 +1,8 @@
 """Compares the transcripts of a release and of the current code. Usage: transcripts.py RELEASED CURRENT
 
 Up to 97900dcf, an undo wrote other events if it restored a text, or a record or a value that another replica had also
-written or deleted. A session may therefore depart from the release at an undo, and is compared up to there.
+written or deleted. The same goes for undoing the deletion of a counter.
+A session may therefore depart from the release at an undo, and is compared up to there.
 """
 
 import re
@@ -11,8 +12,8 @@ from itertools import zip_longest
 
 START = re.compile(r"seed \d+ step 0$")
 UNDO = re.compile(r"\d reverts true ")
-# Few undos restore such a value, so more departures mean that another kind of undo has changed.
-MAX_DEPARTING_SHARE = 0.05
+# With the default seeds, 7% of the undos depart. Many more would mean that another kind of undo has changed.
+MAX_DEPARTING_SHARE = 0.1
 # Moves have added a field to each change, and a type of container to those that an error names as known.
 ADDED_BY_MOVES = re.compile(r" moves: \[\],|, known: (19|20)\b")
 
@@ -28,6 +29,16 @@ def sessions(path: str) -> Iterator[list[str]]:
     yield session
 
 
+def is_corrected_damage(old: str, new: str) -> bool:
+    """Whether two lines about a damaged delta differ as intended."""
+    # Damage can produce the type of moves, which the release refuses as unknown.
+    if "Version { found: 20 }" in old:
+        return " Err(" in new
+    # A damaged move can show a list element twice, and the release has null for the second. All else must be the same.
+    pattern = re.escape(old).replace("null", ".+?")
+    return " would show " in old and re.fullmatch(pattern, new) is not None
+
+
 def main() -> None:
     undos = 0
     departures = 0
@@ -38,8 +49,7 @@ def main() -> None:
                 undos += 1
             if old == new:
                 continue
-            # Damage can produce the type of moves, for which the two builds refuse a delta with different errors.
-            if "Version { found: 20 }" in old and " Err(" in new:
+            if is_corrected_damage(old, new):
                 continue
             if not is_undo:
                 sys.exit(f"the session from {released[0].strip()} differs:\n{old}{new}")
