@@ -127,6 +127,14 @@ impl Link {
     /// Starts afresh with a document that was replaced by a tombstone with this version.
     pub(crate) fn restart(&mut self, doc: &DocId, version: &VersionVector, ours: &Interest) {
         self.infer_version(ours, doc, version, &[]);
+        // The peer may have sent its own tombstone during a conflict. It does not send that again unasked, and no digest
+        // finds the difference if it does not subscribe to the document.
+        if let Some(state) = self.docs.get(doc)
+            && state.deletion_conflict().is_some()
+            && !version.covers(state.reported())
+        {
+            self.requests.schedule(doc, 0, 0, state.reported(), version);
+        }
         self.docs.restart(doc);
         self.announcements.push(doc);
     }

@@ -150,6 +150,21 @@ proptest! {
     }
 }
 
+#[test]
+fn a_refused_deletion_of_an_unsubscribed_app_arrives_once_the_conflict_has_ended() {
+    let mut net = net_of(&[&[""], &[""]], &[(0, 1)], usize::MAX);
+    let app = net.add(Role::Client, only(&["d"]));
+    net.edit(0, "a", b"x");
+    net.edit(app, "a", b"y");
+    assert!(net.delete(app, "a"));
+    // With this latency, the daemon gets the document between the announcement of the tombstone and its delta.
+    net.connect(app, 1, 12);
+    net.run(1_000);
+
+    assert_eq!(net.end_conflicts(), ["a"]);
+    assert!(net.version(0, "a").covers(&net.version(app, "a")));
+}
+
 /// What a daemon does not carry cannot be written there.
 #[test]
 fn editing_a_document_that_is_not_carried_is_refused() {
