@@ -14,7 +14,7 @@ START = re.compile(r"seed \d+ step 0$")
 UNDO = re.compile(r"\d reverts true ")
 # With the default seeds, 7% of the undos depart. Many more would mean that another kind of undo has changed.
 MAX_DEPARTING_SHARE = 0.1
-# Moves have added a field to each change, and a type of container to those that an error names as known.
+# The release has no moves. Its changes lack the field `moves`, and its errors give 19 as the last known container type.
 ADDED_BY_MOVES = re.compile(r" moves: \[\],|, known: (19|20)\b")
 
 
@@ -31,7 +31,7 @@ def sessions(path: str) -> Iterator[list[str]]:
 
 def is_corrected_damage(old: str, new: str) -> bool:
     """Whether two lines about a damaged delta differ as intended."""
-    # Damage can produce the type of moves, which the release refuses as unknown.
+    # A damaged byte can become 20, the container type for moves. Both builds refuse the delta, with different errors.
     if "Version { found: 20 }" in old:
         return " Err(" in new
     # A damaged move can show a list element twice, and the release has null for the second. All else must be the same.

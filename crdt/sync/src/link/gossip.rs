@@ -128,7 +128,7 @@ impl Link {
     pub(crate) fn restart(&mut self, doc: &DocId, version: &VersionVector, ours: &Interest) {
         self.infer_version(ours, doc, version, &[]);
         // The peer may have sent its own tombstone during a conflict. It does not send that again unasked, and no digest
-        // finds the difference if it does not subscribe to the document.
+        // finds the difference if the peer does not subscribe to the document.
         if let Some(state) = self.docs.get(doc)
             && state.deletion_conflict().is_some()
             && !version.covers(state.reported())
