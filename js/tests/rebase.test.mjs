@@ -81,6 +81,17 @@ test('edits that are made while the collected document arrives are replayed once
   assert.deepEqual(summaryOf(reopened.toJSON()), REBASED)
 })
 
+test('a collected snapshot that the app applies while another copy is edited is reported as dropped', async t => {
+  const { options } = await leftBehind(t)
+  const docs = [await openDoc(t, options), await openDoc(t, options)]
+  docs[0].apply(COLLECTED)
+  edit(docs[1])
+  for (const doc of docs) {
+    await eventually(() => doc.status.error?.code, 'edits-dropped')
+    assert.equal(doc.get('mine'), true)
+  }
+})
+
 test('the edits of a closed document are replayed in the background', async t => {
   const { wire, backend, options } = await leftBehind(t)
   const doc = await openDoc(t, options)

@@ -51,7 +51,9 @@ export class Replica {
   #outbox = new RawOutbox()
   #epoch = FIRST_EPOCH
   #note: Note = {}
-  /** The events that this replica wrote in an earlier epoch, until it is known whether the new one has taken them into account. */
+  /** The version after the latest delta that the app has applied itself. */
+  #applied = noSpans()
+  /** The events that the app added in an earlier epoch, until it is known whether the new one has taken them into account. */
   #earlierEdits: Spans | undefined
   /** It is asked for many times after each change. */
   #version: { revision: number; spans: Spans } | undefined
@@ -63,7 +65,9 @@ export class Replica {
     engine.onUpdate((source) => {
       const isEdit = source === 'local' ? this.#outbox.recordEdit(engine.raw) : !this.#isImporting
       this.#isImporting = false // further updates come from the app's listeners
-      if (isEdit) this.#events?.onEdit()
+      if (!isEdit) return
+      if (source !== 'local') this.#applied = this.version
+      this.#events?.onEdit()
     })
   }
 
@@ -206,7 +210,7 @@ export class Replica {
   /** Empties the document if the epoch is a later one. `announce` must follow. */
   enter(epoch: string): void {
     if (epoch <= this.#epoch) return
-    this.#earlierEdits = this.unsynced > 0 ? ownVersionOf(this.engine.raw) : undefined
+    this.#earlierEdits = this.unsynced > 0 ? this.#addedByApp() : undefined
     this.#epoch = epoch
     this.clear()
   }
@@ -219,6 +223,7 @@ export class Replica {
   /** Empties the document. Its listeners hear of that with the next `announce`. */
   clear(): void {
     this.#note = {}
+    this.#applied = noSpans()
     this.#version = undefined
     this.#outbox.free()
     this.#outbox = new RawOutbox()
@@ -271,5 +276,10 @@ export class Replica {
 
   saveOutbox(): Uint8Array {
     return this.#outbox.save()
+  }
+
+  /** The events that the app has written or applied here. No daemon could send them again. */
+  #addedByApp(): Spans {
+    return joinSpans([ownVersionOf(this.engine.raw), this.#applied])
   }
 }
