@@ -15,6 +15,14 @@ import { Page } from './webkit-page.mjs'
 const START_MS = DEADLINE_MS / 4
 const STARTS = 8
 
+const SETTINGS = {
+  NO_AT_BRIDGE: '1',
+  WEBKIT_DISABLE_COMPOSITING_MODE: '1',
+  // When a call returns, the in-place WebAssembly interpreter of WebKitGTK 2.50 reads its position from a part of the stack
+  // that it has already released. A signal at that moment overwrites it, and the page crashes.
+  JSC_useWasmIPInt: 'false',
+}
+
 export async function launch() {
   const driverPath = findProgram('WEBKIT_DRIVER', 'WebKitWebDriver')
   const xvfbPath = findProgram('XVFB', 'Xvfb')
@@ -88,7 +96,7 @@ class Profile extends EventEmitter {
       hostname: '127.0.0.1',
       port,
       args: ['--host=127.0.0.1', `--port=${port}`],
-      env: { ...env, DISPLAY: this.#display.name, NO_AT_BRIDGE: '1', WEBKIT_DISABLE_COMPOSITING_MODE: '1' },
+      env: { ...env, ...SETTINGS, DISPLAY: this.#display.name },
     })
     const url = await this.#service.start(DEADLINE_MS)
     const proxy = `127.0.0.1:${await closedProxyPort()}`
