@@ -64,7 +64,7 @@ async fn tokens_and_reconnects_stay_small_with_two_thousand_writers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow in a debug build"]
-async fn release_only_tokens_and_reconnects_stay_small_with_a_hundred_thousand_writers() {
+#[ignore = "slow"]
+async fn tokens_and_reconnects_stay_small_with_a_hundred_thousand_writers() {
     tokens_and_reconnects_stay_small(100_000).await;
 }
