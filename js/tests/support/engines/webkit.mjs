@@ -21,6 +21,8 @@ const SETTINGS = {
   // When a call returns, the in-place WebAssembly interpreter of WebKitGTK 2.50 reads its position from a part of the stack
   // that it has already released. A signal at that moment overwrites it, and the page crashes.
   JSC_useWasmIPInt: 'false',
+  // WebKit would fall back on its former interpreter, which its users no longer run. Without both, it compiles the module.
+  JSC_useWasmLLInt: 'false',
 }
 
 export async function launch() {
