@@ -27,8 +27,13 @@ export class Branches {
     for (const right of ['write', 'read']) {
       const site = await Site.create(t, `branch-${right}`, this.#world.settings)
       await site.start(['--pair-listen', '127.0.0.1:0'])
-      assert.ok(await this.#call(site, 'POST', 'revocations', { user: 'only-at-a-branch' }))
-      this.#branches.push({ site, right })
+      const branch = { site, right }
+      this.#branches.push(branch)
+      await until(`${site.name} has revoked a user`, async () => {
+        // A daemon without tokens accepts revocations only after it has paired.
+        if (!this.#world.settings.hasTokens) await this.#pair(branch)
+        return this.#call(site, 'POST', 'revocations', { user: 'only-at-a-branch' })
+      })
     }
     await until('a branch says that it has converged', () => this.#playRound(300))
     const run = async () => {
