@@ -136,7 +136,9 @@ class Api:
         self.facts: dict[str, set[str]] = defaultdict(set)
         # The fields of a literal, the variants of an exhaustive match, and the required items of a trait.
         self.closed: dict[str, set[str]] = {}
-        self.crates = Crates(docs["crates"], list(docs["features"]))
+        # The other packages take and return types of `crdt`, which users name by their paths there.
+        packages = sorted({"crdt", *docs["features"]})
+        self.crates = Crates(docs["crates"], packages)
         # A type is named by its shortest path in the release, so that neither moving it nor a new path renames it.
         self.released: set[str] = (
             release.released if release else {path for paths in self.crates.paths.values() for path in paths}
