@@ -3,9 +3,9 @@
 // JavaScript cannot collect garbage, so these tests use two frozen files of `crdt/tests/portable/golden.rs`: a document, and the same
 // document after one more transaction and a collection of all its history.
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { Doc, UndoManager } from '@sync-daemon/crdt'
-import { Backend, eventually, newDirectory, openDoc, openNotes, restarted, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
+import { Backend, copyOf, eventually, filesIn, newDirectory, openDoc, openNotes, restarted, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
 import { Daemon } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
 
@@ -79,6 +79,80 @@ test('edits that are made while the collected document arrives are replayed once
   wire.disconnect()
   const reopened = await openDoc(t, { ...options, directory: await restarted(t, options.directory) })
   assert.deepEqual(summaryOf(reopened.toJSON()), REBASED)
+})
+
+test('edits of a document that closes while the collected document arrives are replayed once', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const [staying, closing] = [await openDoc(t, options), await openDoc(t, options)]
+  const unsubscribe = staying.onChange(() => {
+    unsubscribe()
+    edit(closing)
+    closing.close()
+  })
+  wire.connect()
+  await eventually(async () => summaryOf(await backend.read('notes/a')), REBASED)
+  await eventually(() => staying.status, SYNCED)
+  assert.deepEqual(summaryOf(staying.toJSON()), REBASED)
+})
+
+async function download(doc, wire) {
+  wire.connect()
+  await doc.whenSynced()
+  wire.disconnect()
+}
+
+/** Returns the store that tabs leave behind if each of them ends before it hears of the others. */
+async function storeAfterTabs(t, { wire, options }, tabs) {
+  const store = newDirectory(t)
+  const original = await restarted(t, options.directory)
+  for (const tab of tabs) {
+    const directory = copyOf(t, original)
+    const doc = await openDoc(t, { ...options, directory })
+    await tab(doc, wire)
+    await doc.close()
+    cpSync(await restarted(t, directory), store, { recursive: true })
+  }
+  return store
+}
+
+for (const [order, tabs] of [['before', [edit, download]], ['after', [download, edit]]]) {
+  test(`edits that were stored ${order} another tab's collected document are replayed once`, async t => {
+    const device = await leftBehind(t)
+    const { wire, backend, options } = device
+    const directory = await storeAfterTabs(t, device, tabs)
+    const doc = await openDoc(t, { ...options, directory })
+    assert.equal(doc.get('mine'), true)
+    assert.equal(doc.status.unsynced, 3)
+
+    wire.connect()
+    await eventually(() => doc.status, SYNCED)
+    assert.deepEqual(summaryOf(await backend.read('notes/a')), REBASED)
+    assert.deepEqual(summaryOf(doc.toJSON()), REBASED)
+  })
+
+  test(`edits that were stored ${order} another tab's collected document are replayed in the background`, async t => {
+    const device = await leftBehind(t)
+    const { wire, backend, options } = device
+    const directory = await storeAfterTabs(t, device, tabs)
+    wire.connect()
+    const notes = await openNotes(t, { ...options, directory })
+    await eventually(async () => summaryOf(await backend.read('notes/a')), REBASED)
+    await notes.whenSynced()
+    assert.equal(notes.status.error, undefined)
+  })
+}
+
+test('stored edits of both the earlier and the collected document are an error, and neither is removed', async t => {
+  const device = await leftBehind(t)
+  const downloadAndEdit = async (doc, wire) => {
+    await download(doc, wire)
+    doc.put('later', true)
+  }
+  const directory = await storeAfterTabs(t, device, [downloadAndEdit, edit])
+  const doc = await openDoc(t, { ...device.options, directory })
+  await eventually(() => doc.status.error?.code, 'storage-damaged')
+  assert.equal(doc.get('later'), true)
+  assert.ok(filesIn(directory).some(path => path.includes('damaged')))
 })
 
 test('a collected snapshot that the app applies while another copy is edited is reported as dropped', async t => {

@@ -3,6 +3,7 @@ import { covers, joinSpans, spansOf } from '../generated/bindings.js'
 import { noSpans, type Replica, type Spans } from './replica.js'
 import { messageOf, SyncError, type StatusError } from '../status.js'
 import { basisOf, recordsKey, type Catalogue, type Written } from './catalogue.js'
+import { keepEditedSide } from './divergence.js'
 import { joinNotes, type Note } from './note.js'
 import type { Partition } from './partition.js'
 import { decodeRecord, encodeRecord, epochOf, latestEpoch, newKey, type StoredRecord } from './record.js'
@@ -27,6 +28,17 @@ export interface Place {
 interface Known {
   spans: Spans | undefined
   weight: number
+}
+
+function decodeIfIntact(bytes: Uint8Array): StoredRecord | undefined {
+  try {
+    const record = decodeRecord(bytes)
+    // This throws if the bytes are not a delta.
+    if (record.delta !== undefined) spansOf(record.delta)
+    return record
+  } catch {
+    return undefined
+  }
 }
 
 /**
@@ -112,8 +124,12 @@ export class Log {
       listed.filter((key) => !found.has(key)),
     ]
     if (added.length + removed.length > 0) catalogue.record({ name: this.#name, added, removed })
+    if (damaged.length === 0) return
+    const refused = new Set(damaged.map(([key]) => key))
+    if (await this.#resolveDivergence(refused)) return this.read()
+
     // Only the stored entry tells whether a damaged record has had unsent edits, and it is about to be replaced.
-    if (damaged.length > 0) await catalogue.loadOnce()
+    await catalogue.loadOnce()
     for (const [key, value, damage] of damaged) {
       this.#onLoss({
         code: 'storage-damaged',
@@ -188,6 +204,27 @@ export class Log {
     this.#version = noSpans()
     this.#note = {}
     this.#left = { weight: 0, records: 0 }
+  }
+
+  /** Returns true if the store has to be read again, and false if the refused records have to be set aside. */
+  async #resolveDivergence(refusedKeys: ReadonlySet<string>): Promise<boolean> {
+    const epoch = this.#epoch
+    const found = await this.#place.partition.read(recordsKey(this.#name), (key) => epochOf(key) !== epoch)
+    // Another copy may have resolved it in the meantime.
+    if (this.#replica.epoch !== epoch || latestEpoch(found.keys()) > epoch) return true
+
+    const refused: StoredRecord[] = []
+    const accepted: StoredRecord[] = []
+    for (const [key, bytes] of found) {
+      if (bytes === undefined) continue
+      const record = decodeIfIntact(bytes)
+      if (record === undefined) return false
+      if (refusedKeys.has(key)) refused.push(record)
+      else if (this.#records.has(key)) accepted.push(record)
+      // A new epoch would remove this record before the replica has read it.
+      else return true
+    }
+    return refused.length > 0 && keepEditedSide(this.#replica, refused, accepted)
   }
 
   #snapshot(): StoredRecord {

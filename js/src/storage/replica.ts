@@ -1,5 +1,5 @@
 import { fromBase64, toBase64 } from '../base64.js'
-import type { Engine } from '../engine.js'
+import { Engine } from '../engine.js'
 import {
   applyBlocks,
   covers,
@@ -8,6 +8,7 @@ import {
   inBlocks,
   joinSpans,
   ownVersionOf,
+  RawDoc,
   RawOutbox,
   versionOf,
 } from '../generated/bindings.js'
@@ -24,6 +25,11 @@ let none: Spans | undefined
 /** The version of an empty document. */
 export function noSpans(): Spans {
   return (none ??= joinSpans([]))
+}
+
+/** A replica for work in the background. */
+export function newReplica(raw = new RawDoc(newReplicaId())): Replica {
+  return new Replica(new Engine(raw))
 }
 
 /** What follows a copy that is replaced. */

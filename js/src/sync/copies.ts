@@ -1,5 +1,3 @@
-import { Engine } from '../engine.js'
-import { RawDoc } from '../generated/bindings.js'
 import { Listeners } from '../listeners.js'
 import { newReplicaId } from '../replica-id.js'
 import { hasEditsOf, type Catalogue, type Written } from '../storage/catalogue.js'
@@ -9,18 +7,13 @@ import type { Unsubscribe } from '../types.js'
 import { Copy, type CopyEvents, type Others } from './copy.js'
 import type { CopySummary } from './doc-state.js'
 import type { AccountTabs, Edits } from './messages.js'
-import { Replica } from '../storage/replica.js'
+import { newReplica, type Replica } from '../storage/replica.js'
 import { SyncError, type StatusError } from '../status.js'
 
 /** How many documents are loaded at a time for work in the background. */
 export const LOAD_WIDTH = 32
 /** How long an entry of the catalogue may be stale while tabs write at the same time. */
 const STALE_FOR_MS = 2000
-
-/** A replica for work in the background. */
-export function newReplica(raw = new RawDoc(newReplicaId())): Replica {
-  return new Replica(new Engine(raw))
-}
 
 /**
  * Whom a copy serves: the app, which has it `open`, or a connection or a vault in the `background`. A `temporary` one

@@ -2,12 +2,11 @@ import { fromBase64, toBase64 } from '../base64.js'
 import { covers, Permission, withReuse, type RawDoc, type RawSession } from '../generated/bindings.js'
 import { idOf, nameOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
-import { newReplica } from './copies.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
 import { encodeTabs } from './presence.js'
 import { generationOf, hasUnsentReuse, noteOfSuccessor } from '../storage/note.js'
-import { noSpans, type Spans } from '../storage/replica.js'
+import { newReplica, noSpans, type Spans } from '../storage/replica.js'
 import type { StatusError } from '../status.js'
 
 const MISSED_DELETION =
