@@ -3,10 +3,12 @@
 // JavaScript cannot collect garbage, so these tests use two frozen files of `crdt/tests/portable/golden.rs`: a document, and the same
 // document after one more transaction and a collection of all its history.
 import assert from 'node:assert/strict'
-import { cpSync, readFileSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { Doc, UndoManager } from '@sync-daemon/crdt'
-import { Backend, copyOf, eventually, filesIn, newDirectory, openDoc, openNotes, restarted, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
-import { Daemon } from './support/index.mjs'
+import { Backend, copyOf, eventually, filesIn, newDirectory, openDoc, openNotes, range, restarted, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
+import { Daemon, defer } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
 
 const [EARLY, COLLECTED] = ['doc-6.bin', 'doc-7-all.bin'].map(name => readFileSync(new URL(`../../crdt/tests/golden/${name}`, import.meta.url)))
@@ -95,23 +97,30 @@ test('edits of a document that closes while the collected document arrives are r
   assert.deepEqual(summaryOf(staying.toJSON()), REBASED)
 })
 
-async function download(doc, wire) {
+const recordsIn = directory => filesIn(directory).filter(path => path.includes('records'))
+
+async function download(doc, { wire }) {
   wire.connect()
   await doc.whenSynced()
   wire.disconnect()
 }
 
 /** Returns the store that tabs leave behind if each of them ends before it hears of the others. */
-async function storeAfterTabs(t, { wire, options }, tabs) {
+async function storeAfterTabs(t, device, tabs) {
+  const { options } = device
   const store = newDirectory(t)
   const original = await restarted(t, options.directory)
+  const removed = []
   for (const tab of tabs) {
     const directory = copyOf(t, original)
     const doc = await openDoc(t, { ...options, directory })
-    await tab(doc, wire)
+    await tab(doc, device)
     await doc.close()
-    cpSync(await restarted(t, directory), store, { recursive: true })
+    const result = await restarted(t, directory)
+    cpSync(result, store, { recursive: true })
+    removed.push(...recordsIn(original).filter(path => !existsSync(path.replace(original, result))))
   }
+  for (const path of removed) rmSync(path.replace(original, store), { force: true })
   return store
 }
 
@@ -144,15 +153,100 @@ for (const [order, tabs] of [['before', [edit, download]], ['after', [download, 
 
 test('stored edits of both the earlier and the collected document are an error, and neither is removed', async t => {
   const device = await leftBehind(t)
-  const downloadAndEdit = async (doc, wire) => {
-    await download(doc, wire)
+  const downloadAndEdit = async doc => {
+    await download(doc, device)
     doc.put('later', true)
   }
   const directory = await storeAfterTabs(t, device, [downloadAndEdit, edit])
   const doc = await openDoc(t, { ...device.options, directory })
-  await eventually(() => doc.status.error?.code, 'storage-damaged')
+  // The code depends on whether the catalogue had counted the refused edits.
+  assert.match(doc.status.error.code, /^(storage-damaged|edits-dropped)$/)
   assert.equal(doc.get('later'), true)
   assert.ok(filesIn(directory).some(path => path.includes('damaged')))
+})
+
+test('edits whose tab has compacted its records are replayed', async t => {
+  const device = await leftBehind(t)
+  const editAndCompact = async doc => {
+    edit(doc)
+    await doc.collectGarbage()
+  }
+  const directory = await storeAfterTabs(t, device, [download, editAndCompact])
+  device.wire.connect()
+  const doc = await openDoc(t, { ...device.options, directory })
+  await eventually(() => doc.status, SYNCED)
+  assert.deepEqual(summaryOf(await device.backend.read('notes/a')), REBASED)
+})
+
+test('edits whose base another tab has compacted away are reported, also after a restart', async t => {
+  const device = await leftBehind(t)
+  const downloadAndCompact = async doc => {
+    await download(doc, device)
+    await doc.collectGarbage()
+  }
+  const directory = await storeAfterTabs(t, device, [edit, downloadAndCompact])
+  const doc = await openDoc(t, { ...device.options, directory })
+  await doc.close()
+
+  const reopened = await openDoc(t, { ...device.options, directory: await restarted(t, directory) })
+  assert.equal(reopened.status.error?.code, 'edits-dropped')
+})
+
+test('an unrelated damaged record does not keep the edits from being replayed', async t => {
+  const device = await leftBehind(t)
+  const directory = await storeAfterTabs(t, device, [download, edit])
+  const last = recordsIn(directory).at(-1)
+  writeFileSync(last.replace(/\w+\.record$/, 'ffff.record'), 'noise')
+  const doc = await openDoc(t, { ...device.options, directory })
+  assert.match(doc.status.error.message, /checksum/)
+
+  device.wire.connect()
+  await eventually(async () => summaryOf(await device.backend.read('notes/a')), REBASED)
+})
+
+test('copies that recover the edits at the same time keep what is typed into each', async t => {
+  const device = await leftBehind(t)
+  const directory = await storeAfterTabs(t, device, [download, edit])
+  const openAndVote = async () => {
+    const doc = await openDoc(t, { ...device.options, directory })
+    doc.counter('votes').add(1)
+    return doc
+  }
+  const docs = await Promise.all(range(3).map(openAndVote))
+  device.wire.connect()
+  for (const doc of docs) await eventually(() => doc.status, SYNCED)
+  assert.deepEqual(summaryOf(await device.backend.read('notes/a')), { ...REBASED, votes: REBASED.votes + 3 })
+})
+
+/** Starts a process that syncs the document when its input ends. */
+async function startProcess(t, options) {
+  const source = `
+    import { text } from 'node:stream/consumers'
+    import { open } from '@sync-daemon/crdt'
+    console.log('ready')
+    await text(process.stdin)
+    const doc = await open({ name: 'notes/a', ...JSON.parse(process.argv[1]) })
+    await doc.whenSynced()
+    await doc.close()`
+  const child = spawn(process.execPath, ['--input-type=module', '--eval', source, JSON.stringify(options)], {
+    cwd: new URL('.', import.meta.url),
+    stdio: ['pipe', 'pipe', 'inherit'],
+  })
+  defer(t, () => child.kill('SIGKILL'))
+  await once(child.stdout, 'data')
+  return child
+}
+
+test('processes that share a directory replay its edits once', async t => {
+  const device = await leftBehind(t)
+  const directory = await storeAfterTabs(t, device, [edit])
+  const children = await Promise.all(range(4).map(() => startProcess(t, { ...device.options, directory })))
+  const exits = children.map(child => once(child, 'exit'))
+  device.wire.connect()
+  for (const child of children) child.stdin.end()
+
+  for (const [code] of await Promise.all(exits)) assert.equal(code, 0)
+  assert.deepEqual(summaryOf(await device.backend.read('notes/a')), REBASED)
 })
 
 test('a collected snapshot that the app applies while another copy is edited is reported as dropped', async t => {

@@ -8,7 +8,7 @@ import { newReplica, noSpans, type Replica } from './replica.js'
 
 /**
  * Begins a new epoch with the side that has unsent edits. The replica must have read all of these records.
- * Returns false, and changes nothing, if a record fits neither side or both sides have unsent edits.
+ * Returns false, and keeps the content, if a record fits neither side or both sides have unsent edits.
  */
 export function keepEditedSide(
   replica: Replica,
@@ -22,14 +22,15 @@ export function keepEditedSide(
     if (!refused.every((record) => hasRecord(other, record))) return false
     if (!accepted.every((record) => hasRecord(replica, record) || hasRecord(other, record))) return false
 
-    // Notes and acknowledgements hold for both sides, and the replica may have some that are not stored yet.
+    // Notes and acknowledgements hold for both sides, whichever of them has stored them.
     other.load({ delta: undefined, note: replica.note, outbox: [replica.saveOutbox()] })
+    replica.load({ delta: undefined, note: other.note, outbox: [other.saveOutbox()] })
+
     if (other.unsynced > 0) {
       if (replica.unsynced > 0) return false
       replica.clear()
-      replica.load({ delta: other.deltaAfter(noSpans()), note: {}, outbox: [other.saveOutbox()] })
+      replica.load({ delta: other.deltaAfter(noSpans()), note: other.note, outbox: [other.saveOutbox()] })
     }
-    replica.addNote(other.note)
     replica.replaceOthers()
     return true
   } finally {

@@ -17,6 +17,8 @@ const MAX_NEW_RECORDS = 1000
 /** A document that is closed keeps no more records than this, because every start lists them. */
 const MAX_RECORDS_AT_REST = 16
 
+const SET_ASIDE = 'edits that one tab has stored while another one was storing a garbage-collected snapshot'
+
 /** Where the documents of an account are stored. */
 export interface Place {
   readonly partition: Partition
@@ -28,6 +30,15 @@ export interface Place {
 interface Known {
   spans: Spans | undefined
   weight: number
+  /** Its bytes, for as long as its delta waits for earlier ones. */
+  waiting?: Uint8Array | undefined
+}
+
+/** A record that is damaged, or that the replica refuses. */
+interface Unusable {
+  readonly key: string
+  readonly bytes: Uint8Array
+  readonly reason: string
 }
 
 function decodeIfIntact(bytes: Uint8Array): StoredRecord | undefined {
@@ -101,16 +112,17 @@ export class Log {
     const before = this.version
     for (const key of this.#records.keys()) if (!found.has(key)) this.#records.delete(key)
     this.#outdated = [...found.keys()].filter((key) => epochOf(key) !== this.#epoch)
-    const damaged: [string, Uint8Array, string][] = []
+    const unusable: Unusable[] = []
     try {
       for (const [key, bytes] of found) {
-        const damage = bytes && epochOf(key) === this.#epoch ? this.#load(key, bytes) : undefined
-        if (bytes && damage !== undefined) damaged.push([key, bytes, damage])
+        if (bytes === undefined || epochOf(key) !== this.#epoch) continue
+        const failure = this.#load(key, bytes)
+        if (failure !== undefined) unusable.push(failure)
       }
     } finally {
       this.#replica.announce()
     }
-    this.#version = joinSpans([...this.#records.values()].flatMap(({ spans }) => spans ?? []))
+    this.#updateVersion()
     if (this.#records.size === 0) this.#note = {}
     if (!covers(this.#version, before)) {
       this.#onLoss({
@@ -124,23 +136,9 @@ export class Log {
       listed.filter((key) => !found.has(key)),
     ]
     if (added.length + removed.length > 0) catalogue.record({ name: this.#name, added, removed })
-    if (damaged.length === 0) return
-    const refused = new Set(damaged.map(([key]) => key))
-    if (await this.#resolveDivergence(refused)) return this.read()
 
-    // Only the stored entry tells whether a damaged record has had unsent edits, and it is about to be replaced.
-    await catalogue.loadOnce()
-    for (const [key, value, damage] of damaged) {
-      this.#onLoss({
-        code: 'storage-damaged',
-        message: `the record ${key} of the local copy was set aside: ${damage}`,
-      })
-      await partition.write([
-        { key: ['damaged', this.#name, key], value },
-        { key: [...recordsKey(this.#name), key] },
-      ])
-      this.#place.announce({ name: this.#name, added: [], removed: [key], isDamage: true }, this.#replica)
-    }
+    unusable.push(...this.#reviewWaiting())
+    if (unusable.length > 0) await this.#recover(unusable)
   }
 
   /** Writes what the store lacks, if anything. Returns false if the store has to be read, because records may be gone. */
@@ -206,6 +204,38 @@ export class Log {
     this.#left = { weight: 0, records: 0 }
   }
 
+  async #recover(unusable: readonly Unusable[]): Promise<void> {
+    const refused: Unusable[] = []
+    for (const record of unusable) {
+      if (decodeIfIntact(record.bytes) === undefined) await this.#setAside(record)
+      else refused.push(record)
+    }
+    if (refused.length === 0) return
+
+    const refusedKeys = new Set(refused.map(({ key }) => key))
+    if (await this.#resolveDivergence(refusedKeys)) return this.read()
+
+    // No entry may ever have counted these edits, so only the note can keep the loss in the status.
+    this.#replica.addNote({ dropped: [SET_ASIDE] })
+    await this.append([])
+    for (const record of refused) await this.#setAside(record)
+  }
+
+  async #setAside({ key, bytes, reason }: Unusable): Promise<void> {
+    const { partition, catalogue } = this.#place
+    // Only the stored entry tells whether a damaged record has had unsent edits, and it is about to be replaced.
+    await catalogue.loadOnce()
+    this.#onLoss({
+      code: 'storage-damaged',
+      message: `the record ${key} of the local copy was set aside: ${reason}`,
+    })
+    await partition.write([
+      { key: ['damaged', this.#name, key], value: bytes },
+      { key: [...recordsKey(this.#name), key] },
+    ])
+    this.#place.announce({ name: this.#name, added: [], removed: [key], isDamage: true }, this.#replica)
+  }
+
   /** Returns true if the store has to be read again, and false if the refused records have to be set aside. */
   async #resolveDivergence(refusedKeys: ReadonlySet<string>): Promise<boolean> {
     const epoch = this.#epoch
@@ -224,7 +254,9 @@ export class Log {
       // A new epoch would remove this record before the replica has read it.
       else return true
     }
-    return refused.length > 0 && keepEditedSide(this.#replica, refused, accepted)
+    // The writer of a refused record may have compacted it.
+    if (refused.length < refusedKeys.size) return true
+    return keepEditedSide(this.#replica, refused, accepted)
   }
 
   #snapshot(): StoredRecord {
@@ -254,20 +286,43 @@ export class Log {
   }
 
   /** Returns what is wrong with the record, if anything. */
-  #load(key: string, bytes: Uint8Array): string | undefined {
+  #load(key: string, bytes: Uint8Array): Unusable | undefined {
     try {
       const record = decodeRecord(bytes)
-      this.#replica.load(record)
+      const isApplied = this.#replica.load(record)
       this.#note = joinNotes(this.#note, record.note ?? {})
       this.#records.set(key, {
         spans: record.delta && spansOf(record.delta),
         weight: bytes.length + RECORD_WEIGHT,
+        waiting: isApplied ? undefined : bytes,
       })
       return undefined
     } catch (error) {
       if (error instanceof SyncError) throw error
-      return messageOf(error)
+      return { key, bytes, reason: messageOf(error) }
     }
+  }
+
+  /** Returns the records that were refused after they had waited. The document drops those without an error. */
+  #reviewWaiting(): Unusable[] {
+    const refused: Unusable[] = []
+    for (const [key, known] of this.#records) {
+      if (known.waiting === undefined || known.spans === undefined) continue
+      if (this.#replica.has(known.spans)) {
+        known.waiting = undefined
+        continue
+      }
+      const failure = this.#load(key, known.waiting)
+      if (failure === undefined) continue
+      this.#records.delete(key)
+      refused.push(failure)
+    }
+    if (refused.length > 0) this.#updateVersion()
+    return refused
+  }
+
+  #updateVersion(): void {
+    this.#version = joinSpans([...this.#records.values()].flatMap(({ spans }) => spans ?? []))
   }
 
   async #write(record: StoredRecord, replaces: readonly string[]): Promise<boolean> {

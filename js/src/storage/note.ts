@@ -33,7 +33,7 @@ function joinVersions(...versions: (string | undefined)[]): string {
 
 export function joinNotes(a: Note, b: Note): Note {
   const joined = { ...a, ...b }
-  for (const field of ['deletion', 'collected'] as const) {
+  for (const field of ['deletion', 'collected', 'replaced'] as const) {
     const [first, second] = [a[field], b[field]]
     if (first !== undefined && second !== undefined) joined[field] = joinVersions(first, second)
   }

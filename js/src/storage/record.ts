@@ -105,8 +105,15 @@ export function latestEpoch(keys: Iterable<string>): string {
 
 /** A later epoch. If two tabs start one at the same time, the random part decides between them. */
 export function nextEpoch(epoch: string): string {
-  return (
-    (parseInt(epoch.slice(0, FIRST_EPOCH.length), 16) + 1).toString(16).padStart(FIRST_EPOCH.length, '0') +
-    randomHex(1)
-  )
+  return nextNumber(epoch) + randomHex(1)
+}
+
+/** A later epoch that is the same in all tabs, so that their copies merge. It gives way to any of `nextEpoch`. */
+export function nextSharedEpoch(epoch: string): string {
+  return `${nextNumber(epoch)}00000000`
+}
+
+function nextNumber(epoch: string): string {
+  const number = parseInt(epoch.slice(0, FIRST_EPOCH.length), 16)
+  return (number + 1).toString(16).padStart(FIRST_EPOCH.length, '0')
 }

@@ -15,7 +15,7 @@ import {
 import { newReplicaId } from '../replica-id.js'
 import type { Entry } from './catalogue.js'
 import { generationOf, hasUnsentReuse, joinNotes, type Note } from './note.js'
-import { FIRST_EPOCH, nextEpoch, type StoredRecord } from './record.js'
+import { FIRST_EPOCH, nextEpoch, nextSharedEpoch, type StoredRecord } from './record.js'
 
 /** Ranges of events, in bytes that only `js/wasm/src/spans.rs` reads. A version is one range from the start for each replica. */
 export type Spans = Uint8Array
@@ -249,9 +249,9 @@ export class Replica {
     this.announce()
   }
 
-  /** Begins a new epoch with the present content, which replaces that of the other copies. */
+  /** Begins a new epoch with the present content, which replaces that of the other copies unless they do the same. */
   replaceOthers(): void {
-    this.#epoch = nextEpoch(this.#epoch)
+    this.#epoch = nextSharedEpoch(this.#epoch)
     this.#note = { ...this.#note, replaced: toBase64(this.version) }
     this.announce()
   }

@@ -80,7 +80,7 @@ export class HostedDocs {
   /** No call of the session or of a copy may be running. */
   close(): void {
     clearTimeout(this.#sweepTimer)
-    for (const hosted of this.#byName.values()) this.#closeCopy(hosted)
+    for (const hosted of this.#byName.values()) hosted.close()
   }
 
   #release(name: string): void {
@@ -88,12 +88,7 @@ export class HostedDocs {
     if (hosted === undefined || !hosted.copy.isLoaded || !hosted.copy.isSettled) return
     if (this.#events.isInUse(name) || !this.#session.evict(hosted.id)) return
     this.#byName.delete(name)
-    this.#closeCopy(hosted)
-  }
-
-  #closeCopy({ copy }: Hosted): void {
-    // If the store does not take unsent edits, the document's state says so.
-    this.#data.copies.close(copy).catch(() => undefined)
+    hosted.close()
   }
 
   #sweepLater(): void {

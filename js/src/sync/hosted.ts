@@ -5,7 +5,8 @@ import { newReplicaId } from '../replica-id.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
 import { encodeTabs } from './presence.js'
-import { generationOf, hasUnsentReuse, noteOfSuccessor } from '../storage/note.js'
+import { withClaim } from '../storage/claim.js'
+import { generationOf, hasUnsentReuse, noteOfSuccessor, type Note } from '../storage/note.js'
 import { newReplica, noSpans, type Spans } from '../storage/replica.js'
 import type { StatusError } from '../status.js'
 
@@ -27,9 +28,11 @@ export class Hosted {
   readonly #session: RawSession
   readonly #data: LocalData
   readonly #events: HostedEvents
+  readonly #closing = new AbortController()
   /** The epoch in which the session got the document. It is undefined while the session does not have it. */
   #epoch: string | undefined
   #isRequested = false
+  #isRebasing = false
   #hasReadAgain = false
   #wasDone = false
   #hasReceived = false
@@ -86,14 +89,22 @@ export class Hosted {
   }
 
   /** Replays the unsent edits on the daemon's copy, which has dropped the history that they build on. */
-  rebase(): void {
-    const rebased = this.#session.rebase(this.id, newReplicaId()) as
-      { delta: Uint8Array; received: Spans; dropped: string[] } | undefined
-    if (rebased === undefined) return
-    const dropped = [...(this.copy.replica.dropped ?? []), ...rebased.dropped]
-    this.copy
-      .replaceBy({ ...rebased, note: { isDownloaded: true, ...(dropped.length > 0 && { dropped }) } })
-      .catch(() => undefined)
+  async rebase(): Promise<void> {
+    if (this.#isRebasing) return
+    this.#isRebasing = true
+    try {
+      // Each process that shares the store has a connection and the same edits, which only one of them may replay.
+      await withClaim(this.#data.partition, this.copy.name, this.#closing.signal, this.#replay.bind(this))
+    } finally {
+      this.#isRebasing = false
+    }
+  }
+
+  /** The session is not used after this call. */
+  close(): void {
+    this.#closing.abort()
+    // If the store does not take unsent edits, the document's state says so.
+    this.#data.copies.close(this.copy).catch(() => undefined)
   }
 
   /** Brings the session and the copy up to date with each other. `isUploaded` says that the daemon has all stored documents. */
@@ -181,6 +192,25 @@ export class Hosted {
   get isOfOtherDocument(): boolean {
     const { name, replica, isLoaded } = this.copy
     return isLoaded && idOf(name, generationOf(replica.note)) !== this.id
+  }
+
+  async #replay(): Promise<void> {
+    if (!this.#isCurrent()) return
+    // Another process may have stored further edits, or have replayed these already.
+    await this.copy.refresh().catch(() => undefined)
+    if (!this.#isCurrent()) return
+
+    const rebased = this.#session.rebase(this.id, newReplicaId()) as
+      { delta: Uint8Array; received: Spans; dropped: string[] } | undefined
+    if (rebased === undefined) return
+    const dropped = [...(this.copy.replica.dropped ?? []), ...rebased.dropped]
+    const note: Note = { isDownloaded: true, ...(dropped.length > 0 && { dropped }) }
+    await this.copy.replaceBy({ ...rebased, note }).catch(() => undefined)
+  }
+
+  /** Whether the session still has this copy's document. */
+  #isCurrent(): boolean {
+    return !this.#closing.signal.aborted && this.copy.replica.epoch === this.#epoch
   }
 
   #noteDeletion(tombstone: Spans): void {

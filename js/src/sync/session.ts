@@ -396,7 +396,7 @@ export class Session {
         this.#hosted.host(event.name).request()
         return
       case 'behind':
-        this.#hosted.host(event.name).rebase()
+        void this.#hosted.host(event.name).rebase()
         return
       case 'otherKind':
         this.#recordRefusal(event.name, { code: 'wrong-kind', message: event.reason })

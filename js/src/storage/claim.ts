@@ -1,0 +1,52 @@
+// Mutual exclusion through the store. Node's processes have no Web Locks, and neither have pages without HTTPS.
+
+import { Backoff } from '../backoff.js'
+import { hashOf } from '../hash.js'
+import { newReplicaId } from '../replica-id.js'
+import { sleep } from '../tasks.js'
+import type { Partition } from './partition.js'
+import type { Key } from './store.js'
+
+/** An older claim is taken for that of a process that has died. */
+const LIFETIME_MS = 30_000
+const LONGEST_PAUSE_MS = 1000
+
+/** Runs `work` while no other tab or process has a claim on the document, unless the signal aborts first. */
+export async function withClaim(
+  partition: Partition,
+  name: string,
+  signal: AbortSignal,
+  work: () => Promise<void>,
+): Promise<void> {
+  const parent = ['claims', hashOf(name).toString(16)]
+  const backoff = new Backoff(LONGEST_PAUSE_MS)
+  while (!signal.aborted) {
+    const id = `${String(Date.now())}-${newReplicaId()}`
+    try {
+      // A store that has failed must not hold up the sync.
+      const isAlone = await claim(partition, parent, id).catch(() => true)
+      if (isAlone) {
+        await work()
+        return
+      }
+    } finally {
+      // A claim that cannot be removed expires.
+      await partition.write([{ key: [...parent, id], isCache: true }]).catch(() => undefined)
+    }
+    await sleep(backoff.next(), signal)
+  }
+}
+
+/** Returns whether there is no other claim. Rivals write before they read, so at least one of them sees the other. */
+async function claim(partition: Partition, parent: Key, id: string): Promise<boolean> {
+  await partition.write([{ key: [...parent, id], value: new Uint8Array(), isCache: true }])
+  const claims = await partition.read(parent, () => true)
+  for (const other of claims.keys()) {
+    if (other === id) continue
+    // The clock may have been set back since the claim was made.
+    const ageMs = Math.abs(Date.now() - parseInt(other, 10))
+    if (ageMs < LIFETIME_MS) return false
+    await partition.write([{ key: [...parent, other], isCache: true }])
+  }
+  return true
+}
