@@ -192,6 +192,36 @@ test('edits whose base another tab has compacted away are reported, also after a
   assert.equal(reopened.status.error?.code, 'edits-dropped')
 })
 
+test('an edit that another process stores during a rebase is reported until it is discarded', async t => {
+  const device = await leftBehind(t)
+  const editAndReplay = async doc => {
+    edit(doc)
+    await download(doc, device)
+  }
+  const directory = await storeAfterTabs(t, device, [editAndReplay, doc => doc.put('late', true)])
+  const doc = await openDoc(t, { ...device.options, directory })
+  await doc.close()
+
+  const reopened = await openDoc(t, { ...device.options, directory: await restarted(t, directory) })
+  assert.equal(reopened.status.error?.code, 'edits-dropped')
+  await reopened.discard()
+  device.wire.connect()
+  await eventually(() => reopened.status, SYNCED)
+  assert.deepEqual(summaryOf(reopened.toJSON()), REBASED)
+})
+
+test('a download that another process stores during a rebase is no loss', async t => {
+  const device = await leftBehind(t)
+  const editAndReplay = async doc => {
+    edit(doc)
+    await download(doc, device)
+    await device.backend.put('notes/a', { ...doc.toJSON(), later: true })
+  }
+  const directory = await storeAfterTabs(t, device, [editAndReplay, download])
+  const doc = await openDoc(t, { ...device.options, directory })
+  assert.equal(doc.status.error, undefined)
+})
+
 test('an unrelated damaged record does not keep the edits from being replayed', async t => {
   const device = await leftBehind(t)
   const directory = await storeAfterTabs(t, device, [download, edit])

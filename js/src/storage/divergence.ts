@@ -1,13 +1,15 @@
-// One tab may store a garbage-collected snapshot while another one stores edits that the snapshot lacks. Those records are
-// intact, but no document can apply them all. The side with unsent edits wins, because the connection can fetch the snapshot
-// again, and then replays the edits on it.
+// Tabs write without a lock, so the store can have intact records that no single document can apply.
 
-import { spansOf } from '../generated/bindings.js'
+import { fromBase64 } from '../base64.js'
+import { RawOutbox, spansOf } from '../generated/bindings.js'
 import type { StoredRecord } from './record.js'
-import { newReplica, noSpans, type Replica } from './replica.js'
+import { newReplica, noSpans, type Replica, type Spans } from './replica.js'
 
 /**
- * Begins a new epoch with the side that has unsent edits. The replica must have read all of these records.
+ * One tab may store a garbage-collected snapshot while another one stores edits that the snapshot lacks. This begins a new epoch
+ * with the side that has unsent edits, because the connection can fetch the snapshot again, and then replays the edits on it.
+ *
+ * The replica must have read all of these records.
  * Returns false, and keeps the content, if a record fits neither side or both sides have unsent edits.
  */
 export function keepEditedSide(
@@ -35,6 +37,22 @@ export function keepEditedSide(
     return true
   } finally {
     other.free()
+  }
+}
+
+/** Makes the replica report the unsent edits in records of earlier epochs, unless its own epoch has taken them into account. */
+export function reportOvertaken(replica: Replica, outdated: readonly StoredRecord[]): void {
+  const outbox = new RawOutbox()
+  try {
+    for (const part of outdated.flatMap((record) => record.outbox)) outbox.merge(part)
+    const edits: Spans[] = []
+    for (const { delta, note } of outdated) {
+      if (delta !== undefined) edits.push(outbox.unsentIn(spansOf(delta)))
+      if (note?.overtaken !== undefined) edits.push(fromBase64(note.overtaken))
+    }
+    replica.noteOvertaken(edits)
+  } finally {
+    outbox.free()
   }
 }
 

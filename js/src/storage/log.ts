@@ -3,10 +3,18 @@ import { covers, joinSpans, spansOf } from '../generated/bindings.js'
 import { noSpans, type Replica, type Spans } from './replica.js'
 import { messageOf, SyncError, type StatusError } from '../status.js'
 import { basisOf, recordsKey, type Catalogue, type Written } from './catalogue.js'
-import { keepEditedSide } from './divergence.js'
+import { keepEditedSide, reportOvertaken } from './divergence.js'
 import { joinNotes, type Note } from './note.js'
 import type { Partition } from './partition.js'
-import { decodeRecord, encodeRecord, epochOf, latestEpoch, newKey, type StoredRecord } from './record.js'
+import {
+  decodeIfIntact,
+  decodeRecord,
+  encodeRecord,
+  epochOf,
+  latestEpoch,
+  newKey,
+  type StoredRecord,
+} from './record.js'
 import type { Change } from './store.js'
 
 /** What a record costs to load, in addition to its bytes. */
@@ -16,8 +24,6 @@ const MIN_WEIGHT_TO_COMPACT = 64 * 1024
 const MAX_NEW_RECORDS = 1000
 /** A document that is closed keeps no more records than this, because every start lists them. */
 const MAX_RECORDS_AT_REST = 16
-
-const SET_ASIDE = 'edits that one tab has stored while another one was storing a garbage-collected snapshot'
 
 /** Where the documents of an account are stored. */
 export interface Place {
@@ -39,17 +45,6 @@ interface Unusable {
   readonly key: string
   readonly bytes: Uint8Array
   readonly reason: string
-}
-
-function decodeIfIntact(bytes: Uint8Array): StoredRecord | undefined {
-  try {
-    const record = decodeRecord(bytes)
-    // This throws if the bytes are not a delta.
-    if (record.delta !== undefined) spansOf(record.delta)
-    return record
-  } catch {
-    return undefined
-  }
 }
 
 /**
@@ -122,7 +117,7 @@ export class Log {
     } finally {
       this.#replica.announce()
     }
-    this.#updateVersion()
+    this.#version = joinSpans(this.#spans())
     if (this.#records.size === 0) this.#note = {}
     if (!covers(this.#version, before)) {
       this.#onLoss({
@@ -139,6 +134,7 @@ export class Log {
 
     unusable.push(...this.#reviewWaiting())
     if (unusable.length > 0) await this.#recover(unusable)
+    if (this.#outdated.length > 0) await this.#reviewOutdated()
   }
 
   /** Writes what the store lacks, if anything. Returns false if the store has to be read, because records may be gone. */
@@ -204,6 +200,16 @@ export class Log {
     this.#left = { weight: 0, records: 0 }
   }
 
+  /** The next write removes the records of earlier epochs, to which a tab may have added edits that nobody has seen. */
+  async #reviewOutdated(): Promise<void> {
+    const outdated = new Set(this.#outdated)
+    const found = await this.#place.partition.read(recordsKey(this.#name), (key) => !outdated.has(key))
+    // Until the new epoch's first content arrives, it is unknown what that has taken over, and nothing is removed.
+    if (this.#replica.note.replaced === undefined) return
+    const records = [...found.values()].flatMap((bytes) => (bytes && decodeIfIntact(bytes)) ?? [])
+    reportOvertaken(this.#replica, records)
+  }
+
   async #recover(unusable: readonly Unusable[]): Promise<void> {
     const refused: Unusable[] = []
     for (const record of unusable) {
@@ -216,7 +222,8 @@ export class Log {
     if (await this.#resolveDivergence(refusedKeys)) return this.read()
 
     // No entry may ever have counted these edits, so only the note can keep the loss in the status.
-    this.#replica.addNote({ dropped: [SET_ASIDE] })
+    const deltas = refused.flatMap(({ bytes }) => decodeRecord(bytes).delta ?? [])
+    this.#replica.noteOvertaken([...this.#spans(), ...deltas.map(spansOf)])
     await this.append([])
     for (const record of refused) await this.#setAside(record)
   }
@@ -317,12 +324,12 @@ export class Log {
       this.#records.delete(key)
       refused.push(failure)
     }
-    if (refused.length > 0) this.#updateVersion()
+    if (refused.length > 0) this.#version = joinSpans(this.#spans())
     return refused
   }
 
-  #updateVersion(): void {
-    this.#version = joinSpans([...this.#records.values()].flatMap(({ spans }) => spans ?? []))
+  #spans(): Spans[] {
+    return [...this.#records.values()].flatMap(({ spans }) => spans ?? [])
   }
 
   async #write(record: StoredRecord, replaces: readonly string[]): Promise<boolean> {

@@ -20,20 +20,22 @@ export interface Note {
   /** It is not downloaded again, unless it is also wanted. */
   readonly isForgotten?: true
   readonly isWanted?: true
-  /** The version of the copy that this one has replaced, in Base64. */
+  /** The events of earlier copies that this one has taken over, or that were given up knowingly, in Base64. */
   readonly replaced?: string
-  /** Edits of that copy which are not in this one, in words. They are reported until they are dismissed. */
+  /** A version with edits that came too late for this copy, in Base64. They are reported until `replaced` covers them. */
+  readonly overtaken?: string
+  /** Edits of the replaced copy which are not in this one, in words. They are reported until they are dismissed. */
   readonly dropped?: readonly string[]
   readonly isDismissed?: true
 }
 
-function joinVersions(...versions: (string | undefined)[]): string {
+export function joinVersions(...versions: (string | undefined)[]): string {
   return toBase64(joinSpans(versions.filter((version) => version !== undefined).map(fromBase64)))
 }
 
 export function joinNotes(a: Note, b: Note): Note {
   const joined = { ...a, ...b }
-  for (const field of ['deletion', 'collected', 'replaced'] as const) {
+  for (const field of ['deletion', 'collected', 'replaced', 'overtaken'] as const) {
     const [first, second] = [a[field], b[field]]
     if (first !== undefined && second !== undefined) joined[field] = joinVersions(first, second)
   }

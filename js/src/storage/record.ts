@@ -1,6 +1,6 @@
 // The bytes and the key of a stored record. `docs/javascript-storage.md` describes the format.
 
-import { crc32 } from '../generated/bindings.js'
+import { crc32, spansOf } from '../generated/bindings.js'
 import { SyncError } from '../status.js'
 import type { Note } from './note.js'
 
@@ -70,6 +70,17 @@ export function decodeRecord(bytes: Uint8Array): StoredRecord {
     isInBlocks,
     note: json === undefined ? undefined : note,
     outbox,
+  }
+}
+
+export function decodeIfIntact(bytes: Uint8Array): StoredRecord | undefined {
+  try {
+    const record = decodeRecord(bytes)
+    // This throws if the bytes are not a delta.
+    if (record.delta !== undefined) spansOf(record.delta)
+    return record
+  } catch {
+    return undefined
   }
 }
 

@@ -14,7 +14,7 @@ import {
 } from '../generated/bindings.js'
 import { newReplicaId } from '../replica-id.js'
 import type { Entry } from './catalogue.js'
-import { generationOf, hasUnsentReuse, joinNotes, type Note } from './note.js'
+import { generationOf, hasUnsentReuse, joinNotes, joinVersions, type Note } from './note.js'
 import { FIRST_EPOCH, nextEpoch, nextSharedEpoch, type StoredRecord } from './record.js'
 
 /** Ranges of events, in bytes that only `js/wasm/src/spans.rs` reads. A version is one range from the start for each replica. */
@@ -47,7 +47,7 @@ export interface ReplicaEvents {
   onImport(): void
 }
 
-const OVERTAKEN = 'the last edits in this tab, which were made while another tab was replacing the local copy'
+const OVERTAKEN = 'the last edits of a tab or process that had not yet heard of the new copy'
 
 /** A document, its note and the count of its unsynced edits, as the store, the other tabs and the daemon see them. */
 export class Replica {
@@ -120,9 +120,12 @@ export class Replica {
     return this.#note.isForgotten === true && !this.#note.isWanted && this.isEmpty
   }
 
-  /** The edits that a rebase has left out, until the app dismisses them. */
+  /** The edits that a rebase has left out or that came too late for it, until the app dismisses them. */
   get dropped(): readonly string[] | undefined {
-    return this.#note.isDismissed ? undefined : this.#note.dropped
+    const { isDismissed, overtaken, deletion } = this.#note
+    const dropped = isDismissed ? undefined : this.#note.dropped
+    if (overtaken === undefined || deletion !== undefined || this.#accountsFor(overtaken)) return dropped
+    return [...(dropped ?? []), OVERTAKEN]
   }
 
   /** A deletion or the reuse of the name counts as an edit. */
@@ -206,11 +209,18 @@ export class Replica {
 
   addNote(note: Note): void {
     this.#note = joinNotes(this.#note, note)
-    const { replaced, deletion } = this.#note
-    if (this.#earlierEdits === undefined || replaced === undefined) return
-    const isLost = deletion === undefined && !covers(fromBase64(replaced), this.#earlierEdits)
+    const earlierEdits = this.#earlierEdits
+    if (earlierEdits === undefined || this.#note.replaced === undefined) return
     this.#earlierEdits = undefined
-    if (isLost) this.addNote({ dropped: [OVERTAKEN] })
+    this.noteOvertaken([earlierEdits])
+  }
+
+  /** Reports those of these edits that the document lacks, unless they were known when it was replaced. */
+  noteOvertaken(edits: readonly Spans[]): void {
+    // Spans count only if they continue a version without a gap.
+    const replaced = fromBase64(joinVersions(this.#note.replaced))
+    const overtaken = toBase64(joinSpans([replaced, ...edits]))
+    if (!this.#accountsFor(overtaken)) this.addNote({ overtaken })
   }
 
   /** Empties the document if the epoch is a later one. `announce` must follow. */
@@ -239,7 +249,7 @@ export class Replica {
 
   /** Begins a new epoch. */
   replaceBy({ note, delta, received }: Successor): void {
-    const replaced = toBase64(this.version)
+    const replaced = joinVersions(toBase64(this.version), this.#note.replaced, this.#note.overtaken)
     // Unless the new note says otherwise, the copy is still one of the same document.
     const { predecessors, sentPredecessors = 0 } = this.#note
     const lineage = predecessors && { predecessors, sentPredecessors }
@@ -252,7 +262,7 @@ export class Replica {
   /** Begins a new epoch with the present content, which replaces that of the other copies unless they do the same. */
   replaceOthers(): void {
     this.#epoch = nextSharedEpoch(this.#epoch)
-    this.#note = { ...this.#note, replaced: toBase64(this.version) }
+    this.addNote({ replaced: toBase64(this.version) })
     this.announce()
   }
 
@@ -282,6 +292,12 @@ export class Replica {
 
   saveOutbox(): Uint8Array {
     return this.#outbox.save()
+  }
+
+  /** Whether each event of this version is in the document, or was known when the document was replaced. */
+  #accountsFor(version: string): boolean {
+    const known = joinVersions(this.#note.replaced, toBase64(this.version))
+    return covers(fromBase64(known), fromBase64(version))
   }
 
   /** The events that the app has written or applied here. No daemon could send them again. */

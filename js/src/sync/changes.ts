@@ -5,7 +5,14 @@ import { checkName, withEvent } from '../generated/bindings.js'
 import { idOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
 import { recordsKey } from '../storage/catalogue.js'
-import { generationOf, hasUnsentReuse, isSuperseded, noteOfSuccessor, type Note } from '../storage/note.js'
+import {
+  generationOf,
+  hasUnsentReuse,
+  isSuperseded,
+  joinVersions,
+  noteOfSuccessor,
+  type Note,
+} from '../storage/note.js'
 import { decodeRecord, epochOf } from '../storage/record.js'
 import { noSpans, type Replica } from '../storage/replica.js'
 import type { Copy } from './copy.js'
@@ -165,7 +172,7 @@ export async function discardChanges(data: LocalData, name: string): Promise<voi
     // The state also counts edits that another tab is holding, and those that a restored daemon refuses.
     if (unsynced > 0 || data.states.get(name).edits > 0 || isSuperseded(note))
       await copy.replaceBy({ note: noteAfterDiscard(note) })
-    else if (copy.replica.dropped) copy.addNote({ isDismissed: true })
+    else if (copy.replica.dropped) copy.addNote({ isDismissed: true, replaced: joinVersions(note.overtaken) })
     await copy.flush()
   })
   for (const file of data.files.pending) {

@@ -158,7 +158,10 @@ export class Copy {
 
   /** Replaces the document in this and all other copies, and resolves when the store has the result. */
   replaceBy(successor: Successor): Promise<void> {
+    // Records that wait for a damaged one are given up too, although the replica lacks their edits.
+    const replaced = toBase64(this.storedVersion)
     this.replica.replaceBy(successor)
+    this.replica.addNote({ replaced })
     return this.flush()
   }
 

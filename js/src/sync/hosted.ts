@@ -1,5 +1,5 @@
 import { fromBase64, toBase64 } from '../base64.js'
-import { covers, Permission, withReuse, type RawDoc, type RawSession } from '../generated/bindings.js'
+import { covers, Permission, rebase, withReuse, type RawDoc, type RawSession } from '../generated/bindings.js'
 import { idOf, nameOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
 import type { Copy } from './copy.js'
@@ -12,6 +12,12 @@ import type { StatusError } from '../status.js'
 
 const MISSED_DELETION =
   'the deletion, because the name was reused without this device knowing; delete it again'
+
+interface Rebased {
+  delta: Uint8Array
+  received: Spans
+  dropped: string[]
+}
 
 export interface HostedEvents {
   /** `update` is due. */
@@ -59,7 +65,7 @@ export class Hosted {
       onImport: this.#publish.bind(this),
       onChange: () => {
         this.#usedAt = performance.now()
-        events.onChange()
+        if (!this.#closing.signal.aborted) events.onChange()
       },
     })
     if (created !== undefined) this.#epoch = this.copy.replica.epoch
@@ -91,18 +97,25 @@ export class Hosted {
   /** Replays the unsent edits on the daemon's copy, which has dropped the history that they build on. */
   async rebase(): Promise<void> {
     if (this.#isRebasing) return
+    const snapshot = this.#session.refusedSnapshot(this.id)
+    if (snapshot === undefined) return
     this.#isRebasing = true
     try {
       // Each process that shares the store has a connection and the same edits, which only one of them may replay.
-      await withClaim(this.#data.partition, this.copy.name, this.#closing.signal, this.#replay.bind(this))
+      await withClaim(this.#data.partition, this.copy.name, this.#closing.signal, () =>
+        this.#replay(snapshot),
+      )
     } finally {
       this.#isRebasing = false
+      if (this.#closing.signal.aborted) this.close()
     }
   }
 
   /** The session is not used after this call. */
   close(): void {
     this.#closing.abort()
+    // The first finished rebase ends the connection. The others go on, or each document would need a connection of its own.
+    if (this.#isRebasing) return
     // If the store does not take unsent edits, the document's state says so.
     this.#data.copies.close(this.copy).catch(() => undefined)
   }
@@ -194,23 +207,20 @@ export class Hosted {
     return isLoaded && idOf(name, generationOf(replica.note)) !== this.id
   }
 
-  async #replay(): Promise<void> {
-    if (!this.#isCurrent()) return
+  async #replay(firstSnapshot: Uint8Array): Promise<void> {
+    const { replica } = this.copy
     // Another process may have stored further edits, or have replayed these already.
     await this.copy.refresh().catch(() => undefined)
-    if (!this.#isCurrent()) return
+    if (replica.epoch !== this.#epoch || this.#data.ended !== undefined) return
+    // While the claim was awaited, the document may also have been deleted, or have caught up.
+    if (replica.note.deletion !== undefined || this.isOfOtherDocument) return
+    const snapshot = this.#closing.signal.aborted ? firstSnapshot : this.#session.refusedSnapshot(this.id)
+    if (snapshot === undefined) return
 
-    const rebased = this.#session.rebase(this.id, newReplicaId()) as
-      { delta: Uint8Array; received: Spans; dropped: string[] } | undefined
-    if (rebased === undefined) return
-    const dropped = [...(this.copy.replica.dropped ?? []), ...rebased.dropped]
+    const rebased = rebase(replica.engine.raw, snapshot, newReplicaId()) as Rebased
+    const dropped = [...(replica.dropped ?? []), ...rebased.dropped]
     const note: Note = { isDownloaded: true, ...(dropped.length > 0 && { dropped }) }
     await this.copy.replaceBy({ ...rebased, note }).catch(() => undefined)
-  }
-
-  /** Whether the session still has this copy's document. */
-  #isCurrent(): boolean {
-    return !this.#closing.signal.aborted && this.copy.replica.epoch === this.#epoch
   }
 
   #noteDeletion(tombstone: Spans): void {
@@ -289,7 +299,7 @@ export class Hosted {
   /** It runs before the session can see the changed document. */
   #publish(): void {
     const { replica } = this.copy
-    if (this.#epoch === undefined) return
+    if (this.#epoch === undefined || this.#closing.signal.aborted) return
     if (this.isOfOtherDocument) this.#events.onConflict()
     else if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
     else if (replica.epoch === this.#epoch) this.#session.publish(performance.now(), this.id, replica.offered)

@@ -22,6 +22,7 @@ mod memory;
 mod moves;
 mod outbox;
 mod pack;
+mod rebase;
 mod session;
 mod spans;
 mod text;

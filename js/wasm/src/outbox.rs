@@ -7,7 +7,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::doc::RawDoc;
 use crate::error::Result;
-use crate::spans::{decode_version, encode_version};
+use crate::spans::{self, decode_version, encode_spans, encode_version};
 
 /// What the events of one replica id are to the user.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -141,6 +141,19 @@ impl RawOutbox {
     #[wasm_bindgen(js_name = hasMetDaemon)]
     pub fn has_met_daemon(&self) -> bool {
         !self.all.received.is_empty() || !self.all.edits.remote_version().is_empty()
+    }
+
+    /// Those of these spans that end with an edit which no daemon is known to have.
+    #[wasm_bindgen(js_name = unsentIn)]
+    pub fn unsent_in(&self, events: &[u8]) -> Result<Vec<u8>> {
+        let acknowledged = self.all.edits.remote_version();
+        let mut unsent = spans::decode(events)?;
+        unsent.retain(|span| {
+            let is_edit = matches!(Origin::of(span.replica), Origin::Edits | Origin::Reset);
+            let is_sent = acknowledged.get(span.replica) >= span.to || self.all.is_foreign(span);
+            is_edit && !is_sent
+        });
+        Ok(encode_spans(unsent))
     }
 
     pub fn unsynced(&self, doc: &RawDoc) -> f64 {

@@ -7,12 +7,12 @@ use crdt::internal::sorted::SortedSet;
 use crdt::sync::{
     Config, Deleted, DocId, Document, Input, Interest, Kind, Lane, LinkId, Millis, Mux, Node, Output, Role,
 };
-use crdt::{Doc, Replicated};
+use crdt::{Delta, Replicated};
 use wasm_bindgen::prelude::*;
 
 use crate::convert::parse_replica;
-use crate::doc::{RawDoc, now};
-use crate::error::{Result, error, type_error};
+use crate::doc::RawDoc;
+use crate::error::{Result, type_error};
 use crate::hosted::Hosted;
 use crate::pack::{Field, Pack, Packer};
 use crate::spans::{decode_version, encode_spans, encode_version};
@@ -350,24 +350,11 @@ impl RawSession {
         }))
     }
 
-    /// After a `behind` event: replays the unsent edits on the daemon's copy, as the replica `author`. Returns the result
-    /// as a delta, and describes the edits whose places are gone.
-    pub fn rebase(&mut self, name: &str, author: &str) -> Result<JsValue> {
+    /// After a `behind` event: the daemon's copy, on which the unsent edits have to be replayed.
+    #[wasm_bindgen(js_name = refusedSnapshot)]
+    pub fn refused_snapshot(&mut self, name: &str) -> Result<Option<Vec<u8>>> {
         let (node, name) = self.node(name)?;
-        let (Some(theirs), Some(ours)) =
-            (node.refused_snapshot(&name), node.doc(&name).and_then(Hosted::shared))
-        else {
-            return Ok(JsValue::UNDEFINED);
-        };
-        let mut onto = Doc::new(parse_replica(author)?);
-        onto.apply(theirs).map_err(error)?;
-        let received = encode_version(onto.version());
-        let (doc, dropped) = ours.borrow().rebase(onto).apply(now(), |_| true);
-        let delta = doc.delta_since(&Default::default()).to_bytes();
-        let dropped = Vec::from_iter(dropped.iter().map(ToString::to_string));
-        Ok(Packer::build(|out| {
-            out.object(&[("delta", &&delta[..]), ("received", &&received[..]), ("dropped", &dropped)]);
-        }))
+        Ok(node.refused_snapshot(&name).map(Delta::to_bytes))
     }
 
     #[wasm_bindgen(js_name = setPresence)]

@@ -17,7 +17,7 @@ pub(crate) fn encode_spans(spans: Vec<Span>) -> Vec<u8> {
     Delta { spans, ..Delta::default() }.to_bytes()
 }
 
-fn decode(bytes: &[u8]) -> Result<Vec<Span>> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<Vec<Span>> {
     Delta::from_bytes(bytes).map(|delta| delta.spans).map_err(error)
 }
 
