@@ -1,6 +1,6 @@
 import type { RawSession } from '../generated/bindings.js'
 import { toggle } from '../sets.js'
-import { unref, type Timer } from '../tasks.js'
+import { Queues, unref, type Timer } from '../tasks.js'
 import { Hosted } from './hosted.js'
 import type { LocalData } from './local-data.js'
 
@@ -25,6 +25,7 @@ export class HostedDocs {
   readonly #events: HostedDocsEvents
   readonly #byName = new Map<string, Hosted>()
   readonly #unstored = new Set<string>()
+  readonly #rebases = new Queues()
   #sweepTimer: Timer | undefined
 
   constructor(session: RawSession, data: LocalData, events: HostedDocsEvents) {
@@ -40,6 +41,11 @@ export class HostedDocs {
   /** How many of them wait for the store. */
   get unstoredCount(): number {
     return this.#unstored.size
+  }
+
+  /** Resolves when the running and waiting rebases have ended. It is undefined if there are none. */
+  get rebases(): Promise<void> | undefined {
+    return this.#rebases.isIdle ? undefined : this.#rebases.settle()
   }
 
   get(name: string): Hosted | undefined {
@@ -69,6 +75,10 @@ export class HostedDocs {
     hosted.update(isUploaded)
     // A store that has failed must not hold up the sync.
     toggle(this.#unstored, name, !hosted.copy.isSettled && hosted.copy.failure === undefined)
+  }
+
+  rebase(name: string): void {
+    void this.host(name).rebase(this.#rebases)
   }
 
   /** Releases some of these documents if too many are in memory. */

@@ -9,6 +9,7 @@ import { withClaim } from '../storage/claim.js'
 import { generationOf, hasUnsentReuse, noteOfSuccessor, type Note } from '../storage/note.js'
 import { newReplica, noSpans, type Spans } from '../storage/replica.js'
 import type { StatusError } from '../status.js'
+import type { Queues } from '../tasks.js'
 
 const MISSED_DELETION =
   'the deletion, because the name was reused without this device knowing; delete it again'
@@ -95,16 +96,17 @@ export class Hosted {
   }
 
   /** Replays the unsent edits on the daemon's copy, which has dropped the history that they build on. */
-  async rebase(): Promise<void> {
+  async rebase(queues: Queues): Promise<void> {
     if (this.#isRebasing) return
     const snapshot = this.#session.refusedSnapshot(this.id)
     if (snapshot === undefined) return
     this.#isRebasing = true
+    const replay = () => this.#replay(snapshot)
+    // Each process that shares the store has a connection and the same edits, which only one of them may replay.
+    const claimAndReplay = () => withClaim(this.#data.partition, this.copy.name, this.#closing.signal, replay)
     try {
-      // Each process that shares the store has a connection and the same edits, which only one of them may replay.
-      await withClaim(this.#data.partition, this.copy.name, this.#closing.signal, () =>
-        this.#replay(snapshot),
-      )
+      // Many rebases at once would wait for the disk until their claims had expired.
+      await queues.run('rebase', claimAndReplay)
     } finally {
       this.#isRebasing = false
       if (this.#closing.signal.aborted) this.close()

@@ -181,7 +181,10 @@ export class Link {
     this.#socket.close()
     this.#uploader?.stop()
     this.#session?.close()
-    this.#resolveEnded?.(ending)
+    // Each of the remaining rebases would end the next connection too.
+    const rebases = this.#session?.rebases
+    if (rebases === undefined) this.#resolveEnded?.(ending)
+    else void rebases.then(() => this.#resolveEnded?.(ending))
   }
 
   #after(purpose: 'wake' | 'silence' | 'check' | 'retry', ms: number, action: () => void): void {

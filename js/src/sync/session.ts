@@ -144,6 +144,11 @@ export class Session {
     return this.#hosted.unstoredCount > MAX_UNSTORED
   }
 
+  /** The end of the rebases that outlast this session, if there are any. */
+  get rebases(): Promise<void> | undefined {
+    return this.#hosted.rebases
+  }
+
   /** Why documents within an interest are not synced over this connection. */
   problemsIn(interest: Interest): StatusError[] {
     const names = interest.isPrefix ? this.#data.states.stuckNames : [interest.name]
@@ -396,7 +401,7 @@ export class Session {
         this.#hosted.host(event.name).request()
         return
       case 'behind':
-        void this.#hosted.host(event.name).rebase()
+        this.#hosted.rebase(event.name)
         return
       case 'otherKind':
         this.#recordRefusal(event.name, { code: 'wrong-kind', message: event.reason })
