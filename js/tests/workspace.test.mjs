@@ -31,6 +31,25 @@ const noise = length => new Uint8Array(randomBytes(length))
 const reasonsOf = unsent => unsent.map(({ name, error }) => [name, error?.code])
 const recordsOf = (directory, name) => filesIn(directory).filter(path => path.includes(`records/${name.replace('/', '_2f')}/`))
 
+test('offline edits are sent although they are in more documents than a connection keeps in memory', async t => {
+  const daemon = await Daemon.start(t)
+  const [wire, backend] = [await Wire.start(t, daemon), new Backend(daemon)]
+  const names = range(130).map(noteName)
+  await backend.fill(names.length)
+  const directory = newDirectory(t)
+  const notes = await openNotes(t, { server: wire.url, directory })
+  await notes.whenSynced()
+  wire.disconnect()
+  for (const name of names) await setTitle(notes, name, 'Edited')
+  await notes.close()
+
+  const copy = await restarted(t, directory)
+  wire.connect()
+  const reopened = await openNotes(t, { server: wire.url, directory: copy })
+  await eventually(() => reopened.status, SYNCED)
+  for (const name of names) assert.deepEqual(await backend.read(name), { title: 'Edited' })
+})
+
 test('300 documents sync over one socket, and later cost only what has changed', async t => {
   const { wire, backend, options } = await setUp(t)
   const names = range(300).map(noteName)

@@ -25,6 +25,7 @@ export class HostedDocs {
   readonly #events: HostedDocsEvents
   readonly #byName = new Map<string, Hosted>()
   readonly #unstored = new Set<string>()
+  readonly #updated = new Set<string>()
   readonly #rebases = new Queues()
   #sweepTimer: Timer | undefined
 
@@ -73,6 +74,7 @@ export class HostedDocs {
     const hosted = this.#byName.get(name)
     if (hosted === undefined) return
     hosted.update(isUploaded)
+    this.#updated.add(name)
     // A store that has failed must not hold up the sync.
     toggle(this.#unstored, name, !hosted.copy.isSettled && hosted.copy.failure === undefined)
   }
@@ -81,8 +83,10 @@ export class HostedDocs {
     void this.host(name).rebase(this.#rebases)
   }
 
-  /** Releases some of these documents if too many are in memory. */
-  trim(names: Iterable<string>): void {
+  /** Releases some of the documents that were updated since the last call, if too many are in memory. */
+  trim(): void {
+    const names = [...this.#updated]
+    this.#updated.clear()
     if (this.#byName.size <= MAX_IDLE_DOCUMENTS) return
     for (const name of names) this.#release(name)
   }

@@ -222,8 +222,9 @@ export class Link {
     if (this.#socket.readyState !== this.#socket.OPEN) return
     const now = performance.now()
     const isFull = () => this.#socket.bufferedAmount >= MAX_BUFFERED_BYTES || session.isBusy
-    for (let message; !isFull() && (message = session.raw.transmit(now)) !== undefined;)
+    for (let message; !isFull() && (message = session.transmit(now)) !== undefined;)
       this.#socket.send(message)
+    if (this.#hasEnded) return
     // Sending may have asked for documents.
     if (session.raw.hasEvents()) this.#advanceSoon()
     const deadline = isFull() ? now + DRAIN_POLL_MS : session.raw.deadline()

@@ -212,9 +212,16 @@ export class Session {
       if (!this.#isClosed) this.#update(name)
     }
     if (this.#isClosed) return dirty
-    this.#hosted.trim(dirty)
     this.#checkCaughtUp()
     return hasGreeting ? undefined : dirty
+  }
+
+  /** The next message for the socket. */
+  transmit(now: number): Uint8Array | undefined {
+    const message = this.raw.transmit(now)
+    // Documents are loaded in order to be sent. If they were released any earlier, they would be loaded again without end.
+    if (message === undefined) this.#hosted.trim()
+    return message
   }
 
   /** Asks the daemon whether the first sync is done, if that may be so. Returns false if it is too early to ask. */
