@@ -7,11 +7,11 @@ import { sleep } from '../tasks.js'
 import type { Partition } from './partition.js'
 
 const CLAIMS = 'claims'
-/** An older claim is taken for that of a process that has died. */
+/** A claim expires after this time, because its process has probably died. */
 const LIFETIME_MS = 30_000
 const LONGEST_PAUSE_MS = 1000
 
-/** Runs `work` while no other tab or process has a claim on the document. The signal ends the wait for a rival. */
+/** Runs `work` while no other tab or process has a claim on the document. The signal stops further attempts. */
 export async function withClaim(
   partition: Partition,
   name: string,
@@ -37,7 +37,7 @@ export async function withClaim(
   } while (!signal.aborted)
 }
 
-/** Returns whether there is no other claim. Rivals write before they read, so at least one of them sees the other. */
+/** Returns whether there is no other claim. Each process writes before it reads, so two cannot miss each other. */
 async function claim(partition: Partition, prefix: string, id: string): Promise<boolean> {
   await partition.write([{ key: [CLAIMS, id], value: new Uint8Array(), isCache: true }])
   const claims = await partition.read([CLAIMS], () => true)

@@ -19,7 +19,7 @@ export function keepEditedSide(
 ): boolean {
   const other = newReplica()
   try {
-    // The refused records come first this time, so they apply as soon as they can and keep their rivals out.
+    // The refused records come first this time, so that they apply before the records that conflict with them.
     loadWhatFits(other, [...refused, ...accepted])
     if (!refused.every((record) => hasRecord(other, record))) return false
     if (!accepted.every((record) => hasRecord(replica, record) || hasRecord(other, record))) return false

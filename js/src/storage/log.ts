@@ -204,7 +204,7 @@ export class Log {
   async #reviewOutdated(): Promise<void> {
     const outdated = new Set(this.#outdated)
     const found = await this.#place.partition.read(recordsKey(this.#name), (key) => !outdated.has(key))
-    // Until the new epoch's first content arrives, it is unknown what that has taken over, and nothing is removed.
+    // The new epoch's first record says which edits it has taken over. Nothing is removed before that record arrives.
     if (this.#replica.note.replaced === undefined) return
     const records = [...found.values()].flatMap((bytes) => (bytes && decodeIfIntact(bytes)) ?? [])
     reportOvertaken(this.#replica, records)
@@ -221,7 +221,7 @@ export class Log {
     const refusedKeys = new Set(refused.map(({ key }) => key))
     if (await this.#resolveDivergence(refusedKeys)) return this.read()
 
-    // No entry may ever have counted these edits, so only the note can keep the loss in the status.
+    // The catalogue may never have counted these edits, so the note has to record the loss.
     const deltas = refused.flatMap(({ bytes }) => decodeRecord(bytes).delta ?? [])
     this.#replica.noteOvertaken([...this.#spans(), ...deltas.map(spansOf)])
     await this.append([])

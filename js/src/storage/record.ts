@@ -119,7 +119,7 @@ export function nextEpoch(epoch: string): string {
   return nextNumber(epoch) + randomHex(1)
 }
 
-/** A later epoch that is the same in all tabs, so that their copies merge. It gives way to any of `nextEpoch`. */
+/** A later epoch that is the same in all tabs, so that their copies merge. A concurrent `nextEpoch` wins over it. */
 export function nextSharedEpoch(epoch: string): string {
   return `${nextNumber(epoch)}00000000`
 }

@@ -215,7 +215,7 @@ export class Replica {
     this.noteOvertaken([earlierEdits])
   }
 
-  /** Reports those of these edits that the document lacks, unless they were known when it was replaced. */
+  /** Reports these edits as dropped if the document lacks them, unless they were known when it was replaced. */
   noteOvertaken(edits: readonly Spans[]): void {
     // Spans count only if they continue a version without a gap.
     const replaced = fromBase64(joinVersions(this.#note.replaced))
