@@ -285,7 +285,11 @@ test('an entry without a key is an error, and stays on the daemon until it is er
   await ada.whenSynced()
   const [name] = await world.carriers(ada)
   const relay = await openDoc(t, { name, server: world.daemon.url })
-  const unknownKey = Uint8Array.of(1, 0, ...randomBytes(150))
+  // The header must be valid, or the entry counts as damaged. Random bytes are not always a valid varint for the signer.
+  const [format, kind, signer] = [1, 0, 0]
+  const unknownEpoch = Buffer.alloc(8, 7)
+  const ciphertextAndSignature = Buffer.alloc(140, 7)
+  const unknownKey = Uint8Array.of(format, kind, ...unknownEpoch, signer, ...ciphertextAndSignature)
   relay.map('log').put(createHash('sha256').update(unknownKey).digest('hex').slice(0, 16), unknownKey)
   await relay.whenSynced()
   await eventually(() => ada.status.error, { code: 'incomplete', message: 'a: an entry cannot be read, because its key has not arrived' })
