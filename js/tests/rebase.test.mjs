@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { Doc, UndoManager } from '@sync-daemon/crdt'
-import { Backend, copyOf, eventually, filesIn, newDirectory, openDoc, openNotes, range, restarted, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
+import { Backend, copyOf, eventually, filesIn, fillDisk, newDirectory, openDoc, openNotes, range, restarted, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
 import { Daemon, defer } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
 
@@ -298,6 +298,33 @@ test('the edits of a closed document are replayed in the background', async t =>
   wire.connect()
   await eventually(async () => summaryOf(await backend.read('notes/a')), REBASED)
 })
+
+for (const state of ['open', 'closed']) {
+  test(`a rebased document that is ${state} waits for room on the disk while the others sync`, async t => {
+    const { wire, backend, options } = await leftBehind(t)
+    const notes = await openNotes(t, options)
+    await visit(notes, 'notes/a', edit)
+    if (state === 'open') await notes.open('notes/a')
+    const makeRoom = fillDisk(t, options.directory)
+    wire.connect()
+    await eventually(() => notes.status.error?.code, 'storage-full')
+
+    const socketsBefore = wire.sockets.made
+    for (const index of range(10)) {
+      await assert.rejects(setTitle(notes, `notes/${index}`, 'Only in memory'), { code: 'storage-full' })
+      await eventually(() => backend.read(`notes/${index}`), { title: 'Only in memory' })
+    }
+    // The first connection may not have been made yet, and the rebase ends it.
+    const sockets = wire.sockets.made - socketsBefore
+    assert.ok(sockets <= 2, `the workspace has connected ${sockets} times`)
+    // If the edits were sent now, a restart would find them in the store and replay them again.
+    assert.equal((await backend.read('notes/a')).mine, undefined)
+
+    makeRoom()
+    await eventually(() => notes.status, SYNCED)
+    assert.deepEqual(summaryOf(await backend.read('notes/a')), REBASED)
+  })
+}
 
 test('a copy without unsent edits just catches up', async t => {
   const { wire, options } = await leftBehind(t)

@@ -6,7 +6,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { basename, join } from 'node:path'
 import { listUnsent, logOut } from '@sync-daemon/crdt'
 import { createVault, joinVault } from '@sync-daemon/crdt/vault'
-import { Backend, copyOf, eventually, filesIn, namesOf, newDirectory, noteName, openDoc, openNotes, range, restarted, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
+import { Backend, copyOf, eventually, filesIn, fillDisk, namesOf, newDirectory, noteName, openDoc, openNotes, range, restarted, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
 import { Daemon, daemonWithKeys, defer, until } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
 
@@ -14,19 +14,6 @@ async function setUp(t, ...args) {
   const daemon = await Daemon.start(t, ...args)
   const wire = await Wire.start(t, daemon)
   return { wire, backend: new Backend(daemon), options: { server: wire.url, directory: newDirectory(t) } }
-}
-
-/** Makes every new file in a directory fail as on a full disk, until the returned function is called. */
-function fillDisk(t, directory = '') {
-  const { open } = files
-  files.open = (path, flags) => (flags === 'wx' && path.startsWith(directory) ? Promise.reject(Object.assign(new Error('no space left'), { code: 'ENOSPC' })) : open(path, flags))
-  syncBuiltinESMExports()
-  const makeRoom = () => {
-    files.open = open
-    syncBuiltinESMExports()
-  }
-  defer(t, makeRoom)
-  return makeRoom
 }
 
 const reasonsOf = list => list.map(({ name, error }) => [name, error?.code])

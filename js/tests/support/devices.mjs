@@ -1,6 +1,8 @@
 // Devices in Node, each of which is a directory, and a backend that uses the daemon's HTTP API.
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import files from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test as testWithoutDeadline } from 'node:test'
@@ -38,6 +40,19 @@ export async function restarted(t, directory) {
   const copy = copyOf(t, directory)
   await logOut({ directory, confirm: () => true })
   return copy
+}
+
+/** Makes every new file in a directory fail as on a full disk, until the returned function is called. */
+export function fillDisk(t, directory = '') {
+  const { open } = files
+  files.open = (path, flags) => (flags === 'wx' && path.startsWith(directory) ? Promise.reject(Object.assign(new Error('no space left'), { code: 'ENOSPC' })) : open(path, flags))
+  syncBuiltinESMExports()
+  const makeRoom = () => {
+    files.open = open
+    syncBuiltinESMExports()
+  }
+  defer(t, makeRoom)
+  return makeRoom
 }
 
 export function filesIn(directory) {
