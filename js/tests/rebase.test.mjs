@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { Doc, UndoManager } from '@sync-daemon/crdt'
 import { Backend, copyOf, eventually, filesIn, fillDisk, newDirectory, openDoc, openNotes, range, restarted, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
-import { Daemon, defer } from './support/index.mjs'
+import { Daemon, defer, until } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
 
 const [EARLY, COLLECTED] = ['doc-6.bin', 'doc-7-all.bin'].map(name => readFileSync(new URL(`../../crdt/tests/golden/${name}`, import.meta.url)))
@@ -319,12 +319,44 @@ for (const state of ['open', 'closed']) {
     assert.ok(sockets <= 2, `the workspace has connected ${sockets} times`)
     // If the edits were sent now, a restart would find them in the store and replay them again.
     assert.equal((await backend.read('notes/a')).mine, undefined)
+    const waiting = () => notes.unsent().find(({ name }) => name === 'notes/a')
+    await eventually(() => /does not sync until/.test(waiting()?.error?.message), true)
 
     makeRoom()
     await eventually(() => notes.status, SYNCED)
     assert.deepEqual(summaryOf(await backend.read('notes/a')), REBASED)
   })
 }
+
+test('an edit that is dropped while the disk is full is still reported when there is room', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const notes = await openNotes(t, options)
+  const makeRoom = fillDisk(t, options.directory)
+  await assert.rejects(visit(notes, 'notes/a', doc => editWithoutPlace(doc, backend)), { code: 'storage-full' })
+  const socketsBefore = wire.sockets.made
+  wire.connect()
+  await until('the rebase has ended the first connection', () => wire.sockets.made >= socketsBefore + 2)
+
+  makeRoom()
+  await eventually(() => notes.status.error?.code, 'edits-dropped')
+  assert.match(await visit(notes, 'notes/a', doc => doc.status.error?.message), /and butter/)
+})
+
+test('a document that is rebased and sent while the disk is full keeps its new content', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const notes = await openNotes(t, options)
+  const makeRoom = fillDisk(t, options.directory)
+  await assert.rejects(visit(notes, 'notes/a', edit), { code: 'storage-full' })
+  wire.connect()
+  await eventually(async () => summaryOf(await backend.read('notes/a')), REBASED)
+  await eventually(() => notes.status.unsynced, 0)
+  wire.disconnect()
+  await eventually(() => notes.status.state, 'offline')
+
+  const doc = await notes.open('notes/a')
+  assert.deepEqual(summaryOf(doc.toJSON()), REBASED)
+  makeRoom()
+})
 
 test('a copy without unsent edits just catches up', async t => {
   const { wire, options } = await leftBehind(t)

@@ -251,7 +251,7 @@ export class Copies implements Others {
       await copy.close(isAbandoned)
     } catch (error) {
       const isHoldable = role === 'open' || role === 'background'
-      if (isHoldable && !this.#isEnded && copy.replica.unsynced > 0) this.#hold(copy)
+      if (isHoldable && !this.#isEnded && !copy.isRestorable) this.#hold(copy)
       throw error
     } finally {
       const copies = this.#byName.get(copy.name)
@@ -287,7 +287,7 @@ export class Copies implements Others {
     const failure = copy.failure ?? firstFailure ?? stated?.[1].failure
     this.#tabs.state('held', name, this.#id, { entry: copy.replica.describe(name, 0), failure })
     const isStored = copy.isSettled && copy.failure === undefined
-    if (isStored || copy.replica.unsynced === 0) this.#stopHolding(copy)
+    if (isStored || copy.isRestorable) this.#stopHolding(copy)
   }
 
   #stopHolding(copy: Copy): void {

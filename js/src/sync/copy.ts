@@ -6,6 +6,7 @@ import type { Place } from '../storage/log.js'
 import type { Note } from '../storage/note.js'
 import { isTolerable } from '../storage/partition.js'
 import { Persistence } from '../storage/persistence.js'
+import { FIRST_EPOCH } from '../storage/record.js'
 import { coalesce, unref, type Timer } from '../tasks.js'
 import type { Edits } from './messages.js'
 import { noSpans, type Replica, type Spans, type Successor } from '../storage/replica.js'
@@ -81,12 +82,28 @@ export class Copy {
     return this.#persistence.isSettled
   }
 
+  /** Whether the store still has the copy that this one has replaced, for example in a rebase. */
+  get isReplacedOnlyInMemory(): boolean {
+    const storedEpoch = this.#others.catalogue.entries.get(this.name)?.epoch ?? FIRST_EPOCH
+    return !this.isSettled && storedEpoch < this.replica.epoch
+  }
+
+  /** Whether a daemon could give back all that the store lacks. It cannot repeat which edits a rebase has dropped. */
+  get isRestorable(): boolean {
+    return this.replica.unsynced === 0 && !this.isReplacedOnlyInMemory
+  }
+
   get storedVersion(): Spans {
     return this.#persistence.version
   }
 
   get failure(): StatusError | undefined {
-    return this.#persistence.failure
+    const { failure } = this.#persistence
+    if (failure === undefined || !this.isReplacedOnlyInMemory) return failure
+    const storedEdits = this.#others.catalogue.entries.get(this.name)?.unsynced ?? 0
+    if (storedEdits === 0) return failure
+    // A restart would replay the stored edits again, so nothing is sent before the store has their replacement.
+    return { ...failure, message: `${failure.message}; this document does not sync until it is stored` }
   }
 
   get loss(): StatusError | undefined {

@@ -294,16 +294,10 @@ export class Hosted {
       this.copy.refresh().catch(() => undefined)
     } else if (this.copy.isSettled || this.copy.failure) {
       // The next connection would announce the replaced copy again. This one ends when the store takes the new copy.
-      if (this.#isReplacedOnlyInMemory) return
+      if (this.copy.isReplacedOnlyInMemory) return
       // The store has less than its catalogue said, for example because a record is damaged.
       this.#events.onConflict()
     }
-  }
-
-  get #isReplacedOnlyInMemory(): boolean {
-    const { name, replica, failure } = this.copy
-    const stored = this.#data.catalogue.entries.get(name)
-    return failure !== undefined && stored !== undefined && stored.epoch < replica.epoch
   }
 
   /** It runs before the session can see the changed document. */
