@@ -82,6 +82,7 @@ async function unsentIn({ hubs, vaults, old }: Selection): Promise<Unsent[]> {
     await data.reload().catch((cause: unknown) => isTolerable(explain(cause)) || rethrow(cause))
     found.push(
       ...data.states.unsent(),
+      ...data.states.dropped(),
       ...Array.from(data.copies.unreadable, ([name, error]) => ({ name, edits: 1, attachments: 0, error })),
     )
   }

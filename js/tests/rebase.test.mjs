@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { Doc, UndoManager } from '@sync-daemon/crdt'
+import { Doc, listUnsent, logOut, UndoManager } from '@sync-daemon/crdt'
 import { Backend, copyOf, eventually, filesIn, fillDisk, newDirectory, openDoc, openNotes, range, restarted, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
 import { Daemon, defer, until } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
@@ -336,6 +336,7 @@ test('an edit that is dropped while the disk is full is still reported when ther
   const socketsBefore = wire.sockets.made
   wire.connect()
   await until('the rebase has ended the first connection', () => wire.sockets.made >= socketsBefore + 2)
+  await assert.rejects(logOut(options), { code: 'unsent-edits' })
 
   makeRoom()
   await eventually(() => notes.status.error?.code, 'edits-dropped')
@@ -400,4 +401,26 @@ test('a workspace reports the dropped edits of a closed document, also after a r
   assert.match(await visit(notes, 'notes/a', doc => doc.status.error?.message), /and butter/)
   await notes.discard('notes/a')
   await eventually(() => [notes.status, titlesOf(notes)], [SYNCED, ['new']])
+})
+
+test('dropped edits outlast forget, logOut and a remote deletion until they are discarded', async t => {
+  const { wire, backend, options } = await leftBehind(t)
+  const notes = await openNotes(t, options)
+  await visit(notes, 'notes/a', doc => editWithoutPlace(doc, backend))
+  wire.connect()
+  await eventually(() => notes.status.error?.code, 'edits-dropped')
+  await notes.whenSynced()
+  await assert.rejects(notes.forget('notes/a'), { code: 'unsent-edits' })
+  await assert.rejects(logOut(options), { code: 'unsent-edits' })
+
+  await backend.delete('notes/a')
+  await eventually(() => notes.list(), [])
+  assert.match(await visit(notes, 'notes/a', doc => doc.status.error?.message), /and butter/)
+  await assert.rejects(notes.reuseName('notes/a'), { code: 'unsent-edits' })
+  const [unsent] = await listUnsent(options)
+  assert.equal(unsent.error.code, 'edits-dropped')
+
+  await notes.discard('notes/a')
+  await eventually(() => notes.status, SYNCED)
+  assert.deepEqual(await listUnsent(options), [])
 })

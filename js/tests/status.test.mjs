@@ -459,6 +459,24 @@ test('confirmed edits that the next daemon lacks and refuses count as unsent', a
   await assert.rejects(logOut({ directory }), { code: 'unsent-edits' })
 })
 
+test('a reused name that waits for room on the disk says so', async t => {
+  const { wire, backend, options } = await setUp(t)
+  const notes = await openNotes(t, options)
+  await setTitle(notes, 'notes/a', 'Old')
+  await notes.whenSynced()
+  wire.disconnect()
+  await notes.delete('notes/a')
+  await notes.reuseName('notes/a')
+  const doc = await notes.open('notes/a')
+  const makeRoom = fillDisk(t)
+  doc.put('title', 'New')
+  wire.connect()
+  await eventually(() => /does not sync until/.test(doc.status.error?.message), true)
+
+  makeRoom()
+  await eventually(() => backend.read('notes/a'), { title: 'New' })
+})
+
 test('a document that a full disk has left behind says so until it is current again', async t => {
   const { wire, backend, options } = await setUp(t)
   await backend.put('notes/a', { title: 'Old' })

@@ -94,11 +94,11 @@ export async function reuseName(data: LocalData, name: string): Promise<boolean>
   await checkRoom(data)
   return change(data, name, async (copy) => {
     const { note } = copy.replica
-    const { exists, obstacle, refusal } = data.states.get(name)
+    const { exists, obstacle, refusal, hasDropped } = data.states.get(name)
     checkName(idOf(name, generationOf(note) + 1))
     if (note.deletion !== undefined) {
       // The app has to decide what becomes of the changes that came too late for the old document.
-      if (obstacle !== undefined) throw unsentError(name)
+      if (obstacle !== undefined || hasDropped) throw unsentError(name)
       // Only the daemon knows which document such a deletion hits.
       if (note.isDeletedByName && !note.isDeletionSent && data.account.servers.length > 0)
         throw unsentError(name)
@@ -139,7 +139,7 @@ function noteAfterDeletion(note: Note, deletion: string): Note {
  */
 export async function dropDeleted(data: LocalData, name: string, opener?: string): Promise<void> {
   const isInUse = () => data.tabs.facts('open', name).some(([id]) => id !== opener)
-  const isDue = () => !isInUse() && !data.states.hasUnsent(name)
+  const isDue = () => !isInUse() && data.states.isRemovable(name)
   if (!isDue()) return
   await change(data, name, async (copy) => {
     const isDroppable = () => isDue() && copy.replica.unsynced === 0
@@ -203,7 +203,7 @@ export async function forgetDocument(data: LocalData, name: string): Promise<voi
   await checkRoom(data)
   await change(data, name, async (copy) => {
     const records = await readRecords(data, name)
-    if (copy.replica.unsynced > 0 || data.states.hasUnsent(name)) throw unsentError(name)
+    if (copy.replica.unsynced > 0 || !data.states.isRemovable(name)) throw unsentError(name)
     if (data.copies.isOpen(name)) throw new Error(`${name} is open in this or another tab; close it first`)
     if (copy.replica.note.deletion !== undefined) return
     const { epoch } = copy.replica

@@ -290,7 +290,11 @@ export class Coordinator {
     const { loss, failure, refusal, isWithdrawn } = this.#hub.data.states.get(this.#name)
     const { dropped } = this.#replica
     const current = this.#copy.failure ?? reported
-    if (current !== undefined) return current
+    if (current !== undefined) {
+      if (dropped === undefined) return current
+      // An error such as a deletion never ends, and would hide the content of the dropped edits for good.
+      return { ...current, message: `${current.message}; ${droppedError(dropped).message}` }
+    }
     if (loss !== undefined) return lossError(loss.code)
     if (failure !== undefined) return failure
     if (dropped !== undefined) return droppedError(dropped)

@@ -3,7 +3,7 @@ import { isEqual } from '../equal.js'
 import { joinSpans, spansOf } from '../generated/bindings.js'
 import type { Written } from '../storage/catalogue.js'
 import type { Place } from '../storage/log.js'
-import type { Note } from '../storage/note.js'
+import { hasUnsentReuse, type Note } from '../storage/note.js'
 import { isTolerable } from '../storage/partition.js'
 import { Persistence } from '../storage/persistence.js'
 import { FIRST_EPOCH } from '../storage/record.js'
@@ -99,10 +99,7 @@ export class Copy {
 
   get failure(): StatusError | undefined {
     const { failure } = this.#persistence
-    if (failure === undefined || !this.isReplacedOnlyInMemory) return failure
-    const storedEdits = this.#others.catalogue.entries.get(this.name)?.unsynced ?? 0
-    if (storedEdits === 0) return failure
-    // A restart would replay the stored edits again, so nothing is sent before the store has their replacement.
+    if (failure === undefined || !this.#needsStoreToSync) return failure
     return { ...failure, message: `${failure.message}; this document does not sync until it is stored` }
   }
 
@@ -252,7 +249,9 @@ export class Copy {
   noticeWrite({ added, removed, entry }: Written): void {
     if (added.length + removed.length === 0 || this.#isClosed) return
     this.#persistence.markChanged()
-    if (entry !== undefined && this.replica.includes(entry)) this.#persistence.checkLater()
+    // The store takes writes again, so a copy that has failed need not wait for its next attempt.
+    if (this.failure !== undefined) void this.#persistence.flush()
+    else if (entry !== undefined && this.replica.includes(entry)) this.#persistence.checkLater()
     else this.#persistence.save()
   }
 
@@ -278,6 +277,15 @@ export class Copy {
       this.#persistence.addOutboxNews(this.replica.saveOutbox())
     this.#isClosed = true
     await (isAbandoned || !this.isLoaded ? this.#persistence.stop() : this.#persistence.close())
+  }
+
+  get #needsStoreToSync(): boolean {
+    const stored = this.#others.catalogue.entries.get(this.name)
+    if (stored === undefined) return false
+    // A connection learns from the store that a daemon has confirmed the reuse of the name.
+    if (hasUnsentReuse(stored)) return true
+    // A restart would replay the stored edits again, so nothing is sent before the store has their replacement.
+    return stored.unsynced > 0 && this.isReplacedOnlyInMemory
   }
 
   /**

@@ -86,6 +86,8 @@ export interface DocState {
   /** Why its changes cannot be sent, whatever a connection says about its edits. */
   readonly obstacle: StatusError | undefined
   readonly loss: Loss | undefined
+  /** Whether a rebase has left edits out, and the app has not discarded them. Only the report has their content. */
+  readonly hasDropped: boolean
 }
 
 /** The state of a document that this device knows nothing about. */
@@ -105,6 +107,7 @@ export const UNKNOWN: DocState = {
   refusal: undefined,
   obstacle: undefined,
   loss: undefined,
+  hasDropped: false,
 }
 
 export function nextState(state: DocState, event: DocEvent): DocState {
@@ -139,7 +142,7 @@ export function countUnsent(state: DocState): number {
 /** Why the document is not stored or not synced, with the gravest reason first. */
 export function problemOf(state: DocState): StatusError | undefined {
   if (state.loss !== undefined) return lossError(state.loss.code)
-  const dropped = state.stored?.hasDropped ? DROPPED : undefined
+  const dropped = state.hasDropped ? DROPPED : undefined
   return state.failure ?? state.refusal?.error ?? state.obstacle ?? dropped
 }
 
@@ -170,7 +173,14 @@ function observe(state: DocState, observation: Observation): DocState {
     refusal: nextRefusal(state.refusal, observation, edits),
     obstacle: hasStrandedChanges ? DELETED : observation.uploadError,
     loss: nextLoss(state, observation, entries),
+    hasDropped: hasDropped(observation),
   }
+}
+
+function hasDropped({ stored, copies }: Observation): boolean {
+  if (stored?.hasDropped) return true
+  // While the store is full, the report exists only in memory.
+  return copies.some(({ entry, failure }) => failure !== undefined && entry.hasDropped)
 }
 
 /** The entries of the store and of the copies. Those of a copy that has been replaced no longer count. */

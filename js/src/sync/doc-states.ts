@@ -3,7 +3,7 @@ import { isEqual } from '../equal.js'
 import { isModuleLoaded } from '../init.js'
 import { Listeners } from '../listeners.js'
 import { toggle } from '../sets.js'
-import { lossError, named, type Status, type StatusError, type Unsent } from '../status.js'
+import { DROPPED, lossError, named, type Status, type StatusError, type Unsent } from '../status.js'
 import { Cache } from '../storage/cache.js'
 import { Tally } from '../tally.js'
 import { coalesce } from '../tasks.js'
@@ -145,6 +145,17 @@ export class DocStates {
       const error = problemOf(state)
       return { name, ...unsentIn(state), ...(error && { error }) }
     })
+  }
+
+  /** The documents that have no unsent changes, but edits that a rebase has left out. Those count as one edit. */
+  dropped(): Unsent[] {
+    const names = [...this.stuckNames].filter((name) => this.get(name).hasDropped && !this.hasUnsent(name))
+    return names.sort().map((name) => ({ name, edits: 1, attachments: 0, error: DROPPED }))
+  }
+
+  /** Whether the local copy of a document can be removed without losing any of the user's changes. */
+  isRemovable(name: string): boolean {
+    return !this.hasUnsent(name) && !this.get(name).hasDropped
   }
 
   hasUnsent(name: string): boolean {
