@@ -88,7 +88,7 @@ export class Copy {
     return !this.isSettled && storedEpoch < this.replica.epoch
   }
 
-  /** Whether a daemon could give back all that the store lacks. It cannot repeat which edits a rebase has dropped. */
+  /** Whether a daemon has everything that the store lacks. No daemon knows which edits a rebase has dropped. */
   get isRestorable(): boolean {
     return this.replica.unsynced === 0 && !this.isReplacedOnlyInMemory
   }

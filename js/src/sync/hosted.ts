@@ -293,7 +293,7 @@ export class Hosted {
       this.#hasReadAgain = true
       this.copy.refresh().catch(() => undefined)
     } else if (this.copy.isSettled || this.copy.failure) {
-      // The next connection would announce the replaced copy again. This one ends when the store takes the new copy.
+      // Reconnecting would only announce the old copy again. The connection restarts once the new copy is stored.
       if (this.copy.isReplacedOnlyInMemory) return
       // The store has less than its catalogue said, for example because a record is damaged.
       this.#events.onConflict()
