@@ -419,3 +419,33 @@ fn a_character_stays_if_its_replacement_starts_with_it() {
     assert_eq!(crate::rich_text::shown(&me.doc), "<link:an> fox");
     assert_eq!(range_of(&me.doc, &cursors), 0..1);
 }
+
+// A text in a list that had never had content had no cursor, so a new paragraph showed no caret.
+#[test]
+fn a_new_empty_text_has_a_cursor_on_every_replica() {
+    let mut doc = Doc::new(ReplicaId::from_u128(1));
+    doc.transact(0, |tx| {
+        tx.list("blocks").push_text();
+        tx.list("blocks").push_map();
+        tx.list("blocks").push("");
+        tx.create_text("title");
+    });
+    let other = Doc::load(&doc.save(), ReplicaId::from_u128(2)).unwrap();
+
+    for pointer in ["/blocks/0", "/title"] {
+        for cursor in all_cursors(&doc, pointer, 0) {
+            assert_eq!(doc.position(&cursor), Some((pointer.into(), 0)));
+            assert_eq!(other.position(&cursor), Some((pointer.into(), 0)));
+        }
+        assert_eq!(doc.cursor(pointer, 1, Side::After), None);
+    }
+    for pointer in ["/blocks/1", "/blocks/2", "/blocks/3", "/missing"] {
+        assert_eq!(doc.cursor(pointer, 0, Side::After), None, "{pointer}");
+    }
+
+    let end = doc.cursor("/blocks/0", 0, Side::Before).unwrap();
+    doc.transact(1, |tx| tx.list("blocks").text(0).unwrap().insert(0, "Hi"));
+    assert_eq!(doc.position(&end), Some(("/blocks/0".into(), 2)));
+    let anchored = doc.cursor("/blocks/0", 1, Side::After).unwrap();
+    assert_eq!(other.position(&anchored), None);
+}

@@ -177,7 +177,13 @@ impl RawDoc {
     /// A cursor in a text or list; `None` if that has never been written.
     pub fn cursor(&self, address: &str, index: usize, sticks_to_previous: bool) -> Result<Option<Vec<u8>>> {
         let side = if sticks_to_previous { Side::After } else { Side::Before };
-        self.inspect_ids(address, |doc, pointer| Some(doc.cursor_utf16(pointer, index, side)?.to_bytes()))
+        self.inspect_ids(address, |doc, pointer| {
+            // The package has its own cursor for an unwritten text, which the editors of all releases can place.
+            if doc.text(pointer).is_none() && doc.at_pointer(pointer).list_len().is_none() {
+                return None;
+            }
+            Some(doc.cursor_utf16(pointer, index, side)?.to_bytes())
+        })
     }
 
     /// The index of a cursor, if it is in the text or list at this address.

@@ -6,7 +6,7 @@ use crdt_core::Dot;
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer, from_bytes, to_bytes};
 
 use crate::state::State;
-use crate::state::path::Path;
+use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::text::{self, Side};
 use crate::undo::ids::IdMap;
 
@@ -53,7 +53,10 @@ impl Cursor {
         {
             return (index <= text.len()).then(|| Cursor { at: text.cursor(index, side), path });
         }
-        let (path, len) = state.list_path(pointer)?;
+        let Some((path, len)) = state.list_path(pointer) else {
+            let path = state.text_path(pointer).filter(|path| is_text_element(state, path))?;
+            return (index == 0).then_some(Cursor { path, at: text::Cursor::new(None, side) });
+        };
         let beside = match side {
             Side::After => index.checked_sub(1),
             Side::Before => Some(index),
@@ -136,8 +139,12 @@ impl Cursor {
 
     /// The JSON pointer of the text or list, and the index in it.
     pub(crate) fn locate(&self, state: &State) -> Option<(String, usize)> {
-        let order = state.texts().get(&self.path)?;
         let pointer = state.pointer(&self.path)?;
+        let Some(order) = state.texts().get(&self.path) else {
+            // An anchor would be a character that has not arrived yet.
+            let is_here = self.at.anchor().is_none() && is_text_element(state, &self.path);
+            return is_here.then_some((pointer, 0));
+        };
         let index = match self.at.anchor() {
             Some(element) if self.path.is_list() => {
                 let (before, here) = place_of_restored(state, &self.path, element)?;
@@ -167,6 +174,14 @@ impl fmt::Debug for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.at.fmt(f)
     }
+}
+
+/// Whether a path leads to a list element that was created as a text. It is shown even before anything is written to it.
+fn is_text_element(state: &State, path: &Path) -> bool {
+    let Some((list, Key { name: Name::Item(element), ty: ContainerType::Text })) = path.parent() else {
+        return false;
+    };
+    state.container_kind(&Path::from(list), *element) == Some(ContainerType::Text)
 }
 
 /// The index of a list element, or of the copy that an undo made of it, and whether it is in the list.
