@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=never
-export CARGO_INCREMENTAL=0 # nothing is built twice here
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0} # nothing is built twice in one run
 
 # Programs are run from here, because `cargo run` would rebuild the library with the features of a single package.
 built=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug
@@ -88,6 +88,21 @@ need_static_tools() {
     [ -e "$(dirname "$(realpath "$(command -v node)")")/../include/node/node.h" ] || install_package libnode-dev
 }
 
+# Installs all that the tests of .ci/run need.
+need_test_tools() {
+    need_static_tools
+    need_browsers
+    need strace
+    need nft nftables
+    need ip iproute2
+    need faketime
+    need curl
+    need ps procps
+    need openssl
+    need_fleet_servers
+    [ "$(node -p 'parseInt(process.versions.node)')" -ge 20 ] || fail "the client tests need Node 20 or newer, not $(node --version)"
+}
+
 # need_targets TARGET...: installs the standard library for each target.
 need_targets() {
     for target in "$@"; do
@@ -109,6 +124,11 @@ last() {
 # and so compile everything again.
 build_workspace() {
     cargo test -q --workspace --no-run
+}
+
+# Builds only the programs and examples, with the same features.
+build_programs() {
+    cargo build -q --workspace --bins --examples
 }
 
 # published_crates [FOLDER]: prints the names of the workspace's published crates, or of those under one folder. Needs jq.

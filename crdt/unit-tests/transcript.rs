@@ -1,12 +1,13 @@
 //! Prints the transcripts of random sessions. `.ci/compatibility` builds this against a release and against the current
 //! code, and compares what they print.
 //!
-//! - `transcript comparable FIRST_SEED SEEDS` prints sessions for which both builds must write the same bytes.
-//! - `transcript all FIRST_SEED SEEDS` prints sessions with all kinds of edits.
+//! - `transcript print FIRST_SEED SEEDS` prints sessions.
 //! - `transcript load` reads a transcript of the other build, and loads its documents.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
+#[path = "../doc/src/state/nodes/tests/board.rs"]
+mod board;
 #[path = "../doc/src/state/nodes/tests/dice.rs"]
 mod dice;
 #[path = "../doc/src/state/nodes/tests/edits.rs"]
@@ -17,8 +18,8 @@ mod session;
 /// What a session uses.
 mod api {
     pub(super) use crdt::doc::{
-        Change, Expand, ListMut, MapMut, Rule, Scalar, Subscription, TextMut, TreeMut, UndoManager,
-        UndoOptions,
+        Change, Excerpt, Expand, ListMut, MapMut, Scalar, Shape, Subscription, TextMut, TreeMut, Tx,
+        UndoManager, UndoOptions, Value,
     };
     pub(super) use crdt::tree::Position;
     pub(super) use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
@@ -34,7 +35,7 @@ fn main() {
     let first_seed: u64 = arguments[1].parse().unwrap();
     let seeds: u64 = arguments[2].parse().unwrap();
     for seed in first_seed..first_seed + seeds {
-        session::run(seed, mode == "comparable", &mut |line| println!("{line}"));
+        session::run(seed, &mut |line| println!("{line}"));
     }
 }
 

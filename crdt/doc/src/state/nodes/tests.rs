@@ -1,5 +1,6 @@
 //! Tests the table of nodes through whole documents. `.ci/compatibility` compares the same sessions with a release.
 
+mod board;
 #[cfg(feature = "serde")]
 mod deleted_keys;
 mod dice;
@@ -12,8 +13,8 @@ mod api {
     pub(super) use crdt_core::{Delta, ReplicaId, Replicated, VersionVector};
 
     pub(super) use crate::{
-        Change, Doc, Expand, ListMut, MapMut, Rule, Scalar, Subscription, TextMut, TreeMut, UndoManager,
-        UndoOptions,
+        Change, Doc, Excerpt, Expand, ListMut, MapMut, Scalar, Shape, Subscription, TextMut, TreeMut, Tx,
+        UndoManager, UndoOptions, Value,
     };
 }
 
@@ -25,7 +26,7 @@ use api::{Doc, ReplicaId, Replicated};
 fn transcript(seed: u64, always_joins: bool) -> Vec<String> {
     let mut lines = Vec::new();
     ALWAYS_JOIN.set(always_joins);
-    session::run(seed, false, &mut |line| lines.push(line));
+    session::run(seed, &mut |line| lines.push(line));
     ALWAYS_JOIN.set(false);
     lines
 }

@@ -21,8 +21,6 @@ pub(super) struct Editor {
     pub(super) has_trees: bool,
     /// How many keys of one kind a map can have.
     pub(super) keys: usize,
-    /// Whether some values are written with `reconcile`.
-    pub(super) reconciles: bool,
 }
 
 impl Editor {
@@ -58,7 +56,7 @@ impl Editor {
             0 => map.remove(key),
             1 => map.delete(key),
             2 if matches!(kind, "map" | "list") => drop(map.put_value(key, &self.json())),
-            3 if self.reconciles && matches!(kind, "map" | "list") => drop(map.reconcile(key, &self.json())),
+            3 if matches!(kind, "map" | "list") => drop(map.reconcile(key, &self.json())),
             4 | 5 if kind == "map" => drop(map.create_map(key)),
             4 | 5 if kind == "list" => drop(map.create_list(key)),
             4..=9 if kind == "text" => drop(map.create_text(key)),

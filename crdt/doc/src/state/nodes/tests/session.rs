@@ -2,21 +2,21 @@
 //!
 //! It uses only the public API, so `.ci/compatibility` can also build it against a release.
 
+use std::fmt::Debug;
 use std::sync::mpsc::{Receiver, channel};
 
 use super::api::{
-    Change, Delta, Doc, ReplicaId, Replicated, Rule, Subscription, UndoManager, UndoOptions, VersionVector,
+    Change, Delta, Doc, Excerpt, ReplicaId, Replicated, Subscription, Tx, UndoManager, UndoOptions, Value,
+    VersionVector,
 };
+use super::board;
 use super::dice::Dice;
 use super::edits::Editor;
 
 const REPLICAS: usize = 3;
 
 /// Runs a session, and calls `log` with each line of its transcript.
-///
-/// Unlike in 97900dcf, `reconcile` assigns to list elements in place, and garbage collection drops the texts of removed
-/// elements. Both change the bytes, so a session that `is_comparable` with that release does neither.
-pub(super) fn run(seed: u64, is_comparable: bool, log: &mut dyn FnMut(String)) {
+pub(super) fn run(seed: u64, log: &mut dyn FnMut(String)) {
     let mut dice = Dice::new(seed);
     let steps = dice.pick(&[30, 100, 250]);
     let type_changes = dice.pick(&[2, 8, 1000]);
@@ -26,8 +26,9 @@ pub(super) fn run(seed: u64, is_comparable: bool, log: &mut dyn FnMut(String)) {
     for author in 1..=REPLICAS {
         replicas.push(Replica::new(Doc::new(ReplicaId::from_u128(author as u128)), &mut dice));
     }
-    let editor = Editor { dice, type_changes, has_trees, keys, reconciles: !is_comparable };
-    let mut session = Session { replicas, editor, collects_garbage: !is_comparable, now: 1_000, log };
+    let has_moves = dice.one_in(2);
+    let editor = Editor { dice, type_changes, has_trees, keys };
+    let mut session = Session { replicas, editor, has_moves, excerpts: Vec::new(), now: 1_000, log };
     for step in 0..steps {
         (session.log)(format!("seed {seed} step {step}"));
         session.step();
@@ -54,24 +55,18 @@ impl Replica {
         Replica { doc, undo, changes }
     }
 
-    fn take_changes(&self, editor: &Editor) -> Vec<Change> {
-        let mut changes: Vec<Change> =
-            self.changes.iter().flat_map(|(_, changes)| changes.try_iter()).collect();
-        // Up to 97900dcf, a merge that made a tree appear or disappear did not report its conflict with another type.
-        if editor.has_trees {
-            for change in &mut changes {
-                change.conflicts.retain(|conflict| conflict.rule != Rule::OtherType);
-            }
-            changes.retain(|change| !change.patches.is_empty() || !change.conflicts.is_empty());
-        }
-        changes
+    fn take_changes(&self) -> Vec<Change> {
+        self.changes.iter().flat_map(|(_, changes)| changes.try_iter()).collect()
     }
 }
 
 struct Session<'a> {
     replicas: Vec<Replica>,
     editor: Editor,
-    collects_garbage: bool,
+    /// Moves change the format of a document, so some sessions do without them.
+    has_moves: bool,
+    /// Earlier content that a replica may restore, and its pointer.
+    excerpts: Vec<(String, Excerpt)>,
     now: u64,
     log: &'a mut dyn FnMut(String),
 }
@@ -85,7 +80,7 @@ impl Session<'_> {
         let here = self.dice().below(REPLICAS);
         let there = (here + 1 + self.dice().below(REPLICAS - 1)) % REPLICAS;
         self.now += self.dice().pick(&[0, 1, 1_000]);
-        match self.dice().below(100) {
+        match self.dice().below(140) {
             0..=47 => self.edit(here),
             48..=51 => self.try_edit(here),
             52..=59 => self.undo_or_redo(here),
@@ -93,12 +88,16 @@ impl Session<'_> {
             80..=83 => self.send_a_part(here, there),
             84..=88 => self.send_damaged(here, there),
             89..=92 => self.reload(here),
-            93 | 94 if self.collects_garbage => self.collect_garbage(),
+            93 | 94 => self.collect_garbage(),
             95 => self.start_from_snapshot(here),
-            _ => self.describe(here),
+            96..=99 => self.describe(here),
+            100..=103 => self.keep_excerpt(here),
+            104..=107 => self.restore(here),
+            108..=117 if self.has_moves => self.move_value(here),
+            _ => self.edit_board(here),
         }
         for (index, replica) in self.replicas.iter().enumerate() {
-            for change in replica.take_changes(&self.editor) {
+            for change in replica.take_changes() {
                 (self.log)(format!("{index} hears {change:?}"));
             }
         }
@@ -106,14 +105,64 @@ impl Session<'_> {
 
     fn edit(&mut self, index: usize) {
         let edits = self.dice().pick(&[1, 1, 1, 2, 4, 12]);
-        let doc = &mut self.replicas[index].doc;
-        let before = doc.version().clone();
-        doc.transact(self.now, |tx| {
+        self.transact(index, |tx, editor| {
             for _ in 0..edits {
-                self.editor.map(tx, 0);
+                editor.map(tx, 0);
             }
         });
-        (self.log)(format!("{index} writes {:?}", doc.delta_since(&before).to_bytes()));
+    }
+
+    fn edit_board(&mut self, index: usize) {
+        let shape = board::shape(self.has_moves);
+        let shown = self.replicas[index].doc.get("/board");
+        let edited = board::edited(serde_json::json!(shown), self.dice());
+        let is_update = self.dice().one_in(2);
+        self.transact(index, |tx, _| {
+            if is_update {
+                tx.update_with("/board", &shape, |board| *board = edited)
+            } else {
+                tx.reconcile_with("/board", &edited, &shape)
+            }
+        });
+    }
+
+    fn move_value(&mut self, index: usize) {
+        let from = self.pick_container(index);
+        let parent = self.pick_container(index);
+        let name = match self.replicas[index].doc.get(&parent) {
+            Some(Value::List(_)) => self.dice().pick(&["0", "-"]),
+            _ => self.dice().pick(&["map0", "list0", "moved"]),
+        };
+        self.transact(index, |tx, _| tx.move_value(&from, &format!("{parent}/{name}")));
+    }
+
+    fn keep_excerpt(&mut self, index: usize) {
+        let pointer = if self.dice().one_in(2) { String::new() } else { self.pick_container(index) };
+        if let Some(excerpt) = self.replicas[index].doc.excerpt(&pointer) {
+            self.excerpts.push((pointer, excerpt));
+        }
+    }
+
+    fn restore(&mut self, index: usize) {
+        if let Some((pointer, excerpt)) = self.excerpts.pop() {
+            self.transact(index, |tx, _| tx.restore(&pointer, &excerpt));
+        }
+    }
+
+    /// The pointer of a map or list that a replica shows.
+    fn pick_container(&mut self, index: usize) -> String {
+        let mut pointers = Vec::new();
+        find_containers(&self.replicas[index].doc.value(), String::new(), &mut pointers);
+        let chosen = self.dice().below(pointers.len());
+        pointers.swap_remove(chosen)
+    }
+
+    /// Makes an edit, and logs its result and its delta.
+    fn transact<R: Debug>(&mut self, index: usize, edit: impl FnOnce(&mut Tx<'_>, &mut Editor) -> R) {
+        let doc = &mut self.replicas[index].doc;
+        let before = doc.version().clone();
+        let result = doc.transact(self.now, |tx| edit(tx, &mut self.editor));
+        (self.log)(format!("{index} writes {result:?} {:?}", doc.delta_since(&before).to_bytes()));
     }
 
     fn try_edit(&mut self, index: usize) {
@@ -189,7 +238,7 @@ impl Session<'_> {
         let shallow = Doc::load(&self.replicas[index].doc.save_shallow(), ReplicaId::from_u128(98)).unwrap();
         let newer = newcomer.doc.apply(&shallow.delta_since(newcomer.doc.version()));
         (self.log)(format!("a newcomer gets {older:?} {newer:?} {}", newcomer.doc.value()));
-        for change in newcomer.take_changes(&self.editor) {
+        for change in newcomer.take_changes() {
             (self.log)(format!("a newcomer hears {change:?}"));
         }
     }
@@ -218,4 +267,21 @@ impl Session<'_> {
         (self.log)(format!("{index} saves {:?}", doc.save()));
         (self.log)(format!("{index} saves for older releases {:?}", doc.save_compatible()));
     }
+}
+
+fn find_containers(value: &Value, pointer: String, found: &mut Vec<String>) {
+    match value {
+        Value::Map(entries) => {
+            for (key, entry) in entries {
+                find_containers(entry, format!("{pointer}/{key}"), found);
+            }
+        }
+        Value::List(elements) => {
+            for (index, element) in elements.iter().enumerate() {
+                find_containers(element, format!("{pointer}/{index}"), found);
+            }
+        }
+        _ => return,
+    }
+    found.push(pointer);
 }

@@ -1,0 +1,65 @@
+//! Random edits of a board as plain data, which a session then writes as a whole.
+
+use serde_json::{Value as Json, json};
+
+use super::api::Shape;
+use super::dice::Dice;
+
+const COLUMNS: [&str; 2] = ["todo", "done"];
+const NOTES: [&str; 4] = ["", "buy milk", "buy oat milk\ncall Ada\n", "call Ada\nbring a tent\n"];
+
+pub(super) fn shape(has_moves: bool) -> Shape {
+    let shape = Shape::new().text("/*/*/notes").counter("/*/*/votes").set("/*/*/tags");
+    if has_moves { shape.movable("/*/*") } else { shape }
+}
+
+/// The board after a few edits.
+pub(super) fn edited(board: Json, dice: &mut Dice) -> Json {
+    // Moves and restores can leave anything here, so only what looks like a card is kept.
+    let mut columns = COLUMNS.map(|name| board[name].as_array().cloned().unwrap_or_default());
+    for column in &mut columns {
+        column.retain(Json::is_object);
+    }
+    for _ in 0..dice.pick(&[1, 1, 2, 5]) {
+        edit_columns(&mut columns, dice);
+    }
+    COLUMNS.into_iter().zip(columns).collect()
+}
+
+fn edit_columns(columns: &mut [Vec<Json>], dice: &mut Dice) {
+    let column = &mut columns[dice.below(COLUMNS.len())];
+    let index = dice.below(column.len());
+    if column.is_empty() || dice.one_in(4) {
+        column.insert(index, new_card(dice));
+        return;
+    }
+    match dice.below(9) {
+        0 => _ = column.remove(index),
+        1 => column[index] = new_card(dice),
+        2 | 3 => {
+            let card = column.remove(index);
+            let target = &mut columns[dice.below(COLUMNS.len())];
+            target.insert(dice.below(target.len() + 1), card);
+        }
+        _ => edit_card(&mut column[index], dice),
+    }
+}
+
+fn new_card(dice: &mut Dice) -> Json {
+    let mut card = json!({ "notes": dice.pick(&NOTES), "votes": 0, "tags": [] });
+    // Cards without an id are matched by their likeness.
+    let field = dice.pick(&["id", "id", "id", "uuid", "title"]);
+    card[field] = json!(dice.below(40));
+    card
+}
+
+fn edit_card(card: &mut Json, dice: &mut Dice) {
+    match dice.below(6) {
+        0 | 1 => card["notes"] = json!(dice.pick(&NOTES)),
+        2 => card["votes"] = json!(dice.below(4)),
+        3 => card["tags"] = json!(["red", "urgent"][..dice.below(3)]),
+        4 => card["minutes"] = json!([30, 15, 30][dice.below(4)..]),
+        _ if dice.one_in(2) => card["due"] = Json::Null,
+        _ => card["due"] = json!({ "day": dice.below(3) }),
+    }
+}
