@@ -7,7 +7,7 @@ import { FILES, LARGE, pathOf, REST_OF_UPLOAD } from '../released/content.mjs'
 import { Backend } from './support/backend.mjs'
 import { Daemon, newKeys } from './support/daemon.mjs'
 import { Database } from './support/database.mjs'
-import { newFolder, offline, readJson, startFromBackup, thaw, thawBackup } from './support/samples.mjs'
+import { known, newFolder, offline, readJson, startFromBackup, thaw, thawBackup } from './support/samples.mjs'
 import { Postgres, skip, url } from './support/servers.mjs'
 
 const RETENTION = ['--retention', 'notes/=36500d']
@@ -17,13 +17,6 @@ function readSample(name) {
   const recorded = readJson(folder, 'answers.json')
   // The samples with attachments are those of ../released/content.mjs.
   return { folder, hasLaterContent: 'attachments/notes/a' in recorded.answers, ...recorded }
-}
-
-/** `actual` without the fields that `expected` lacks, because later versions may add some. */
-function known(actual, expected) {
-  if (Array.isArray(actual)) return actual.map((item, index) => known(item, expected?.[index]))
-  if (!(actual instanceof Object && expected instanceof Object)) return actual
-  return Object.fromEntries(Object.keys(expected).map(key => [key, known(actual[key], expected[key])]))
 }
 
 /** Checks everything that both a store and a backup keep. */
@@ -138,4 +131,55 @@ test('a PostgreSQL store of format 2 opens whole', { skip }, async t => {
   assert.deepEqual(await member.read('compacted'), { n: 514, after: true })
   await assertUsable(member, sample)
   await assertOwnersKept(member, ...store)
+})
+
+/** Checks what both the stores and the backup in stores-with-moves keep, and that the daemon can continue from there. */
+async function assertMovesAndNamesKept(daemon, { answers }) {
+  const backend = new Backend(daemon)
+  for (const [path, expected] of Object.entries(answers)) assert.deepEqual(await backend.json(path), expected, path)
+  assert.deepEqual(await backend.json('doc/large'), { ...answers['doc/board'], numbers: LARGE })
+  assert.deepEqual(await backend.json('version/large?id=first'), { ...answers['version/board?id=first'], numbers: LARGE })
+  await assertHasFile(backend, FILES.small)
+
+  await backend.put('notes/free', { title: 'New' })
+  await backend.patch('large', [{ op: 'move', from: '/done/0', path: '/todo/-' }])
+  await daemon.restart('SIGTERM')
+  assert.deepEqual(await backend.json('doc/notes/free'), { title: 'New' })
+  assert.deepEqual(await backend.json('doc/large'), { todo: [{ id: 3 }, { id: 1 }], done: [{ id: 2 }], numbers: LARGE })
+  assert.doesNotMatch(daemon.log, /ERROR/)
+}
+
+/** Each of a document's two bases has another first item. Their age does not matter before the daemon's first sweep. */
+async function assertBasesKept(daemon, { bases }) {
+  const backend = new Backend(daemon)
+  for (const { name, base } of bases) {
+    await backend.patch(`${name}?${new URLSearchParams({ base })}`, [{ op: 'add', path: '/items/0/seen', value: true }])
+  }
+  for (const { name } of bases) {
+    const { items } = await backend.json(`doc/${name}`)
+    assert.deepEqual(items, [{ n: 2 }, { n: 1, seen: true }, { n: 0, seen: true }], name)
+  }
+}
+
+test('a data directory keeps its moves, reused names and bases', async t => {
+  const sample = readSample('stores-with-moves/embedded')
+  const daemon = await startFromDirectory(t, sample)
+  await assertBasesKept(daemon, sample)
+  await assertMovesAndNamesKept(daemon, sample)
+})
+
+test('a backup keeps its moves and reused names', async t => {
+  const sample = readSample('stores-with-moves/embedded')
+  const daemon = await startFromBackup(t, sample.folder)
+  await assertMovesAndNamesKept(daemon, sample)
+})
+
+test('a PostgreSQL store keeps its moves, reused names and bases', { skip }, async t => {
+  const sample = readSample('stores-with-moves/postgres')
+  const database = await Database.start(t)
+  const folder = thaw(sample.folder, newFolder(t))
+  await database.sql(readFileSync(join(folder, 'dump.sql')))
+  const member = await Daemon.start(t, '--store', database.url())
+  await assertBasesKept(member, sample)
+  await assertMovesAndNamesKept(member, sample)
 })

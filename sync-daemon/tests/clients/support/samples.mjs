@@ -46,6 +46,13 @@ export function freezeJson(sample, name, value) {
 
 export const readJson = (sample, name) => JSON.parse(readFileSync(new URL(name, sample)))
 
+/** `actual` without the fields that `expected` lacks, because later versions may add some. */
+export function known(actual, expected) {
+  if (Array.isArray(actual)) return actual.map((item, index) => known(item, expected?.[index]))
+  if (!(actual instanceof Object && expected instanceof Object)) return actual
+  return Object.fromEntries(Object.keys(expected).map(key => [key, known(actual[key], expected[key])]))
+}
+
 /** Unpacks the sample at a URL into a folder, and returns that. */
 export function thaw(sample, folder) {
   const unpack = ([path, bytes]) => path.endsWith('.gz') ? [path.slice(0, -'.gz'.length), gunzipSync(bytes)] : [path, bytes]
