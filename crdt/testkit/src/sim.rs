@@ -11,6 +11,9 @@
 //! 5. *Calm*: nodes edit again after all faults have ended.
 //! 6. *Reconnect*: in a small network of its own, a client or a daemon connects to a daemon during edits.
 //!
+//! [`run_over`] gives the links the bandwidth and the buffer of a [`Line`], and [`catch_up`] measures how a backlog
+//! crosses such links.
+//!
 //! The same [`Plan`], including its seed, always gives the same [`Report`].
 //!
 //! The simulator checks that no node holds content that nobody wrote, that durable edits are never lost, and
@@ -24,8 +27,10 @@
 //! # Ok::<(), crdt::testkit::sim::Violation>(())
 //! ```
 
+mod backlog;
 mod graph;
 mod ledger;
+mod line;
 mod net;
 mod reconnect;
 
@@ -35,8 +40,10 @@ use crdt_core::testkit::situation::reach_if;
 use crdt_core::{Replicated, VersionVector, messages};
 use crdt_sync::{DocId, Interest, Role, Traffic};
 
+pub use backlog::{Backlog, CatchUp, catch_up};
 use graph::distances;
 pub use graph::{BadTopology, Topology};
+pub use line::Line;
 use net::{Crash, Hardware, Micros, Net, Spread};
 
 /// The time that nodes have to converge after each stage, in virtual milliseconds.
@@ -201,22 +208,23 @@ messages! { Violation {
 ///
 /// # Errors
 /// Returns the first violation of a guarantee.
-pub fn run(plan: &Plan, mut progress: impl FnMut(&str)) -> Result<Report, Violation> {
-    let mut rng = Rng::new(plan.seed);
-    let nodes = plan.nodes.max(2);
-    let edges = plan.topology.edges(nodes, plan.seed);
-    let docs: Vec<DocId> = (0..plan.docs.max(1)).filter_map(|i| format!("doc-{i}").parse().ok()).collect();
-    let interests = plan.interests(nodes, &docs);
-    let configs = interests.into_iter().map(|interest| net::config(Role::Daemon, interest)).collect();
-    let mut run = Run {
-        net: Net::new(configs, &edges, plan.hardware(), &mut rng),
-        rng,
-        docs,
-        writers: Vec::new(),
-        plan,
-    };
+pub fn run(plan: &Plan, progress: impl FnMut(&str)) -> Result<Report, Violation> {
+    run_over(plan, Line::default(), progress)
+}
+
+/// Like [`run`], with links of this capacity in all stages but the last.
+///
+/// # Errors
+/// Returns the first violation of a guarantee.
+pub fn run_over(plan: &Plan, line: Line, mut progress: impl FnMut(&str)) -> Result<Report, Violation> {
+    let mut run = Run::new(plan);
+    run.net.set_line(line);
+    let nodes = run.net.peers.len();
+    let links = run.net.wires.len();
     progress("connect");
-    (0..edges.len()).for_each(|w| run.net.heal(w));
+    for wire in 0..links {
+        run.net.heal(wire);
+    }
     run.pass(2_000)?;
     run.choose_writers();
     let (mut quiet, mut churn, mut killed, mut calm) = Default::default();
@@ -252,7 +260,7 @@ pub fn run(plan: &Plan, mut progress: impl FnMut(&str)) -> Result<Report, Violat
     reach_if(run.net.traffic().events_again > 0, net::RECEIVED_TWICE);
     let edits: u64 = run.net.truth.values().map(VersionVector::total).sum();
     Ok(Report {
-        links: edges.len(),
+        links,
         quiet,
         churn,
         killed,
@@ -300,7 +308,20 @@ struct Run<'a> {
     plan: &'a Plan,
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
+    /// Creates the network of a plan. All links start down.
+    fn new(plan: &'a Plan) -> Self {
+        let mut rng = Rng::new(plan.seed);
+        let nodes = plan.nodes.max(2);
+        let edges = plan.topology.edges(nodes, plan.seed);
+        let docs: Vec<DocId> =
+            (0..plan.docs.max(1)).filter_map(|i| format!("doc-{i}").parse().ok()).collect();
+        let interests = plan.interests(nodes, &docs);
+        let configs = interests.into_iter().map(|interest| net::config(Role::Daemon, interest)).collect();
+        let net = Net::new(configs, &edges, plan.hardware(), &mut rng);
+        Run { net, rng, docs, writers: Vec::new(), plan }
+    }
+
     fn pass(&mut self, ms: u64) -> Result<(), Violation> {
         self.net.run_until(self.net.now + ms * 1_000)
     }
@@ -486,9 +507,13 @@ impl Run<'_> {
 
     /// Waits for convergence, checking every `every_ms`. Returns the time that it took, in milliseconds.
     fn settle(&mut self, every_ms: u64) -> Result<u64, Violation> {
+        self.settle_within(every_ms, SETTLE_MS)
+    }
+
+    fn settle_within(&mut self, every_ms: u64, limit_ms: u64) -> Result<u64, Violation> {
         let start = self.net.now;
         while let Some((a, b)) = self.apart() {
-            if self.net.now - start > SETTLE_MS * 1_000 {
+            if self.net.now - start > limit_ms * 1_000 {
                 return Err(Violation::Apart(a, b));
             }
             self.pass(every_ms)?;

@@ -11,6 +11,7 @@ mod net;
 mod network;
 mod protocol;
 mod runs;
+mod slow_lines;
 #[path = "../support/mod.rs"]
 mod support;
 mod toy;

@@ -13,6 +13,16 @@ fn the_simulator_checks_its_output_folder_before_it_starts() {
 }
 
 #[test]
+fn the_simulator_measures_a_backlog() {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_crdt-sim"));
+    program.args("backlog --topology mesh --nodes 3 --holders 2 --stale --docs 5 --bandwidth 16".split(' '));
+    let output = program.output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(0));
+    assert!(printed.lines().last().unwrap().starts_with("mesh "), "{printed}");
+}
+
+#[test]
 fn a_run_of_several_wrong_types_ends_with_a_summary() {
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("many_wrong_types");
     let mut program = Command::new(env!("CARGO_BIN_EXE_crdt-fuzz"));

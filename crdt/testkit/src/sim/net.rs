@@ -8,17 +8,13 @@ use crdt_core::{Dot, ReplicaId, Replicated, VersionVector};
 use crdt_sync::{Config, DocId, Input, Interest, LinkId, Millis, Node, Output, Role, Traffic};
 
 use super::ledger::{LEDGER, Ledger};
-use super::{Rng, Violation};
+use super::{Line, Rng, Violation};
 
 /// Microseconds of virtual time.
 pub(super) type Micros = u64;
 
 /// The [`Config::have_interval`] of all nodes.
 pub(super) const HAVE_INTERVAL: Millis = 250;
-/// The most messages in flight in one direction of a link. This models the socket buffers.
-const WINDOW: usize = 8;
-/// How long a byte occupies a link: 100 Mbit/s.
-const NANOS_PER_BYTE: u64 = 80;
 const GENERATIONS: u64 = 1 << 32;
 
 pub(super) const BROKE_IN_FLIGHT: &str = "a link broke with messages in flight";
@@ -81,6 +77,8 @@ pub(super) struct Wire {
     /// For each direction: when the socket can take the next message. `sending` says whether that send is scheduled.
     free_at: [Micros; 2],
     sending: [bool; 2],
+    /// For each direction: when the last byte in the buffer will have left.
+    drained_at: [Micros; 2],
     /// For each direction: the number of messages in flight.
     flying: [usize; 2],
     /// For each direction: whether it accepts messages without delivering them.
@@ -122,6 +120,7 @@ pub(super) struct Net {
     pub(super) peers: Vec<Peer>,
     pub(super) wires: Vec<Wire>,
     hardware: Hardware,
+    line: Line,
     processors: Vec<Processor>,
     pub(super) spreads: Vec<Spread>,
     /// The index in `spreads` of each tracked edit. The key includes the document, because dots are unique only within one.
@@ -183,6 +182,7 @@ impl Net {
                 generation: 0,
                 free_at: [0; 2],
                 sending: [false; 2],
+                drained_at: [0; 2],
                 flying: [0; 2],
                 silent: [false; 2],
                 held: Default::default(),
@@ -197,6 +197,7 @@ impl Net {
                 .map(|_| Processor::default())
                 .collect(),
             hardware,
+            line: Line::default(),
             spreads: vec![],
             tracked: BTreeMap::new(),
             truth: BTreeMap::new(),
@@ -205,6 +206,11 @@ impl Net {
             ticket: 0,
             faults: vec![],
         }
+    }
+
+    /// Sets the capacity of all wires.
+    pub(super) fn set_line(&mut self, line: Line) {
+        self.line = line;
     }
 
     fn at(&mut self, when: Micros, event: Event) {
@@ -227,6 +233,7 @@ impl Net {
         wire.generation += 1;
         wire.free_at = [self.now; 2];
         wire.sending = [false; 2];
+        wire.drained_at = [self.now; 2];
         wire.flying = [0; 2];
         let link = self.link(w);
         for (end, peer) in ends.into_iter().enumerate() {
@@ -409,14 +416,15 @@ impl Net {
     fn send(&mut self, w: usize, end: usize) {
         let (link, p) = (self.link(w), self.wires[w].ends[end]);
         self.wires[w].sending[end] = false;
-        if self.wires[w].flying[end] >= WINDOW {
+        if self.wires[w].flying[end] >= self.line.window() {
             return;
         }
         if let Some(bytes) = self.peers[p].node.poll_transmit(self.now / 1_000, link) {
             let wire = &mut self.wires[w];
-            let sent = self.now + bytes.len() as u64 * NANOS_PER_BYTE / 1_000;
+            let sent = wire.drained_at[end].max(self.now) + self.line.time_for(bytes.len() as u64);
             let (generation, arrives) = (wire.generation, sent + wire.latency);
-            wire.free_at[end] = sent + 1;
+            wire.drained_at[end] = sent;
+            wire.free_at[end] = sent.saturating_sub(self.line.buffer_time()).max(self.now) + 1;
             wire.flying[end] += 1;
             self.at(arrives, Event::Arrive { wire: w, end: 1 - end, generation, bytes });
             self.schedule_send(p, w);

@@ -9,6 +9,7 @@ macro_rules! say {
     };
 }
 
+mod backlog;
 mod bars;
 mod gossip;
 mod reconcile;
@@ -19,7 +20,7 @@ use std::process::ExitCode;
 
 use bars::Group;
 use crdt::testkit::Situations;
-use crdt::testkit::sim::{Plan, Report, SITUATIONS, Stage, Topology, run};
+use crdt::testkit::sim::{Backlog, Line, Plan, Report, SITUATIONS, Stage, Topology, Violation, run_over};
 
 const HELP: &str = "\
 Simulates networks of sync nodes in virtual time, with latency, load, partitions, crashes and restores
@@ -27,6 +28,11 @@ from backups. Checks that the nodes converge, and measures what each edit costs.
 
 Usage: crdt-sim [OPTIONS]
            Simulate one network for each topology and seed
+       crdt-sim backlog [OPTIONS] [--holders N] [--stale]
+           Measure a catch-up without faults. The first N nodes [default: 1] hold --docs documents of
+           --edits edits each, which the others lack, or with --stale have in an earlier version.
+           The defaults are --nodes 6 --docs 300 --edits 60 --writers 1 --latency 280-320
+           --bandwidth 64 --buffer 65536
        crdt-sim gossip [FOLDER]
            Compare the cost of an edit with flooding and Plumtree on many topologies. Writes
            gossip.md, gossip.csv and two plots to FOLDER [default: bench/results]
@@ -48,6 +54,8 @@ Options:
   --churn S         Length of the stage in which a link fails every second [default: 10]
   --faults N        Number of broken or silent links, crashes, partitions and restores [default: 20]
   --latency A-B     Minimum and maximum latency of a link, in milliseconds [default: 1-30]
+  --bandwidth KBIT  Bandwidth of each direction of a link, in kbit/s [default: 100000]
+  --buffer BYTES    Bytes that a link takes before it can send them, as a socket does [default: none]
   --processors N    Processors that all nodes share; 0 gives each node its own [default: 0]
   --service US      Time to process one message, in microseconds [default: 20]
   --seed N          Seed for all random choices; the same seed gives the same run [default: 1]
@@ -68,6 +76,8 @@ Columns:
   delivered         Fraction of expected deliveries that happened
   settle ms         Virtual time from the last fault until all nodes converged
   lost              Edits that were lost with the only nodes that held them, out of all edits
+  deltas/doc        Deltas sent for each document of a backlog and each node that lacked it
+  bytes/content     Bytes of all messages, divided by the size of the events that the nodes lacked
 
 Exit status:
   0  Every guarantee held
@@ -77,6 +87,8 @@ Exit status:
 
 struct Options {
     plan: Plan,
+    line: Line,
+    backlog: Backlog,
     topologies: Vec<Topology>,
     runs: u64,
     csv: Option<String>,
@@ -113,8 +125,12 @@ fn main() -> ExitCode {
             sizes => reconcile::table(sizes),
         };
     }
-    match options(&args) {
-        Ok(options) => simulate(&options),
+    let status = match args.split_first() {
+        Some((first, rest)) if first == "backlog" => backlog::run(rest),
+        _ => options(&args, &["--holders", "--stale"]).map(|options| simulate(&options)),
+    };
+    match status {
+        Ok(status) => status,
         Err(wrong) => {
             eprintln!("crdt-sim: {wrong}; see crdt-sim --help");
             ExitCode::from(2)
@@ -122,13 +138,30 @@ fn main() -> ExitCode {
     }
 }
 
-fn options(args: &[String]) -> Result<Options, String> {
+/// Parses the options, and refuses the `foreign` ones, which belong to another command.
+fn options(args: &[String], foreign: &[&str]) -> Result<Options, String> {
     let plan = Plan { nodes: 1_000, ..Plan::default() };
     let topologies = vec![Topology::Ring, Topology::Tree, Topology::Random, Topology::ScaleFree];
-    let mut options =
-        Options { plan, topologies, runs: 1, csv: None, svg: None, quiet: false, reach_all: false };
+    let mut options = Options {
+        plan,
+        line: Line::default(),
+        backlog: Backlog::default(),
+        topologies,
+        runs: 1,
+        csv: None,
+        svg: None,
+        quiet: false,
+        reach_all: false,
+    };
     let mut args = args.iter();
     while let Some(name) = args.next() {
+        if foreign.contains(&name.as_str()) {
+            return Err(format!("{name} does not apply to this command"));
+        }
+        if name == "--stale" {
+            options.backlog = options.backlog.stale();
+            continue;
+        }
         if name == "--quiet" || name == "--reach-all" {
             *(if name == "--quiet" { &mut options.quiet } else { &mut options.reach_all }) = true;
             continue;
@@ -145,6 +178,9 @@ fn options(args: &[String]) -> Result<Options, String> {
             "--at-once" => plan.at_once = number(name, value, 1)?,
             "--churn" => plan.churn_s = number(name, value, 0)? as u64,
             "--latency" => plan.latency_ms = range(name, value)?,
+            "--bandwidth" => options.line = options.line.with_bandwidth(number(name, value, 1)? as u64),
+            "--buffer" => options.line = options.line.with_buffer(number(name, value, 0)? as u64),
+            "--holders" => options.backlog = options.backlog.held_by(number(name, value, 1)?),
             "--processors" => plan.processors = number(name, value, 0)?,
             "--service" => plan.service_us = number(name, value, 0)? as u64,
             "--docs" => plan.docs = number(name, value, 1)?,
@@ -182,16 +218,14 @@ fn simulate(options: &Options) -> ExitCode {
     for topology in &options.topologies {
         for seed in options.plan.seed..options.plan.seed.saturating_add(options.runs) {
             let plan = Plan { topology: *topology, seed, ..options.plan.clone() };
-            let report = situations.observe(|| run(&plan, |stage| progress(options, &plan, stage)));
+            let report =
+                situations.observe(|| run_over(&plan, options.line, |stage| progress(options, &plan, stage)));
             match report {
                 Ok(report) => {
                     say!("{}", lines(&plan, &report));
                     rows.push(Row { plan, report });
                 }
-                Err(broken) => {
-                    eprintln!("\nBROKEN {} of {} seed {seed}: {broken}", topology.name(), plan.nodes);
-                    return ExitCode::FAILURE;
-                }
+                Err(broken) => return report_violation(&plan, &broken),
             }
         }
     }
@@ -200,6 +234,11 @@ fn simulate(options: &Options) -> ExitCode {
     let files = files.into_iter().filter_map(|(file, text)| file.clone().map(|file| (file, text)));
     let status = write_files(files);
     if options.reach_all && situations.unreached().next().is_some() { ExitCode::FAILURE } else { status }
+}
+
+fn report_violation(plan: &Plan, broken: &Violation) -> ExitCode {
+    eprintln!("\nBROKEN {} of {} seed {}: {broken}", plan.topology.name(), plan.nodes, plan.seed);
+    ExitCode::FAILURE
 }
 
 /// Writes the files, and returns a failure code at the first error.
