@@ -52,6 +52,16 @@ fn it_converges_through_faults() {
 }
 
 #[test]
+fn it_converges_over_slow_lines() {
+    let dir = tempfile::tempdir().unwrap();
+    let trace = small_trace(dir.path());
+    let flags = ["--line", "64:100", "--nodes", "3", "--trace", &trace, "--script", "replay 100", "--json"];
+    let text = demo(&flags).success();
+    let summary: serde_json::Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(summary["converged"], true);
+}
+
+#[test]
 fn it_says_when_it_does_not_converge() {
     let finished =
         demo(&["--topology", "pair", "--script", "cut n1 n2; write n1 5; expect converged 300ms", "--plain"]);

@@ -1,6 +1,7 @@
 //! A local cluster for `demo` and `soak`. Each daemon is a child process that runs this same executable, and
 //! each link goes through a proxy that can inject network faults.
 
+mod line;
 mod proxy;
 #[cfg_attr(not(feature = "fleet"), path = "cluster/without_servers.rs")]
 mod servers;
@@ -19,6 +20,7 @@ use sync_daemon::internal::{free_address, http};
 use sync_daemon::{Status, VersionToken};
 use tokio::process::{Child, Command};
 
+pub(crate) use line::Line;
 pub(crate) use proxy::LinkCondition;
 use proxy::Proxy;
 pub(crate) use servers::Servers;
@@ -116,6 +118,7 @@ impl Cluster {
     pub(crate) async fn start(
         n: usize,
         edges: &[(usize, usize)],
+        line: Option<Line>,
         servers: Option<Servers>,
         dir: &Path,
         options: &'static [&'static str],
@@ -144,7 +147,8 @@ impl Cluster {
             });
         }
         for &(a, b) in edges {
-            let proxy = Proxy::start(addresses[b]).await.context("cannot start the proxy for a link")?;
+            let proxy =
+                Proxy::start(addresses[b], line).await.context("cannot start the proxy for a link")?;
             cluster.members[a].peers.push(format!("ws://{}", proxy.address()));
             cluster.edges.push(Edge { a, b, proxy });
         }
@@ -407,7 +411,7 @@ mod tests {
     async fn a_directory_of_an_earlier_run_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("n2")).unwrap();
-        let refused = Cluster::start(2, &[], None, dir.path(), &[], &[]).await.unwrap_err();
+        let refused = Cluster::start(2, &[], None, None, dir.path(), &[], &[]).await.unwrap_err();
         assert!(refused.to_string().contains("earlier run"), "{refused}");
     }
 

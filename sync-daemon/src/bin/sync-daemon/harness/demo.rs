@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::harness::cluster::topology::Topology;
-use crate::harness::cluster::{Cluster, Server, Servers};
+use crate::harness::cluster::{Cluster, Line, Server, Servers};
 use observe::{Observer, Record, Sample, SharedRecord, lock, percentile};
 use report::{CatchUp, Quiet, Summary};
 use script::Step;
@@ -60,6 +60,10 @@ pub(crate) struct DemoArgs {
     /// Number of daemons, from 2 to 64 [default: 5, or 2 for a pair, or 3 for a fleet]
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
+    /// Link the daemons by slow lines with this bandwidth in kbit/s and this round trip in milliseconds,
+    /// such as 64:600
+    #[arg(long, value_name = "KBIT:MS", conflicts_with = "fleet")]
+    line: Option<Line>,
     /// Editing trace to replay, in the JSON format of the editing-traces data sets, optionally gzipped
     /// [default: a built-in trace]
     #[arg(long, value_name = "FILE")]
@@ -103,6 +107,8 @@ struct ViewState {
 struct Demo {
     started: Instant,
     cluster: Cluster,
+    /// How much longer each wait for other daemons may take, because the lines are slow.
+    slack: Duration,
     writers: Vec<Writer>,
     _observers: Vec<Observer>,
     record: SharedRecord,
@@ -147,7 +153,11 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
         &args.script
     };
     let script = adapt_script(usable, &edges);
-    let steps = script::parse(&script, nodes)?;
+    let mut steps = script::parse(&script, nodes)?;
+    if args.line.is_some() && args.script == script::DEFAULT {
+        // That deadline is for fast links. The final check allows for the lines.
+        steps.retain(|step| !matches!(step, Step::Expect { .. }));
+    }
     let trace = Trace::read(args.trace.as_deref())?;
     let described = format!(
         "{}, {} transactions",
@@ -190,6 +200,12 @@ fn adapt_script(script: &str, edges: &[(usize, usize)]) -> String {
     }
 }
 
+/// A generous time for a link to form, and for the edits of a demo to cross the longest path.
+fn slack(line: Line, nodes: usize) -> Duration {
+    let each_hop = line.round_trip() * 10 + line.time_for(256 << 10);
+    each_hop * nodes as u32
+}
+
 impl Demo {
     async fn start(
         args: &DemoArgs,
@@ -200,7 +216,7 @@ impl Demo {
     ) -> anyhow::Result<Demo> {
         let started = Instant::now();
         let servers = args.fleet.then(Servers::start).transpose()?;
-        let cluster = Cluster::start(nodes, edges, servers, dir, &[], &[]).await?;
+        let cluster = Cluster::start(nodes, edges, args.line, servers, dir, &[], &[]).await?;
         let (text, form): (DocId, DocId) = ("demo/text".parse()?, "demo/form".parse()?);
         let docs = [text.clone(), form.clone()];
         let record = Record::new(nodes);
@@ -219,6 +235,7 @@ impl Demo {
         Ok(Demo {
             started,
             cluster,
+            slack: args.line.map_or(Duration::ZERO, |line| slack(line, nodes)),
             writers,
             _observers: observers,
             record,
@@ -459,7 +476,7 @@ impl Demo {
     async fn single_edit(&mut self, node: usize) -> anyhow::Result<bool> {
         let writer = self.writers.get(node).context("no such node")?;
         writer.edit(&self.form, 1, |doc, now| doc.transact(now, |tx| tx.counter("quiet").add(1))).await?;
-        let arrived = self.wait_all(SINGLE_EDIT_TIMEOUT).await;
+        let arrived = self.wait_all(SINGLE_EDIT_TIMEOUT + self.slack).await;
         if !arrived {
             self.failures.push(format!("a single edit did not arrive: {}", self.describe_lag()));
         }
@@ -489,8 +506,9 @@ impl Demo {
             let least = nodes.iter().map(|node| record.events(*node)).min().unwrap_or(0);
             (record.written.clone(), record.total().saturating_sub(least))
         };
+        let within = CONVERGE_TIMEOUT + self.slack;
         self.catch_ups.push(tokio::spawn(async move {
-            let took = until_known(&record, nodes, &target, CONVERGE_TIMEOUT).await;
+            let took = until_known(&record, nodes, &target, within).await;
             CatchUp { after, events_behind, ms: took.map(|took| took.as_secs_f64() * 1000.0) }
         }));
     }
@@ -521,7 +539,7 @@ impl Demo {
             }
         }
         if self.typed > 0.0 {
-            self.replay(100.0, CONVERGE_TIMEOUT).await?;
+            self.replay(100.0, CONVERGE_TIMEOUT + self.slack).await?;
         }
         let votes = self.stop_forms().await?;
         match tokio::time::timeout(CONVERGE_TIMEOUT, self.flush()).await {
@@ -529,7 +547,7 @@ impl Demo {
             Err(_) => self.failures.push("not all edits became durable".to_owned()),
         }
         self.phase("verifying the documents on every daemon");
-        if !self.wait_all(CONVERGE_TIMEOUT).await {
+        if !self.wait_all(CONVERGE_TIMEOUT + self.slack).await {
             self.failures.push(format!("not converged: {}", self.describe_lag()));
         }
         self.cluster.check_running()?;

@@ -96,7 +96,7 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
     let temporary = tempfile::Builder::new().prefix("sync-daemon-soak-").tempdir()?;
     let dir = args.keep.clone().unwrap_or_else(|| temporary.path().to_owned());
     let clocks: &[&str] = if args.clocks { &CLOCKS } else { &[] };
-    let mut cluster = Cluster::start(args.nodes, &edges, None, &dir, &OPTIONS, clocks).await?;
+    let mut cluster = Cluster::start(args.nodes, &edges, None, None, &dir, &OPTIONS, clocks).await?;
     let started = Instant::now();
     let ledger = SharedLedger::default();
     let addresses: Vec<String> =

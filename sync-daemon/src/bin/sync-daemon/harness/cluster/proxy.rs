@@ -7,10 +7,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
+use super::line::{Line, PACKET_BYTES};
+
 /// The condition of a link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LinkCondition {
-    /// Everything passes at once.
+    /// Everything passes as fast as the line allows.
     Healthy,
     /// All connections are closed, new ones too.
     Cut,
@@ -31,11 +33,11 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    pub(crate) async fn start(target: SocketAddr) -> std::io::Result<Proxy> {
+    pub(crate) async fn start(target: SocketAddr, line: Option<Line>) -> std::io::Result<Proxy> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let (condition, state) = watch::channel(LinkCondition::Healthy);
-        let task = tokio::spawn(accept(listener, target, state));
+        let task = tokio::spawn(accept(listener, target, line, state));
         Ok(Proxy { address, condition, task })
     }
 
@@ -58,28 +60,51 @@ impl Drop for Proxy {
     }
 }
 
-async fn accept(listener: TcpListener, target: SocketAddr, condition: watch::Receiver<LinkCondition>) {
+async fn accept(
+    listener: TcpListener,
+    target: SocketAddr,
+    line: Option<Line>,
+    condition: watch::Receiver<LinkCondition>,
+) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         };
         if *condition.borrow() != LinkCondition::Cut {
-            tokio::spawn(relay(stream, target, condition.clone()));
+            tokio::spawn(relay(stream, target, line, condition.clone()));
         }
     }
 }
 
-async fn relay(client: TcpStream, target: SocketAddr, mut condition: watch::Receiver<LinkCondition>) {
+async fn relay(
+    client: TcpStream,
+    target: SocketAddr,
+    line: Option<Line>,
+    mut condition: watch::Receiver<LinkCondition>,
+) {
     let Ok(server) = TcpStream::connect(target).await else { return };
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
     let ((client_in, client_out), (server_in, server_out)) = (client.into_split(), server.into_split());
-    let upstream = forward(client_in, server_out, condition.clone(), true);
-    let downstream = forward(server_in, client_out, condition.clone(), false);
+    let upstream = forward_over(line, client_in, server_out, condition.clone(), true);
+    let downstream = forward_over(line, server_in, client_out, condition.clone(), false);
     tokio::select! {
         _ = async { tokio::join!(upstream, downstream) } => {}
         _ = condition.wait_for(|condition| *condition == LinkCondition::Cut) => {}
     }
+}
+
+/// Like [`forward`], over a slow line if there is one.
+async fn forward_over(
+    line: Option<Line>,
+    from: impl AsyncRead + Unpin,
+    to: impl AsyncWrite + Unpin,
+    condition: watch::Receiver<LinkCondition>,
+    is_upstream: bool,
+) {
+    let Some(line) = line else { return forward(from, to, condition, is_upstream).await };
+    let (near, far) = tokio::io::duplex(PACKET_BYTES);
+    tokio::join!(forward(from, near, condition, is_upstream), line.carry(far, to));
 }
 
 /// Relays one direction until its sender closes it.
@@ -127,7 +152,7 @@ mod tests {
                 });
             }
         });
-        let proxy = Proxy::start(target).await.unwrap();
+        let proxy = Proxy::start(target, None).await.unwrap();
         let talk = async || -> std::io::Result<u8> {
             let mut stream = TcpStream::connect(proxy.address()).await?;
             stream.write_all(&[7]).await?;

@@ -18,6 +18,7 @@ pub(crate) const FLEET: &str = "quiet 20; replay 25; kill n2; replay 15; restart
 pub(crate) const HELP: &str = r#"Examples:
   sync-daemon demo
   sync-daemon demo --fleet
+  sync-daemon demo --line 64:600
   sync-daemon demo --topology mesh --nodes 8 --report demo.html
   sync-daemon demo --topology pair --script "cut n1 n2; write n1 100; heal; expect converged 5s"
 
