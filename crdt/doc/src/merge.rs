@@ -39,7 +39,7 @@ use crate::state::nodes::{Join, NodeIdx, WrittenNodes};
 use crate::state::path::{ContainerType, Path};
 use crate::text::{Op, Ops};
 use clock_skew::ClockLimit;
-use diff::Diff;
+use diff::{Diff, TextEdits};
 use run_index::RunIndex;
 use validate::{UNKNOWN_ANCHOR, Validator, validate_spans};
 
@@ -91,7 +91,7 @@ impl<'a> Merge<'a> {
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
-        let result = self.validate_and_join(delta, latest_ms, source);
+        let result = self.validate_and_join(delta, &[], latest_ms, source);
         // A rejected delta may have named nodes, too. An open transaction frees them when it ends.
         if self.is_reported {
             self.state.nodes_mut().sweep();
@@ -99,10 +99,12 @@ impl<'a> Merge<'a> {
         result
     }
 
+    /// `texts_apart` are the text operations of a delta that was encoded without them.
     #[inline]
     fn validate_and_join(
         &mut self,
         delta: &Delta,
+        texts_apart: &[TextEdits<'_>],
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
@@ -125,6 +127,9 @@ impl<'a> Merge<'a> {
             }
         };
         let mut body = Body::default();
+        for (path, ops) in texts_apart {
+            body.texts.push((path.clone(), Ops::from_slice(ops)));
+        }
         decode_into(&mut body, delta, table)?;
         let ordered = self.state.graph().order(&delta.spans, &body.parents).map_err(|error| match error {
             GraphError::Missing => ApplyError::Missing,
@@ -372,9 +377,9 @@ impl<'a> Merge<'a> {
             },
         )?;
         if !here.is_empty() && here.covers(snapshot.forgotten()) {
-            let missing = Diff::new(&snapshot, &here).events_until(snapshot.version());
+            let (missing, texts) = Diff::new(&snapshot, &here).events_and_texts();
             snapshot.check().map_err(|Damaged(error)| ApplyError::Invalid(error))?;
-            return self.apply(&missing, u64::MAX, source);
+            return self.validate_and_join(&missing, &texts, u64::MAX, source);
         }
         Ok(self.replace(snapshot))
     }

@@ -500,12 +500,16 @@ impl Text {
         }
     }
 
-    /// Whether this text has operations among these events.
+    /// Whether this text has operations in these sorted spans.
     pub(crate) fn touches(&self, spans: &[Span]) -> bool {
+        const FEW_SPANS: usize = 64;
         // A text from a file contains no later events; an edit would have changed it into another kind.
         if self.stored().is_some_and(|stored| !spans.iter().any(|span| stored.has_some_of(span))) {
             return false;
         }
+        // Otherwise a delta would try each of its writers on each of its texts.
+        let narrowed = (spans.len() > FEW_SPANS).then(|| self.spans_of_authors(spans));
+        let spans = narrowed.as_deref().unwrap_or(spans);
         match self.compact() {
             Some(compact) => compact.touches(spans),
             None => spans.iter().any(|span| self.core().touches(*span)),
@@ -522,13 +526,29 @@ impl Text {
 
     /// All operations that have not been garbage-collected, by replica and number.
     pub(crate) fn all_ops(&self) -> impl Iterator<Item = (Dot, Op<'_>)> {
+        self.sorted_authors()
+            .into_iter()
+            .flat_map(|replica| self.ops(Span { replica, after: 0, to: Dot::MAX_SEQ }))
+    }
+
+    /// Those of the sorted `spans` whose replicas have written here.
+    pub(crate) fn spans_of_authors(&self, spans: &[Span]) -> Vec<Span> {
+        let mut found: Vec<Span> = Vec::new();
+        for author in self.sorted_authors() {
+            let first = spans.partition_point(|span| span.replica < author);
+            found.extend(spans.iter().skip(first).take_while(|span| span.replica == author));
+        }
+        found
+    }
+
+    fn sorted_authors(&self) -> Vec<ReplicaId> {
         let mut authors = match self.compact() {
             Some(compact) => compact.authors(),
             None => self.core().replicas.iter().map(|(_, author)| author).collect(),
         };
         authors.lean_sort_unstable();
         authors.dedup();
-        authors.into_iter().flat_map(|replica| self.ops(Span { replica, after: 0, to: Dot::MAX_SEQ }))
+        authors
     }
 
     /// The events of each operation, in any order. This does not decode the history of a stored text.

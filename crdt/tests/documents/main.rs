@@ -12,6 +12,7 @@ mod conversion;
 mod cursors;
 mod damaged_files;
 mod defaults;
+mod delta_sizes;
 mod deprecated;
 mod erasure;
 mod exhaustive;

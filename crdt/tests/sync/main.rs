@@ -4,6 +4,7 @@
 mod authors;
 mod automerge;
 mod clock_skew;
+mod delta_sizes;
 mod documents;
 mod graphs;
 mod history;

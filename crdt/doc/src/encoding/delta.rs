@@ -215,7 +215,8 @@ pub(crate) fn decode<'a>(delta: &'a Delta, table: &'a [ReplicaId]) -> Result<Bod
     Ok(body)
 }
 
-/// Like [`decode`], into an empty body. A body is large, so this is faster than returning it.
+/// Like [`decode`], into a body that is empty, or has only the texts that were left out of the delta. A body is
+/// large, so this is faster than returning it.
 pub(crate) fn decode_into<'a>(
     body: &mut Body<'a>,
     delta: &'a Delta,

@@ -12,10 +12,12 @@ use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedSet;
 use crdt_core::{Delta, Dot, Span, VersionVector};
 
-use crate::derived::Purpose;
+use crate::derived::{Purpose, is_derived_id};
 use crate::encoding::delta::{StateDelta, encode};
 use crate::encoding::snapshot::encode_snapshot;
 use crate::state::State;
+use crate::state::path::Path;
+use crate::text::Op;
 
 /// A document with fewer events is sent as an ordinary delta, which is as small and cheaper to build.
 const MIN_EVENTS: u64 = 256;
@@ -24,6 +26,16 @@ const MIN_EVENTS: u64 = 256;
 /// as an ordinary delta. That copies pasted text instead of compressing it.
 const PASTED_EVENTS: u64 = 1 << 16;
 const FEW_OPERATIONS: usize = 16;
+
+/// A shorter delta is never compared with the snapshot.
+const MIN_COMPARED_BYTES: usize = 8 << 10;
+/// Nor is one that is this many times smaller than the document, which keeps the work in proportion to the delta.
+const MAX_COMPARED_RATIO: u64 = 8;
+/// A delta with more bytes for each event consists of large values, which are copied instead of being compressed.
+const MAX_EVENT_BYTES: u64 = 256;
+
+/// The operations on one text, not encoded.
+pub(super) type TextEdits<'a> = (Path, Vec<(Dot, Op<'a>)>);
 
 /// What a state has that a replica at the version `since` lacks.
 #[derive(Debug)]
@@ -40,19 +52,104 @@ impl<'a> Diff<'a> {
 
     /// The delta up to `until`, or a snapshot if that is needed or better.
     pub(crate) fn until(&self, until: &VersionVector) -> Delta {
-        let until = if std::ptr::eq(until, self.state.version()) || self.state.version().covers(until) {
+        let until = self.limited(until);
+        if self.needs_snapshot(&until) { encode_snapshot(self.state) } else { self.events_until(&until) }
+    }
+
+    /// Like [`until`](Self::until), but a long delta gives way to a shorter snapshot. `finish` adds what travels with
+    /// either.
+    pub(crate) fn shortest(&self, until: &VersionVector, finish: &dyn Fn(Delta) -> Delta) -> Delta {
+        let until = self.limited(until);
+        if self.needs_snapshot(&until) {
+            return finish(encode_snapshot(self.state));
+        }
+        let spans = self.spans_until(&until);
+        if self.has_choice(&spans, &until) {
+            return self.compare(spans, finish);
+        }
+        finish(self.encode_events(spans, &until, None))
+    }
+
+    /// The part of a version that the document has.
+    #[inline]
+    fn limited<'v>(&self, until: &'v VersionVector) -> Cow<'v, VersionVector> {
+        if std::ptr::eq(until, self.state.version()) || self.state.version().covers(until) {
             Cow::Borrowed(until)
         } else {
             Cow::Owned(until.meet(self.state.version()))
-        };
-        if self.needs_snapshot(&until) { encode_snapshot(self.state) } else { self.events_until(&until) }
+        }
+    }
+
+    #[inline]
+    fn spans_until(&self, until: &VersionVector) -> Vec<Span> {
+        let mut spans = Vec::with_capacity(1);
+        until.since(self.since).for_each(|span| spans.push(span));
+        spans
+    }
+
+    /// Whether the snapshot may take the place of `spans`, the events up to `until`.
+    #[inline]
+    fn has_choice(&self, spans: &[Span], until: &VersionVector) -> bool {
+        if spans.iter().map(Span::len).fold(0, u64::saturating_add) < MIN_EVENTS {
+            return false;
+        }
+        let version = self.state.version();
+        // Those who store, sign or attribute the edit of one writer expect nobody else's events in it.
+        let mut writers = spans.iter().filter(|span| !is_derived_id(span.replica));
+        let has_several_writers = writers.nth(1).is_some();
+        let is_new =
+            self.since.iter().all(|(replica, _)| is_derived_id(replica) || version.get(replica) == 0);
+        // A replica refuses a garbage-collected snapshot if its own edits have not seen the horizon.
+        let is_accepted = self.state.forgotten().is_empty() || version.covers(self.since);
+        (has_several_writers || is_new && !self.state.texts().is_empty()) && is_accepted && until == version
+    }
+
+    /// The delta of `spans`, which are all that the other replica lacks, or the snapshot if that is shorter.
+    fn compare(&self, spans: Vec<Span>, finish: &dyn Fn(Delta) -> Delta) -> Delta {
+        let version = self.state.version();
+        let is_in_proportion = |size: u64| size >= version.total() / MAX_COMPARED_RATIO;
+        let whole = || finish(encode_snapshot(self.state));
+
+        // An ordinary delta has a count for each writer in each text. Those alone can outweigh the document.
+        let counts = self.state.texts().touched_by(&spans).len().saturating_mul(spans.len());
+        let has_many_counts = counts >= MIN_COMPARED_BYTES && is_in_proportion(counts as u64);
+        let mut snapshot = has_many_counts.then(whole);
+        if let Some(shorter) = snapshot.take_if(|snapshot| snapshot.encoded_len() <= counts) {
+            return shorter;
+        }
+
+        let ordinary = finish(self.encode_events(spans, version, None));
+        let bytes = ordinary.encoded_len();
+        let may_shrink = bytes >= MIN_COMPARED_BYTES
+            && is_in_proportion(ordinary.events())
+            && bytes as u64 / MAX_EVENT_BYTES <= ordinary.events()
+            && (self.state.texts().is_empty() || !self.is_pasted());
+        if may_shrink && !has_many_counts {
+            snapshot = Some(whole());
+        }
+        snapshot.filter(|snapshot| snapshot.encoded_len() < bytes).unwrap_or(ordinary)
     }
 
     /// Encodes the events up to `until` and their effects, never as a snapshot. `until` must not be ahead
     /// of the document.
     pub(crate) fn events_until(&self, until: &VersionVector) -> Delta {
-        let mut spans = Vec::with_capacity(1);
-        until.since(self.since).for_each(|span| spans.push(span));
+        self.encode_events(self.spans_until(until), until, None)
+    }
+
+    /// All that the other replica lacks, with the texts apart: encoded, they would grow with texts times writers.
+    pub(super) fn events_and_texts(&self) -> (Delta, Vec<TextEdits<'a>>) {
+        let mut texts = Vec::new();
+        let version = self.state.version();
+        let delta = self.encode_events(self.spans_until(version), version, Some(&mut texts));
+        (delta, texts)
+    }
+
+    fn encode_events(
+        &self,
+        spans: Vec<Span>,
+        until: &VersionVector,
+        texts_apart: Option<&mut Vec<TextEdits<'a>>>,
+    ) -> Delta {
         let events: DotRanges = spans.iter().copied().collect();
         let written = self.state.nodes().written_by(&spans);
         let effects = StateDelta {
@@ -62,7 +159,12 @@ impl<'a> Diff<'a> {
         };
         let texts = self.state.texts().touched_among(&written.texts, &spans);
         let parents = self.state.graph().parents_in(&spans);
-        encode(spans, &parents, &effects, &texts)
+        let Some(apart) = texts_apart else { return encode(spans, &parents, &effects, &texts) };
+        for (path, text) in texts {
+            let ops = text.spans_of_authors(&spans).into_iter().flat_map(|span| text.ops(span));
+            apart.push((path, ops.collect()));
+        }
+        encode(spans, &parents, &effects, &[])
     }
 
     /// The events that a delta of `spans`, the events up to `until`, refers to: the later ones that it

@@ -120,7 +120,10 @@ impl<'a, 'b> Validator<'a, 'b> {
     #[inline]
     fn check_containers(&self, marks: &[(Path, &Marks)]) -> Result<(), ApplyError> {
         let Validator { state, delta, ordered, body, .. } = *self;
-        let coming = |dot: &Dot| delta.spans.iter().any(|s| s.replica == dot.replica && dot.seq <= s.to);
+        let coming = |dot: &Dot| {
+            let index = delta.spans.binary_search_by_key(&dot.replica, |span| span.replica).ok();
+            index.and_then(|index| delta.spans.get(index)).is_some_and(|span| dot.seq <= span.to)
+        };
         let here = |dot: &Dot| coming(dot) || state.version().contains(*dot);
         // The content of an element is written just before its placeholder, and must not arrive without it.
         let mut has_placeholders = true;

@@ -610,7 +610,7 @@ impl<D: Document> Resident<D> {
         Ok((!novel.is_empty()).then(|| Arc::new(change())).map(|change| (change, novel)))
     }
 
-    /// The delta with exactly these spans, which must be the last events of their replicas.
+    /// The delta with these spans, which must be the last events of their replicas, or a shorter snapshot.
     fn delta_of(&self, novel: &[Span]) -> Delta {
         let mut before = self.doc.version().clone();
         for span in novel {

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use crdt_core::{Delta, Span, VersionVector};
 
-use crate::Document;
 use crate::docs::events;
 use crate::docs::slot::Resident;
+use crate::{Document, Kind};
 
 /// A larger delta is sent in steps, if the document can be divided.
 const STEP_BYTES: usize = 1 << 20;
@@ -18,6 +18,8 @@ const STEP_BYTES: usize = 1 << 20;
 const STEP_EVENTS: u64 = 1 << 20;
 /// A cached delta up to this size is sent as it is, because that is cheaper than encoding steps.
 const MAX_CACHED_BYTES: usize = 16 << 20;
+/// With this many authors, even a part of what a peer lacks can be longer than the whole document.
+const MANY_AUTHORS: usize = 128;
 
 /// The maximum number of events in the next step for one peer and document. It adapts to the size of events.
 #[derive(Clone, Debug)]
@@ -42,6 +44,13 @@ impl<D: Document> Resident<D> {
         atomic: bool,
         limit: usize,
     ) -> (Arc<Delta>, bool) {
+        let is_first_of_steps = step.0 == STEP_EVENTS && events(&spans) > STEP_EVENTS;
+        if (!has_all_authors || is_first_of_steps)
+            && let Some(snapshot) = self.snapshot_instead_of(known, &spans)
+            && !snapshot.is_larger_than(limit)
+        {
+            return (snapshot, true);
+        }
         if !has_all_authors {
             let delta = self.delta_for(known, &spans, true);
             if !delta.is_larger_than(limit) {
@@ -76,6 +85,24 @@ impl<D: Document> Resident<D> {
         (delta, true)
     }
 
+    /// The snapshot, if `spans` have most of the many authors that a peer lacks, and the document prefers it.
+    fn snapshot_instead_of(&mut self, known: &VersionVector, spans: &[Span]) -> Option<Arc<Delta>> {
+        if spans.len() < MANY_AUTHORS || self.doc.kind() != Kind::DOC {
+            return None;
+        }
+        let all: Vec<Span> = self.doc.version().since(known).collect();
+        if spans.len() <= all.len() / 2 {
+            return None;
+        }
+        let delta = self.delta_for(known, &all, false);
+        self.stands_in_for(&delta, &all).then_some(delta)
+    }
+
+    /// Whether the document has given its snapshot when asked for fewer events. Steps would add up to more.
+    fn stands_in_for(&self, delta: &Delta, spans: &[Span]) -> bool {
+        delta.spans != spans && self.is_snapshot(delta)
+    }
+
     /// Reduces `spans`, which are all that the peer lacks, to one step of whole transactions, and returns its
     /// delta.
     fn whole_step(
@@ -86,7 +113,9 @@ impl<D: Document> Resident<D> {
     ) -> Arc<Delta> {
         loop {
             let delta = (events(spans) <= step.0).then(|| self.delta_for(known, spans, false));
-            if let Some(delta) = delta.as_ref().filter(|delta| delta.body.len() <= STEP_BYTES) {
+            if let Some(delta) = &delta
+                && (delta.body.len() <= STEP_BYTES || self.stands_in_for(delta, spans))
+            {
                 return Arc::clone(delta);
             }
             let smaller = step.0.min(events(spans).div_ceil(2));
@@ -98,7 +127,7 @@ impl<D: Document> Resident<D> {
         }
     }
 
-    /// The delta with exactly these spans for a peer at `known`, from the cache if possible. A delta
+    /// The delta with these spans, or a snapshot, for a peer at `known`, from the cache if possible. A delta
     /// `is_partial` if it may depend on events that the peer gets from elsewhere.
     fn delta_for(&mut self, known: &VersionVector, spans: &[Span], is_partial: bool) -> Arc<Delta> {
         let small = || self.delta_cache.small(spans).filter(|_| !self.doc.is_behind(known));
@@ -112,6 +141,10 @@ impl<D: Document> Resident<D> {
             until.advance(span.replica, span.to);
         }
         let delta = Arc::new(self.doc.delta_between(known, &until));
+        if self.stands_in_for(&delta, spans) {
+            // It replaces the cached snapshot, so it must fit new peers, which lack this peer's own events.
+            until.clone_from(self.doc.version());
+        }
         self.delta_cache.put(delta.clone(), || (!is_partial).then_some(until));
         delta
     }

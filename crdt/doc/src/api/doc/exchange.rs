@@ -34,11 +34,8 @@ impl Replicated for Doc {
     }
 
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        match (self.complete_delta(since, until), &self.history) {
-            (Some(delta), Some(history)) => history.attach_to(delta, since),
-            (Some(delta), None) => delta,
-            (None, _) => self.stored_delta(),
-        }
+        let shortest = self.shortest_delta(since, until, self.history.as_deref());
+        shortest.unwrap_or_else(|| self.plain_delta(since, until))
     }
 
     fn is_behind(&self, since: &VersionVector) -> bool {
@@ -125,7 +122,7 @@ impl Doc {
         {
             return Err(COLLISION);
         }
-        let delta = other.delta_since(self.version());
+        let delta = other.plain_delta(self.version(), other.version());
         if is_stored(&delta) {
             other.state.check()?;
         }
@@ -192,6 +189,32 @@ impl Doc {
         self.delta_or_snapshot(since, self.version())
     }
 
+    /// The shorter of the ordinary delta and the snapshot, unless the document is or turns out to be damaged.
+    #[inline]
+    fn shortest_delta(
+        &self,
+        since: &VersionVector,
+        until: &VersionVector,
+        history: Option<&History>,
+    ) -> Option<Delta> {
+        self.state.check().ok()?;
+        let delta = Diff::new(&self.state, since).shortest(until, &|delta| match history {
+            Some(history) => history.attach_to(delta, since),
+            None => delta,
+        });
+        self.state.check().is_ok().then_some(delta)
+    }
+
+    /// The delta between two versions with its history, whatever its length.
+    #[inline]
+    fn plain_delta(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+        match (self.complete_delta(since, until), &self.history) {
+            (Some(delta), Some(history)) => history.attach_to(delta, since),
+            (Some(delta), None) => delta,
+            (None, _) => self.stored_delta(),
+        }
+    }
+
     /// The delta between two versions, unless something that belongs in it may be missing because of damage.
     #[inline]
     fn complete_delta(&self, since: &VersionVector, until: &VersionVector) -> Option<Delta> {
@@ -228,7 +251,7 @@ impl Doc {
         validate_spans(&self.state, &delta.spans)?;
         let stored = Doc::with_indexed(decode_stored(delta)?);
         if !self.version().is_empty() || self.keeps_history() && !stored.keeps_history() {
-            let missing = stored.delta_since(self.version());
+            let missing = stored.plain_delta(self.version(), stored.version());
             stored.state.check()?;
             return self.apply_stored(&missing);
         }
@@ -303,7 +326,8 @@ impl Doc {
 
     /// Like [`delta_between`](Replicated::delta_between), without the history.
     pub fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        self.complete_delta(since, until).unwrap_or_else(|| encode_stored(&self.state, None))
+        let delta = self.shortest_delta(since, until, None).or_else(|| self.complete_delta(since, until));
+        delta.unwrap_or_else(|| encode_stored(&self.state, None))
     }
 
     /// The whole document as a snapshot, without the history.
