@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { WebsocketProvider } from '@y/websocket'
 import * as Y from '@y/y'
 import WebSocket from 'ws'
+import { Backend } from './support/backend.mjs'
 import { defer } from './support/cleanup.mjs'
 import { Daemon } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
@@ -82,4 +83,42 @@ test('the elements of Yjs 14 editors are read and written as ProseMirror nodes',
     block('paragraph', text('Added')),
   ])
   assert.equal(root.get(3).length, 5, 'a new paragraph has its own characters')
+})
+
+test('a patch reaches the text of an element through `content` or through `delta`', async t => {
+  const backend = new Backend(await Daemon.start(t))
+  const doc = new Y.Doc()
+  const paragraph = new Y.Node('paragraph')
+  const heading = new Y.Node('heading')
+  doc.get('root').insert(0, [paragraph])
+  doc.get('page').setAttr('title', heading)
+  paragraph.insert(0, 'Bring a tent')
+  heading.insert(0, 'Plan')
+  await backend.post('yjs/doc', Y.encodeStateAsUpdate(doc))
+  const operation = (op, path, value) => ({ op, path: `/root/content/0/${path}`, value })
+
+  // This typing survives only if the patches edit the elements in place.
+  paragraph.insert(5, ' along')
+  heading.insert(4, 's')
+  await backend.patch('yjs/doc', [operation('replace', 'content/0/text', 'Bring a big tent')])
+  await backend.patch('yjs/doc', [operation('add', 'delta', [{ insert: 'Bring a big red tent' }])])
+  await backend.patch('yjs/doc', [
+    operation('test', 'delta/0/insert', 'Bring a big red tent'),
+    operation('replace', 'delta/0/insert', 'Bring a big red tent '),
+    operation('add', 'delta/-', { insert: 'today', attributes: { em: {} } }),
+  ])
+  await backend.patch('yjs/doc', { page: { title: { delta: [{ insert: 'Our Plan' }] } } })
+  await backend.post('yjs/doc', Y.encodeStateAsUpdate(doc))
+  const { root, page } = await backend.rich('yjs/doc')
+  assert.deepEqual(root.content[0].content, [
+    { type: 'text', text: 'Bring along a big red tent ' },
+    { type: 'text', text: 'today', marks: [{ type: 'em' }] },
+  ])
+  assert.deepEqual(page.title.content, [{ type: 'text', text: 'Our Plans' }])
+
+  for (const [path, code] of [['content/0/text', 'test_failed'], ['delta/0/insert', 'test_failed'], ['delta/9', 'path_not_found']]) {
+    const patch = JSON.stringify([operation('test', path, 'other')])
+    const { body } = await backend.request('PATCH', 'doc/yjs/doc', { 'content-type': 'application/json-patch+json' }, patch)
+    assert.equal(body.code, code, path)
+  }
 })

@@ -37,7 +37,7 @@ use super::super::YjsDoc;
 use super::super::block;
 use super::View;
 use super::rich::Presenter;
-use super::tree::{self, Node, Part};
+use super::tree::{self, Form, Node, Part};
 use super::typed::Label;
 use planner::Planner;
 pub use stage::{Op, Script, Step};
@@ -88,6 +88,7 @@ pub struct Reading<'a> {
     roots: SortedMap<&'a str, Node<'a>>,
     has_all_marks: bool,
     has_text_in_elements: bool,
+    own_text_form: Form,
 }
 
 impl fmt::Debug for Reading<'_> {
@@ -102,12 +103,26 @@ impl<'a> Reading<'a> {
     /// # Errors
     /// That takes too long.
     pub fn of(doc: &'a YjsDoc) -> Result<Self, Refusal> {
+        Reading::in_form(doc, Form::Xml)
+    }
+
+    /// The reading in which the elements of Yjs 14 editors have a `delta` in place of their `content`. `None` if the
+    /// document has no such element.
+    pub fn with_deltas(&self) -> Option<Self> {
+        if !self.has_text_in_elements {
+            return None;
+        }
+        Reading::in_form(self.doc, Form::Mixed).ok()
+    }
+
+    fn in_form(doc: &'a YjsDoc, own_text_form: Form) -> Result<Self, Refusal> {
         let view = View::of(doc)
             .ok_or_else(|| Refusal::new("the document has too many concurrent insertions at one position"))?;
         let mut builder = tree::Builder::new(&view);
+        builder.own_text_form = own_text_form;
         let roots = view.root_names().map(|(name, root)| (name, builder.root(root))).collect();
         let (has_all_marks, has_text_in_elements) = (builder.has_all_marks(), builder.has_text_in_elements());
-        Ok(Reading { doc, view, roots, has_all_marks, has_text_in_elements })
+        Ok(Reading { doc, view, roots, has_all_marks, has_text_in_elements, own_text_form })
     }
 
     /// The rich or the typed view of the root with this name.
@@ -148,7 +163,7 @@ impl<'a> Reading<'a> {
 
         let mut edited = self.doc.clone();
         let is_whole = edited.take_whole(&update).map_err(Refusal::new)?;
-        if !is_whole || !Reading::of(&edited)?.shows(roots) {
+        if !is_whole || !Reading::in_form(&edited, self.own_text_form)?.shows(roots) {
             return Err(Refusal::new("the shared types of the document cannot hold this content"));
         }
         Ok(Some(edited))

@@ -129,7 +129,7 @@ pub(super) enum Form {
 }
 
 impl Form {
-    fn of(node: &Node<'_>) -> Form {
+    fn of(node: &Node<'_>, own_text_form: Form) -> Form {
         let has = |is: fn(&Part<'_>) -> bool| node.children.iter().any(|(part, _)| is(part));
         let has_text = has(|part| matches!(part, Part::Text(_) | Part::Embed(_)))
             || node.children.iter().any(|(_, marks)| !marks.is_empty());
@@ -144,7 +144,7 @@ impl Form {
             Class::XmlFragment if !has_attrs && has_text => Form::Delta,
             Class::XmlFragment if !has_attrs && has_values => Form::List,
             Class::XmlFragment | Class::XmlElement(_) if !has_text && !has_values => Form::Xml,
-            Class::XmlElement(_) if node.has_only_inline_content() => Form::Xml,
+            Class::XmlElement(_) if node.has_only_inline_content() => own_text_form,
             _ => Form::Mixed,
         }
     }
@@ -157,6 +157,8 @@ pub(super) struct Builder<'v, 'a> {
     mark_bytes: usize,
     has_all_marks: bool,
     has_text_in_elements: bool,
+    /// The form of an element that [has its own text](Node::has_own_text).
+    pub(super) own_text_form: Form,
     /// The plain values of each live piece, by its last event. They are decoded before the walk, because decoding a deep value
     /// from within deep types would need the stack for both.
     values: SortedMap<Dot, Vec<Value>>,
@@ -166,7 +168,14 @@ impl<'v, 'a> Builder<'v, 'a> {
     pub(super) fn new(view: &'v View<'a>) -> Self {
         let live = view.pieces.iter().filter(|piece| view.is_shown(piece));
         let values = live.filter_map(|piece| Some((piece.last(), values(piece)?))).collect();
-        Builder { view, mark_bytes: MARK_BYTES, has_all_marks: true, has_text_in_elements: false, values }
+        Builder {
+            view,
+            mark_bytes: MARK_BYTES,
+            has_all_marks: true,
+            has_text_in_elements: false,
+            own_text_form: Form::Xml,
+            values,
+        }
     }
 
     /// Whether every run so far has its marks; see [`MARK_BYTES`].
@@ -204,7 +213,7 @@ impl<'v, 'a> Builder<'v, 'a> {
         let (attrs, children) = (self.attrs(within, levels), self.children(within, levels));
         let mut node = Node { id: within.clone(), class, attrs, children, is_xml: false, form: Form::Mixed };
         node.is_xml = node.fits_xml();
-        node.form = Form::of(&node);
+        node.form = Form::of(&node, self.own_text_form);
         self.has_text_in_elements |= node.form == Form::Xml && node.has_own_text();
         node
     }

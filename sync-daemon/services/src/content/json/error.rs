@@ -56,6 +56,15 @@ impl JsonError {
         JsonError { operation: Some((index, name)), ..self }
     }
 
+    /// Of two attempts at one patch, the error of that which got further, because its view is the one that was meant.
+    pub(super) fn or_later(self, other: Self) -> Self {
+        let progress = |error: &Self| {
+            let applied = error.operation.map_or(usize::MAX, |(index, _)| index);
+            (applied, error.kind != JsonErrorKind::PathNotFound)
+        };
+        if progress(&other) > progress(&self) { other } else { self }
+    }
+
     /// The cause.
     pub fn kind(&self) -> JsonErrorKind {
         self.kind

@@ -37,11 +37,21 @@ pub(super) fn write(
     // Without a name, nothing tells this document from its copies, so the edit gets a client of its own.
     let name = options.document().map_or_else(|| fastrand::u64(..).to_string(), str::to_owned);
     let options = &options.clone().rich();
-    let reconcile = || -> Result<_, JsonError> {
-        let reading = Reading::of(doc)?;
-        let wanted = Wanted::of(&reading, edit, options)?;
+    let attempt = |reading: &Reading<'_>| -> Result<(Option<YjsDoc>, usize), JsonError> {
+        let wanted = Wanted::of(reading, edit, options)?;
         let run = |script: &Script| run(script).map_err(|error| error.to_string());
         Ok((reading.reconcile(&wanted.roots, &wanted.sources, &name, run)?, wanted.copied))
+    };
+    let is_patch = matches!(edit, JsonEdit::JsonPatch(_) | JsonEdit::MergePatch(_));
+    let reconcile = || -> Result<_, JsonError> {
+        let reading = Reading::of(doc)?;
+        let error = match attempt(&reading) {
+            Err(error) if is_patch && !options.is_typed() => error,
+            result => return result,
+        };
+        // The patch may be written for the rich view of 0.3.0.
+        let Some(reading) = reading.with_deltas() else { return Err(error) };
+        attempt(&reading).map_err(|other| error.or_later(other))
     };
     let (edited, copied) = on_large_stack(reconcile).map_err(invalid)??;
     if let Some(edited) = edited.filter(|_| admit(copied)) {
