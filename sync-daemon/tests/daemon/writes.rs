@@ -3,6 +3,7 @@
 
 mod conditions;
 mod errors;
+mod first_sync;
 mod hints;
 mod idempotency;
 mod large;

@@ -30,7 +30,7 @@ use crate::api::etag::Preconditions;
 use crate::api::problem::Problem;
 use crate::api::response::Response;
 
-/// How long a write waits for other daemons to provide its document.
+/// How long a write with a condition waits for other daemons to provide its document.
 const MAX_CATCH_UP: Duration = Duration::from_secs(10);
 /// A daemon that has had no link to another for this many milliseconds does not wait for one.
 const ALONE_AFTER: Millis = 30_000;
@@ -138,7 +138,8 @@ impl Job {
                 Turn::Refused(job, refusal) => (job, Some(Attempt::Refused(refusal))),
                 Turn::CatchUp(mut job, loading) => {
                     let kind = job.edit.creates().unwrap_or_else(|| kind_for(&doc));
-                    let _ = tokio::time::timeout(MAX_CATCH_UP, loading.wait(documents, &doc, kind)).await;
+                    let patience = if job.has_condition() { MAX_CATCH_UP } else { loading::SEARCH };
+                    let _ = tokio::time::timeout(patience, loading.wait(documents, &doc, kind)).await;
                     job.has_caught_up = true;
                     (job, None)
                 }
@@ -186,7 +187,9 @@ impl Job {
         }
         match self.loading(driver, now) {
             Some(loading) if !self.has_caught_up => return Ok(Step::CatchUp(loading)),
-            Some(Loading::Missing) if loading::is_awaited(driver, &self.doc) => return Err(catching_up()),
+            Some(Loading::Missing) if self.has_condition() && loading::is_awaited(driver, &self.doc) => {
+                return Err(catching_up());
+            }
             _ => {}
         }
         let nothing = VersionVector::new();
@@ -219,9 +222,19 @@ impl Job {
 
     /// What to wait for before the daemon relies on its own copy of the document, or on having none.
     fn loading(&self, driver: &Driver, now: Millis) -> Option<Loading> {
-        let expects_link = || now.saturating_sub(driver.node.last_daemon_loss().unwrap_or(0)) < ALONE_AFTER;
-        Loading::in_lane(driver, &self.doc)
-            .filter(|_| loading::is_awaited(driver, &self.doc) || expects_link())
+        let found = Loading::in_lane(driver, &self.doc)?;
+        let expects_link = now.saturating_sub(driver.node.last_daemon_loss().unwrap_or(0)) < ALONE_AFTER;
+        let waits = if self.has_condition() {
+            expects_link || loading::is_awaited(driver, &self.doc)
+        } else {
+            // The edit merges with whatever arrives later, so it waits only where it would without a link.
+            expects_link && found == Loading::Missing
+        };
+        waits.then_some(found)
+    }
+
+    fn has_condition(&self) -> bool {
+        self.guard.is_some() || !self.preconditions.is_empty() || self.edit.has_tests()
     }
 
     /// Applies the edit to a new document. The attempt ends here if that fails, or if the document stays empty.
