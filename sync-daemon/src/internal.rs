@@ -10,7 +10,7 @@ pub use sync_daemon_fleet::internal::local;
 pub use sync_daemon_services::internal::versions::diff;
 #[doc(no_inline)]
 pub use {
-    sync_daemon_engine::internal::net::{greeting::cluster_name, size},
+    sync_daemon_engine::internal::net::{greeting::cluster_name, pulse, size},
     sync_daemon_server::internal::{ReloadReport, ReloadRequest},
     sync_daemon_services::internal::auth::read_text,
     sync_daemon_services::internal::devices::{

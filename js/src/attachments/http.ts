@@ -1,10 +1,16 @@
 // The requests for attachments. `docs/reference/routes.md` describes the routes.
 
 import { messageOf, SyncError, type SyncErrorCode } from '../status.js'
+import { isReachable } from '../sync/server.js'
+import { sleep } from '../tasks.js'
 import type { FileId } from './local.js'
 
 /** A request that has made no progress for this long is given up. */
 const STALL_MS = 70_000
+/** The pause between two questions whether the daemon is still there, during an upload. */
+const ASK_EVERY_MS = 15_000
+/** An upload that takes longer than this for each byte is lost, even if the daemon answers other requests. */
+const SLOWEST_MS_PER_BYTE = 4
 
 export interface Access {
   readonly server: URL
@@ -84,6 +90,18 @@ export class Watchdog {
   prolong(): void {
     clearTimeout(this.#timer)
     this.#timer = setTimeout(this.#abort, STALL_MS)
+  }
+
+  /** A script cannot see an upload advance, so this prolongs one for as long as the daemon answers other requests. */
+  async accompany(server: URL, bytes: number): Promise<void> {
+    const deadline = performance.now() + bytes * SLOWEST_MS_PER_BYTE
+    const isOver = () => this.signal.aborted || performance.now() > deadline
+    await sleep(ASK_EVERY_MS, this.signal)
+    while (!isOver()) {
+      const hasAnswered = await isReachable(server, this.signal)
+      if (hasAnswered && !isOver()) this.prolong()
+      await sleep(ASK_EVERY_MS, this.signal)
+    }
   }
 
   /** Ends the request, if it is still running. */

@@ -162,6 +162,8 @@ export class Uploader {
 
   async #send(file: LocalFile, options: RequestOptions): Promise<string> {
     const watchdog = new Watchdog(this.#lifetime.signal)
+    if (ArrayBuffer.isView(options.body))
+      void watchdog.accompany(this.#access.server, options.body.byteLength)
     try {
       return await (await request(this.#access, file, { ...options, signal: watchdog.signal })).text()
     } finally {

@@ -37,6 +37,8 @@ export interface LinkOptions {
 export interface Ending {
   error: StatusError | undefined
   isOnPurpose: boolean
+  /** Whether the handshake has run out of time. */
+  isLate?: true
 }
 
 /** One socket to a daemon. It carries the messages of a session, runs its timer, and ends when its last member leaves. */
@@ -88,7 +90,7 @@ export class Link {
           : undefined,
       )
     }
-    this.#after('silence', options.handshakeTimeoutMs, this.fail.bind(this, undefined))
+    this.#awaitHandshake()
   }
 
   /** It is there from when the socket has opened. Its `raw` must not be used once the link has ended. */
@@ -150,6 +152,12 @@ export class Link {
     this.#end({ error, isOnPurpose: false })
   }
 
+  #awaitHandshake(): void {
+    this.#after('silence', this.#options.handshakeTimeoutMs, () => {
+      this.#end({ error: undefined, isOnPurpose: false, isLate: true })
+    })
+  }
+
   #start(): void {
     const interests = [...this.#members.values()].flatMap((interest) => interest ?? [])
     const session = (this.#session = new Session(this.#data, interests, {
@@ -168,7 +176,7 @@ export class Link {
       session.isResponsibleFor.bind(session),
       this.#advanceSoon,
     )
-    this.#after('silence', this.#options.handshakeTimeoutMs, this.fail.bind(this, undefined))
+    this.#awaitHandshake()
     session.raw.wake(performance.now())
     this.#advance()
   }

@@ -6,6 +6,8 @@ import { grantOf } from './token.js'
 /** With another daemon to try, one that does not answer is given up sooner. */
 const HANDSHAKE_TIMEOUT_MS = 20_000
 const FAILOVER_TIMEOUT_MS = 8000
+/** A script cannot see a handshake advance. So after one has run out of time, the next gets twice as long, up to this. */
+const LONGEST_HANDSHAKE_MS = 80_000
 /** The protocol limits the number of names on a connection, and Chromium the number of sockets to a server. */
 const MAX_MEMBERS = 2000
 const MAX_LINKS = 200
@@ -19,6 +21,8 @@ export class Links {
   readonly #links = new Map<Link, string>()
   /** When each daemon last failed, on a counter. */
   readonly #failures = new Map<string, number>()
+  /** The daemons whose last handshake has run out of time, and how long it had. */
+  readonly #timeouts = new Map<string, number>()
   readonly #retryBackoff = new Backoff()
   #failureCount = 0
   #retriedAt = 0
@@ -60,18 +64,27 @@ export class Links {
   }
 
   #create(server: URL, token: string, hasOthers: boolean): Link {
-    const handshakeTimeoutMs = hasOthers ? FAILOVER_TIMEOUT_MS : HANDSHAKE_TIMEOUT_MS
+    const handshakeTimeoutMs = this.#handshakeTimeout(server, hasOthers)
     const link = new Link(this.#data, {
       server,
       token,
       handshakeTimeoutMs,
       retryPauseMs: this.#retryPause.bind(this),
     })
-    void link.ended.then(({ isOnPurpose }) => {
+    void link.ended.then(({ isOnPurpose, isLate }) => {
       this.#links.delete(link)
       if (!isOnPurpose) this.markFailed(server)
+      if (isLate) this.#timeouts.set(server.href, handshakeTimeoutMs)
+      // Once any daemon has answered, the line is not what keeps the others silent.
+      else if (link.session?.hasWorked) this.#timeouts.clear()
     })
     return link
+  }
+
+  #handshakeTimeout(server: URL, hasOthers: boolean): number {
+    const last = this.#timeouts.get(server.href)
+    if (last !== undefined) return Math.min(2 * last, LONGEST_HANDSHAKE_MS)
+    return hasOthers ? FAILOVER_TIMEOUT_MS : HANDSHAKE_TIMEOUT_MS
   }
 
   #retryPause(): number {

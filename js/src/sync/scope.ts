@@ -18,6 +18,8 @@ import { subjectOf, TOKEN_PATIENCE_MS, type TokenSource } from './token.js'
 
 /** A daemon on this machine costs nothing to try, and a developer who starts it wants to see the result. */
 const LONGEST_LOOPBACK_PAUSE_MS = 1000
+/** How long a daemon has to say whether it accepts a token. No link forms without that, even on a slow line. */
+const PROOF_TIMEOUT_MS = 45_000
 
 const UNCONFIRMED_TOKEN: StatusError = {
   code: 'token-failed',
@@ -312,7 +314,8 @@ export class Scope implements Member {
     // An error page names no user either, so such a token counts as another user's only if a daemon accepts it.
     const needsProof = subject === ''
     if (needsProof) {
-      const { isAccepted, error } = await probe(withToken(this.#links.choose(this.target.servers), token))
+      const url = withToken(this.#links.choose(this.target.servers), token)
+      const { isAccepted, error } = await probe(url, PROOF_TIMEOUT_MS)
       if (!isAccepted) throw new SyncError(error ?? UNCONFIRMED_TOKEN)
     }
     await this.#data.noteOtherUser(subject, needsProof)

@@ -47,8 +47,7 @@ function httpUrlOf(socketUrl: URL): URL {
 }
 
 /** Whether anything answers at a daemon's address, even if the page may not read the answer. */
-export function isReachable(server: URL): Promise<boolean> {
-  const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS)
+export function isReachable(server: URL, signal = AbortSignal.timeout(PROBE_TIMEOUT_MS)): Promise<boolean> {
   const options: RequestInit = { mode: 'no-cors', method: 'HEAD', cache: 'no-store', signal }
   return fetch(new URL('healthz', httpUrlOf(server)), options).then(
     () => true,
@@ -63,14 +62,14 @@ export interface Verdict {
 }
 
 /** Makes a handshake's request with `fetch`, because a browser does not tell a script why that of a WebSocket has failed. */
-export async function probe(socketUrl: URL): Promise<Verdict> {
+export async function probe(socketUrl: URL, timeoutMs = PROBE_TIMEOUT_MS): Promise<Verdict> {
   const url = httpUrlOf(socketUrl)
-  if (!(await isReachable(socketUrl))) {
+  if (!(await isReachable(socketUrl, AbortSignal.timeout(timeoutMs)))) {
     const withoutTls = new URL(socketUrl.href.replace('wss:', 'ws:'))
     const lacksTls = url.protocol === 'https:' && isLoopback(url) && (await isReachable(withoutTls))
     return lacksTls ? refused(`${url.host} does not use TLS; write ws:// instead of wss://`) : {}
   }
-  const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS)
+  const signal = AbortSignal.timeout(timeoutMs)
   const request = (credentials: RequestCredentials) =>
     fetch(url, { credentials, signal, cache: 'no-store' }).catch(() => undefined)
   // A socket sends cookies, but a page that only `--origin *` allows cannot read the answer to a request with them.

@@ -26,6 +26,7 @@ use tokio_tungstenite::tungstenite::error::ProtocolError;
 use crate::access::{AccessToken, Granted};
 use crate::conn::{self, Pipe, Reader};
 use crate::net::address::Target;
+use crate::net::pulse::Pulse;
 use crate::net::tls;
 use crate::wire::{Wire, Writer};
 pub use proxy::Proxy;
@@ -66,6 +67,7 @@ pub struct Stream {
 pub struct Dialer {
     state: Arc<Mutex<State>>,
     route: Route,
+    pulse: Option<Pulse>,
 }
 
 /// How a dialer gets to a host.
@@ -94,7 +96,7 @@ impl Dialer {
     /// A dialer for any target. It fails now if it could not be used for these.
     pub fn new(credentials: &Credentials, targets: &[Target]) -> Result<Self, StartError> {
         let state = State { credentials: credentials.clone(), tls: None, suspects: VecDeque::new() };
-        let dialer = Dialer { state: Arc::new(Mutex::new(state)), route: Route::Usual };
+        let dialer = Dialer { state: Arc::new(Mutex::new(state)), route: Route::Usual, pulse: None };
         targets.iter().try_for_each(|target| dialer.prepare(target))?;
         Ok(dialer)
     }
@@ -107,6 +109,11 @@ impl Dialer {
     /// The same dialer, for one target. If that is one of several daemons behind a name, it connects to no other.
     pub fn only_for(&self, target: &Target) -> Self {
         Dialer { route: target.pinned().map_or(self.route, Route::Pinned), ..self.clone() }
+    }
+
+    /// The same dialer, whose connections report to `pulse`.
+    pub fn watched_by(self, pulse: &Pulse) -> Self {
+        Dialer { pulse: Some(pulse.clone()), ..self }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -162,16 +169,20 @@ impl Dialer {
             } else {
                 None
             };
+            let pulse = &self.pulse.clone().unwrap_or_default();
             let mut addresses = match (self.route, Proxy::of(host, port, is_tls)) {
-                (Route::Usual, Some(proxy)) => return finish(proxy.tunnel(host, port).await?, tls).await,
+                (Route::Usual, Some(proxy)) => {
+                    return finish(proxy.tunnel(host, port).await?, tls, pulse).await;
+                }
                 (Route::Pinned(address), _) => vec![SocketAddr::new(address, port)],
                 _ => happy_eyeballs::resolve(host, port).await?,
             };
+            pulse.note_step();
             let suspects = self.state().suspects.clone();
             addresses.sort_by_key(|address| suspects.iter().position(|suspect| suspect == address));
             let open = |address| {
                 let tls = tls.clone();
-                async move { finish(TcpStream::connect(address).await?, tls).await }
+                async move { finish(TcpStream::connect(address).await?, tls, pulse).await }
             };
             let stream = happy_eyeballs::race(addresses, open).await?;
 
@@ -235,14 +246,24 @@ fn is_not_an_endpoint(status: StatusCode) -> bool {
 }
 
 /// Makes the TLS handshake on a new connection, if it needs one.
-async fn finish(stream: TcpStream, tls: Option<(TlsConnector, ServerName<'static>)>) -> io::Result<Stream> {
+async fn finish(
+    stream: TcpStream,
+    tls: Option<(TlsConnector, ServerName<'static>)>,
+    pulse: &Pulse,
+) -> io::Result<Stream> {
+    pulse.note_step();
     let address = stream.peer_addr()?;
     stream.set_nodelay(true)?;
     let Some((tls, name)) = tls else {
         let (reader, writer) = stream.into_split();
-        return Ok(Stream { address, reader: Box::new(reader), writer: Box::new(writer) });
+        return Ok(Stream {
+            address,
+            reader: Box::new(pulse.watch(reader)),
+            writer: Box::new(pulse.watch(writer)),
+        });
     };
-    let (reader, writer) = tokio::io::split(tls.connect(name, stream).await.map_err(explain_tls)?);
+    let stream = tls.connect(name, pulse.watch(stream)).await.map_err(explain_tls)?;
+    let (reader, writer) = tokio::io::split(stream);
     Ok(Stream { address, reader: Box::new(reader), writer: Box::new(writer) })
 }
 

@@ -4,5 +4,6 @@ pub mod address;
 pub mod admission;
 pub mod budget;
 pub mod greeting;
+pub mod pulse;
 pub mod size;
 pub mod tls;

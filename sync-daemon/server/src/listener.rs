@@ -2,6 +2,8 @@
 //!
 //! The [`api`](crate::api) module answers the requests, including those that upgrade to WebSocket.
 
+mod head_timer;
+
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -16,9 +18,10 @@ use hyper::body::{Body as _, Incoming};
 use hyper::header::{self, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use sync_daemon_engine::internal::net::address::{Target, join_port};
 use sync_daemon_engine::internal::net::admission::Admission;
+use sync_daemon_engine::internal::net::pulse::{NEXT_SIGN_WITHIN, Pulse, unless};
 use sync_daemon_engine::internal::net::tls::{Certificate, Identity};
 use sync_daemon_services::internal::auth::MAX_TOKEN;
 use sync_daemon_store::internal::error::StartError;
@@ -34,8 +37,9 @@ use crate::api::response::{Endless, Response};
 use crate::api::{Api, router};
 use crate::limits::{ConnectionLimits, ConnectionSlot};
 use crate::services::Services;
+use head_timer::HeadTimer;
 
-/// How long a client may take for the TLS handshake, and to send the headers of a request.
+/// How long a client may take to begin the TLS handshake, or a request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The `Keep-Alive` header, which states [`HEADER_TIMEOUT`]: it also ends an idle connection.
 const KEEP_ALIVE: &str = "timeout=5";
@@ -249,13 +253,22 @@ async fn serve_connection(
         })
     };
     let serve = async {
+        let pulse = Pulse::default();
+        let stream = pulse.watch(stream);
+        let opened = Instant::now();
         let served = match api.tls() {
-            None => serve_http(stream, draining, handle).await,
-            Some(tls) => match tokio::time::timeout(HEADER_TIMEOUT, tls.acceptor().accept(stream)).await {
-                Ok(Ok(stream)) => serve_http(stream, draining, handle).await,
-                Ok(Err(error)) => return tracing::debug!(%address, %error, "TLS handshake failed"),
-                Err(_) => return,
-            },
+            None => serve_http(stream, pulse, HEADER_TIMEOUT, draining, handle).await,
+            Some(tls) => {
+                let stalled = pulse.stalled_handshake(HEADER_TIMEOUT);
+                let stream = match unless(stalled, tls.acceptor().accept(stream)).await {
+                    Some(Ok(stream)) => stream,
+                    Some(Err(error)) => return tracing::debug!(%address, %error, "TLS handshake failed"),
+                    None => return,
+                };
+                // The handshake has shown how long a response and the next request may be on their way.
+                let idle = NEXT_SIGN_WITHIN.min(HEADER_TIMEOUT + 2 * opened.elapsed());
+                serve_http(stream, pulse, idle, draining, handle).await
+            }
         };
         if let Err(error) = served {
             tracing::debug!(%address, %error, "an HTTP connection failed");
@@ -272,11 +285,14 @@ async fn serve_connection(
 /// The timeouts drop clients that do not read their response.
 async fn serve_http<F: Future<Output = Response>>(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    pulse: Pulse,
+    idle: Duration,
     mut draining: watch::Receiver<bool>,
     handle: impl Fn(hyper::Request<Incoming>) -> F,
 ) -> hyper::Result<()> {
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
+    http.timer(HeadTimer::new(pulse.clone(), idle));
+    http.header_read_timeout(idle).max_buf_size(MAX_HEADER_BYTES);
     http.auto_date_header(false); // an upgrade needs none, and the router adds it to all other responses
     let (progress, opened) = (Arc::new(Progress::default()), Instant::now());
     let service = service_fn(|request| {
@@ -291,9 +307,9 @@ async fn serve_http<F: Future<Output = Response>>(
     }
     served.as_mut().graceful_shutdown();
     let stalled = async {
-        tokio::time::sleep(HTTP_TIMEOUT).await;
+        pulse.silence(HTTP_TIMEOUT).await;
         while progress.has_advanced() {
-            tokio::time::sleep(HTTP_TIMEOUT).await;
+            pulse.silence(HTTP_TIMEOUT).await;
         }
     };
     let abandoned = async {
@@ -367,6 +383,35 @@ mod tests {
     use super::*;
     use crate::api::response;
 
+    async fn serve<F: Future<Output = Response>>(
+        stream: tokio::io::DuplexStream,
+        draining: &watch::Sender<bool>,
+        handle: impl Fn(Request<Incoming>) -> F,
+    ) -> hyper::Result<()> {
+        let pulse = Pulse::default();
+        serve_http(pulse.watch(stream), pulse, HEADER_TIMEOUT, draining.subscribe(), handle).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_request_gets_all_of_a_response_that_it_reads_slowly() {
+        let draining = watch::Sender::new(false);
+        let (near, mut far) = tokio::io::duplex(1 << 10);
+        let handle = |_| std::future::ready(response::ok("text/plain", "x".repeat(100 << 10) + "end"));
+        let ask = async {
+            for line in ["GET / HTTP/1.1\r\n", "host: a\r\n", "\r\n"] {
+                far.write_all(line.as_bytes()).await.unwrap();
+                tokio::time::sleep(4 * HEADER_TIMEOUT).await;
+            }
+            let mut received = Vec::new();
+            while far.read_buf(&mut received).await.unwrap() > 0 {
+                tokio::time::sleep(4 * HEADER_TIMEOUT).await;
+            }
+            received
+        };
+        let (_, received) = tokio::join!(serve(near, &draining, handle), ask);
+        assert!(received.ends_with(b"end"));
+    }
+
     /// Peers were given the listen address, even if it was 0.0.0.0.
     #[test]
     fn a_wildcard_address_is_advertised_by_host_name() {
@@ -405,7 +450,7 @@ mod tests {
             let ask = b"GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n";
             far.write_all(ask).await.unwrap();
             let began = Instant::now();
-            serve_http(near, draining.subscribe(), handle).await.unwrap();
+            serve(near, &draining, handle).await.unwrap();
             assert_eq!(began.elapsed() < HEADER_TIMEOUT, upgrades);
             assert_eq!(upgraded.recv().await.is_some(), upgrades);
         }
@@ -433,7 +478,7 @@ mod tests {
                 tokio::time::sleep(HEADER_TIMEOUT - Duration::from_millis(100)).await;
             }
         };
-        let (_, age) = tokio::join!(serve_http(near, draining.subscribe(), handle), ask_until_told);
+        let (_, age) = tokio::join!(serve(near, &draining, handle), ask_until_told);
         assert!(age > HTTP_TIMEOUT / 2 && age < HTTP_TIMEOUT, "{age:?}");
     }
 
@@ -456,7 +501,7 @@ mod tests {
                 }
                 received.ends_with(b"\r\n0\r\n\r\n")
             };
-            let (_, is_complete) = tokio::join!(serve_http(near, draining.subscribe(), handle), read);
+            let (_, is_complete) = tokio::join!(serve(near, &draining, handle), read);
             assert_eq!(is_complete, completes);
         }
     }

@@ -8,6 +8,7 @@ use hyper::{Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use sync_daemon_engine::internal::access::Granted;
 use sync_daemon_engine::internal::conn::{Pipe, Reader};
+use sync_daemon_engine::internal::net::pulse::Watched;
 use sync_daemon_engine::internal::wire::{Wire, Writer};
 use sync_daemon_store::internal::platform::TcpStream;
 use tokio_rustls::server::TlsStream;
@@ -27,13 +28,13 @@ impl Socket {
     /// Takes the stream back from the HTTP server. Returns `None` if it is neither TCP nor TLS over TCP.
     pub(crate) fn new(upgraded: Upgraded, granted: Granted) -> Option<Self> {
         let (reader, writer, read_ahead): (Reader, Writer, _) =
-            match upgraded.downcast::<TokioIo<TcpStream>>() {
+            match upgraded.downcast::<TokioIo<Watched<TcpStream>>>() {
                 Ok(parts) => {
-                    let (reader, writer) = parts.io.into_inner().into_split();
+                    let (reader, writer) = parts.io.into_inner().into_inner().into_split();
                     (Box::new(reader), Box::new(writer), parts.read_buf.to_vec())
                 }
                 Err(upgraded) => {
-                    let parts = upgraded.downcast::<TokioIo<TlsStream<TcpStream>>>().ok()?;
+                    let parts = upgraded.downcast::<TokioIo<TlsStream<Watched<TcpStream>>>>().ok()?;
                     let (reader, writer) = tokio::io::split(parts.io.into_inner());
                     (Box::new(reader), Box::new(writer), parts.read_buf.to_vec())
                 }

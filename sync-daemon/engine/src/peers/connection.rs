@@ -19,17 +19,22 @@ use crate::conn::{self, Pipe};
 use crate::event::{Event, Events};
 use crate::lane::{Lanes, WeakLanes};
 use crate::net::address::Target;
+use crate::net::pulse::{FIRST_SIGN_WITHIN, LATE_SIGN_WITHIN, Pulse, unless};
 use crate::status::PeerStatus;
 use crate::wire::Wire;
 use crate::wire::sockets::Sockets;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const JITTER: Range<f64> = 0.5..1.5;
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+const NO_ANSWER: &str = "no answer in time";
+/// An address that has waited this long for its turn is dialed as if for the first time, because another one has worked.
+const FORGET_SILENCE_AFTER: Duration = Duration::from_secs(60);
 /// A link that lasted this long counts as stable, so that the next pause is short again.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// How long a link stays open beside the one that replaces it, which needs that time for its handshake.
 const OVERLAP: Duration = Duration::from_secs(1);
+/// How many of its round trips are added to that.
+const OVERLAP_ROUND_TRIPS: u32 = 4;
 
 /// How often a standby checks whether it has become active.
 const STANDBY_PAUSE: Duration = Duration::from_millis(500);
@@ -89,6 +94,7 @@ impl Connector {
         let mut next_attempt = Some(Duration::ZERO);
         // A peer that stays down is logged once, not at every attempt.
         let (mut logged, mut last_end) = (None, None);
+        let mut was_silent = false;
         while self.running_lanes().is_some() {
             tokio::select! {
                 biased; // deterministic, so that simulations are reproducible
@@ -113,7 +119,7 @@ impl Connector {
                     }
                     next_attempt = Some(jitter(backoff.advance(), JITTER));
                 }
-                Some(result) = self.connect_after(next_attempt, place.as_ref(), &target) => match result {
+                Some(result) = self.connect_after(next_attempt, place.as_ref(), &target, &mut was_silent) => match result {
                     Ok(ws) => {
                         let Some(lanes) = self.running_lanes() else { break };
                         let wire = Arc::clone(ws.get_ref().wire());
@@ -165,17 +171,22 @@ impl Connector {
     }
 
     /// Makes one attempt after a pause. Returns `None` at once if there is no pause, as none is due.
+    ///
+    /// A silent address is given up soon, so that an app fails over. It may only be far away, so its next attempt is longer.
     async fn connect_after(
         &self,
         pause: Option<Duration>,
         place: Option<&Place>,
         target: &Target,
+        was_silent: &mut bool,
     ) -> Option<Result<WebSocketStream<Pipe>, Failure>> {
         if !pause?.is_zero() {
             tokio::time::sleep(pause?).await;
         }
         if let Some(place) = place {
+            let since = Instant::now();
             place.wait_for_turn().await;
+            *was_silent &= since.elapsed() < FORGET_SILENCE_AFTER;
         }
         if self.running_lanes().is_none() {
             return Some(Err(Failure::Other("this peer is stopping".to_owned(), None)));
@@ -183,12 +194,16 @@ impl Connector {
         if self.standby.as_ref().is_some_and(|standby| *standby.borrow()) {
             return Some(Err(Failure::Other("this daemon is a standby".to_owned(), Some(STANDBY_PAUSE))));
         }
-        let late = || Failure::Other(format!("no answer within {CONNECT_WITHIN:?}"), None);
-        let result = tokio::time::timeout(CONNECT_WITHIN, self.handshake.connect(target)).await;
-        if let Ok(Err(Failure::Refused(reason))) = &result {
+        let pulse = Pulse::default();
+        let mut handshake = self.handshake.clone();
+        handshake.dialer = handshake.dialer.watched_by(&pulse);
+        let first = if *was_silent { LATE_SIGN_WITHIN } else { FIRST_SIGN_WITHIN };
+        let result = unless(pulse.stalled_handshake(first), handshake.connect(target)).await;
+        *was_silent = result.is_none();
+        if let Some(Err(Failure::Refused(reason))) = &result {
             self.events.send(Event::TurnedAway { peer: target.url(), reason: reason.clone() });
         }
-        Some(result.unwrap_or_else(|_| Err(late())))
+        Some(result.unwrap_or_else(|| Err(Failure::Other(NO_ANSWER.to_owned(), None))))
     }
 
     async fn serve(&self, ws: WebSocketStream<Pipe>, lanes: Lanes) -> Arc<Wire> {
@@ -201,7 +216,7 @@ impl Connector {
 
 /// Closes a link that another one has replaced.
 async fn retire(wire: Arc<Wire>) -> Arc<Wire> {
-    tokio::time::sleep(OVERLAP).await;
+    tokio::time::sleep(OVERLAP + wire.round_trip() * OVERLAP_ROUND_TRIPS).await;
     wire.leave(CloseCode::Normal, "another link has replaced this one");
     wire
 }

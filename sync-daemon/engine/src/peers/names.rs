@@ -10,8 +10,9 @@ use tokio::time::timeout;
 use super::MAX_PEERS;
 use super::dialed::Dialed;
 use crate::dial::{Proxy, happy_eyeballs};
+use crate::net::pulse::LATE_SIGN_WITHIN;
 
-/// The pause between two lookups of a name, and the time limit of one.
+/// The pause between two lookups of a name.
 pub(super) const RESOLVE_EVERY: Duration = Duration::from_secs(5);
 
 /// Looks up each name once, and returns whether there is any. A name whose lookup fails keeps its addresses.
@@ -22,7 +23,7 @@ pub(super) async fn resolve(dialed: &Dialed) -> bool {
     let mut names = SortedSet::from_iter(direct.map(|target| target.name().to_owned()));
     names.retain(|name| name.parse::<IpAddr>().is_err() && !name.contains(':'));
     let lookups = names.iter().map(|name| async move {
-        if let Ok(Ok(found)) = timeout(RESOLVE_EVERY, happy_eyeballs::resolve(name, 0)).await {
+        if let Ok(Ok(found)) = timeout(LATE_SIGN_WITHIN, happy_eyeballs::resolve(name, 0)).await {
             dialed.set_addresses(name, of_one_family(found.iter().map(|address| address.ip())));
         }
     });

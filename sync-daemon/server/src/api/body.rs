@@ -10,13 +10,16 @@ use hyper::body::Body as _;
 use hyper::{HeaderMap, StatusCode, header};
 use sync_daemon_engine::internal::metrics::Metrics;
 use sync_daemon_engine::internal::net::budget::{Budget, Permit};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::problem::Problem;
 use super::response::{self, Response};
 
-/// How long a client may take to send the body of a request, or a part of a streamed one.
+/// How long a client may take to send the next stretch of a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+/// A stretch has this many bytes, or this fraction of what has arrived, so that a trickle cannot hold much memory.
+const MIN_STRETCH: usize = 4 << 10;
+const STRETCH_DIVISOR: usize = 256;
 /// How long the rest of a refused body is discarded, and after how long a silence that ends.
 const DISCARD_TIME: Duration = Duration::from_secs(10);
 const DISCARD_SILENCE: Duration = Duration::from_millis(500);
@@ -69,21 +72,13 @@ impl RequestBody {
         metrics: &Metrics,
     ) -> Result<Vec<u8>, Box<Response>> {
         self.is_arriving = true;
-        timeout(BODY_TIMEOUT, self.collect(length, permit, metrics)).await.map_err(|_| {
-            Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body did not arrive in time")
-        })?
-    }
-
-    async fn collect(
-        &mut self,
-        length: usize,
-        permit: &mut Permit,
-        metrics: &Metrics,
-    ) -> Result<Vec<u8>, Box<Response>> {
+        let mut deadline = Instant::now() + BODY_TIMEOUT;
+        let mut stretch_end = MIN_STRETCH;
         let mut bytes = Vec::new();
         while bytes.len() < length {
             if self.ahead.is_empty() {
-                let Some(frame) = self.body().frame().await else {
+                let next = timeout_at(deadline, self.body().frame()).await.map_err(|_| too_slow())?;
+                let Some(frame) = next else {
                     self.is_arriving = false;
                     break;
                 };
@@ -99,6 +94,10 @@ impl RequestBody {
                 return Err(Box::new(response::with_retry_after(1, refusal)));
             }
             bytes.extend_from_slice(&data);
+            if bytes.len() >= stretch_end {
+                deadline = Instant::now() + BODY_TIMEOUT;
+                stretch_end = bytes.len() + MIN_STRETCH.max(bytes.len() / STRETCH_DIVISOR);
+            }
         }
         Ok(bytes)
     }
@@ -117,6 +116,10 @@ impl Drop for RequestBody {
             runtime.spawn(timeout(DISCARD_TIME, discard));
         }
     }
+}
+
+fn too_slow() -> Problem {
+    Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body did not arrive in time")
 }
 
 fn too_large(limit: usize, metrics: &Metrics) -> Problem {

@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use sync_daemon_engine::internal::net::pulse::{HANDSHAKE_WITHIN, LATE_SIGN_WITHIN, NEXT_SIGN_WITHIN};
 use sync_daemon_store::internal::platform::{self, TcpListener, TcpStream};
 use sync_daemon_store::internal::throttle::warn_throttled;
 use tokio::task::{JoinHandle, JoinSet};
@@ -17,8 +18,7 @@ use super::hello::{self, Hello, Reply};
 use super::key::DeviceKey;
 use super::{Devices, PairError, control, dialing, discovery, revocations};
 
-/// How long a connection may take to become a link, and how many may be on that way at once.
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
+/// How many connections may be on their way to becoming a link.
 const MAX_HANDSHAKES: usize = 128;
 const POLL_WITHIN: Duration = Duration::from_secs(40);
 /// The pause after `accept` has failed.
@@ -151,9 +151,9 @@ async fn accept(listener: &TcpListener, devices: &Devices) {
 async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let (port, host) = (devices.port().await.map_err(io::Error::other)?, &devices.0.host);
-    let (mut stream, id) = port.key().accept(stream).await?;
+    let (mut stream, id) = timeout(LATE_SIGN_WITHIN, port.key().accept(stream)).await??;
     let connection = dialing::connection(&stream, id < port.key().id())?;
-    let theirs: Hello = hello::receive(&mut stream, hello::MAX_HELLO).await?;
+    let theirs: Hello = timeout(NEXT_SIGN_WITHIN, hello::receive(&mut stream, hello::MAX_HELLO)).await??;
     let Hello { polls, controls, .. } = theirs;
     let mut reached_at = connection.remote;
     reached_at.set_port(theirs.port);
@@ -175,7 +175,7 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
     }
     if polls {
         let answer = revocations::answer(host.authenticator.clone(), stream, granted);
-        // A poll waits for longer than a handshake may take.
+        // A poll that waits must not take the place of a handshake.
         if device.record().may_write_all() {
             host.tasks.spawn(async move { drop(timeout(POLL_WITHIN, answer).await) });
         }

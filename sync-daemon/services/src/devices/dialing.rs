@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sync_daemon_engine::internal::dial::{Proxy, happy_eyeballs};
+use sync_daemon_engine::internal::net::pulse::{FIRST_SIGN_WITHIN, LATE_SIGN_WITHIN, NEXT_SIGN_WITHIN};
 use sync_daemon_engine::internal::status::DeviceStatus;
 use sync_daemon_store::internal::backoff::{Backoff, jitter};
 use sync_daemon_store::internal::platform::TcpStream;
@@ -20,8 +21,8 @@ use super::record::Side;
 use super::{Devices, PairError, Ticket, addresses, control, revocations};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
-/// The time for one address, and for the greetings.
-const STEP_WITHIN: Duration = Duration::from_secs(5);
+/// The longest pause between two attempts to open a control channel.
+const LONGEST_CHANNEL_PAUSE: Duration = Duration::from_secs(5);
 /// A link that lasted this long counts as stable, so that the next pause is short again.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 
@@ -77,7 +78,7 @@ pub(super) async fn join(
 /// A device that cannot be dialed may have dialed this one, if they are paired already.
 async fn join_on_channel(devices: &Devices, id: DeviceId, own: Hello) -> Option<Reply> {
     let device = devices.0.registry.get(id)?;
-    device.ask(Request::Join(Box::new(own)), STEP_WITHIN).await.ok()
+    device.ask(Request::Join(Box::new(own)), LATE_SIGN_WITHIN).await.ok()
 }
 
 fn welcome(reply: Reply) -> Result<Hello, PairError> {
@@ -162,7 +163,7 @@ async fn link(devices: &Devices, device: &Arc<Device>, welcomed: Welcomed) -> Re
 
 /// Keeps a control channel open. That is up to the side that has dialed the link, as the other may be unable to.
 async fn keep_channel(devices: Devices, device: Arc<Device>, address: String) {
-    let mut backoff = Backoff::new(FIRST_PAUSE, STEP_WITHIN);
+    let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_CHANNEL_PAUSE);
     loop {
         let purpose = |hello| Hello { controls: true, ..hello };
         if let Ok(welcomed) = greet(&devices, device.id(), vec![address.clone()], purpose).await {
@@ -207,7 +208,8 @@ async fn greet(
         hello::send(&mut stream, &purpose(devices.hello(port, id))).await?;
         hello::receive(&mut stream, hello::MAX_HELLO).await
     };
-    let reply = in_time(exchange).await.map_err(|error| unreachable(at(&address, &error)))?;
+    let reply =
+        in_time(NEXT_SIGN_WITHIN, exchange).await.map_err(|error| unreachable(at(&address, &error)))?;
     Ok(Welcomed { stream, address, hello: welcome(reply)? })
 }
 
@@ -224,7 +226,7 @@ async fn find(
         ways.extend(proxy.map(|proxy| (address.clone(), Some(proxy))));
     }
     let attempt = |(address, proxy): (String, Option<Proxy>)| async move {
-        let stream = in_time(open(key, id, &address, proxy)).await.map_err(|error| at(&address, &error))?;
+        let stream = open(key, id, &address, proxy).await.map_err(|error| at(&address, &error))?;
         Ok((stream, address))
     };
     happy_eyeballs::race(ways, attempt).await
@@ -238,16 +240,20 @@ async fn open(
 ) -> io::Result<TlsStream<TcpStream>> {
     let (host, port) = addresses::split(address).ok_or(io::ErrorKind::InvalidInput)?;
     let stream = match proxy {
-        Some(proxy) => proxy.tunnel(host, port).await?,
-        None => happy_eyeballs::race(happy_eyeballs::resolve(host, port).await?, TcpStream::connect).await?,
+        Some(proxy) => in_time(LATE_SIGN_WITHIN, proxy.tunnel(host, port)).await?,
+        None => {
+            let found = in_time(LATE_SIGN_WITHIN, happy_eyeballs::resolve(host, port)).await?;
+            in_time(FIRST_SIGN_WITHIN, happy_eyeballs::race(found, TcpStream::connect)).await?
+        }
     };
     stream.set_nodelay(true)?;
-    key.connect(stream, id).await
+    in_time(LATE_SIGN_WITHIN, key.connect(stream, id)).await
 }
 
-async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let late = || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {STEP_WITHIN:?}"));
-    timeout(STEP_WITHIN, step).await.unwrap_or_else(|_| Err(late()))
+/// Each step waits for one short answer, so its time is that of a silence.
+async fn in_time<T>(within: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let late = || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {within:?}"));
+    timeout(within, step).await.unwrap_or_else(|_| Err(late()))
 }
 
 fn at(address: &str, error: &io::Error) -> io::Error {

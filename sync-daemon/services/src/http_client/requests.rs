@@ -1,5 +1,6 @@
-//! HTTP requests to a daemon, as the command line makes them.
+//! HTTP requests to a daemon, as the command line makes them. Their time limits apply to each silence.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +11,9 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sync_daemon_engine::internal::dial::{Credentials, Dialer};
 use sync_daemon_engine::internal::net::address::Target;
+use sync_daemon_engine::internal::net::pulse::{HANDSHAKE_WITHIN, Pulse, unless};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 use super::daemon::DaemonClient;
 
@@ -18,12 +22,21 @@ const MAX_ANSWER: usize = 256 << 20;
 /// The routes that clients of earlier releases requested at the root of a host, whatever path the address had.
 const ROOT_ROUTES: [&str; 4] = ["/v1/status", "/v1/doc/", "/healthz", "/readyz"];
 const PROBLEM_DETAILS: &[u8] = b"application/problem+json";
+/// A body of at least this many bytes may take long to arrive.
+const LONG_BODY: usize = 2 << 10;
+/// In bytes per second. A request that is unanswered after the time that it would take at this rate is lost.
+const SLOWEST_UPLOAD: usize = 64;
+/// How long a chunk of an answer may take while other bytes arrive: that of a whole TLS record at the same rate.
+const LONGEST_CHUNK: Duration = Duration::from_secs(256);
 
 /// Keep-alive connections to a daemon. A request opens one if none is idle.
 #[derive(Debug)]
 pub struct Connection {
     client: DaemonClient,
     target: Target,
+    pulse: Pulse,
+    /// Held by the upload that asks for signs of life, which serve all others too.
+    asking: Mutex<()>,
 }
 
 impl Connection {
@@ -34,19 +47,45 @@ impl Connection {
     pub fn new(credentials: &Credentials, address: &str) -> anyhow::Result<Self> {
         let target = Target::parse(address)?;
         let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
-        Ok(Connection { client: DaemonClient::new(dialer), target })
+        let pulse = Pulse::default();
+        let client = DaemonClient::new(dialer.watched_by(&pulse));
+        Ok(Connection { client, target, pulse, asking: Mutex::new(()) })
     }
 
-    /// Sends a request, at most once. Its URI is that of a route, such as `/v1/status`. The time limit applies to the
-    /// headers, and then to each silence in the body.
+    /// Sends a request, at most once. Its URI is that of a route, such as `/v1/status`. The time limit applies to each
+    /// silence of the daemon.
     ///
     /// # Errors
     /// If the daemon cannot be reached or does not answer in time. It may have received the request nevertheless.
     pub fn send(&self, request: Request<Bytes>, within: Duration) -> BoxFuture<'_, anyhow::Result<Answer>> {
         Box::pin(async move {
-            let sent = self.client.send(&self.target, request.map(Full::new));
-            Ok(Answer { response: limit(within, async { Ok(sent.await?) }).await?, within })
+            let length = request.body().len();
+            let sent = async { anyhow::Ok(self.client.send(&self.target, request.map(Full::new)).await?) };
+            // Other requests may keep the pulse going while the connection of this one is dead.
+            let upload = Duration::from_secs((length / SLOWEST_UPLOAD) as u64);
+            let longest = within.saturating_add(HANDSHAKE_WITHIN + upload);
+            let answered = timeout(longest, limit(&self.pulse, within, sent));
+            let response = tokio::select! {
+                biased;
+                result = answered => result.map_err(|_| no_answer(longest))??,
+                never = self.ask_for_signs(within / 4), if length >= LONG_BODY => match never {},
+            };
+            Ok(Answer { response, pulse: self.pulse.clone(), within })
         })
+    }
+
+    /// A daemon says nothing while a body arrives, and the buffers on the way hide how far that has got.
+    async fn ask_for_signs(&self, pause: Duration) -> Infallible {
+        let _turn = self.asking.lock().await;
+        loop {
+            self.pulse.silence(pause).await;
+            if let Ok(response) = send_empty(&self.client, &self.target, Method::GET, "/healthz").await {
+                let _ = super::read_body(response).await;
+            } else {
+                // Each attempt restarts the wait for the answer, which must end if the daemon is gone.
+                return std::future::pending().await;
+            }
+        }
     }
 }
 
@@ -65,7 +104,8 @@ pub struct Problem {
 #[derive(Debug)]
 pub struct Answer {
     response: Response<Incoming>,
-    /// The longest wait for the next chunk.
+    pulse: Pulse,
+    /// The longest silence.
     within: Duration,
 }
 
@@ -87,7 +127,9 @@ impl Answer {
     pub async fn chunk(&mut self) -> anyhow::Result<Option<Bytes>> {
         loop {
             let body = self.response.body_mut();
-            let Some(frame) = limit(self.within, async { Ok(body.frame().await.transpose()?) }).await? else {
+            let next = limit(&self.pulse, self.within, async { Ok(body.frame().await.transpose()?) });
+            let longest = self.within.saturating_add(LONGEST_CHUNK);
+            let Some(frame) = timeout(longest, next).await.map_err(|_| no_answer(longest))?? else {
                 return Ok(None);
             };
             if let Ok(data) = frame.into_data() {
@@ -144,7 +186,7 @@ impl Answer {
 /// Gets a path from a daemon at `host:port`. Returns the status and body of the answer.
 ///
 /// # Errors
-/// If the daemon cannot be reached or does not answer `within` this time.
+/// If the daemon cannot be reached or is silent for longer than `within`.
 pub async fn get(address: &str, path: &str, within: Duration) -> anyhow::Result<(StatusCode, String)> {
     ask(&Credentials::default(), address, Method::GET, path, within).await
 }
@@ -160,10 +202,10 @@ pub async fn ask(
     path: &str,
     within: Duration,
 ) -> anyhow::Result<(StatusCode, String)> {
-    limit(within, async { read(stream(credentials, address, method, path, within).await?).await }).await
+    read(stream(credentials, address, method, path, within).await?).await
 }
 
-/// Like [`ask`], for a body of any length. The time limit applies to each silence, not to the whole response.
+/// Like [`ask`], for a body of any length.
 ///
 /// # Errors
 /// As [`get`].
@@ -174,7 +216,7 @@ pub async fn stream(
     path: &str,
     within: Duration,
 ) -> anyhow::Result<Answer> {
-    let Connection { client, target } = Connection::new(credentials, address)?;
+    let Connection { client, target, pulse, .. } = Connection::new(credentials, address)?;
     let send = async {
         let response = send_empty(&client, &target, method.clone(), path).await?;
         let may_be_at_root = is_missing(&response) && ROOT_ROUTES.iter().any(|route| path.starts_with(route));
@@ -183,7 +225,8 @@ pub async fn stream(
         }
         Ok(response)
     };
-    Ok(Answer { response: limit(within, send).await?, within })
+    let response = limit(&pulse, within, send).await?;
+    Ok(Answer { response, pulse, within })
 }
 
 async fn send_empty(
@@ -239,15 +282,23 @@ pub async fn send_json(
     let request =
         Request::builder().method(method).uri(path).header(header::CONTENT_TYPE, "application/json");
     let request = request.body(body.into())?;
-    limit(within, async { read(connection.send(request, within).await?).await }).await
+    read(connection.send(request, within).await?).await
 }
 
 async fn read(answer: Answer) -> anyhow::Result<(StatusCode, String)> {
     Ok((answer.status(), answer.text().await?))
 }
 
-async fn limit<T>(within: Duration, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    tokio::time::timeout(within, work).await.map_err(|_| anyhow::anyhow!("no answer within {within:?}"))?
+async fn limit<T>(
+    pulse: &Pulse,
+    within: Duration,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    unless(pulse.silence(within), work).await.ok_or_else(|| no_answer(within))?
+}
+
+fn no_answer(within: Duration) -> anyhow::Error {
+    anyhow::anyhow!("no answer within {within:?}")
 }
 
 /// Percent-encodes a name for use in a path or a query. Slashes are encoded only in a name that a proxy would

@@ -1,7 +1,7 @@
 //! A short-lived replica of one document, synced with a daemon. `watch` and interactive edits use it, and so
 //! do other writes if the daemon cannot run them itself.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use crdt::VersionVector;
@@ -10,6 +10,7 @@ use crdt::sync::{DocId, Document, Interest, Kind};
 use hyper::{Method, StatusCode};
 use sync_daemon::internal::command::{CommandOutcome, CommandReply};
 use sync_daemon::internal::http;
+use sync_daemon::internal::pulse::{FIRST_SIGN_WITHIN, unless};
 use sync_daemon::{Event, Peer, PeerConfig, PeerError, Phase, WriteConcern};
 use tokio::sync::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError};
@@ -19,6 +20,10 @@ use crate::output::escape;
 
 /// How often to ask a daemon why a write is not durable yet. A healthy daemon acknowledges a write sooner.
 const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How often to look whether a download advances.
+const PROGRESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// So many bytes between two looks are progress. Fewer may be the digests of an idle link.
+const PROGRESS_BYTES: u64 = 512;
 
 /// An in-memory peer that has synced one document with a daemon.
 pub(super) struct Session {
@@ -30,7 +35,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Connects to the daemon, and waits at most `timeout` for its current version of the document.
+    /// Connects to the daemon, and waits for its current version of the document, until that stalls for `timeout`.
     pub(super) async fn connect(doc: DocId, client: Client, timeout: Duration) -> anyhow::Result<Session> {
         let config = PeerConfig {
             credentials: client.credentials(),
@@ -51,7 +56,7 @@ impl Session {
             }
         };
         let synced = tokio::select! {
-            synced = tokio::time::timeout(timeout, peer.wait_synced(&doc)) => synced,
+            synced = unless(stalled(&peer, timeout), peer.wait_synced(&doc)) => synced,
             reason = rejected => {
                 // A failed TLS handshake counts as unreachable, as it does for the commands that use HTTP.
                 client.without_token().request(Method::GET, "/healthz", client.timeout()).await?;
@@ -59,7 +64,7 @@ impl Session {
                 bail!("cannot connect to the daemon at {}: {reason}{hint}", client.host())
             }
         };
-        let Ok(synced) = synced else {
+        let Some(synced) = synced else {
             if matches!(peer.progress().await?.phase, Phase::Offline | Phase::Connecting) {
                 let cause = peer.status().await?.peers.into_iter().find_map(|peer| peer.error);
                 return Err(client.unreachable(cause.map(anyhow::Error::msg)).into());
@@ -164,6 +169,28 @@ impl Session {
                 }
                 _ => {}
             }
+        }
+    }
+}
+
+/// Completes when the peer has neither got on with its first handshake nor received content for `timeout`.
+async fn stalled(peer: &Peer, timeout: Duration) {
+    let mut advanced = Instant::now();
+    let mut received = 0;
+    loop {
+        tokio::time::sleep(PROGRESS_POLL_INTERVAL).await;
+        let Ok(status) = peer.status().await else { return };
+        let total: u64 = status.links.iter().map(|link| link.traffic.bytes_in).sum();
+        let is_linked = !status.links.is_empty();
+        if is_linked && (received == 0 || total >= received + PROGRESS_BYTES) {
+            advanced = Instant::now();
+        }
+        received = received.max(total);
+        // An attempt ends by itself on silence, so only a shorter timeout cuts it off.
+        let is_dialing = !is_linked && status.peers.iter().all(|peer| peer.error.is_none());
+        let may_go_on = is_dialing && timeout >= FIRST_SIGN_WITHIN;
+        if !may_go_on && advanced.elapsed() >= timeout {
+            return;
         }
     }
 }

@@ -20,8 +20,6 @@ pub(super) const MAX_REQUESTS: usize = 64;
 pub(super) const DISK_WAIT: Duration = Duration::from_secs(25);
 /// How many bytes of documents are in flight, unless one document alone has more.
 const MAX_BYTES: u32 = 32 << 20;
-/// A request gets one more second for each this many bytes of its body.
-const BYTES_PER_SECOND: u64 = 16 << 10;
 /// The pause before a retry starts at the first of these, and doubles up to the second.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -106,9 +104,7 @@ impl<'a> Pool<'a> {
 
     /// Sends the request once. Also returns the pause that the answer asks for.
     async fn attempt(&self, request: &Request<Bytes>) -> anyhow::Result<(Reply, Option<Duration>)> {
-        let upload = Duration::from_secs(request.body().len() as u64 / BYTES_PER_SECOND);
-        let answer =
-            self.connection.send(request.clone(), self.client.timeout() + DISK_WAIT + upload).await?;
+        let answer = self.connection.send(request.clone(), self.client.timeout() + DISK_WAIT).await?;
         let status = answer.status();
         let seconds = answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
         let reply = read_reply(request, answer).await?;

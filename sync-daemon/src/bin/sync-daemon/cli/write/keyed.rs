@@ -22,9 +22,10 @@ impl Destination {
         path: &str,
         body: Option<(&str, Bytes)>,
     ) -> anyhow::Result<Value> {
-        let (client, started) = (&self.client, Instant::now());
+        let client = &self.client;
         // Only a failure before the first attempt shows that nothing was written.
         client.request(Method::GET, "/healthz", client.timeout()).await?;
+        let started = Instant::now();
         let connection = Connection::new(&client.credentials(), client.address())?;
         let (key, left) =
             (uuid::Uuid::now_v7().to_string(), || client.timeout().saturating_sub(started.elapsed()));
