@@ -23,7 +23,8 @@ async fn a_write_without_a_condition_succeeds_although_the_hub_has_only_greeted(
         }
     };
     let mut hub = Mux::<AnyDoc>::new(Config::new(ReplicaId::from_u128(7), "hub", Role::Daemon), 1);
-    hub.handle(0, Input::LinkUp { link: LinkId(1), dialed: false });
+    // As the dialing side, it greets in each lane without reading anything.
+    hub.handle(0, Input::LinkUp { link: LinkId(1), dialed: true });
     while let Some(greeting) = hub.poll_transmit(0, LinkId(1)) {
         socket.send(Message::binary(greeting)).await.unwrap();
     }
