@@ -261,13 +261,15 @@ pub trait Replicated {
     fn version(&self) -> &VersionVector;
 
     /// Returns the delta that a replica at `since` lacks: exactly the events in `self.version() - since`.
-    /// Events in `since` that this replica has not seen are ignored.
+    /// Events in `since` that this replica has not seen are ignored. A `Doc` may return its snapshot
+    /// instead of a delta of 8 KiB or more, if that is shorter.
     fn delta_since(&self, since: &VersionVector) -> Delta {
         self.delta_between(since, self.version())
     }
 
     /// Returns the delta with exactly the events in `until - since`. Both versions are first limited to the
-    /// events that this replica has.
+    /// events that this replica has. If `until` has them all, the result is that of
+    /// [`delta_since`](Self::delta_since), which may be a snapshot.
     ///
     /// `until` need not be a version that ever existed: to leave out an author, lower its entry. The receiver
     /// then rejects events that depend on the omitted ones with [`ApplyError::Missing`].

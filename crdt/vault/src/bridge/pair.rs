@@ -83,7 +83,8 @@ impl Pair {
     }
 
     /// Turns the delta that a step has asked for into a change of the carrier. `since` is empty for a snapshot.
-    /// Returns nothing if a snapshot would not free enough room.
+    /// Returns nothing if a snapshot would not free enough room, or if the delta repeats events of `since`. In the
+    /// latter case, the next step asks for a snapshot.
     ///
     /// # Errors
     /// As for [`Keyring::check_writer`].
@@ -96,6 +97,11 @@ impl Pair {
         random: Random<'_>,
     ) -> Result<Option<Write>, VaultError> {
         if !self.sealing.accepts(delta.encoded_len()) {
+            return Ok(None);
+        }
+        // A document may give its snapshot for a long delta, and other devices refuse an edit with foreign events.
+        if delta.spans.iter().any(|span| span.after < since.get(span.replica)) {
+            self.sealing.scrub();
             return Ok(None);
         }
         let is_snapshot = since.is_empty();
