@@ -111,6 +111,12 @@ pub(crate) enum Frame {
     /// Says that the sender decides on permissions as the receiver asks for documents, and for which interest of the
     /// receiver it has done so. The first one precedes Hello.
     Decided(Interest),
+    /// Says how many Delta and Fragment frames the sender had received when it wrote the Want frames that follow.
+    Received(u64),
+    /// Asks the receiver to stop its transfer of a document, because the events are arriving by another path.
+    Decline { doc: u64 },
+    /// Ends the sender's transfer before its last fragment, in answer to Decline.
+    Abandon,
 }
 
 /// A summary of all documents that both sides want.
@@ -169,6 +175,7 @@ impl Frame {
                 | Frame::LongInterest(_)
                 | Frame::Holder(_)
                 | Frame::Decided(_)
+                | Frame::Received(_)
         )
     }
 
@@ -183,6 +190,7 @@ impl Frame {
             | Frame::Presence { doc, .. }
             | Frame::Broadcast { doc, .. }
             | Frame::Resume { doc, .. }
+            | Frame::Decline { doc }
             | Frame::Version(VersionFrame { doc, .. })
             | Frame::Question(QueryFrame { doc, .. }) => Some(*doc),
             _ => None,
@@ -331,6 +339,15 @@ impl Frame {
                 write_interest(w, interest);
                 33
             }
+            Frame::Received(frames) => {
+                w.u64(*frames);
+                34
+            }
+            Frame::Decline { doc } => {
+                w.u64(*doc);
+                35
+            }
+            Frame::Abandon => 36,
         }
     }
 
@@ -371,6 +388,9 @@ impl Frame {
             31 => Frame::Refused { name: read_doc_id(r)?, reason: read_label(r)? },
             32 => Frame::Holder(r.str()?.to_owned()),
             33 => Frame::Decided(read_interest(r)?),
+            34 => Frame::Received(r.u64()?),
+            35 => Frame::Decline { doc: r.u64()? },
+            36 => Frame::Abandon,
             _ => return Ok(None),
         };
         body.end()?;
@@ -650,6 +670,9 @@ mod tests {
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![] }), "050402010005");
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![300] }), "180602010005ac02");
         assert_eq!(hex(&Frame::Prune(3)), "0a0103");
+        assert_eq!(hex(&Frame::Received(300)), "2202ac02");
+        assert_eq!(hex(&Frame::Decline { doc: 3 }), "230103");
+        assert_eq!(hex(&Frame::Abandon), "2400");
         assert_eq!(hex(&Frame::Holder("ada".into())), "200403616461");
         assert_eq!(hex(&Frame::Refused { name: "a".parse().unwrap(), reason: "b".into() }), "1f0401610162");
         let taken = Interest { prefixes: vec!["a/".into()], names: vec!["b".parse().unwrap()] };

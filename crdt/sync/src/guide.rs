@@ -20,6 +20,9 @@
 //! ones are grafted at once, and a link that proves faster takes over. Announced events that do not arrive in
 //! time are requested in a Want frame.
 //!
+//! **A slow answer is not a lost one.** A Want says how many deltas its sender has received, so events that are
+//! still on the line are not sent again. While one peer is delivering a backlog, no other is asked for it.
+//!
 //! **Large deltas do not block small ones.** A large delta is split into steps that each lead to a valid
 //! version, and steps travel in fragments, one document at a time. Small deltas go first, but leave a third
 //! of a busy link to large ones. After a reconnect, an interrupted transfer resumes where it stopped.

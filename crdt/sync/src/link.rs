@@ -17,6 +17,7 @@ pub(crate) mod peer_doc;
 pub(crate) mod peer_docs;
 pub(crate) mod presence;
 pub(crate) mod queries;
+mod receipts;
 pub(crate) mod resume;
 mod scheduler;
 pub(crate) mod scope;
@@ -136,13 +137,25 @@ impl Link {
     /// Runs the timers that need nothing from the node.
     pub(crate) fn handle_timeout(&mut self, now: Millis, config: &Config) {
         self.announcements.handle_timeout(now);
-        self.differences.handle_timeout(now, self.requests.awaited(), config.after_announcements(now));
+        self.differences.handle_timeout(now, self.requests.awaited(), self.answers_due(now, config));
         self.presence.handle_timeout(now);
         // A digest would overtake whatever waits to be sent, and so differ from the peer's.
-        let is_busy = self.differences.has_backlog() || !self.queue.is_idle() || !self.transfers.is_idle();
+        let is_busy = self.is_exchanging_backlog(now) || !self.queue.is_idle() || !self.transfers.is_idle();
         if self.pauses.handle_timeout(now, is_busy, config) {
             self.digests.queue();
         }
+    }
+
+    /// A time by which the peer has normally answered what is announced at `now`.
+    fn answers_due(&self, now: Millis, config: &Config) -> Millis {
+        config.after_announcements(now).saturating_add(4 * self.handshake.round_trip())
+    }
+
+    /// Whether the differences of an earlier round of anti-entropy are still being exchanged.
+    pub(crate) fn is_exchanging_backlog(&self, now: Millis) -> bool {
+        // A browser sees no pings, so during a long upload it needs our digests as signs of life.
+        let is_receiving = self.handshake.is_daemon() && self.is_receiving_backlog(now);
+        self.differences.has_backlog() || self.queue.has_backlog() || is_receiving
     }
 
     /// The index of a document in our dictionary. A new entry is defined on the wire first.
@@ -223,6 +236,7 @@ impl Link {
     /// Shifts all times so that `now` is 0 and forgets the counters, for the model checker.
     #[cfg(feature = "testkit")]
     pub(crate) fn normalize(&mut self, now: Millis, never: Millis) {
+        self.handshake.normalize();
         self.wire.normalize();
         self.queue.normalize();
         self.transfers.normalize(now);

@@ -20,6 +20,7 @@ mod transmit;
 pub use forget::ForgetError;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crdt_core::VersionVector;
 use crdt_core::internal::sorted::SortedSet;
@@ -89,6 +90,8 @@ pub struct Node<D> {
     clock_skew: ClockSkew,
     /// The documents within the interest that are [not to be received](Self::ignore).
     ignored: SortedSet<DocId>,
+    /// The documents that are [sent first](Self::send_first).
+    priority: Arc<Interest>,
 
     // Links, and the protocol state that outlives or spans them.
     links: Links,
@@ -128,6 +131,7 @@ impl<D: Document> Node<D> {
             deleted: RecentlyDeleted::default(),
             clock_skew: ClockSkew::default(),
             ignored: SortedSet::new(),
+            priority: Arc::default(),
             links: Links::default(),
             plumtree: Plumtree::new(&config),
             cursors: Cursors::default(),
@@ -331,7 +335,8 @@ impl<D: Document> Node<D> {
             let next_digest = now.saturating_add(self.rng.jitter(config.anti_entropy_interval));
             let Some(link) = links.get_mut(&id) else { continue };
             link.handle_timeout(now, config);
-            if link.digests.handle_timeout(now, next_digest, &link.differences, config) {
+            let has_backlog = link.is_exchanging_backlog(now);
+            if link.digests.handle_timeout(now, next_digest, has_backlog, config) {
                 self.progress.retry_ack_all(now, link, docs, config, outputs);
             }
             self.plumtree.request_overdue(now, id, links, docs, &self.clock_skew);

@@ -6,11 +6,12 @@
 
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
-use crdt_core::{Applied, ReplicaId, Span};
+use crdt_core::{Applied, ReplicaId, Span, VersionVector};
 
 use crate::clock_skew::ClockSkew;
 use crate::docs::{DocSlot, Docs, events};
 use crate::frame::AGE_STEP;
+use crate::link::gossip::requests::Expected;
 use crate::link::gossip::tree::{LAST_RESORT, MAX_TREES};
 use crate::link::{Fault, Link, Links};
 use crate::{Config, DocId, Document, Interest, LinkId, Millis, Role};
@@ -67,7 +68,7 @@ impl Plumtree {
         self.graft_timeout
     }
 
-    fn max_timeout(&self) -> Millis {
+    pub(crate) fn max_timeout(&self) -> Millis {
         self.min_timeout.saturating_mul(MAX_TIMEOUT_FACTOR)
     }
 
@@ -270,6 +271,36 @@ impl Plumtree {
         }
     }
 
+    /// Follows up on a peer's first Have for a document that has `version` here. Our own Have makes the peer push what
+    /// we lack, so if another link is bringing that, its authors are pruned before they can cause duplicates.
+    pub(crate) fn choose_source(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        doc: &DocId,
+        version: &VersionVector,
+        links: &mut Links,
+        ours: &Interest,
+    ) {
+        let Some(link) = links.get(&id).filter(|link| link.requests.contains(doc)) else { return };
+        let Some(state) = link.docs.get(doc) else { return };
+        let missing: Vec<Span> = state.reported().since(version).collect();
+        let other = links.other_source(now, id, doc, &missing, self.max_timeout()).map(Link::id);
+        let can_take_over =
+            |other: &LinkId| missing.iter().all(|span| can_replace(span.replica, *other, id, links, ours));
+        if let Some(other) = other.filter(can_take_over) {
+            for span in &missing {
+                self.set_parent(now, span.replica, Some(other), links);
+                self.prune(id, span.replica, links);
+            }
+        }
+
+        let Some(link) = links.get_mut(&id) else { return };
+        let expected = if link.is_eager_for(&missing) { Expected::Peer } else { Expected::OtherLink };
+        link.requests.expect_from(doc, expected);
+        link.requests.record_progress(now);
+    }
+
     /// Compares the `age` of an event at a lazy peer with its age and source here, and swaps that link with the
     /// parent if it is consistently faster. A tree that was repaired with a detour so returns to the fastest
     /// paths.
@@ -395,6 +426,10 @@ impl Plumtree {
             missing.retain(|span| !clock_skew.holds_of(doc, span.replica) && !is_buffered(span));
         }
         if missing.is_empty() {
+            if timer.expected() == Expected::OtherLink {
+                // Otherwise the peer's next push would start with the backlog that it was kept from sending.
+                link.announce_again(doc);
+            }
             return;
         }
         // While an author's events keep arriving, the missing ones are probably just late. That excuse has a
@@ -412,6 +447,10 @@ impl Plumtree {
         if !is_stuck || link.transfers.receiving() == Some(doc) || slot.is_some_and(DocSlot::is_in_transit) {
             return;
         }
+        if self.is_on_its_way(now, id, doc, &missing, links) {
+            return;
+        }
+        let Some(link) = links.get_mut(&id) else { return };
         link.requests.push(doc, &missing);
         for span in &missing {
             link.tree.graft_by_want(span.replica);
@@ -420,6 +459,27 @@ impl Plumtree {
             self.set_parent(now, span.replica, Some(id), links);
             self.record_request(span.replica, id);
         }
+    }
+
+    /// Whether overdue events only wait for their turn, on this link or on another.
+    fn is_on_its_way(
+        &self,
+        now: Millis,
+        id: LinkId,
+        doc: &DocId,
+        missing: &[Span],
+        links: &mut Links,
+    ) -> bool {
+        let other = links.other_source(now, id, doc, missing, self.max_timeout());
+        let progress_elsewhere = other.and_then(|other| other.requests.progress_at());
+        let Some(link) = links.get_mut(&id) else { return false };
+        if link.requests.is_asked(doc) && link.is_eager_for(missing) && link.is_delivering(now, 0) {
+            return true;
+        }
+        let Some(at) = progress_elsewhere else { return false };
+        link.requests.expect_from(doc, Expected::OtherLink);
+        link.requests.record_progress(at);
+        true
     }
 }
 

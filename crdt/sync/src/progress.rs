@@ -103,6 +103,7 @@ impl Progress {
         delay: Millis,
     ) {
         link.pauses.record_change(now);
+        link.requests.record_delta(now, doc);
         link.share_versions(doc, docs);
         let Some(slot) = docs.get(doc) else { return };
         let Some(state) = link.docs.get(doc) else { return };

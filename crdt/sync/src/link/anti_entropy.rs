@@ -63,6 +63,7 @@ impl Link {
             self.explain_digest(ours, digest.hash, docs, config);
         }
         let is_indexed = docs.index_for(self.scope.compared(config)).is_some();
+        let is_repeated = self.digests.has_received_any();
         self.digests.record_received(is_equal);
         self.pauses.record_received(is_equal);
         let between_daemons = config.role == Role::Daemon && !self.handshake.is_client();
@@ -83,10 +84,10 @@ impl Link {
             }
             return needs_follow_up;
         }
-        let has_backlog = self.differences.has_backlog();
+        let has_backlog = self.differences.has_backlog() || is_repeated && self.is_receiving_backlog(now);
         if needs_follow_up || has_backlog {
             // From another round, both sides learn that the remaining documents are equal.
-            self.digests.retry_soon(now, config.have_interval);
+            self.digests.retry_soon(now, config.have_interval.max(4 * self.handshake.round_trip()));
         }
         match (has_backlog, is_full_sync) {
             (true, _) => {}
@@ -256,6 +257,12 @@ impl Link {
         config: &Config,
         outputs: &mut Outputs,
     ) {
+        // The batches follow the hashes of names, so the last of them may hold what should go first.
+        if self.differences.begin_backlog() {
+            for (doc, _) in docs.each_within(&self.queue.priority().meet(self.scope.interest())) {
+                self.announce_difference(doc, docs, config, outputs);
+            }
+        }
         let mut items = self.differences.next_items();
         if items.is_empty()
             && let Some(range) = self.differences.next_range()
@@ -293,7 +300,7 @@ impl Link {
         let differing: Vec<DocId> = differing.filter(|doc| !is_announced(doc)).collect();
         let unanswered =
             differing.iter().filter(|doc| self.announce_difference(doc, docs, config, outputs)).count();
-        self.differences.record_announced(unanswered, config.after_announcements(now));
+        self.differences.record_announced(unanswered, self.answers_due(now, config));
     }
 
     /// Announces the whole version of a document. Returns whether that makes the peer owe a first answer.

@@ -7,6 +7,7 @@ pub(crate) mod announce;
 pub(super) mod atomic;
 mod push;
 pub(crate) mod requests;
+mod sources;
 pub(crate) mod tree;
 
 use crdt_core::{ReplicaId, Span, VersionVector};
@@ -175,6 +176,7 @@ impl Link {
         let entry = |author: &ReplicaId| Ok((self.wire.replica_index(*author)?, version.get(*author)));
         let entries = authors.iter().take(MAX_FRAME_ENTRIES).map(entry).collect::<Result<Vec<_>, Fault>>()?;
         let frame = Frame::Want { doc: self.doc_index(&doc, kind)?, version: entries };
+        self.wire.stage_receipt();
         self.wire.stage(&frame);
         Ok(())
     }
@@ -196,12 +198,12 @@ impl Link {
             self.queue.push_requested(doc);
         }
         self.infer_version(ours, doc, version, &[]);
-        self.docs.charge(doc, |state| {
-            for (author, seq) in wanted {
-                self.tree.resume_pushing(author);
-                state.record_want(author, seq, self.transfers.is_sending_after(doc, author, seq));
-            }
-        });
+        for (author, _) in &wanted {
+            self.tree.resume_pushing(*author);
+        }
+        let delivered = self.wire.receipts().delivered();
+        let is_in_transfer = |author, seq| self.transfers.is_sending_after(doc, author, seq);
+        self.docs.charge(doc, |state| state.record_want(&wanted, delivered, is_in_transfer));
     }
 
     /// Asks the peer to push an author's events again.

@@ -8,7 +8,10 @@ use crate::frame::{Frame, Hello};
 use crate::index::NAMED_AT_ONCE;
 use crate::link::scope::split_long_names;
 use crate::link::{Fault, Link};
-use crate::{Config, DocId, Document, Interest, PROTOCOL, PeerInfo, Role};
+use crate::{Config, DocId, Document, Interest, Millis, PROTOCOL, PeerInfo, Role};
+
+/// A longer wait for the first digest, in ms, was the fault of a stall, and not of the line.
+const MAX_ROUND_TRIP: Millis = 10_000;
 
 /// The optional features that a peer supports, as the bits of its Hello.
 #[derive(Clone, Copy, Debug, Default)]
@@ -69,7 +72,9 @@ impl Capabilities {
 pub(crate) struct Handshake {
     /// Whether this side opened the connection.
     dialed: bool,
-    hello_sent: bool,
+    hello_sent_at: Option<Millis>,
+    /// The time from our Hello to the peer's first digest, which answers it.
+    round_trip: Option<Millis>,
     peer: Option<PeerInfo>,
     capabilities: Capabilities,
 }
@@ -86,7 +91,23 @@ impl Handshake {
 
     /// Whether our Hello is still to be sent.
     pub(crate) fn has_work(&self) -> bool {
-        !self.hello_sent
+        self.hello_sent_at.is_none()
+    }
+
+    pub(crate) fn record_digest(&mut self, now: Millis) {
+        let waited = now.saturating_sub(self.hello_sent_at.unwrap_or(now));
+        self.round_trip.get_or_insert(waited.min(MAX_ROUND_TRIP));
+    }
+
+    /// The round trip of the line before it had any load; 0 until it is known.
+    pub(crate) fn round_trip(&self) -> Millis {
+        self.round_trip.unwrap_or(0)
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self) {
+        self.hello_sent_at = self.hello_sent_at.and(Some(0));
+        self.round_trip = Some(0);
     }
 
     pub(crate) fn is_dialed(&self) -> bool {
@@ -140,8 +161,8 @@ impl Handshake {
 }
 
 impl Link {
-    pub(crate) fn stage_hello(&mut self, config: &Config, has_sketch: bool, has_runs: bool) {
-        self.handshake.hello_sent = true;
+    pub(crate) fn stage_hello(&mut self, now: Millis, config: &Config, has_sketch: bool, has_runs: bool) {
+        self.handshake.hello_sent_at = Some(now);
         self.decisions.stage_start(&mut self.wire);
         let (interest, long) = split_long_names(self.scope.restrict(&config.interest));
         if long != Interest::default() {

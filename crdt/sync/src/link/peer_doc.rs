@@ -6,6 +6,7 @@ use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 use crate::docs::DocSlot;
 use crate::docs::steps::StepSize;
 use crate::link::gossip::atomic::Dropped;
+use crate::link::receipts::InFlight;
 use crate::{DeletionConflict, Document, Kind};
 
 /// What each document that a peer mentions is charged, in version entries, on top of its versions.
@@ -58,6 +59,7 @@ pub(crate) struct PeerDocState {
     reported: VersionVector,
     /// `reported`, plus the events sent to the peer on this link. The next delta starts here.
     known: VersionVector,
+    in_flight: InFlight,
     /// The document's event count when `known` last covered all of it, or 0. This finds the missing events
     /// without a scan of all writers.
     caught_up_at: u64,
@@ -312,19 +314,48 @@ impl PeerDocState {
         }
     }
 
-    /// Records that the peer has an author's events up to `seq` and wants the rest. Later events that were
-    /// sent count as lost, unless they are `in_flight`.
-    pub(crate) fn record_want(&mut self, author: ReplicaId, seq: u64, in_flight: bool) {
-        self.reported.advance(author, seq);
-        if !in_flight {
-            // A peer that has refused a delta does not ask again, so this one has not decoded it.
-            if self.readability == Readability::Offered {
-                self.readability = Readability::Unreadable;
-            }
-            self.caught_up_at = 0;
-            self.known.lower(author, seq);
+    /// Records that the peer has each author's events up to a number, and wants the rest. Later events that were sent
+    /// count as lost, unless they may follow the `delivered` frames or are part of the current transfer.
+    pub(crate) fn record_want(
+        &mut self,
+        wanted: &[(ReplicaId, u64)],
+        delivered: u64,
+        is_in_transfer: impl Fn(ReplicaId, u64) -> bool,
+    ) {
+        let mut is_transferring = false;
+        for &(author, seq) in wanted {
+            self.reported.advance(author, seq);
             self.known.advance(author, seq);
+            if is_in_transfer(author, seq) {
+                is_transferring = true;
+            } else if !self.in_flight.may_carry(author, seq, delivered) {
+                self.resend_after(author, seq);
+            }
         }
+        // `known` includes all of a transfer, whose last frame has no number yet.
+        if is_transferring {
+            self.in_flight.clear_checkpoint();
+        } else {
+            self.in_flight.set_checkpoint(&self.known, delivered);
+        }
+    }
+
+    fn resend_after(&mut self, author: ReplicaId, seq: u64) {
+        // A peer that has refused a delta does not ask again, so this one has not decoded it.
+        if self.readability == Readability::Offered {
+            self.readability = Readability::Unreadable;
+        }
+        self.caught_up_at = 0;
+        self.known.lower(author, seq);
+    }
+
+    /// The number of the last frame with content of this document.
+    pub(super) fn last_frame(&self) -> u64 {
+        self.in_flight.last_frame()
+    }
+
+    pub(super) fn record_frame(&mut self, number: u64) {
+        self.in_flight.record_frame(number);
     }
 
     /// Records an Ack from the peer.
@@ -445,6 +476,8 @@ impl PeerDocState {
         for (author, seq) in announced.iter().filter(|(author, _)| authors.contains(author)) {
             self.known.advance(author, seq);
         }
+        // The deltas that follow must not hide that these events were never sent.
+        self.in_flight.set_checkpoint(&self.known, u64::MAX);
     }
 
     /// Records that an atomic delta from the peer was dropped.

@@ -18,6 +18,8 @@ pub(crate) struct PeerDocs {
     /// The keys of idle documents that have the same version on both sides, and whether that version is
     /// durable at the peer.
     compacted: SortedMap<[u64; 2], bool>,
+    /// The last frame that has carried any of the compacted documents.
+    last_compacted_frame: u64,
     /// The sum of [`PeerDocState::charged_entries`].
     charged_entries: usize,
     /// The sum of [`PeerDocState::reservation`].
@@ -224,7 +226,11 @@ impl PeerDocs {
             before.lower(span.replica, span.after);
         }
         let state = match compacted {
-            Some(is_durable) => PeerDocState::restored(before, is_durable),
+            Some(is_durable) => {
+                let mut state = PeerDocState::restored(before, is_durable);
+                state.record_frame(self.last_compacted_frame);
+                state
+            }
             None if self.was_in_sync(ours, scope, doc) => PeerDocState::in_sync(before),
             None if before.is_empty() => PeerDocState::without_events(),
             None => return false,
@@ -242,6 +248,7 @@ impl PeerDocs {
     pub(crate) fn compact(&mut self, doc: &DocId, version: &VersionVector) {
         if let Some(state) = self.states.remove(doc) {
             self.compacted.insert(doc.key, state.durable().covers(version));
+            self.last_compacted_frame = self.last_compacted_frame.max(state.last_frame());
             self.charged_entries -= state.charged_entries();
             self.reservation = self.reservation.replace(state.reservation(), Reservation::default());
         }

@@ -13,7 +13,7 @@ use crate::link::send_queue::SMALL_BYTES_PER_TURN;
 use crate::link::transfer::FRAGMENT_BYTES;
 
 /// How many new documents count as urgent. More of them are an import.
-const MAX_CREATED: usize = 8;
+const MAX_RECENT: usize = 8;
 
 /// Documents that take turns.
 #[derive(Clone, Debug, Default)]
@@ -41,8 +41,9 @@ impl RoundRobin {
 pub(crate) struct Scheduler {
     live: RoundRobin,
     backlog: RoundRobin,
-    /// The last few documents that were created here. They are urgent under a bandwidth limit, wherever they wait.
-    created: VecDeque<DocId>,
+    /// The last few documents that were created here, or changed before the peer's version was known. They are urgent,
+    /// wherever they wait.
+    recent: VecDeque<DocId>,
     /// The live documents that the peer has asked for and lacks much of. They are not urgent under a bandwidth limit.
     requested: SortedSet<DocId>,
     /// Whether it is the backlog's turn.
@@ -52,6 +53,14 @@ pub(crate) struct Scheduler {
 impl Scheduler {
     pub(crate) fn is_empty(&self) -> bool {
         self.live.docs.is_empty() && self.backlog.docs.is_empty()
+    }
+
+    pub(crate) fn has_backlog(&self) -> bool {
+        !self.backlog.docs.is_empty()
+    }
+
+    pub(crate) fn is_live_turn(&self) -> bool {
+        !self.is_backlog_turn
     }
 
     pub(crate) fn contains(&self, doc: &DocId) -> bool {
@@ -76,8 +85,13 @@ impl Scheduler {
     /// Marks a document that has just been created. It counts as backlog, so that an import does not delay typing.
     pub(crate) fn push_created(&mut self, doc: &DocId) {
         self.push_backlog(doc);
-        self.created.push_front(doc.clone());
-        self.created.truncate(MAX_CREATED);
+        self.mark_recent(doc);
+    }
+
+    pub(crate) fn mark_recent(&mut self, doc: &DocId) {
+        self.recent.retain(|recent| recent != doc);
+        self.recent.push_front(doc.clone());
+        self.recent.truncate(MAX_RECENT);
     }
 
     /// Marks a document that the peer has asked for and lacks much of. It counts as live, as a user may be waiting.
@@ -104,18 +118,18 @@ impl Scheduler {
     }
 
     pub(crate) fn has_urgent(&self) -> bool {
-        self.live.docs.len() > self.requested.len() || self.next_created().is_some()
+        self.live.docs.len() > self.requested.len() || self.next_recent().is_some()
     }
 
-    fn next_created(&self) -> Option<&DocId> {
-        self.created.iter().rfind(|doc| self.contains(doc))
+    fn next_recent(&self) -> Option<&DocId> {
+        self.recent.iter().rfind(|doc| self.contains(doc))
     }
 
     /// The next document that has just been changed or created, even if the backlog is due.
     pub(crate) fn next_urgent(&mut self) -> Option<DocId> {
         let changed = self.live.docs.difference(&self.requested).next();
         self.is_backlog_turn = changed.is_none();
-        let next = changed.or_else(|| self.next_created())?.clone();
+        let next = changed.or_else(|| self.next_recent())?.clone();
         self.remove(&next);
         Some(next)
     }
@@ -138,7 +152,7 @@ impl Scheduler {
     #[cfg(feature = "testkit")]
     pub(crate) fn normalize(&mut self) {
         (self.live.bytes, self.backlog.bytes, self.is_backlog_turn) = (0, 0, false);
-        self.created.clear();
+        self.recent.clear();
         self.requested.clear();
     }
 }

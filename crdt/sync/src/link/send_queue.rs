@@ -3,15 +3,19 @@
 //! Presence and broadcasts go before small deltas, and small deltas before large ones. Byte counters keep
 //! each class from starving the next.
 
+use std::sync::Arc;
+
 use crdt_core::internal::sorted::SortedSet;
 
-use crate::DocId;
+use crate::frame::BATCH_BYTES;
 use crate::link::scheduler::Scheduler;
 use crate::link::transfer::FRAGMENT_BYTES;
+use crate::{DocId, Interest};
 
 /// How many bytes of small deltas may go before a waiting fragment. This leaves a third of a busy link to
 /// large deltas.
 pub(super) const SMALL_BYTES_PER_TURN: usize = 2 * FRAGMENT_BYTES;
+const MIN_FRAGMENT_BYTES: usize = 256;
 /// The maximum number of documents that are loaded from disk for one link at a time.
 const MAX_LOADING: usize = 16;
 
@@ -31,9 +35,44 @@ pub(crate) struct SendQueue {
     ephemeral_bytes: usize,
     /// Whether the backlog and large deltas are left out of the message that is being filled.
     holds_bulk: bool,
+    /// The size of fragments, if the shell has set one.
+    fragment_bytes: Option<usize>,
+    /// The documents that count as live, however much of them the peer lacks.
+    priority: Arc<Interest>,
 }
 
 impl SendQueue {
+    pub(crate) fn set_priority(&mut self, docs: Arc<Interest>) {
+        self.priority = docs;
+    }
+
+    pub(crate) fn priority(&self) -> &Interest {
+        &self.priority
+    }
+
+    pub(crate) fn set_fragment_bytes(&mut self, bytes: usize) {
+        self.fragment_bytes = Some(bytes.clamp(MIN_FRAGMENT_BYTES, FRAGMENT_BYTES));
+    }
+
+    pub(crate) fn fragment_bytes(&self) -> usize {
+        self.fragment_bytes.unwrap_or(FRAGMENT_BYTES)
+    }
+
+    /// The size at which a message is full. Small frames compress well, so they may take more room than a fragment.
+    pub(crate) fn message_bytes(&self, is_transferring: bool) -> usize {
+        let fragments = if is_transferring { 1 } else { 4 };
+        BATCH_BYTES.min(fragments * self.fragment_bytes())
+    }
+
+    /// The largest delta that the document whose turn it is may send in one frame.
+    pub(crate) fn max_whole_delta(&self, is_transferring: bool) -> usize {
+        // In fragments, a live edit would have to wait for the end of the current transfer.
+        if is_transferring && self.dirty.is_live_turn() {
+            return FRAGMENT_BYTES;
+        }
+        FRAGMENT_BYTES.min(8 * self.fragment_bytes())
+    }
+
     /// Marks a document that has just changed.
     pub(crate) fn push_live(&mut self, doc: &DocId) {
         self.dirty.push_live(doc);
@@ -41,17 +80,40 @@ impl SendQueue {
 
     /// Marks a document of which the peer may lack a lot.
     pub(crate) fn push_backlog(&mut self, doc: &DocId) {
-        self.dirty.push_backlog(doc);
+        if self.priority.includes(doc) {
+            self.dirty.push_live(doc);
+        } else {
+            self.dirty.push_backlog(doc);
+        }
     }
 
     /// Marks a document that has just been created.
     pub(crate) fn push_created(&mut self, doc: &DocId) {
-        self.dirty.push_created(doc);
+        if self.priority.includes(doc) {
+            self.dirty.push_live(doc);
+        } else {
+            self.dirty.push_created(doc);
+        }
     }
 
     /// Marks a document that the peer has asked for and lacks much of.
     pub(crate) fn push_requested(&mut self, doc: &DocId) {
-        self.dirty.push_requested(doc);
+        if self.priority.includes(doc) {
+            self.dirty.push_live(doc);
+        } else {
+            self.dirty.push_requested(doc);
+        }
+    }
+
+    /// Lets the document whose turn it is stay urgent while the peer is asked for its version.
+    pub(crate) fn keep_urgency(&mut self, doc: &DocId) {
+        if self.dirty.is_live_turn() {
+            self.dirty.mark_recent(doc);
+        }
+    }
+
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.dirty.has_backlog() || self.has_evicted() || self.large.len() > 1
     }
 
     pub(crate) fn has_dirty(&self) -> bool {
@@ -99,7 +161,7 @@ impl SendQueue {
     }
 
     pub(crate) fn next_large(&mut self) -> Option<DocId> {
-        self.large.pop_first()
+        pop_by_priority(&mut self.large, &self.priority)
     }
 
     /// Whether small deltas have used up their share, so that large ones go next.
@@ -144,11 +206,13 @@ impl SendQueue {
 
     /// Whether another evicted document can be loaded now.
     pub(crate) fn can_load(&self) -> bool {
-        self.has_evicted() && self.loading.len() < MAX_LOADING
+        // A backlog that may not be sent yet would only be evicted again.
+        let may_send = || self.sends_bulk() || first_within(&self.evicted, &self.priority).is_some();
+        self.has_evicted() && self.loading.len() < MAX_LOADING && may_send()
     }
 
     pub(crate) fn next_to_load(&mut self) -> Option<DocId> {
-        if self.can_load() { self.evicted.pop_first() } else { None }
+        if self.can_load() { pop_by_priority(&mut self.evicted, &self.priority) } else { None }
     }
 
     pub(crate) fn begin_load(&mut self, doc: DocId) {
@@ -180,4 +244,18 @@ impl SendQueue {
         (self.small_bytes, self.ephemeral_bytes) = (0, 0);
         self.dirty.normalize();
     }
+}
+
+fn pop_by_priority(docs: &mut SortedSet<DocId>, priority: &Interest) -> Option<DocId> {
+    let next = first_within(docs, priority).or_else(|| docs.first())?.clone();
+    docs.remove(&next);
+    Some(next)
+}
+
+fn first_within<'a>(docs: &'a SortedSet<DocId>, interest: &Interest) -> Option<&'a DocId> {
+    // Most nodes name no documents, and so need no scan.
+    if *interest == Interest::default() {
+        return None;
+    }
+    docs.iter().find(|doc| interest.includes(doc))
 }

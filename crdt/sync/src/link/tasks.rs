@@ -53,6 +53,7 @@ tasks! { |link|
     link.digests.has_work() => Digest;
     link.acks.has_ack_all() => AckAll;
     link.tree.has_prune() => Prune;
+    link.transfers.has_decline() => Decline;
     link.requests.has_work() => Want;
     // Have precedes Graft, so that the peer does not send withheld events that have arrived by another path.
     link.announcements.has_work() => Have;
@@ -79,7 +80,7 @@ tasks! { |link|
 
     // These two create more dirty documents, so they wait until the earlier ones have been sent.
     link.queue.can_load() => LoadDirty;
-    link.differences.has_backlog() && link.has_room_for_differences() => AnnounceDifferences;
+    link.queue.sends_bulk() && link.differences.has_backlog() && link.has_room_for_differences() => AnnounceDifferences;
 
     // Large deltas get whatever bandwidth is left.
     link.queue.sends_bulk() && link.transfers.is_sending() => Fragment;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use crdt_core::codec::Reader;
 use crdt_core::internal::read_spans;
 use crdt_core::internal::sort::LeanSort;
-use crdt_core::{Delta, ReplicaId, VersionVector};
+use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
 use crate::frame::{Frame, Offer};
 use crate::link::{Capabilities, Fault, Links, Wire};
 use crate::{Config, DocId, Kind, LinkId, MAX_TRANSFER, Millis};
 
-/// The size of a fragment. Deltas up to this size are sent in one frame.
+/// The size of a fragment, unless the shell sets a smaller one. No larger delta is sent in one frame.
 pub(crate) const FRAGMENT_BYTES: usize = 64 * 1024;
 /// The maximum size of the incoming transfers of all links and lanes together.
 const MAX_TOTAL_INCOMING: usize = 256 << 20;
@@ -81,11 +81,13 @@ pub(crate) struct Reassembly {
     progress_at: Millis,
     /// Whether all of it arrived on an earlier link, so that the peer may or may not continue it.
     inherited: bool,
+    /// Whether the peer is being asked to stop. Releases up to 0.4.0 go on all the same.
+    declined: bool,
 }
 
 impl Reassembly {
     pub(super) fn new(doc: DocId, kind: Kind, total: usize) -> Self {
-        Reassembly { doc, kind, total, bytes: Vec::new(), progress_at: 0, inherited: false }
+        Reassembly { doc, kind, total, bytes: Vec::new(), progress_at: 0, inherited: false, declined: false }
     }
 
     pub(super) fn doc(&self) -> &DocId {
@@ -121,9 +123,30 @@ impl Reassembly {
 
     /// Whether `version` has all events of the delta, so that the rest is not needed.
     pub(super) fn is_known_to(&self, version: &VersionVector) -> bool {
-        // With very many authors, even the list of spans may be incomplete.
-        let spans = read_spans(&mut Reader::new(&self.bytes, &[]));
-        spans.is_ok_and(|spans| spans.iter().all(|span| version.get(span.replica) >= span.to))
+        self.spans().is_some_and(|spans| spans.iter().all(|span| version.get(span.replica) >= span.to))
+    }
+
+    /// Whether both deltas have the same events, as far as they have arrived.
+    pub(super) fn has_events_of(&self, other: &Reassembly) -> bool {
+        match self.spans().zip(other.spans()) {
+            Some((own, others)) => own == others,
+            None => self.bytes.starts_with(&other.bytes) || other.bytes.starts_with(&self.bytes),
+        }
+    }
+
+    /// Whether the delta may have the first event of any of the `missing` spans, which are sorted.
+    pub(super) fn may_start(&self, missing: &[Span]) -> bool {
+        let starts_one = |span: &Span| {
+            let at = missing.binary_search_by_key(&span.replica, |missing| missing.replica);
+            let missing = at.ok().and_then(|at| missing.get(at));
+            missing.is_some_and(|missing| (span.after..span.to).contains(&missing.after))
+        };
+        self.spans().is_none_or(|spans| spans.iter().any(starts_one))
+    }
+
+    /// The events of the delta. With very many authors, even their list may be incomplete.
+    fn spans(&self) -> Option<Vec<Span>> {
+        read_spans(&mut Reader::new(&self.bytes, &[])).ok()
     }
 }
 
@@ -135,6 +158,7 @@ pub(crate) struct Transfers {
     incoming: Option<Reassembly>,
     /// Whether a Resume frame is to be sent for `incoming`.
     send_resume: bool,
+    send_decline: bool,
     /// Whether the peer has sent its one Resume frame.
     resume_received: bool,
 }
@@ -174,6 +198,43 @@ impl Transfers {
         self.incoming.as_ref().filter(|part| !part.inherited).map(|part| &part.doc)
     }
 
+    /// The part of a document's delta that has arrived, if the rest is expected too.
+    pub(super) fn arriving(&self, doc: &DocId) -> Option<&Reassembly> {
+        self.incoming.as_ref().filter(|part| part.doc == *doc && !part.inherited && !part.declined)
+    }
+
+    /// Asks the peer to stop the incoming transfer.
+    pub(super) fn decline(&mut self) {
+        if let Some(part) = &mut self.incoming {
+            part.declined = true;
+            self.send_decline = true;
+        }
+    }
+
+    pub(crate) fn has_decline(&self) -> bool {
+        self.send_decline
+    }
+
+    /// Stages the Decline frame, unless the transfer has ended since.
+    pub(crate) fn stage_decline(&mut self, wire: &mut Wire) -> Result<(), Fault> {
+        self.send_decline = false;
+        if let Some(part) = self.incoming.as_ref().filter(|part| part.declined) {
+            let doc = wire.doc_index(&part.doc, part.kind)?;
+            wire.stage(&Frame::Decline { doc });
+        }
+        Ok(())
+    }
+
+    /// Stops the outgoing transfer.
+    pub(super) fn abandon(&mut self, wire: &mut Wire) {
+        self.outgoing = None;
+        wire.stage(&Frame::Abandon);
+    }
+
+    pub(crate) fn handle_abandon(&mut self) {
+        self.incoming = None;
+    }
+
     pub(super) fn contains(&self, doc: &DocId) -> bool {
         self.is_sending_doc(doc) || self.incoming.as_ref().is_some_and(|part| part.doc == *doc)
     }
@@ -189,7 +250,7 @@ impl Transfers {
 
     /// Takes over what arrived on an earlier link, and schedules a Resume frame for it.
     pub(super) fn inherit(&mut self, now: Millis, part: Reassembly) {
-        self.incoming = Some(Reassembly { progress_at: now, inherited: true, ..part });
+        self.incoming = Some(Reassembly { progress_at: now, inherited: true, declined: false, ..part });
         self.send_resume = true;
     }
 
@@ -214,10 +275,10 @@ impl Transfers {
         !std::mem::replace(&mut self.resume_received, true) && !self.is_sending()
     }
 
-    pub(super) fn stage_fragment(&mut self, wire: &mut Wire) -> Result<(), Fault> {
+    pub(super) fn stage_fragment(&mut self, size: usize, wire: &mut Wire) -> Result<(), Fault> {
         let Some((transfer, offset)) = self.outgoing.take() else { return Ok(()) };
         let doc = wire.doc_index(&transfer.doc, transfer.kind)?;
-        let end = transfer.len().min(offset + FRAGMENT_BYTES);
+        let end = transfer.len().min(offset + size);
         let bytes = transfer.bytes(offset, end).unwrap_or_default().concat();
         wire.stage(&Frame::Fragment { doc, total: transfer.len() as u64, offset: offset as u64, bytes });
         if end < transfer.len() {

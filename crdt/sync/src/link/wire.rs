@@ -13,6 +13,7 @@ use crdt_core::{Delta, ReplicaId, VersionVector};
 
 use crate::frame::{Entry, Frame};
 use crate::link::Fault;
+use crate::link::receipts::Receipts;
 use crate::{DocId, Kind, Lane, MAX_FRAME_ENTRIES, MAX_MESSAGE, Traffic};
 
 /// The maximum number of documents in a dictionary.
@@ -37,6 +38,7 @@ pub(crate) struct Wire {
     /// Encoded frames that go into the next message before anything else.
     staged: VecDeque<Vec<u8>>,
     traffic: Traffic,
+    receipts: Receipts,
 }
 
 /// Sending.
@@ -45,10 +47,22 @@ impl Wire {
     pub(crate) fn stage(&mut self, frame: &Frame) -> usize {
         self.traffic.deltas_out += u64::from(frame.starts_delta());
         self.traffic.control_out += u64::from(!frame.is_content());
+        self.receipts.count_sent(frame);
         let bytes = frame.to_bytes();
         let size = bytes.len();
         self.staged.push_back(bytes);
         size
+    }
+
+    pub(super) fn receipts(&self) -> &Receipts {
+        &self.receipts
+    }
+
+    /// Tells the peer how much has arrived, before a Want.
+    pub(super) fn stage_receipt(&mut self) {
+        if let Some(frame) = self.receipts.next_frame() {
+            self.stage(&frame);
+        }
     }
 
     pub(crate) fn has_staged(&self) -> bool {
@@ -235,6 +249,9 @@ impl Wire {
     pub(crate) fn count_frame(&mut self, frame: Option<&Frame>) {
         self.traffic.deltas_in += u64::from(frame.is_some_and(Frame::starts_delta));
         self.traffic.control_in += u64::from(!frame.is_some_and(Frame::is_content));
+        if let Some(frame) = frame {
+            self.receipts.count_received(frame);
+        }
     }
 
     /// Counts the events of an applied delta. For a deletion, `new` includes the events that it skips, and

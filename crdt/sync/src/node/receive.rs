@@ -100,6 +100,9 @@ impl<D: Document> Node<D> {
                 self.handle_fragment(now, id, doc, total, offset, &bytes)?
             }
             Frame::Resume { doc, offer } => self.unfinished.handle_resume(link, doc, offer)?,
+            Frame::Decline { doc } => link.handle_decline(doc)?,
+            Frame::Abandon => link.transfers.handle_abandon(),
+            Frame::Received(_) => {} // the wire has counted it
 
             // Gossip.
             Frame::Have { doc, version, ages } => self.handle_have(now, id, doc, &version, &ages)?,
@@ -109,7 +112,11 @@ impl<D: Document> Node<D> {
             Frame::Version(frame) => self.handle_version_frame(now, id, frame)?,
 
             // Anti-entropy.
-            Frame::Digest(_) | Frame::Reconcile(_) => self.handle_comparison(now, id, frame),
+            Frame::Digest(_) => {
+                link.handshake.record_digest(now);
+                self.handle_comparison(now, id, frame);
+            }
+            Frame::Reconcile(_) => self.handle_comparison(now, id, frame),
             Frame::Cells { from, cells } => link.handle_cells(from, &cells, docs, config, outputs)?,
             Frame::RequestCells { from, count } => link.handle_request_cells(from, count, docs, config),
             Frame::Cursor(position) => {
@@ -173,6 +180,7 @@ impl<D: Document> Node<D> {
             link.scope.forbid_writes();
         }
         let (peer, capabilities, theirs) = link.admit_hello(hello, self.config.id)?;
+        link.queue.set_priority(self.priority.clone());
         link.digests.start_round(now.saturating_add(self.rng.jitter(self.config.anti_entropy_interval)));
         self.presences.renew_all(now, &mut self.links, &self.config);
         self.docs.index_prefixes_for(&theirs);
@@ -216,6 +224,10 @@ impl<D: Document> Node<D> {
         let total = usize::try_from(total).ok().filter(|total| *total <= link.max_transfer());
         let total = total.ok_or("a delta exceeds the maximum transfer size")?;
         let (delta, has_changed) = link.transfers.reassemble(now, &doc, kind, total, offset, bytes)?;
+        link.requests.record_progress(now);
+        if offset == 0 {
+            self.links.decline_if_needless(now, id, &doc, &self.docs, self.plumtree.max_timeout());
+        }
         // The limit is not checked for every tiny fragment, because the check scans all links.
         if has_changed {
             self.limit_incoming_transfers(now);
@@ -287,8 +299,19 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let ours = &self.config.interest;
         link.record_entries(have, kind, &self.docs, ours)?;
+        let is_first = !link.docs.entry(have.doc).has_version();
         link.follow_up_have(now, have.doc, self.docs.version(have.doc), ours, self.plumtree.graft_timeout());
         self.progress.mark_version_known(link, have.doc, &self.docs, &mut self.outputs);
+        if is_first {
+            self.plumtree.choose_source(
+                now,
+                id,
+                have.doc,
+                self.docs.version(have.doc),
+                &mut self.links,
+                ours,
+            );
+        }
         Ok(())
     }
 

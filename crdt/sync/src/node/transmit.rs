@@ -1,10 +1,10 @@
 //! Fills outgoing messages, by running the [tasks](crate::link::tasks) of a link in order of priority.
 
-use crate::frame::BATCH_BYTES;
 use crate::link::tasks::Task;
+use crate::link::transfer::FRAGMENT_BYTES;
 use crate::link::{Capabilities, Fault};
 use crate::node::Node;
-use crate::{DocId, Document, LinkId, Millis};
+use crate::{DocId, Document, Interest, LinkId, Millis};
 
 impl<D: Document> Node<D> {
     /// The next message for this link, if there is anything to send. It has at most
@@ -37,6 +37,20 @@ impl<D: Document> Node<D> {
         message
     }
 
+    /// Sets the size of the fragments in which a link sends large deltas, from 256 bytes to the default of 64 KiB. Its other
+    /// messages shrink with them. A small edit waits for the fragment before it, so give a slow line what it carries in a
+    /// fraction of a second.
+    pub fn set_fragment_size(&mut self, link: LinkId, bytes: usize) {
+        if let Some(link) = self.links.get_mut(&link) {
+            link.queue.set_fragment_bytes(bytes);
+        }
+    }
+
+    /// Names the documents that go before the rest of a backlog, on all links that come up after this call.
+    pub fn send_first(&mut self, docs: Interest) {
+        self.priority = docs.into();
+    }
+
     /// Whether there is something to send on a link now.
     pub fn owes(&self, link: LinkId) -> bool {
         self.links.get(&link).is_some_and(|link| link.has_work())
@@ -51,7 +65,9 @@ impl<D: Document> Node<D> {
     fn fill_message(&mut self, now: Millis, id: LinkId) -> Result<Vec<u8>, Fault> {
         let mut message = Vec::new();
         while let Some(link) = self.links.get_mut(&id) {
-            if !link.wire.drain_into(&mut message) || message.len() >= BATCH_BYTES {
+            if !link.wire.drain_into(&mut message)
+                || message.len() >= link.queue.message_bytes(link.transfers.is_sending())
+            {
                 break;
             }
             // The dictionary is reset between senders, because a frame must not mix old and new indices.
@@ -62,7 +78,7 @@ impl<D: Document> Node<D> {
                 link.wire.reset_dictionary();
             }
             if link.handshake.has_work() {
-                link.stage_hello(&self.config, self.docs.sketch().is_some(), D::HAS_RUNS);
+                link.stage_hello(now, &self.config, self.docs.sketch().is_some(), D::HAS_RUNS);
             } else if link.handshake.peer().is_some()
                 && let Some(task) = link.next_task()
             {
@@ -85,6 +101,7 @@ impl<D: Document> Node<D> {
             Task::Writable => link.scope.stage_writable(&config.interest, &mut link.wire),
             Task::Decided => link.decisions.stage(&mut link.wire),
             Task::Resume => link.transfers.stage_resume(&mut link.wire)?,
+            Task::Decline => link.transfers.stage_decline(&mut link.wire)?,
             Task::Digest => link.stage_digest(self.cursors.position(link), docs, config),
             Task::AckAll => link.acks.stage_ack_all(&mut link.wire),
             Task::Prune => link.tree.stage_prune(&mut link.wire)?,
@@ -159,6 +176,7 @@ impl<D: Document> Node<D> {
         }
         if !was_sending
             && let Some(transfer) = link.transfers.outgoing()
+            && transfer.len() > FRAGMENT_BYTES
             && let Some(peer) = link.handshake.peer_id()
         {
             self.unfinished.begin(now, peer, transfer.clone());

@@ -27,6 +27,7 @@ pub(crate) struct Differences {
     give_up_at: Option<Millis>,
     /// How many documents were awaited from the peer at the last timeout.
     last_awaited: usize,
+    has_begun: bool,
 }
 
 impl Differences {
@@ -50,6 +51,11 @@ impl Differences {
         if self.to_announce.len() < MAX_QUEUED {
             self.to_announce.extend(items);
         }
+    }
+
+    /// Returns whether the next batch is the first on this link.
+    pub(super) fn begin_backlog(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_begun, true)
     }
 
     pub(super) fn next_items(&mut self) -> Vec<Item> {
@@ -92,5 +98,6 @@ impl Differences {
     #[cfg(feature = "testkit")]
     pub(crate) fn normalize(&mut self, now: Millis) {
         self.give_up_at = self.give_up_at.map(|at| at.saturating_sub(now));
+        self.has_begun = false;
     }
 }

@@ -6,7 +6,6 @@ use crdt_core::codec::{Encode, Writer};
 use crate::docs::Docs;
 use crate::frame::{Digest, Frame};
 use crate::index::Item;
-use crate::link::anti_entropy::differences::Differences;
 use crate::link::handshake::Handshake;
 use crate::link::scope::Scope;
 use crate::link::summaries::MAX_LISTED;
@@ -46,14 +45,14 @@ impl DigestExchange {
         &mut self,
         now: Millis,
         next_at: Millis,
-        differences: &Differences,
+        has_backlog: bool,
         config: &Config,
     ) -> bool {
         if self.next_at.is_none_or(|at| at > now) {
             return false;
         }
-        if differences.has_backlog() {
-            // A round would only find the differences that are still waiting to be announced.
+        if has_backlog {
+            // A round would only find the differences that are still being exchanged.
             self.next_at = Some(now.saturating_add(config.have_interval.max(1)));
             return false;
         }
@@ -92,6 +91,10 @@ impl DigestExchange {
     /// Whether exactly one round has needed a follow-up since the digests were last equal.
     pub(super) fn is_first_search(&self) -> bool {
         self.retries == 1
+    }
+
+    pub(super) fn has_received_any(&self) -> bool {
+        self.received > 0
     }
 
     pub(super) fn record_received(&mut self, is_equal: bool) {

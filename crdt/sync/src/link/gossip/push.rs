@@ -8,7 +8,7 @@ use crdt_core::Span;
 use crate::docs::{DocSlot, Docs, events};
 use crate::io::Outputs;
 use crate::link::summaries::MAX_WRITERS_OF_OLDER_PEERS;
-use crate::link::transfer::{FRAGMENT_BYTES, Transfer};
+use crate::link::transfer::Transfer;
 use crate::link::{Capabilities, Fault, Link};
 use crate::{DocId, Document, Kind, Millis, Output};
 
@@ -46,9 +46,25 @@ impl Link {
     }
 
     pub(crate) fn stage_fragment(&mut self) -> Result<(), Fault> {
-        debug_assert!(self.transfers.outgoing().is_none_or(|transfer| self.scope.may_read(transfer.doc())));
+        let Some(doc) = self.transfers.outgoing().map(|transfer| transfer.doc().clone()) else {
+            return Ok(());
+        };
+        debug_assert!(self.scope.may_read(&doc));
         self.queue.record_fragment();
-        self.transfers.stage_fragment(&mut self.wire)
+        self.transfers.stage_fragment(self.queue.fragment_bytes(), &mut self.wire)?;
+        self.docs.entry(&doc).record_frame(self.wire.receipts().sent());
+        Ok(())
+    }
+
+    /// Stops a transfer that the peer does not need. Its events still count as sent.
+    pub(crate) fn handle_decline(&mut self, index: u64) -> Result<(), Fault> {
+        let (doc, _) = self.wire.doc_at(index)?;
+        if self.transfers.is_sending_doc(&doc) {
+            self.transfers.abandon(&mut self.wire);
+            // If the other path fails, the peer must know that it can request the events here.
+            self.announce_again(&doc);
+        }
+        Ok(())
     }
 
     /// Asks the shell for dirty documents that are not in memory, a few at a time.
@@ -86,6 +102,7 @@ impl Link {
         }
         if !state.has_version() {
             // The peer answers our Have with its own, which makes the document dirty again.
+            self.queue.keep_urgency(doc);
             if !state.is_have_sent() {
                 self.announcements.push(doc);
             } else if self.handshake.is_client() {
@@ -145,11 +162,12 @@ impl Link {
         if has_more_steps {
             self.queue.push_backlog(doc);
         }
-        if delta.body.len() <= FRAGMENT_BYTES
+        if delta.body.len() <= self.queue.max_whole_delta(self.transfers.is_sending())
             && delta.spans.len() + delta.others.len() <= MAX_INDEXED_REPLICAS
         {
             debug_assert!(self.scope.may_read(doc), "the peer must not learn of this document");
             self.queue.record_delta(self.wire.stage_delta(doc, kind, &delta)?);
+            state.record_frame(self.wire.receipts().sent());
         } else if self.transfers.is_sending() {
             self.queue.move_to_large(doc);
             return Ok(true);

@@ -13,6 +13,15 @@ pub(crate) const MAX_REQUESTS_AT_ONCE: usize = 256;
 /// How often the interval between unanswered requests doubles.
 const MAX_BACKOFF: u32 = 4;
 
+/// Who is expected to send a document's missing events without a further request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expected {
+    Nobody,
+    /// The peer has been told what we lack, and has sent nothing of the document since.
+    Peer,
+    OtherLink,
+}
+
 /// When to request a document.
 #[derive(Clone, Debug)]
 pub(crate) struct Timer {
@@ -23,6 +32,7 @@ pub(crate) struct Timer {
     tries: u32,
     /// The peer's version when the timer was set. If that has arrived, nothing is stuck, however much is new.
     announced: VersionVector,
+    expected: Expected,
 }
 
 impl Timer {
@@ -38,7 +48,11 @@ impl Timer {
         let tries = if is_stuck { self.tries.saturating_add(1).min(MAX_BACKOFF) } else { 0 };
         let at = now.saturating_add(timeout.max(1).saturating_mul(1 << tries));
         let since = if ours.covers(&self.announced) { now } else { self.since };
-        Timer { at, since, tries, announced: theirs.clone() }
+        Timer { at, since, tries, announced: theirs.clone(), expected: self.expected }
+    }
+
+    pub(crate) fn expected(&self) -> Expected {
+        self.expected
     }
 
     /// Whether the events have been missing for this long.
@@ -59,6 +73,8 @@ pub(crate) struct Requests {
     by_time: SortedSet<(Millis, DocId)>,
     /// The Want frames to send: documents, with the authors whose events are missing.
     send: SortedMap<DocId, Vec<ReplicaId>>,
+    /// When the wait last came closer to its end.
+    progress_at: Option<Millis>,
 }
 
 impl Requests {
@@ -79,9 +95,41 @@ impl Requests {
         if self.timers.get(doc).is_none_or(is_obsolete) {
             self.set(
                 doc,
-                Timer { at: now.saturating_add(delay), since: now, tries: 0, announced: theirs.clone() },
+                Timer {
+                    at: now.saturating_add(delay),
+                    since: now,
+                    tries: 0,
+                    announced: theirs.clone(),
+                    expected: Expected::Nobody,
+                },
             );
         }
+    }
+
+    /// Records who will send a document, if it is awaited. Returns whether it is.
+    pub(crate) fn expect_from(&mut self, doc: &DocId, expected: Expected) -> bool {
+        let Some(timer) = self.timers.get_mut(doc) else { return false };
+        timer.expected = expected;
+        true
+    }
+
+    pub(crate) fn is_asked(&self, doc: &DocId) -> bool {
+        self.timers.get(doc).is_some_and(|timer| timer.expected == Expected::Peer)
+    }
+
+    /// Records that a delta has arrived. If events are still missing after it, the peer may not know of that.
+    pub(crate) fn record_delta(&mut self, now: Millis, doc: &DocId) {
+        if self.expect_from(doc, Expected::Nobody) {
+            self.record_progress(now);
+        }
+    }
+
+    pub(crate) fn record_progress(&mut self, at: Millis) {
+        self.progress_at = self.progress_at.max(Some(at));
+    }
+
+    pub(crate) fn progress_at(&self) -> Option<Millis> {
+        self.progress_at
     }
 
     /// Stops the timer of a document.
@@ -111,6 +159,7 @@ impl Requests {
     /// Queues a Want frame for the authors of these events.
     pub(crate) fn push(&mut self, doc: &DocId, missing: &[Span]) {
         self.send.insert(doc.clone(), missing.iter().map(|span| span.replica).collect());
+        self.expect_from(doc, Expected::Peer);
     }
 
     pub(super) fn next(&mut self) -> Option<(DocId, Vec<ReplicaId>)> {
@@ -165,6 +214,11 @@ impl Requests {
     #[cfg(feature = "testkit")]
     pub(crate) fn normalize(&mut self, now: Millis) {
         self.map_times(|at| at.saturating_sub(now));
+        // Progress only postpones requests, and the checker fires timers in every order anyway.
+        self.progress_at = None;
+        for timer in self.timers.values_mut() {
+            timer.expected = Expected::Nobody;
+        }
     }
 }
 
@@ -177,7 +231,10 @@ mod tests {
     fn backoff_ends_when_the_requested_events_arrive() {
         let (doc, mut requests) = ("doc".parse().unwrap(), Requests::default());
         let version = |seq| -> VersionVector { [(ReplicaId::from_u128(1), seq)].into_iter().collect() };
-        requests.set(&doc, Timer { at: 200_000, since: 0, tries: 5, announced: version(3) });
+        requests.set(
+            &doc,
+            Timer { at: 200_000, since: 0, tries: 5, announced: version(3), expected: Expected::Peer },
+        );
         requests.schedule(&doc, 1_000, 200, &version(4), &version(2));
         assert_eq!(requests.deadline(), Some(200_000));
         requests.schedule(&doc, 1_000, 200, &version(4), &version(3));
