@@ -67,6 +67,10 @@ pub struct PeerOptions {
     /// The most bytes per second that each link to a daemon carries in each direction, at least 1,000. Small edits go before
     /// large ones. `?bandwidth_limit=RATE` in the address of a peer overrides it for that link.
     pub bandwidth_limit: Option<u64>,
+    /// Turns off compression on all links of this peer, in both directions.
+    pub no_compression: bool,
+    /// Prefixes of the documents that this peer sends before the rest of a backlog, such as `alarms/`.
+    pub send_first: Vec<String>,
     /// How this daemon and its [paired](crate::Peer::pair) devices reach each other.
     pub devices: crate::DeviceOptions,
     /// Receives the requests of `POST /v1/reload`.

@@ -29,11 +29,14 @@ use crate::lane::Lanes;
 use crate::lane::driver::Command;
 use crate::net::admission::Ticket;
 use crate::net::budget::{Budget, Permit};
+use crate::wire::compression::{COMPRESSED, Inflater};
 use crate::wire::{Code, LOOK_EVERY, Refusal, SILENT_AT_MOST, Wire};
+use arrival::Arrival;
 use frame_tracker::Frames;
 use reading::read;
 use spool::Spool;
 
+mod arrival;
 mod frame_tracker;
 mod reading;
 mod spool;
@@ -51,22 +54,18 @@ const CHECK_ANSWERS_EVERY: Duration = Duration::from_secs(1);
 
 /// The longest message either side may send: the protocol's limit plus room for framing.
 const MAX_MESSAGE: usize = crdt::sync::MAX_MESSAGE + (64 << 10);
+/// A peer that sends a message of this size probably has more.
+const FULL_MESSAGE: usize = 16 << 10;
 /// How often a quiet connection is pinged.
 const PING_EVERY: Duration = Duration::from_secs(15);
 /// A connection that has been silent for this long is dead.
 const DEAD_AFTER: Duration = Duration::from_secs(45);
-/// A message must be complete within this time, plus [`EACH_MEGABYTE`] per megabyte received; each megabyte must arrive within
-/// [`MESSAGE_WITHIN`].
-const MESSAGE_WITHIN: Duration = Duration::from_secs(30);
-const EACH_MEGABYTE: Duration = Duration::from_secs(4);
 /// How long a peer has to receive a close frame.
 const GOODBYE_WITHIN: Duration = Duration::from_secs(1);
 /// How long a peer has to read the rest and answer the close frame, when this side [leaves](Wire::leave).
 const LEAVE_WITHIN: Duration = Duration::from_secs(10);
 /// How often a paused connection checks whether its pause has ended early.
 const RESUME_WITHIN: Duration = Duration::from_millis(200);
-/// Bytes that may be read ahead without counting as an unfinished message.
-const READ_AHEAD: u64 = 16 << 10;
 /// The longest message from a client that has not shown an access token yet.
 const MAX_UNAUTHENTICATED_MESSAGE: u64 = 64 << 10;
 /// What all connections together may hold of messages longer than our own, while they arrive and are processed: clients of other
@@ -74,7 +73,7 @@ const MAX_UNAUTHENTICATED_MESSAGE: u64 = 64 << 10;
 static LARGE_MESSAGES: Budget = Budget::new(8 * crdt::sync::MAX_TRANSFER);
 /// When a new connection is first checked for having finished its initial sync. The interval then doubles.
 const FIRST_LOOK: Duration = Duration::from_millis(20);
-/// How long a new connection may take to identify itself.
+/// How long a new connection may take to identify itself on a quick line.
 const HELLO_WITHIN: Duration = Duration::from_secs(5);
 
 /// The defaults are generous: a read buffer of 128 KiB for each idle connection, an unbounded write buffer, and 64 MiB for a
@@ -243,7 +242,7 @@ pub fn serve(
             reason = &mut flushing => {
                 // Closing a socket with unread input resets it, which would lose what is still on its way.
                 if wire.is_leaving() {
-                    let _ = tokio::time::timeout(LEAVE_WITHIN, &mut reading).await;
+                    let _ = tokio::time::timeout(LEAVE_WITHIN + 4 * wire.round_trip(), &mut reading).await;
                 } else if wire.has_failed() && !wire.is_closed() {
                     // The peer has left, and its last edits may still be unread.
                     let _ = (&mut reading).await;
@@ -284,6 +283,9 @@ async fn flush(wire: &Wire, link: LinkId, lanes: &Lanes) -> String {
 /// closes it if the peer does not identify itself in time.
 async fn watch_handshake(link: LinkId, wire: &Wire, lanes: &Lanes, ticket: Option<Ticket>) -> Infallible {
     let opened = Instant::now();
+    // A dialer may have another daemon to try, and knows from its upgrade how slow the line is. An accepted peer has
+    // been admitted already, and nothing is known about its line.
+    let patience = if wire.is_dialed() { DEAD_AFTER.min(HELLO_WITHIN + 8 * wire.age()) } else { DEAD_AFTER };
     let mut backoff = Backoff::new(FIRST_LOOK, HELLO_WITHIN);
     while ticket.is_some() && opened.elapsed() + backoff.pause() < HELLO_WITHIN {
         tokio::time::sleep(backoff.advance()).await;
@@ -294,7 +296,7 @@ async fn watch_handshake(link: LinkId, wire: &Wire, lanes: &Lanes, ticket: Optio
         }
     }
     drop(ticket);
-    tokio::time::sleep_until(opened + HELLO_WITHIN).await;
+    tokio::time::sleep_until(opened + patience).await;
     if !wire.is_identified() {
         wire.close(CloseCode::Policy, "the peer did not identify itself in time");
     }
@@ -323,9 +325,8 @@ pub struct Incoming {
     read: u64,
     heard: Instant,
     pinged: Instant,
-    /// When the unfinished message began, and when its current megabyte did.
-    begun: Option<Instant>,
-    megabyte: (u64, Instant),
+    arrival: Arrival,
+    inflater: Inflater,
     look: Interval,
 }
 
@@ -337,7 +338,16 @@ impl Incoming {
         let mut look = tokio::time::interval_at(now + LOOK_EVERY, LOOK_EVERY);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (wire, read) = (Arc::clone(&ws.get_ref().wire), ws.get_ref().read);
-        Incoming { ws, wire, read, heard: now, pinged: now, begun: None, megabyte: (0, now), look }
+        Incoming {
+            ws,
+            wire,
+            read,
+            heard: now,
+            pinged: now,
+            arrival: Arrival::default(),
+            inflater: Inflater::default(),
+            look,
+        }
     }
 
     /// Takes the permit of the last message. Otherwise it is released when the next message is requested.
@@ -390,13 +400,36 @@ impl Incoming {
         })
     }
 
+    /// Inflates a message if it is compressed, and counts it.
+    fn unpack(&mut self, mut message: Bytes) -> Result<Option<Bytes>, Refusal> {
+        if self.wire.compresses()
+            && let Some(compressed) = message.strip_suffix(&[COMPRESSED])
+        {
+            let limit = if self.wire.is_unauthenticated() {
+                MAX_UNAUTHENTICATED_MESSAGE as usize
+            } else {
+                MAX_MESSAGE
+            };
+            let Some(inflated) = self.inflater.inflate(compressed, limit)? else { return Ok(None) };
+            message = inflated.into();
+        }
+        // Browsers and earlier releases have no window, so their pongs can wait behind minutes of an upload.
+        if !self.wire.compresses() && message.len() >= FULL_MESSAGE {
+            self.wire.throttle().waive_answers();
+        }
+        self.wire.meter().received(&message);
+        Ok(Some(message))
+    }
+
     async fn receive(&mut self) -> Result<Option<Bytes>, End> {
         self.ws.get_mut().hold(); // releases the share of the last message
         loop {
             let pause = self.wire.paused_until().map(|until| until.min(Instant::now() + RESUME_WITHIN));
             if pause.is_some() {
                 // The peer is not to blame for what is not read.
-                (self.heard, self.begun) = (Instant::now(), None);
+                self.heard = Instant::now();
+                self.arrival = Arrival::default();
+                self.wire.throttle().waive_answers();
             }
             let next = match pause {
                 None => tokio::select! {
@@ -434,6 +467,7 @@ impl Incoming {
                     return Err(Ok("the peer stopped responding".to_owned()));
                 }
                 None => {
+                    self.wire.end_idle_compression();
                     if self.pinged.elapsed() >= PING_EVERY {
                         self.pinged = Instant::now();
                         self.wire.ping();
@@ -455,8 +489,7 @@ impl Incoming {
             };
             match &message {
                 Some(Message::Binary(bytes)) => {
-                    self.wire.meter().received(bytes);
-                    self.begun = None;
+                    self.arrival = Arrival::default();
                     self.ws.get_mut().mark_complete();
                     self.shrink(bytes.len()).await?;
                 }
@@ -465,20 +498,12 @@ impl Incoming {
                 }
                 _ => {}
             }
-            let part = self.ws.get_ref().part();
-            let unfinished = part > READ_AHEAD;
-            self.begun = self.begun.filter(|_| unfinished).or_else(|| unfinished.then(Instant::now));
-            if self.megabyte.0 != part >> 20 {
-                self.megabyte = (part >> 20, Instant::now());
-            }
-            let within = MESSAGE_WITHIN + EACH_MEGABYTE * (part >> 20) as u32;
-            let stalls = part >> 20 > 0 && self.megabyte.1.elapsed() > MESSAGE_WITHIN;
-            if self.begun.is_some_and(|begun| stalls || begun.elapsed() > within) {
+            if self.arrival.has_stalled(Instant::now(), self.ws.get_ref().part()) {
                 return Err(Err("a message was not completed in time".to_owned().into()));
             }
             let Some(message) = message else { return Ok(None) };
             match message {
-                Message::Binary(bytes) => return Ok(Some(bytes)),
+                Message::Binary(bytes) => return self.unpack(bytes).map_err(Err),
                 Message::Text(_) => {
                     return Err(Err(Code::Invalid.because("the protocol has no text messages")));
                 }
@@ -487,7 +512,7 @@ impl Incoming {
                     self.wire.close(frame.as_ref().map_or(CloseCode::Normal, |frame| frame.code), "");
                     return Err(Ok(frame.map_or_else(String::new, |frame| frame.reason.to_string())));
                 }
-                Message::Pong(payload) => self.wire.meter().handle_pong(&payload),
+                Message::Pong(payload) => self.wire.handle_pong(&payload),
                 Message::Ping(_) | Message::Frame(_) => {}
             }
         }

@@ -24,7 +24,7 @@ use crate::net::greeting::Greeting;
 use crate::wire::Wire;
 use crate::wire::sockets::Sockets;
 
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(30);
+const HANDSHAKE_WITHIN: Duration = Duration::from_secs(45);
 
 /// Any stream of bytes in both directions.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -70,7 +70,7 @@ impl Streams {
             })?;
         let theirs = Greeting::read(&answer);
         self.check(&theirs)?;
-        ws.get_ref().wire().throttle().limit_to(self.greeting.limit_with(&theirs));
+        ws.get_ref().wire().agree(self.greeting.terms_with(&theirs));
         Ok(Link { ws, streams: self.clone() })
     }
 
@@ -97,7 +97,7 @@ impl Streams {
 
         let (reader, writer) = tokio::io::split(stream);
         let wire = Wire::accepted(Box::new(writer), granted);
-        wire.throttle().limit_to(self.greeting.answer_to(&theirs).limit_with(&theirs));
+        wire.agree(self.greeting.answer_to(&theirs).terms_with(&theirs));
         let pipe = Pipe::new(Box::new(reader), wire);
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(conn::settings())).await;
         Ok(Link { ws, streams: self.clone() })

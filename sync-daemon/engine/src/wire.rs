@@ -2,11 +2,14 @@
 //! rest waits here.
 
 pub mod clients;
+pub(crate) mod compression;
+mod link;
 mod liveness;
 pub(crate) mod meter;
 mod refusal;
 pub mod sockets;
 pub mod throttle;
+mod window;
 
 use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
@@ -26,6 +29,7 @@ use crate::access::Granted;
 use crate::metrics::Metrics;
 use crate::net::admission::{Admission, TimedTicket};
 use crate::quota::{Allowance, Quotas};
+use compression::Deflater;
 pub(crate) use liveness::Liveness;
 use liveness::Probe;
 use meter::Meter;
@@ -42,7 +46,7 @@ const READ_BEFORE_EXPIRY_MS: u64 = 3_000;
 
 /// A peer that reads less than [`LEAST_TAKEN`] bytes of its backlog in this time is dead, or makes others pay for the memory.
 const STUCK_AFTER: Duration = Duration::from_secs(45);
-const LEAST_TAKEN: usize = 16 << 10;
+const LEAST_TAKEN: usize = 4 << 10;
 /// The capacity that an empty buffer for waiting messages may keep.
 const KEPT_ROOM: usize = 1 << 10;
 
@@ -173,6 +177,9 @@ pub struct Wire {
     next_expiry: Mutex<Option<u64>>,
     meter: Meter,
     throttle: Throttle,
+    /// Set if both sides have agreed on compression.
+    deflater: OnceLock<Mutex<Deflater>>,
+    opened: Instant,
     /// Where a client's messages that exceed a limit are counted.
     pub metrics: OnceLock<Metrics>,
 }
@@ -229,6 +236,8 @@ impl Wire {
             allowance: OnceLock::new(),
             meter,
             throttle: Throttle::default(),
+            deflater: OnceLock::new(),
+            opened: Instant::now(),
             metrics: OnceLock::new(),
         })
     }
@@ -294,7 +303,8 @@ impl Wire {
             return Liveness::Responsive; // its answer would not be read
         }
         let mut probe = self.probe.lock().unwrap_or_else(PoisonError::into_inner);
-        let (liveness, must_ping) = probe.check(Instant::now(), self.read.load(Ordering::Relaxed));
+        let (liveness, must_ping) =
+            probe.check(Instant::now(), self.read.load(Ordering::Relaxed), self.round_trip());
         drop(probe);
         if must_ping {
             self.ping();
@@ -325,32 +335,6 @@ impl Wire {
 
     pub(crate) fn out(&self) -> MutexGuard<'_, Out> {
         self.out.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether the connection can take a message of a lane now. If not, the lane is notified when it can.
-    pub(crate) fn has_room(&self, lane: usize) -> bool {
-        let mut out = self.out();
-        let bit = 1 << lane;
-        if out.busy & bit != 0 {
-            out.wanted |= bit;
-        }
-        out.busy & bit == 0
-    }
-
-    /// Sends frames of a lane for which there is room. `scratch` is a buffer that callers reuse.
-    pub(crate) fn send(&self, lane: usize, message: &[u8], scratch: &mut Vec<u8>) {
-        if self.has_expired() {
-            return self.close(CloseCode::Policy, Refusal::expired(&self.granted).reason());
-        }
-        self.meter.sent(1, message);
-        scratch.clear();
-        self.frame(BINARY, &[message, &[lane as u8]], scratch);
-        self.throttle.charge(scratch.len());
-        let mut out = self.out();
-        out.put(scratch);
-        if !out.waiting.is_empty() {
-            out.busy |= 1 << lane;
-        }
     }
 
     /// Sends a message that belongs to no lane, and [waits](Self::drain) until the socket has accepted it.
@@ -423,6 +407,11 @@ impl Wire {
         self.out().ends
     }
 
+    /// The time since the socket was opened.
+    pub(crate) fn age(&self) -> Duration {
+        self.opened.elapsed()
+    }
+
     pub(crate) fn is_dialed(&self) -> bool {
         self.masks.is_some()
     }
@@ -434,6 +423,10 @@ impl Wire {
     }
 
     pub(crate) fn ping(&self) {
+        if self.throttle.awaits_answer() {
+            // The peer may answer only its latest ping, and the window must not miss that answer.
+            return self.probe(self.meter.next_probe());
+        }
         let mut frame = Vec::new();
         self.frame(PING, &[], &mut frame);
         self.out().put(&frame);

@@ -191,6 +191,8 @@ fn engine_settings(config: &PeerConfig, options: &PeerOptions, metrics: Metrics)
         failover: options.failover,
         cluster: options.cluster.clone(),
         bandwidth_limit: options.bandwidth_limit,
+        no_compression: options.no_compression,
+        send_first: options.send_first.clone(),
         credentials: config.credentials.clone(),
         dial_backoff_max: config.dial_backoff_max,
         data_dir: config.data_dir.clone(),

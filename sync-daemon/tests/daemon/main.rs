@@ -48,6 +48,7 @@ mod released_store;
 mod reload;
 mod reporting;
 mod retention;
+mod slow_lines;
 mod sockets;
 mod streams;
 #[path = "../support/mod.rs"]

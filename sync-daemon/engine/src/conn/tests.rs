@@ -9,6 +9,7 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 use super::*;
 use crate::access::Granted;
 use crate::lane::MAX_INFLIGHT_BYTES;
+use crate::wire::throttle::Pace;
 use crate::wire::{BINARY, CLOSE};
 
 /// A frame from a client, masked with zeros.
@@ -29,7 +30,7 @@ async fn a_lane_is_woken_when_the_reader_flushes_the_send_buffer() {
     let mut pipe = Pipe::new(Box::new(read), Arc::clone(&wire));
     let (commands, mut inputs) = mpsc::channel(8);
     let lanes = Lanes::new(vec![commands]);
-    wire.send(0, &[7; 100], &mut Vec::new());
+    wire.send(0, &[7; 100], Pace::Anything, &mut Vec::new());
     assert!(!wire.has_room(0), "the socket takes 64 bytes");
     let mut flushing = std::pin::pin!(flush(&wire, LinkId(1), &lanes));
     assert!(flushing.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
@@ -154,7 +155,7 @@ async fn a_long_message_that_stalls_ends_soon() {
     };
     let ends = async { while incoming.next_message().await.is_ok() {} };
     tokio::select! {
-        () = ends => assert!(began.elapsed() < 2 * MESSAGE_WITHIN, "{:?}", began.elapsed()),
+        () = ends => assert!(began.elapsed() < arrival::GROW_WITHIN + 3 * LOOK_EVERY, "{:?}", began.elapsed()),
         () = sends => panic!("the connection did not end"),
     }
 }
@@ -248,7 +249,7 @@ async fn a_very_slow_reader_is_disconnected() {
     let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
     let (commands, mut inputs) = mpsc::channel(8);
     assert!(wire.mark_identified());
-    wire.send(0, &[7; 100_000], &mut Vec::new());
+    wire.send(0, &[7; 100_000], Pace::Anything, &mut Vec::new());
     tokio::spawn(serve(ws, true, None, Lanes::new(vec![commands])));
     assert!(matches!(inputs.recv().await, Some(Command::LinkUp { .. })));
     let reads = async {
@@ -302,4 +303,25 @@ async fn a_message_that_is_begun_must_be_finished() {
         () = pings => panic!("the connection did not end"),
     }
     assert!(begun.elapsed() < Duration::from_secs(60), "{:?}", begun.elapsed());
+}
+
+/// A message had thirty seconds in all, so a fragment of an earlier release never got over a line below 18 kbit/s.
+#[tokio::test(start_paused = true)]
+async fn a_message_may_take_minutes_while_it_keeps_coming() {
+    let (near, mut far) = tokio::io::duplex(1 << 20);
+    let (read, write) = tokio::io::split(near);
+    let pipe = Pipe::new(Box::new(read), Wire::accepted(Box::new(write), Granted::everything()));
+    let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
+    let mut incoming = Incoming::new(ws);
+    tokio::spawn(async move {
+        for packet in frame(BINARY, &[7; 100_000]).chunks(1_000) {
+            far.write_all(packet).await.unwrap();
+            tokio::time::sleep(Duration::from_secs(4)).await;
+        }
+    });
+    loop {
+        if let Some(message) = incoming.next_message().await.unwrap() {
+            return assert_eq!(message.len(), 100_000);
+        }
+    }
 }

@@ -60,6 +60,10 @@ pub struct Settings {
     pub cluster: Option<String>,
     /// The most bytes per second on each link to a daemon, in each direction.
     pub bandwidth_limit: Option<u64>,
+    /// Turns off the compression of links.
+    pub no_compression: bool,
+    /// Prefixes of the documents that go before the rest of a backlog.
+    pub send_first: Vec<String>,
     /// The access token to send to `peers`, and the certificate authority to trust.
     pub credentials: Credentials,
     /// The longest pause between attempts to reach a peer.
@@ -105,6 +109,8 @@ impl Settings {
             failover: false,
             cluster: None,
             bandwidth_limit: None,
+            no_compression: false,
+            send_first: Vec::new(),
             credentials: Credentials::default(),
             dial_backoff_max: Self::DIAL_BACKOFF_MAX,
             data_dir: None,
@@ -150,7 +156,8 @@ impl Launch {
                 ),
             }
         }
-        let greeting = Greeting::new(settings.cluster.as_deref(), settings.bandwidth_limit)?;
+        let greeting =
+            Greeting::new(settings.cluster.as_deref(), settings.bandwidth_limit, !settings.no_compression)?;
         Ok(Launch { settings, peers, greeting, requires_tokens: false })
     }
 
@@ -201,7 +208,8 @@ impl Launch {
                 store.observe_compactions(move |doc| quotas.record_compacted(doc));
             }
             let suspects = (settings.role == Role::Client || storage.is_none()).then(Suspects::default);
-            let new_driver = |number, node: Node<AnyDoc>, commands, outbox| {
+            let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
+                node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
                 Driver::new(Setup {
                     lane: number,
                     node,

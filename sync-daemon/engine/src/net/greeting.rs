@@ -12,6 +12,8 @@ use super::size::MIN_RATE;
 const DAEMON: &str = "sync-daemon-id";
 const CLUSTER: &str = "sync-cluster";
 const LIMIT: &str = "sync-bandwidth-limit";
+const COMPRESSION: &str = "sync-compression";
+const DEFLATE: &str = "deflate";
 const MAX_CLUSTER_NAME: usize = 64;
 
 /// The default says nothing.
@@ -22,6 +24,15 @@ pub struct Greeting {
     cluster: Option<String>,
     /// In bytes per second, for each direction.
     limit: Option<u64>,
+    compresses: bool,
+}
+
+/// What follows for a link from the greetings of its two sides.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms {
+    /// The lower of their bandwidth limits.
+    pub(crate) limit: Option<u64>,
+    pub(crate) compresses: bool,
 }
 
 /// Why two peers do not link.
@@ -52,12 +63,16 @@ pub fn cluster_name(text: &str) -> Result<String, StartError> {
 }
 
 impl Greeting {
-    pub(crate) fn new(cluster: Option<&str>, limit: Option<u64>) -> Result<Self, StartError> {
+    pub(crate) fn new(
+        cluster: Option<&str>,
+        limit: Option<u64>,
+        compresses: bool,
+    ) -> Result<Self, StartError> {
         if limit.is_some_and(|limit| limit < MIN_RATE) {
             let reason = format!("a bandwidth limit must be at least {MIN_RATE} bytes per second");
             return Err(StartError::Links { reason });
         }
-        Ok(Greeting { daemon: None, cluster: cluster.map(cluster_name).transpose()?, limit })
+        Ok(Greeting { daemon: None, cluster: cluster.map(cluster_name).transpose()?, limit, compresses })
     }
 
     pub(crate) fn of_daemon(self, id: ReplicaId) -> Self {
@@ -76,11 +91,15 @@ impl Greeting {
             daemon: text(DAEMON).map(str::to_owned),
             cluster: text(CLUSTER).and_then(|name| cluster_name(name).ok()),
             limit: text(LIMIT).and_then(|limit| limit.parse().ok()).map(|limit: u64| limit.max(MIN_RATE)),
+            compresses: text(COMPRESSION).is_some_and(|list| list.split(',').any(|it| it.trim() == DEFLATE)),
         }
     }
 
     /// Adds a header for each value that is set.
     pub fn write(&self, headers: &mut HeaderMap) {
+        if self.compresses {
+            headers.insert(COMPRESSION, HeaderValue::from_static(DEFLATE));
+        }
         let limit = self.limit.map(|limit| limit.to_string());
         for (name, text) in [(DAEMON, &self.daemon), (CLUSTER, &self.cluster), (LIMIT, &limit)] {
             if let Some(value) = text.as_ref().and_then(|text| HeaderValue::try_from(text).ok()) {
@@ -91,11 +110,12 @@ impl Greeting {
 
     /// What this peer says to one that has dialed it. Its bandwidth limit is for daemons, not for clients.
     pub fn answer_to(&self, dialer: &Greeting) -> Greeting {
-        match (&dialer.daemon, &dialer.cluster) {
+        let answer = match (&dialer.daemon, &dialer.cluster) {
             (Some(_), _) => self.clone(),
             (None, Some(_)) => Greeting { limit: None, ..self.clone() },
             (None, None) => Greeting::default(),
-        }
+        };
+        Greeting { compresses: self.compresses && dialer.compresses, ..answer }
     }
 
     /// The cluster's name; `None` for a peer that links to any.
@@ -121,8 +141,9 @@ impl Greeting {
         }
     }
 
-    /// The bandwidth limit of a link, which is the lower of the two.
-    pub fn limit_with(&self, other: &Greeting) -> Option<u64> {
-        self.limit.into_iter().chain(other.limit).min()
+    /// The terms of a link to the peer that has sent `other`.
+    pub fn terms_with(&self, other: &Greeting) -> Terms {
+        let limit = self.limit.into_iter().chain(other.limit).min();
+        Terms { limit, compresses: self.compresses && other.compresses }
     }
 }

@@ -55,7 +55,7 @@ impl Handshake {
         }
         headers.extend(self.dialer.authorization().map(|value| (header::AUTHORIZATION, value)));
         let (ws, answer) = self.upgrade(target, &headers).await?.map_err(|error| failure(&error))?;
-        ws.get_ref().wire().throttle().limit_to(own.limit_with(&Greeting::read(&answer)));
+        ws.get_ref().wire().agree(own.terms_with(&Greeting::read(&answer)));
         Ok(ws)
     }
 

@@ -30,7 +30,7 @@ pub(super) struct Probe {
 
 impl Probe {
     /// Returns what is known, and whether to send a ping. Any growth of the bytes `read` counts as an answer.
-    pub(super) fn check(&mut self, now: Instant, read: u64) -> (Liveness, bool) {
+    pub(super) fn check(&mut self, now: Instant, read: u64, round_trip: Duration) -> (Liveness, bool) {
         if let Some((sent, _)) = self.pending.take_if(|(_, before)| *before != read) {
             self.answered = Some(sent);
         }
@@ -38,9 +38,9 @@ impl Probe {
         if must_ping {
             self.pending = Some((now, read));
         }
-        let liveness = if self.pending.is_some_and(|(sent, _)| now - sent >= ANSWER_WITHIN) {
+        let liveness = if self.pending.is_some_and(|(sent, _)| now - sent >= ANSWER_WITHIN + 2 * round_trip) {
             Liveness::Dead
-        } else if self.answered.is_some_and(|at| now - at < RECENT) {
+        } else if self.answered.is_some_and(|at| now - at < RECENT + 4 * round_trip) {
             Liveness::Responsive
         } else {
             Liveness::Unknown

@@ -155,9 +155,15 @@ impl Meter {
         number
     }
 
-    /// Handles the payload of a pong. It answers earlier probes too, since a peer may answer only its latest ping.
-    pub(crate) fn handle_pong(&self, payload: &[u8]) {
-        let Ok(number) = payload.try_into().map(u64::from_be_bytes) else { return };
+    /// Returns the number for a new probe that times no edit.
+    pub(super) fn next_probe(&self) -> u64 {
+        let mut probes = self.probes();
+        probes.sent += 1;
+        probes.sent
+    }
+
+    /// Handles the answer to a probe. It answers earlier ones too, since a peer may answer only its latest ping.
+    pub(super) fn record_answer(&self, number: u64) {
         let mut probes = self.probes();
         if number > probes.sent {
             return;

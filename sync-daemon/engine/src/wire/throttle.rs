@@ -1,14 +1,17 @@
-//! [`Throttle`]: the bandwidth limit of a link.
+//! [`Throttle`]: when a link may send, given its [window](super::window) and its bandwidth limit.
 //!
-//! A message is written at once, and the link then owes the time that it would have taken at the limit. While it is in
-//! debt, it sends only what is urgent. So the socket is idle when a small edit comes, and that edit waits for nothing.
+//! Under a limit, a message is written at once, and the link then owes the time that it would have taken. While it is
+//! in debt or its window is full, it sends only what is urgent. So a small edit finds little before it on the line.
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use sync_daemon_store::internal::lanes::LANES;
 use tokio::sync::Notify;
 use tokio::time::Instant;
+
+pub(crate) use super::window::Pace;
+use super::window::Window;
 
 /// How much unused time a link may make up for, since timers fire late.
 const BURST: Duration = Duration::from_millis(50);
@@ -17,29 +20,18 @@ const HEAD_START: Duration = Duration::from_millis(2);
 /// The debt in bytes above which even urgent messages wait. It exceeds what one message of bulk data causes.
 const MAX_DEBT: f64 = (256 << 10) as f64;
 
-/// What a link may send now.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Pace {
-    Anything,
-    Urgent,
-    Nothing,
-}
-
-/// The default has no limit.
-#[derive(Debug, Default)]
-pub struct Throttle {
-    limit: OnceLock<Limit>,
-}
-
+/// The default has no bandwidth limit.
 #[derive(Debug)]
-struct Limit {
-    bytes_per_second: f64,
+pub struct Throttle {
     state: Mutex<State>,
-    has_waiting: Notify,
+    /// Notified when a lane begins to wait, or the window gets room.
+    changed: Notify,
 }
 
 #[derive(Debug)]
 struct State {
+    window: Window,
+    bytes_per_second: Option<f64>,
     paid_at: Instant,
     /// The lane that was woken last, and when the next one may be.
     woken: usize,
@@ -48,72 +40,124 @@ struct State {
     waiting: u8,
 }
 
-impl Limit {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+impl State {
+    fn is_fast(&self) -> bool {
+        self.bytes_per_second.is_none() && self.window.is_fast()
+    }
+
+    /// Takes the lanes whose turn it is, one bit for each.
+    fn next_turn(&mut self, now: Instant) -> u8 {
+        if self.is_fast() {
+            return std::mem::take(&mut self.waiting);
+        }
+        let mut lanes = (1..=LANES).map(|step| (self.woken + step) % LANES);
+        let Some(lane) = lanes.find(|lane| self.waiting & (1 << lane) != 0) else { return 0 };
+        self.woken = lane;
+        self.next_wake = now + HEAD_START;
+        self.waiting &= !(1 << lane);
+        1 << lane
+    }
+}
+
+impl Default for Throttle {
+    fn default() -> Self {
+        let now = Instant::now();
+        let window = Window::new(now);
+        let state =
+            State { window, bytes_per_second: None, paid_at: now, woken: 0, next_wake: now, waiting: 0 };
+        Throttle { state: Mutex::new(state), changed: Notify::new() }
     }
 }
 
 impl Throttle {
-    /// Sets the limit of a new link, in bytes per second.
-    pub fn limit_to(&self, limit: Option<u64>) {
-        if let Some(limit) = limit {
-            let state = Mutex::new(State {
-                paid_at: Instant::now(),
-                woken: 0,
-                next_wake: Instant::now(),
-                waiting: 0,
-            });
-            let _ =
-                self.limit.set(Limit { bytes_per_second: limit as f64, state, has_waiting: Notify::new() });
-        }
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn pace(&self) -> Pace {
-        let Some(limit) = self.limit.get() else { return Pace::Anything };
-        let state = limit.state();
-        let debt = state.paid_at.saturating_duration_since(Instant::now());
-        match debt.as_secs_f64() * limit.bytes_per_second {
+    /// Sets the limit of a new link, in bytes per second.
+    pub fn limit_to(&self, limit: Option<u64>) {
+        self.state().bytes_per_second = limit.map(|limit| limit as f64);
+    }
+
+    /// What the link may send now, and in fragments of which size.
+    pub(crate) fn pace(&self) -> (Pace, usize) {
+        let mut state = self.state();
+        let now = Instant::now();
+        state.window.expire(now);
+        let debt = state.paid_at.saturating_duration_since(now);
+        let within_limit = match debt.as_secs_f64() * state.bytes_per_second.unwrap_or(0.0) {
             0.0 => Pace::Anything,
             MAX_DEBT.. => Pace::Nothing,
             _ => Pace::Urgent,
+        };
+        (within_limit.min(state.window.pace()), state.window.fragment_bytes())
+    }
+
+    /// Whether bytes on this link cost less than compressing them would.
+    pub(super) fn is_fast(&self) -> bool {
+        self.state().is_fast()
+    }
+
+    pub(super) fn round_trip(&self) -> Duration {
+        self.state().window.round_trip()
+    }
+
+    /// Counts a message that was sent at this pace. Returns whether a ping must follow it.
+    pub(super) fn charge(&self, bytes: usize, pace: Pace) -> bool {
+        let mut state = self.state();
+        let now = Instant::now();
+        if let Some(rate) = state.bytes_per_second {
+            let from = state.paid_at.max(now.checked_sub(BURST).unwrap_or(now));
+            state.paid_at = from + Duration::from_secs_f64(bytes as f64 / rate);
+        }
+        state.window.record_sent(now, bytes, pace)
+    }
+
+    pub(super) fn record_ping(&self, number: u64) {
+        self.state().window.record_ping(Instant::now(), number);
+    }
+
+    pub(super) fn awaits_answer(&self) -> bool {
+        self.state().window.awaits_answer()
+    }
+
+    /// Handles the answer to a ping.
+    pub(super) fn record_answer(&self, number: u64) {
+        let mut state = self.state();
+        let is_news = state.window.record_answer(Instant::now(), number);
+        if is_news && state.waiting != 0 {
+            self.changed.notify_one();
         }
     }
 
-    pub(super) fn charge(&self, bytes: usize) {
-        let Some(limit) = self.limit.get() else { return };
-        let (mut state, now) = (limit.state(), Instant::now());
-        let from = state.paid_at.max(now.checked_sub(BURST).unwrap_or(now));
-        state.paid_at = from + Duration::from_secs_f64(bytes as f64 / limit.bytes_per_second);
+    /// Lets the link go on sending when the answers to its pings are held up for reasons that it cannot help.
+    pub(crate) fn waive_answers(&self) {
+        self.state().window.waive_answers();
+        self.changed.notify_one();
     }
 
     /// Has [`until_paid`](Self::until_paid) return this lane.
     pub(crate) fn wake_when_paid(&self, lane: usize) {
-        if let Some(limit) = self.limit.get() {
-            limit.state().waiting |= 1 << lane;
-            limit.has_waiting.notify_one();
-        }
+        self.state().waiting |= 1 << lane;
+        self.changed.notify_one();
     }
 
-    /// Waits until a lane has more to send and the debt is paid. Returns that lane's bit. Lanes take turns. Cancel safe.
+    /// Waits until lanes have more to send and may do so. Returns their bits. Lanes take turns. Cancel safe.
     pub(crate) async fn until_paid(&self) -> u8 {
-        let Some(limit) = self.limit.get() else { return std::future::pending().await };
         loop {
             let due = {
-                let (mut state, now) = (limit.state(), Instant::now());
-                let mut lanes = (1..=LANES).map(|step| (state.woken + step) % LANES);
-                let next = lanes.find(|lane| state.waiting & (1 << lane) != 0);
+                let mut state = self.state();
+                let now = Instant::now();
+                let has_turn = state.waiting != 0 && state.window.pace() == Pace::Anything;
                 let due = state.paid_at.max(state.next_wake);
-                if let Some(lane) = next.filter(|_| due <= now) {
-                    (state.woken, state.next_wake) = (lane, now + HEAD_START);
-                    state.waiting &= !(1 << lane);
-                    return 1 << lane;
+                if has_turn && due <= now {
+                    return state.next_turn(now);
                 }
-                next.map(|_| due)
+                has_turn.then_some(due)
             };
             match due {
                 Some(due) => tokio::time::sleep_until(due).await,
-                None => limit.has_waiting.notified().await,
+                None => self.changed.notified().await,
             }
         }
     }
@@ -127,18 +171,18 @@ mod tests {
     async fn bulk_waits_for_the_debt_and_urgent_messages_only_for_a_large_one() {
         let (throttle, began) = (Throttle::default(), Instant::now());
         throttle.limit_to(Some(100_000));
-        throttle.charge(100_000);
-        assert_eq!(throttle.pace(), Pace::Urgent);
-        throttle.charge(200_000);
-        assert_eq!(throttle.pace(), Pace::Nothing);
+        throttle.charge(100_000, Pace::Anything);
+        assert_eq!(throttle.pace().0, Pace::Urgent);
+        throttle.charge(200_000, Pace::Anything);
+        assert_eq!(throttle.pace().0, Pace::Nothing);
         [2, 5].into_iter().for_each(|lane| throttle.wake_when_paid(lane));
         assert_eq!((throttle.until_paid().await, began.elapsed().as_secs()), (1 << 2, 3));
-        assert_eq!(throttle.pace(), Pace::Anything);
+        assert_eq!(throttle.pace().0, Pace::Anything);
         throttle.wake_when_paid(2);
         assert_eq!(throttle.until_paid().await, 1 << 5);
 
         tokio::time::advance(Duration::from_secs(60)).await;
-        throttle.charge(10_000);
-        assert_eq!(throttle.pace(), Pace::Urgent, "an idle link saves up next to nothing");
+        throttle.charge(10_000, Pace::Anything);
+        assert_eq!(throttle.pace().0, Pace::Urgent, "an idle link saves up next to nothing");
     }
 }

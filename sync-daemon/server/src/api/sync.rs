@@ -53,9 +53,9 @@ pub(super) async fn connect(request: Request) -> Response {
     let granted = request.granted().cloned().unwrap_or_default();
     let theirs = Greeting::read(request.headers());
     let own = request.services().greeting.answer_to(&theirs);
-    let limit = own.limit_with(&theirs);
+    let terms = own.terms_with(&theirs);
     let mut response = request.upgrade(granted, move |socket| async move {
-        socket.wire().throttle().limit_to(limit);
+        socket.wire().agree(terms);
         let ws = socket.into_websocket(conn::settings()).await;
         conn::serve(ws, false, Some(ticket), lanes).await;
     });

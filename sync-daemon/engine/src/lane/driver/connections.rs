@@ -164,17 +164,18 @@ impl Connections {
         for link in std::mem::take(&mut self.ready) {
             let wire = self.all.get(&link).map(|connection| &connection.wire);
             let Some(wire) = wire.filter(|wire| wire.has_room(self.lane)) else { continue };
-            let pace = wire.throttle().pace();
+            let (pace, fragment_bytes) = wire.throttle().pace();
+            node.set_fragment_size(link, fragment_bytes);
             let message = match pace {
                 Pace::Anything => node.poll_transmit(now, link),
                 Pace::Urgent => node.poll_transmit_urgent(now, link),
                 Pace::Nothing => None,
             };
             if let Some(message) = &message {
-                wire.send(self.lane, message, &mut self.scratch);
+                wire.send(self.lane, message, pace, &mut self.scratch);
             }
             // If more is pending, the link gets another turn after the others, when its socket is writable again, or
-            // when its bandwidth limit allows it.
+            // when its window and its bandwidth limit allow it.
             if node.owes(link) && wire.has_room(self.lane) {
                 if pace == Pace::Anything || message.is_some() {
                     self.ready.insert(link);
@@ -190,7 +191,7 @@ impl Connections {
         if let Some(connection) = self.all.get(&link)
             && let Some(message) = node.poll_transmit(now, link)
         {
-            connection.wire.send(self.lane, &message, &mut self.scratch);
+            connection.wire.send(self.lane, &message, Pace::Urgent, &mut self.scratch);
         }
     }
 

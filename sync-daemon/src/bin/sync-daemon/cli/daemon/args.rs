@@ -141,6 +141,13 @@ pub(super) struct Settings {
     #[arg(long, value_name = "RATE", env = "SYNC_BANDWIDTH_LIMIT", help_heading = REPLICATION)]
     #[arg(value_parser = sync_daemon::internal::size::parse_rate)]
     pub(super) bandwidth_limit: Option<u64>,
+    /// Send documents whose names start with this prefix, such as alarms/, before the rest of a backlog. Can be repeated
+    #[arg(long, value_name = "PREFIX", env = "SYNC_SEND_FIRST", value_delimiter = ',', value_parser = crate::input::prefix)]
+    #[arg(help_heading = REPLICATION)]
+    pub(super) send_first: Vec<String>,
+    /// Do not compress links. Otherwise a link to a daemon or a Rust app is compressed unless its line is fast
+    #[arg(long, help_heading = REPLICATION)]
+    pub(super) no_compression: bool,
     /// Replicate only documents whose names start with this prefix, such as notes/. Other documents are
     /// neither accepted nor relayed; any already on disk are kept, but not served. Can be repeated [default:
     /// all documents]

@@ -181,6 +181,8 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
         decider.map(str::parse).transpose().map_err(|error| values.invalid("decider", error))?;
     options.read_only = settings.read_only;
     (options.cluster, options.bandwidth_limit) = (settings.cluster.clone(), settings.bandwidth_limit);
+    options.no_compression = settings.no_compression;
+    options.send_first = settings.send_first.clone();
     options.devices.listen = settings.pair_listen;
     options.devices.addresses.clone_from(&settings.pair_addresses);
     options.devices.discover = settings.discover;

@@ -1,0 +1,155 @@
+//! Compresses the messages of a link as one deflate stream in each direction. `docs/formats.md` has the bytes.
+//!
+//! Tokens and tickets travel in the handshake, so they are never part of a stream. A stream starts with the first
+//! message that is worth it and ends when the link is quiet, so that an idle link holds no memory on either side.
+
+use std::time::Duration;
+
+use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, Status};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
+
+/// The last byte of a compressed message, in the place of a lane's number. By itself, it ends the stream.
+pub(crate) const COMPRESSED: u8 = 0x80;
+/// Every flush ends with these bytes, so they are not sent.
+const FLUSH_MARK: [u8; 4] = [0, 0, 0xff, 0xff];
+
+/// A message of this size starts a stream and keeps it going. The digests of an idle link are shorter.
+const WORTH_A_STREAM: usize = 200;
+/// A shorter message would only grow.
+const WORTH_COMPRESSING: usize = 32;
+const END_AFTER: Duration = Duration::from_secs(30);
+/// Each outgoing stream takes about 350 KB. While a process has this many, its other links do not compress.
+static STREAMS: Semaphore = Semaphore::const_new(256);
+
+/// The sending side.
+#[derive(Debug, Default)]
+pub(super) struct Deflater(Option<Box<Stream>>);
+
+#[derive(Debug)]
+struct Stream {
+    state: Compress,
+    used_at: Instant,
+    _permit: SemaphorePermit<'static>,
+}
+
+impl Deflater {
+    /// Compresses a message and its last byte. Returns `None` if it is better sent as it is.
+    pub(super) fn deflate(&mut self, message: &[u8], last: u8) -> std::io::Result<Option<Vec<u8>>> {
+        let Some(state) = self.stream_for(message.len()) else { return Ok(None) };
+        let input = [message, &[last]].concat();
+        let start = state.total_in();
+        let mut output = Vec::new();
+        // The flush is complete once it has left room in the output.
+        while output.len() == output.capacity() {
+            output.reserve(input.len() + input.len() / 8 + 64);
+            let rest = input.get((state.total_in() - start) as usize..).unwrap_or_default();
+            state.compress_vec(rest, &mut output, FlushCompress::Sync)?;
+        }
+        output.truncate(output.len().saturating_sub(FLUSH_MARK.len()));
+        Ok(Some(output))
+    }
+
+    fn stream_for(&mut self, bytes: usize) -> Option<&mut Compress> {
+        if self.0.is_none() && bytes >= WORTH_A_STREAM {
+            let permit = STREAMS.try_acquire().ok()?;
+            let state = Compress::new(Compression::default(), false);
+            self.0 = Some(Box::new(Stream { state, used_at: Instant::now(), _permit: permit }));
+        }
+        let stream = self.0.as_mut().filter(|_| bytes >= WORTH_COMPRESSING)?;
+        if bytes >= WORTH_A_STREAM {
+            stream.used_at = Instant::now();
+        }
+        Some(&mut stream.state)
+    }
+
+    /// Ends a stream that is no longer used. Returns whether it did, in which case the peer must be told.
+    pub(super) fn end_if_idle(&mut self) -> bool {
+        self.0.take_if(|stream| stream.used_at.elapsed() >= END_AFTER).is_some()
+    }
+}
+
+/// The receiving side.
+#[derive(Debug, Default)]
+pub(crate) struct Inflater(Option<Box<Decompress>>);
+
+impl Inflater {
+    /// Restores a message of at most `limit` bytes. Returns `None` for the end of the stream.
+    pub(crate) fn inflate(&mut self, compressed: &[u8], limit: usize) -> Result<Option<Vec<u8>>, String> {
+        if compressed.is_empty() {
+            self.0 = None;
+            return Ok(None);
+        }
+        let state = self.0.get_or_insert_with(|| Box::new(Decompress::new(false)));
+        let input = [compressed, &FLUSH_MARK].concat();
+        let start = state.total_in();
+        let mut output = Vec::new();
+        loop {
+            output.reserve_exact(output.len().max(4 * input.len()).min(limit + 1 - output.len()));
+            let before = (state.total_in(), output.len());
+            let rest = input.get((state.total_in() - start) as usize..).unwrap_or_default();
+            let status = state.decompress_vec(rest, &mut output, FlushDecompress::Sync);
+            let status = status.map_err(|error| format!("a compressed message is malformed: {error}"))?;
+            if output.len() > limit {
+                return Err(format!("a compressed message holds more than {limit} bytes"));
+            }
+            let has_read_all = state.total_in() - start == input.len() as u64;
+            if has_read_all && output.len() < output.capacity() {
+                return Ok(Some(output));
+            }
+            if status == Status::StreamEnd || before == (state.total_in(), output.len()) {
+                return Err("a compressed message has bytes after the end of its stream".to_owned());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn noise(len: usize) -> Vec<u8> {
+        let mut bytes = vec![0; len];
+        fastrand::Rng::with_seed(len as u64).fill(&mut bytes);
+        bytes
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn messages_share_a_stream_until_the_link_is_idle() {
+        let mut deflater = Deflater::default();
+        let mut inflater = Inflater::default();
+        for _ in 0..2 {
+            assert_eq!(deflater.deflate(&noise(100), 3).unwrap(), None, "a digest starts no stream");
+            let mut last_size = 0;
+            for message in [noise(300_000), vec![7; 1 << 20], noise(40), noise(1_000), noise(1_000)] {
+                let compressed = deflater.deflate(&message, 3).unwrap().unwrap();
+                let restored = inflater.inflate(&compressed, message.len() + 1).unwrap().unwrap();
+                assert_eq!(restored.split_last(), Some((&3, &message[..])));
+                last_size = compressed.len();
+            }
+            assert!(last_size < 50, "the last message refers to the one before");
+
+            assert!(!deflater.end_if_idle());
+            tokio::time::advance(END_AFTER).await;
+            assert!(deflater.end_if_idle());
+            assert_eq!(inflater.inflate(&[], 0), Ok(None));
+            assert!(inflater.0.is_none());
+        }
+    }
+
+    #[test]
+    fn a_message_that_inflates_beyond_the_limit_is_refused() {
+        let compressed = Deflater::default().deflate(&vec![0; 10 << 20], 0).unwrap().unwrap();
+        let error = Inflater::default().inflate(&compressed, 1_000).unwrap_err();
+        assert_eq!(error, "a compressed message holds more than 1000 bytes");
+    }
+
+    #[test]
+    fn random_bytes_end_in_an_error_or_a_short_message() {
+        for len in 1..2_000 {
+            if let Ok(message) = Inflater::default().inflate(&noise(len), 500) {
+                assert!(message.unwrap().len() <= 500);
+            }
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! [`Window`]: how many bytes a link may have on its way, so that the line is busy but no queue builds up before it.
+//!
+//! Sockets, proxies and modems accept minutes of a slow line's data, and a small edit cannot overtake any of that. So
+//! a link follows its messages with pings, whose answers show what has arrived and how long it took. If 8 KB took one
+//! second, and the link aims at a delay of 1.5 s, the window becomes 12 KB. Every WebSocket peer answers pings.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+const MIN_BYTES: usize = 1 << 10;
+/// The size before anything is known about the line.
+const FIRST_BYTES: usize = 8 << 10;
+const MAX_BYTES: usize = 32 << 20;
+/// A window holds this many fragments, each followed by a ping.
+const PARTS: usize = 4;
+/// The most that one answer multiplies the window by. A traffic shaper lets a short burst pass at any speed.
+const MAX_GROWTH: f64 = 8.0;
+/// The time that messages may spend in queues, besides half a round trip.
+const QUEUE_TIME: Duration = Duration::from_millis(400);
+/// A large window that has not been needed for this long starts again, because the line may have changed.
+const VALID_FOR: Duration = Duration::from_secs(10);
+
+/// A line with a shorter round trip is a local network, unless it proves narrow.
+const LOCAL_ROUND_TRIP: Duration = Duration::from_millis(5);
+/// A line is narrow if it delays messages and has a smaller window than this, which is about 5 Mbit/s.
+const NARROW_BYTES: usize = 256 << 10;
+/// A line with this window carries about 100 Mbit/s.
+const WIDE_BYTES: usize = 5 << 20;
+
+/// What a link may send now.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Pace {
+    Nothing,
+    Urgent,
+    Anything,
+}
+
+/// Bytes since the link came up.
+#[derive(Clone, Copy, Debug, Default)]
+struct Count {
+    all: u64,
+    /// Those that were sent at [`Pace::Anything`].
+    bulk: u64,
+}
+
+/// A ping that has not been answered.
+#[derive(Debug)]
+struct Ping {
+    number: u64,
+    at: Instant,
+    /// When the first message after the previous ping was sent.
+    began: Instant,
+    sent: Count,
+    /// How many bytes were on their way before it.
+    ahead: usize,
+    had_least_window: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Window {
+    bytes: usize,
+    sent: Count,
+    arrived: Count,
+    pings: VecDeque<Ping>,
+    /// When the first message after the last ping was sent, and the bytes since then.
+    unpinged: Option<(Instant, usize)>,
+    /// The delay of the line without our own queue, and the latest one with it.
+    round_trip: Option<Duration>,
+    last_delay: Duration,
+    /// When the link last carried enough to justify the window.
+    needed_at: Instant,
+}
+
+impl Window {
+    pub(super) fn new(now: Instant) -> Self {
+        Window {
+            bytes: FIRST_BYTES,
+            sent: Count::default(),
+            arrived: Count::default(),
+            pings: VecDeque::new(),
+            unpinged: None,
+            round_trip: None,
+            last_delay: Duration::ZERO,
+            needed_at: now,
+        }
+    }
+
+    pub(super) fn round_trip(&self) -> Duration {
+        self.round_trip.unwrap_or_default()
+    }
+
+    pub(super) fn fragment_bytes(&self) -> usize {
+        self.bytes / PARTS
+    }
+
+    pub(super) fn awaits_answer(&self) -> bool {
+        !self.pings.is_empty()
+    }
+
+    /// Whether compressing would cost more time than it saves.
+    pub(super) fn is_fast(&self) -> bool {
+        let is_narrow = self.last_delay > QUEUE_TIME / 4 && self.bytes < NARROW_BYTES;
+        let is_local = self.round_trip() < LOCAL_ROUND_TRIP && !is_narrow;
+        is_local || self.bytes >= WIDE_BYTES
+    }
+
+    pub(super) fn pace(&self) -> Pace {
+        let all = (self.sent.all - self.arrived.all) as usize;
+        let bulk = (self.sent.bulk - self.arrived.bulk) as usize;
+        // Bulk keeps one part of the window however many small edits there are. Without a ping, no room would ever come.
+        if all < self.bytes || bulk < self.fragment_bytes() || !self.awaits_answer() {
+            Pace::Anything
+        } else if all - bulk < self.bytes {
+            Pace::Urgent
+        } else {
+            Pace::Nothing
+        }
+    }
+
+    /// Shrinks a window that the link has not filled lately.
+    pub(super) fn expire(&mut self, now: Instant) {
+        if self.bytes > FIRST_BYTES && now - self.needed_at > VALID_FOR {
+            self.bytes = FIRST_BYTES;
+        }
+    }
+
+    /// Counts a message. Returns whether a ping must follow it.
+    pub(super) fn record_sent(&mut self, now: Instant, bytes: usize, pace: Pace) -> bool {
+        self.sent.all += bytes as u64;
+        if pace == Pace::Anything {
+            self.sent.bulk += bytes as u64;
+        }
+        let (_, unpinged) = self.unpinged.get_or_insert((now, 0));
+        *unpinged += bytes;
+        *unpinged >= self.bytes / PARTS
+    }
+
+    pub(super) fn record_ping(&mut self, now: Instant, number: u64) {
+        self.pings.push_back(Ping {
+            number,
+            at: now,
+            began: self.unpinged.take().map_or(now, |(began, _)| began),
+            sent: self.sent,
+            ahead: (self.sent.all - self.arrived.all) as usize,
+            had_least_window: self.bytes == MIN_BYTES,
+        });
+    }
+
+    /// Handles the answer to a ping and to all earlier ones. Returns whether it was awaited.
+    pub(super) fn record_answer(&mut self, now: Instant, number: u64) -> bool {
+        let answered = self.pings.partition_point(|ping| ping.number <= number);
+        let Some(ping) = self.pings.drain(..answered).next_back() else { return false };
+        self.arrived = ping.sent;
+        self.last_delay = now - ping.at;
+        // A delay that remains at the least window is caused by others, and holding back would leave the line to them.
+        if ping.had_least_window || self.round_trip.is_none_or(|least| self.last_delay < least) {
+            self.round_trip = Some(self.last_delay);
+        }
+        self.resize(now, &ping);
+        true
+    }
+
+    /// Counts everything as arrived, and learns nothing from that.
+    pub(super) fn waive_answers(&mut self) {
+        self.pings.clear();
+        self.arrived = self.sent;
+    }
+
+    fn resize(&mut self, now: Instant, ping: &Ping) {
+        let aim = self.round_trip() * 3 / 2 + QUEUE_TIME;
+        let carried_in_aim = |took: Duration| {
+            let factor = aim.div_duration_f64(took).min(MAX_GROWTH);
+            (ping.ahead as f64 * factor) as usize
+        };
+        let fitting = if self.last_delay > aim {
+            // One lost packet delays an answer too, so a single one does not close the window.
+            carried_in_aim(self.last_delay).clamp(self.bytes / 2, self.bytes)
+        } else {
+            // Messages that trickled out over a minute say nothing about what the line carries in a round trip.
+            carried_in_aim(now - ping.began)
+        };
+        if fitting >= self.bytes / 2 {
+            self.needed_at = now;
+        }
+        if self.last_delay > aim || fitting > self.bytes {
+            self.bytes = fitting.clamp(MIN_BYTES, MAX_BYTES);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends bulk over a line with an endless queue for two simulated minutes. Returns the share of the line that was
+    /// used, and the queue at the end in seconds.
+    fn fill(window: &mut Window, now: &mut Instant, rate: f64, round_trip: Duration) -> (f64, f64) {
+        let began = *now;
+        let sent_before = window.sent.all;
+        let mut free_at = began;
+        let mut answers = VecDeque::new();
+        let mut queue = Duration::ZERO;
+        loop {
+            while window.pace() == Pace::Anything && *now - began < Duration::from_secs(120) {
+                let bytes = window.fragment_bytes();
+                free_at = free_at.max(*now) + Duration::from_secs_f64(bytes as f64 / rate);
+                queue = free_at - *now;
+                assert!(window.record_sent(*now, bytes, Pace::Anything));
+                window.record_ping(*now, window.sent.all);
+                answers.push_back((free_at + round_trip, window.sent.all));
+            }
+            let Some((at, number)) = answers.pop_front() else { break };
+            *now = at;
+            window.record_answer(at, number);
+        }
+        let capacity = (*now - began).as_secs_f64() * rate;
+        ((window.sent.all - sent_before) as f64 / capacity, queue.as_secs_f64())
+    }
+
+    #[test]
+    fn a_line_is_kept_busy_with_a_short_queue() {
+        let lines =
+            [(500.0, 600, 8.0), (8e3, 600, 2.0), (8e3, 3_000, 4.0), (125e3, 60, 1.0), (1e7, 100, 1.0)];
+        for (rate, round_trip, longest_queue) in lines {
+            let mut now = Instant::now();
+            let (used, queue) =
+                fill(&mut Window::new(now), &mut now, rate, Duration::from_millis(round_trip));
+            assert!(used > 0.9, "{rate} bytes a second: {used}");
+            assert!(queue < longest_queue, "{rate} bytes a second: {queue}");
+        }
+    }
+
+    #[test]
+    fn a_queue_that_others_cause_does_not_starve_the_link() {
+        let mut now = Instant::now();
+        let mut window = Window::new(now);
+        fill(&mut window, &mut now, 125e3, Duration::from_millis(60));
+        let (used, _) = fill(&mut window, &mut now, 125e3, Duration::from_secs(2));
+        assert!(used > 0.6, "{used}");
+    }
+
+    #[test]
+    fn typing_does_not_open_the_window() {
+        let mut now = Instant::now();
+        let mut window = Window::new(now);
+        for number in 0..10_000 {
+            now += Duration::from_millis(200);
+            if window.record_sent(now, 50, Pace::Anything) {
+                window.record_ping(now, number);
+                window.record_answer(now + Duration::from_millis(20), number);
+            }
+        }
+        assert_eq!(window.bytes, FIRST_BYTES);
+    }
+}
