@@ -1,0 +1,118 @@
+"""Starts daemons in the working directory, and calls their HTTP API."""
+
+import http.client
+import itertools
+import json
+import secrets
+import ssl
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from network import Host, Line
+from records import receipt
+from waiting import wait_until
+
+PORTS = itertools.count(7001)
+
+
+class Credentials:
+    """A certificate for both ends of a line, a key, and tokens for the daemons and for the benchmark."""
+
+    def __init__(self, program: str, line: Line) -> None:
+        request = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=hub -addext"
+        names = f"subjectAltName=IP:{line.hub.address},IP:{line.site.address}"
+        subprocess.run([*request.split(), names], check=True, capture_output=True)
+        Path("keys").write_text(secrets.token_hex(32))
+        issue = [program, "access-token", "--keys", "keys", "--write", "*"]
+        peer_token = subprocess.check_output([*issue, "--daemon"], text=True).strip()
+        self.token = subprocess.check_output(issue, text=True).strip()
+        self.flags = ["--keys", "keys", "--access-token", peer_token, "--ca", "cert.pem"]
+        self.flags += ["--tls-cert", "cert.pem", "--tls-key", "key.pem"]
+
+
+class Daemon:
+    def __init__(self, program: str, host: Host, *flags: str, token: str | None = None) -> None:
+        port = next(PORTS)
+        self.address = (host.address, port)
+        self._tls = ssl.create_default_context(cafile="cert.pem") if "--tls-cert" in flags else None
+        self.url = f"{'wss' if self._tls else 'ws'}://{host.address}:{port}"
+        self._headers = {"Content-Type": "application/json", "Accept": "application/json"}
+        self._name = f"daemon-{port}"
+        self._command = [*host.enter, program, "run", "--listen", f"{host.address}:{port}", *flags]
+        self._command += ["--name", self._name, "--data-dir", self._name]
+        if token:
+            self._headers["Authorization"] = f"Bearer {token}"
+        else:
+            self._command.append("--insecure")
+        self._start()
+
+    def _start(self, *flags: str) -> None:
+        with open(f"{self._name}.log", "ab") as log:
+            self._process = subprocess.Popen([*self._command, *flags], stdout=log, stderr=log)
+        wait_until("a daemon to start", self._is_ready, step=0.02)
+
+    def _is_ready(self) -> bool:
+        if self._process.poll() is not None:
+            raise RuntimeError(Path(f"{self._name}.log").read_text())
+        try:
+            status, _ = self.call("GET", "/readyz")
+        except ConnectionError:
+            return False
+        return status == 200
+
+    def restart(self, *flags: str) -> None:
+        self._process.terminate()
+        self._process.wait()
+        self._start(*flags)
+
+    def call(self, method: str, route: str, body: bytes | None = None) -> tuple[int, bytes]:
+        connection = (
+            http.client.HTTPSConnection(*self.address, timeout=120, context=self._tls)
+            if self._tls
+            else http.client.HTTPConnection(*self.address, timeout=120)
+        )
+        try:
+            connection.request(method, route, body, self._headers)
+            response = connection.getresponse()
+            return response.status, response.read()
+        finally:
+            connection.close()
+
+    def put(self, name: str, document: bytes) -> None:
+        status, answer = self.call("PUT", f"/v1/doc/{name}", document)
+        if status >= 300:
+            raise RuntimeError(f"writing {name}: {status} {answer.decode()}")
+
+    def put_receipts(self, count: int) -> None:
+        with ThreadPoolExecutor(16) as pool:
+            writes = [pool.submit(self.put, f"receipts/{number}", receipt(number)) for number in range(count)]
+        for write in writes:
+            write.result()
+
+    def has(self, name: str, document: bytes) -> bool:
+        status, answer = self.call("GET", f"/v1/doc/{name}")
+        return status == 200 and json.loads(answer) == json.loads(document)
+
+    def _status(self) -> Any:
+        _, answer = self.call("GET", "/v1/status")
+        return json.loads(answer)
+
+    def documents(self) -> int:
+        _, metrics = self.call("GET", "/metrics")
+        line = next(line for line in metrics.splitlines() if line.startswith(b"sync_daemon_documents "))
+        return int(line.split()[1])
+
+    def deltas_received(self) -> int:
+        return int(self._status()["daemon_traffic"]["deltas_in"])
+
+    def link_changed_at(self) -> int:
+        """When the link to its first peer last came up or ended."""
+        return int(self._status()["peers"][0]["since_ms"])
+
+    def cpu_seconds(self) -> float:
+        # This is Linux's clock_getcpuclockid, which Python lacks. /proc counts in steps of 10 ms.
+        clock = (~self._process.pid << 3) | 2
+        return time.clock_gettime(clock)

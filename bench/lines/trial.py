@@ -1,0 +1,61 @@
+"""Runs one trial in namespaces of its own. When it ends, the kernel removes its processes and its devices."""
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+
+import fast
+import slow
+
+# For each kind of program, the variants of each scenario.
+SCENARIOS: dict[str, dict[str, list[Callable[[str], dict[str, float]]]]] = {
+    "daemon": {
+        "connect": [partial(slow.connect, round_trip_ms=ms) for ms in [300, 750, 1500, 3000]],
+        "narrow": [partial(slow.narrow, kbit=kbit) for kbit in [32, 16, 8, 4]],
+        "backlog": [slow.backlog],
+        "writes": [slow.writes],
+        "small-edit": [slow.small_edit],
+        "two-hubs": [slow.two_hubs],
+        "loopback": [fast.pair],
+    },
+    "nats": {"backlog": [slow.nats_backlog]},
+}
+
+
+@dataclass(frozen=True)
+class Program:
+    kind: str
+    label: str
+    path: str
+
+
+@dataclass(frozen=True)
+class Trial:
+    program: Program
+    scenario: str
+    variant: int
+
+    def run(self) -> dict[str, float]:
+        """Returns the figures, or none if the trial has failed. Either way, it reports to standard error."""
+        command = ["unshare", "--net", "--pid", "--kill-child", "--mount-proc", sys.executable, os.path.abspath(__file__)]
+        command += [self.program.kind, self.scenario, str(self.variant), self.program.path]
+        # The user's own settings and proxies must not reach the servers.
+        environment = {"PATH": os.environ["PATH"]}
+        with tempfile.TemporaryDirectory(prefix="lines-") as folder:
+            done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+        figures: dict[str, float] = json.loads(done.stdout) if done.returncode == 0 else {}
+        sys.stderr.write(f"{self.program.label}, {self.scenario}: {figures or done.stderr}\n")
+        return figures
+
+
+if __name__ == "__main__":
+    if os.getpid() != 1:
+        sys.exit("A trial changes the network, so it needs its own namespaces. Run `python3 bench/lines` instead.")
+    kind, scenario, variant, path = sys.argv[1:]
+    measure = SCENARIOS[kind][scenario][int(variant)]
+    print(json.dumps(measure(path)))
