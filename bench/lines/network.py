@@ -17,6 +17,7 @@ IFF_NO_PI = 0x1000
 MTU = 1500
 # A packet that would wait longer than this for the line is dropped.
 QUEUE_SECONDS = 2.0
+QUIET_SECONDS = 5.0
 
 
 @dataclass(frozen=True)
@@ -97,6 +98,7 @@ class Line:
             for device in ["lo", f"slow{number}", f"fast{number}"]:
                 host.ip(f"link set {device} up")
             host.ip(f"route replace 192.0.2.0/24 dev slow{number} congctl cubic")
+        self._bytes_per_second = kbit * 1000 / 8
         delay = round_trip_ms / 2000
         self._directions = [Direction(near, far, kbit, delay), Direction(far, near, kbit, delay)]
 
@@ -105,11 +107,11 @@ class Line:
         return sum(direction.carried() for direction in self._directions)
 
     def wait_until_quiet(self) -> None:
-        """Lets late duplicates and acknowledgements pass."""
+        """Lets late duplicates and acknowledgements pass. An idle link is not silent, so half the bandwidth is quiet."""
 
         def is_quiet() -> bool:
             before = self.carried()
-            time.sleep(5)
-            return self.carried() - before < MTU
+            time.sleep(QUIET_SECONDS)
+            return self.carried() - before < self._bytes_per_second * QUIET_SECONDS / 2
 
         wait_until("a quiet line", is_quiet, seconds=600)
