@@ -6,7 +6,7 @@ import { joinVault, openVault, recoverVault } from '@sync-daemon/crdt/vault'
 import { newKeys } from '../../sync-daemon/tests/clients/support/daemon.mjs'
 import { readJson, startFromBackup, thaw, writeTree } from '../../sync-daemon/tests/clients/support/samples.mjs'
 import { contentOf } from './pages/released.mjs'
-import { Backend, eventually, newDirectory, openNotes, test, titlesOf, visit } from './support/devices.mjs'
+import { Backend, eventually, namesOf, newDirectory, openNotes, test, titlesOf, visit } from './support/devices.mjs'
 import { defer } from './support/index.mjs'
 import { NUMBERS, platforms, sampleOf } from './support/second-layout.mjs'
 import { startApp, World } from './support/vaults.mjs'
@@ -119,3 +119,36 @@ test('the deletions in a released vault count, also after their device has been 
   assert.deepEqual(titlesOf(tablet), ['kept'])
   await eventually(() => titlesOf(ada), ['kept'])
 })
+
+for (const [platform, start] of Object.entries(platforms)) {
+  test(`moves, reused names and signed deletions open offline in ${platform}, and then sync`, async t => {
+    const sample = new URL(`fixtures/reuse-and-deletions/${platform}/`, import.meta.url)
+    const { server: previousServer } = readJson(sample, 'answers.json')
+    const device = await start(t, new URL('../app.mjs', sample))
+    const thawed = thaw(sample, newDirectory(t))
+    await device.restore(JSON.parse(readFileSync(join(thawed, 'stored.json'))))
+    const world = new World(t, await startFromBackup(t, sample, ...device.args))
+    const { wire } = await world.device('Ada')
+    const board = { todo: [{ id: 3 }], done: [{ id: 2 }, { id: 1 }], body: 'plan' }
+    const notes = { 'notes/board': board, 'notes/reused': { title: 'New' }, 'notes/reused-offline': { title: 'New' } }
+
+    wire.disconnect()
+    await device.call('openIndexed', { server: wire.url, previousServer, ...device.options })
+    defer(t, () => device.call('close'))
+    assert.deepEqual(await device.call('firstRow'), { due: new Date(86_400_000), tags: ['red'], count: 2n ** 60n })
+    for (const [name, content] of Object.entries(notes)) assert.deepEqual(await device.call('read', 'notes', name), content, name)
+    assert.deepEqual(await device.call('names', 'vault'), ['deleted late', 'notes/board'])
+    assert.deepEqual(await device.call('read', 'vault', 'notes/board'), board)
+
+    wire.connect()
+    await device.call('sync')
+    for (const [name, content] of Object.entries(notes)) assert.deepEqual(await world.backend.read(name), content, name)
+    assert.equal(await world.backend.read('notes/unseen'), 410)
+    await eventually(() => device.call('names', 'vault'), ['notes/board'])
+    const eves = await world.on('Eve', joinVault, { invitation: await device.call('invite', 'Eve') })
+    await eves.whenSynced()
+    assert.deepEqual(namesOf(eves.list()), ['notes/board'])
+    assert.deepEqual(await visit(eves, 'notes/board', contentOf), board)
+    assert.deepEqual(eves.problems(), [])
+  })
+}
