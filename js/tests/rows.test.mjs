@@ -82,18 +82,34 @@ test('a row comes back with the types that it was made of', async t => {
   assert.deepEqual((await useIndex(t, await restarted(t, directory), index)).stored, [makeRow()])
 })
 
+test('an object with toJSON is indexed as what that returns, and a date stays a date', async t => {
+  class Deadline {
+    toJSON() {
+      return { at: new Date(5) }
+    }
+  }
+  const row = doc => ({ link: new URL('https://example.com'), due: [new Deadline()], price: { toJSON: () => '1.50' }, doc })
+  const expected = [{ link: 'https://example.com/', due: [{ at: new Date(5) }], price: '1.50', doc: { title: 'Crash', state: 'done' } }]
+  const directory = await newDevice(t)
+  const first = await useIndex(t, directory, { version: 1, row })
+  assert.deepEqual(first.rows, expected)
+  const second = await useIndex(t, await restarted(t, directory), { version: 1, row })
+  assert.deepEqual(second.stored, expected)
+})
+
 test('a value that would come back as another is an error that names its place', async t => {
   class Labels extends Set {}
   const cycle = {}
   cycle.self = cycle
   const directory = await newDevice(t)
   const cases = [
-    [{ link: new URL('https://example.com') }, /^row\.link must be JSON, .*, not an instance of URL$/],
+    [{ pattern: /a/ }, /^row\.pattern must be JSON, .*, not an instance of RegExp$/],
     [{ all: [new Labels()] }, /^row\.all\[0\] must be .*, not an instance of Labels$/],
     [{ open() {} }, /^row\.open must be .*, not a function$/],
     [new Set([Symbol()]), /^row\[0\] must be .*, not a symbol$/],
     [{ later: Promise.resolve() }, /^row\.later must be .*, not an instance of Promise$/],
     [cycle, /contains itself/],
+    [{ toJSON() { return this } }, /contains itself/],
   ]
   for (const [value, message] of cases) {
     const { rows, errors } = await useIndex(t, directory, { version: 1, row: () => value })

@@ -6,7 +6,7 @@ import { fromBase64, toBase64 } from '../base64.js'
 import { isPlainObject, MAX_DEPTH, wrongType } from '../check.js'
 import { setEntry } from '../packed.js'
 
-const SUPPORTED = 'JSON, a bigint, a Date, a Set, a Map or a Uint8Array'
+const SUPPORTED = 'JSON, a bigint, a Date, a Set, a Map, a Uint8Array or an object with toJSON'
 
 function tagged(type: string, value?: unknown): unknown {
   return { $: type, value }
@@ -18,7 +18,14 @@ function builtInClassOf(value: unknown): string | undefined {
   return Object.prototype.toString.call(value) === `[object ${name}]` ? name : undefined
 }
 
-/** Throws for a value that would not come back as it is. Like a document, it leaves out the properties that are undefined. */
+function hasToJSON(value: unknown): value is { toJSON(): unknown } {
+  return typeof (value as { toJSON?: unknown }).toJSON === 'function'
+}
+
+/**
+ * Throws for a value that would not come back as it is, unless its `toJSON` says what stands for it. Like a document, it leaves
+ * out the properties that are undefined.
+ */
 export function encodeRow(value: unknown, name = 'row', depth = 0): unknown {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return value
   if (value === undefined) return tagged('undefined')
@@ -28,7 +35,7 @@ export function encodeRow(value: unknown, name = 'row', depth = 0): unknown {
   if (depth > MAX_DEPTH)
     throw new RangeError(`the row contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
 
-  if (isPlainObject(value)) {
+  if (isPlainObject(value) && !hasToJSON(value)) {
     const fields = {}
     for (const [key, field] of Object.entries(value)) {
       if (field !== undefined) setEntry(fields, key, encodeRow(field, `${name}.${key}`, depth + 1))
@@ -39,7 +46,10 @@ export function encodeRow(value: unknown, name = 'row', depth = 0): unknown {
   const type = builtInClassOf(value)
   if (type === 'Date') return tagged(type, String((value as Date).getTime()))
   if (type === 'Uint8Array') return tagged(type, toBase64(value as Uint8Array))
-  if (type !== 'Array' && type !== 'Set' && type !== 'Map') throw wrongType(name, SUPPORTED, value)
+  if (type !== 'Array' && type !== 'Set' && type !== 'Map') {
+    if (!hasToJSON(value)) throw wrongType(name, SUPPORTED, value)
+    return encodeRow(value.toJSON(), name, depth + 1)
+  }
   const elements = Array.from(value as Iterable<unknown>, (element, index) =>
     encodeRow(element, `${name}[${String(index)}]`, depth + 1),
   )
