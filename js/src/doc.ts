@@ -7,6 +7,7 @@ import {
   packShape,
   wrongType,
 } from './check.js'
+import { initializeWith, type InitializeOptions } from './creation.js'
 import { Engine } from './engine.js'
 import { Nested, RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
@@ -36,6 +37,9 @@ export interface TransactOptions {
   origin?: string
 }
 
+/** Stops the listener of a document's latest `initialize`. A field would fail in a frozen document or behind a proxy. */
+const stopWithdrawing = new WeakMap<Engine, Unsubscribe>()
+
 function originOf(options: TransactOptions): string {
   return checkString(checkOptions(options, ['origin']).origin ?? '', 'origin')
 }
@@ -49,8 +53,6 @@ function withRules(content: unknown, schema: unknown): [Uint8Array, Uint8Array] 
 
 /** A JSON-like document whose values are CRDTs. It is its own outermost map. An edit outside `transact` is a transaction by itself. */
 export class Doc extends MapHandle {
-  #stopWithdrawing: Unsubscribe | undefined
-
   constructor(options?: DocOptions)
   /** @internal */
   constructor(source: RawDoc | Engine)
@@ -88,10 +90,15 @@ export class Doc extends MapHandle {
   /**
    * Gives the document its initial content, and returns whether that added anything. Call it at every start: the content appears
    * once however many devices do so, and every edit of it wins. A schema or a shape names its texts, counters, flags and sets.
+   * A daemon gets the content with the next edit, or at once with the option `create`.
    */
-  initialize<Of extends MapSchema>(content: InitOf<Of>, schema: Of): boolean
-  initialize<Data extends object>(content: Data & Storable<Data>, shape?: Shape): boolean
-  initialize(content: unknown, types?: Shape | MapSchema): boolean {
+  initialize<Of extends MapSchema>(content: InitOf<Of>, schema: Of, options?: InitializeOptions): boolean
+  initialize<Data extends object>(
+    content: Data & Storable<Data>,
+    shape?: Shape,
+    options?: InitializeOptions,
+  ): boolean
+  initialize(content: unknown, types?: Shape | MapSchema, options: InitializeOptions = {}): boolean {
     const [value, rules] =
       types instanceof Schema ? withRules(content, types) : [packObject(content, 'content'), packShape(types)]
     const write = (): boolean => {
@@ -99,12 +106,13 @@ export class Doc extends MapHandle {
       this.engine.updated('remote')
       return hasWritten
     }
-    const hasWritten = write()
+    const hasWritten = initializeWith(this.engine, options, write)
     // If a sync shows that others had filled a key without this content, another call withdraws it there.
-    this.#stopWithdrawing?.()
-    this.#stopWithdrawing = this.engine.onChange(({ conflicts }) => {
+    stopWithdrawing.get(this.engine)?.()
+    const stop = this.engine.onChange(({ conflicts }) => {
       if (conflicts.some(({ rule }) => rule === 'initialContent')) write()
     })
+    stopWithdrawing.set(this.engine, stop)
     return hasWritten
   }
 

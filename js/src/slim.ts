@@ -3,6 +3,7 @@
 export type { Attachment } from './attachments/attachment.js'
 export type { DownloadProgress } from './attachments/download.js'
 export { BoundedCounter, GCounter, PnCounter, ReplicatedCounter, type CounterOptions } from './counters.js'
+export type { InitializeOptions } from './creation.js'
 export { Doc, type DocOptions, type TransactOptions } from './doc.js'
 export type { Neighbour } from './handles/cursors.js'
 export { Handle } from './handles/handle.js'

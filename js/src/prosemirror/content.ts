@@ -3,6 +3,7 @@
 import type { Node, Schema } from 'prosemirror-model'
 
 import { wrongType } from '../check.js'
+import { initializeWith, type InitializeOptions } from '../creation.js'
 import { TextHandle } from '../handles/text.js'
 import { Decoder } from './codec.js'
 import { isFields } from './format.js'
@@ -84,10 +85,16 @@ export function setContent(text: TextHandle, schema: Schema, content: object): v
 
 /**
  * Gives a text that was never written its first content, and returns whether it did. Call it at every start: equal content
- * appears once, however many devices do so before they sync.
+ * appears once, however many devices do so before they sync. The options are those of `Doc.initialize`.
  */
-export function initializeContent(text: TextHandle, schema: Schema, content: object): boolean {
-  return withMirror(text, schema, (mirror, decoder, empty) =>
-    mirror.initialize(replacement(parse(content, empty), 0, decoder)),
-  )
+export function initializeContent(
+  text: TextHandle,
+  schema: Schema,
+  content: object,
+  options: InitializeOptions = {},
+): boolean {
+  return withMirror(text, schema, (mirror, decoder, empty) => {
+    const edit = replacement(parse(content, empty), 0, decoder)
+    return initializeWith(text.engine, options, () => mirror.initialize(edit))
+  })
 }
