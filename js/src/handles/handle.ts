@@ -32,6 +32,8 @@ export function segment(key: string): string {
   return `/${checkString(key, 'key').replaceAll('~', '~0').replaceAll('/', '~1')}`
 }
 
+// No handle may have a `#` member, which throws when the app calls the handle through a proxy.
+
 /**
  * Refers to a container in a document. It holds no data and needs no cleanup. It follows the record, list element or tree
  * node that it was made through, wherever that moves. After that was removed, it reads as empty, and an edit throws.

@@ -22,6 +22,15 @@ import { moveToIndex, moveToKey, type Movable } from './moves.js'
 import { ListBase, TreeBase, type TreeRow } from './structure.js'
 import { TextHandle } from './text.js'
 
+function createIn<Created extends Movable>(map: MapHandle, handle: Created, kind: Nested): Created {
+  const { raw } = map.engine
+  raw.create(handle.address, kind)
+  const isRecord = kind === Nested.Map && map.address !== ''
+  const created = isRecord ? (handle.withAddress(raw.anchored(handle.address)) as Created) : handle
+  map.engine.updated('local')
+  return created
+}
+
 /**
  * A map. A container under a key needs no creation: two replicas that both write to the text `body` edit the same text. It shows
  * while it has content.
@@ -124,26 +133,17 @@ export class MapHandle extends Handle<Record<string, Value>> {
 
   /** Like `map`, but the map shows even while it is empty. */
   createMap(key: string): MapHandle {
-    return this.#create(this.map(key), Nested.Map)
+    return createIn(this, this.map(key), Nested.Map)
   }
 
   /** Like `list`, but the list shows even while it is empty. */
   createList<Element = Value>(key: string): ListHandle<Element> {
-    return this.#create(this.list<Element>(key), Nested.List)
+    return createIn(this, this.list<Element>(key), Nested.List)
   }
 
   /** Like `text`, but the text shows even while it is empty. */
   createText(key: string): TextHandle {
-    return this.#create(this.text(key), Nested.Text)
-  }
-
-  #create<Created extends Movable>(handle: Created, kind: Nested): Created {
-    const { raw } = this.engine
-    raw.create(handle.address, kind)
-    const isRecord = kind === Nested.Map && this.address !== ''
-    const created = isRecord ? (handle.withAddress(raw.anchored(handle.address)) as Created) : handle
-    this.engine.updated('local')
-    return created
+    return createIn(this, this.text(key), Nested.Text)
   }
 
   tree(key: string): TreeHandle {
@@ -191,6 +191,24 @@ export class MapHandle extends Handle<Record<string, Value>> {
   }
 }
 
+function insertPacked(
+  list: ListBase<unknown>,
+  index: number,
+  values: Uint8Array,
+  shape: Shape | undefined,
+): void {
+  list.node = list.engine.raw.listInsert(list.node, list.address, index, values, packShape(shape))
+  list.engine.updated('local')
+}
+
+function insertEmpty(list: ListBase<unknown>, index: number, kind: Nested): string {
+  list.node = list.engine.raw.listInsertNested(list.node, list.address, checkIndex(index, 'index'), kind)
+  // A listener may move the element.
+  const address = list.elementAddress(index, kind)
+  list.engine.updated('local')
+  return address
+}
+
 /** A list whose elements can be moved. If two users move one element at once, it ends up in one place. */
 export class ListHandle<Element = Value> extends ListBase<Element> {
   get(index: number): Element | undefined {
@@ -212,17 +230,12 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
   }
 
   insert(index: number, value: Element, shape?: Shape): void {
-    this.#insert(checkIndex(index, 'index'), pack([checkValue(value, 'value')]), shape)
+    insertPacked(this, checkIndex(index, 'index'), pack([checkValue(value, 'value')]), shape)
   }
 
   /** Inserts many elements at once, which is faster than a call for each. The shape is that of one element. */
   insertAll(index: number, values: readonly Element[], shape?: Shape): void {
-    this.#insert(checkIndex(index, 'index'), packValue(checkArray(values, 'values'), 'values'), shape)
-  }
-
-  #insert(index: number, values: Uint8Array, shape: Shape | undefined): void {
-    this.node = this.engine.raw.listInsert(this.node, this.address, index, values, packShape(shape))
-    this.engine.updated('local')
+    insertPacked(this, checkIndex(index, 'index'), packValue(checkArray(values, 'values'), 'values'), shape)
   }
 
   push(value: Element, shape?: Shape): void {
@@ -270,23 +283,15 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
 
   /** Inserts an empty map, by default at the end. */
   insertMap(index = this.length): MapHandle {
-    return new MapHandle(this.engine, this.#insertEmpty(index, Nested.Map))
+    return new MapHandle(this.engine, insertEmpty(this, index, Nested.Map))
   }
 
   insertList<Inner = Value>(index = this.length): ListHandle<Inner> {
-    return new ListHandle(this.engine, this.#insertEmpty(index, Nested.List))
+    return new ListHandle(this.engine, insertEmpty(this, index, Nested.List))
   }
 
   insertText(index = this.length): TextHandle {
-    return new TextHandle(this.engine, this.#insertEmpty(index, Nested.Text))
-  }
-
-  #insertEmpty(index: number, kind: Nested): string {
-    this.node = this.engine.raw.listInsertNested(this.node, this.address, checkIndex(index, 'index'), kind)
-    // A listener may move the element.
-    const address = this.elementAddress(index, kind)
-    this.engine.updated('local')
-    return address
+    return new TextHandle(this.engine, insertEmpty(this, index, Nested.Text))
   }
 }
 

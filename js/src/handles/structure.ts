@@ -54,7 +54,7 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
   }
 
   /** @internal */
-  protected elementAddress(index: number, kind?: Nested): string {
+  elementAddress(index: number, kind?: Nested): string {
     return `${this.address}/~#${this.engine.raw.listElement(this.address, checkIndex(index, 'index'), kind)}`
   }
 }

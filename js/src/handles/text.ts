@@ -8,6 +8,27 @@ function clamp(position: number, name: string, length: number): number {
   return checkInteger(position, name) < 0 ? Math.max(length + position, 0) : Math.min(position, length)
 }
 
+function writeMark(
+  text: TextHandle,
+  from: number,
+  to: number,
+  key: string,
+  value: Scalar | undefined,
+  expand: Expand,
+): void {
+  checkRange(from, to)
+  text.node = text.engine.raw.textMark(
+    text.node,
+    text.address,
+    from,
+    to,
+    checkString(key, 'key'),
+    value,
+    checkString(expand, 'expand'),
+  )
+  text.engine.updated('local')
+}
+
 /**
  * A text that people edit together. Positions count UTF-16 code units, like those of a string. A position inside a surrogate
  * pair means the start of that character, and a range includes the whole character.
@@ -83,25 +104,11 @@ export class TextHandle extends Handle<string> {
   }
 
   mark(from: number, to: number, key: string, value: Scalar = true, expand: Expand = 'after'): void {
-    this.#mark(from, to, key, checkScalar(value, 'value'), expand)
+    writeMark(this, from, to, key, checkScalar(value, 'value'), expand)
   }
 
   unmark(from: number, to: number, key: string, expand: Expand = 'after'): void {
-    this.#mark(from, to, key, undefined, expand)
-  }
-
-  #mark(from: number, to: number, key: string, value: Scalar | undefined, expand: Expand): void {
-    checkRange(from, to)
-    this.node = this.engine.raw.textMark(
-      this.node,
-      this.address,
-      from,
-      to,
-      checkString(key, 'key'),
-      value,
-      checkString(expand, 'expand'),
-    )
-    this.engine.updated('local')
+    writeMark(this, from, to, key, undefined, expand)
   }
 
   /** The text as runs with equal attributes. */

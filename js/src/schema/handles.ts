@@ -15,20 +15,20 @@ import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Schema } from '
 
 /** A plain value. Of concurrent writes, the latest wins. */
 export class ValueHandle<Type> extends Handle<Type> {
-  readonly #schema: Schema<Type>
+  private readonly schema: Schema<Type>
 
   /** @internal */
   constructor(engine: Engine, address: string, schema: Schema<Type>) {
     super(engine, address)
-    this.#schema = schema
+    this.schema = schema
   }
 
   get value(): Type {
-    return this.#schema.behaviour.read(this.read())
+    return this.schema.behaviour.read(this.read())
   }
 
   set(value: Type): void {
-    this.engine.raw.editLeaf(this.address, Leaf.Plain, this.#schema.behaviour.check(value, 'value'))
+    this.engine.raw.editLeaf(this.address, Leaf.Plain, this.schema.behaviour.check(value, 'value'))
     this.engine.updated('local')
   }
 
@@ -58,15 +58,17 @@ export type Fields = Readonly<Record<string, Schema>>
 /** What objects and records have in common. */
 export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Content> {
   readonly kind = 'map'
-  readonly #schema: Schema
-  readonly #fieldAt: (key: string) => Schema
-  #untyped: MapHandle | undefined
+  private readonly schema: Schema
+  private readonly fieldAt: (key: string) => Schema
+  /** All edits go through this handle, so it is the one that keeps the node number. */
+  private readonly map: MapHandle
 
   /** @internal */
   constructor(engine: Engine, address: string, schema: Schema, fieldAt: (key: string) => Schema) {
     super(engine, address)
-    this.#schema = schema
-    this.#fieldAt = fieldAt
+    this.schema = schema
+    this.fieldAt = fieldAt
+    this.map = new MapHandle(engine, address)
   }
 
   /** The handle for a key. */
@@ -84,14 +86,14 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
       // An object, record or list that has content is written as a whole, and needs no checked copy.
       const { bytes, hasContent } = packTyped(behaviour, value, key)
       if (hasContent) {
-        withMoves(this, this.#schema, () => {
+        withMoves(this, this.schema, () => {
           putPacked(this.untyped, key, bytes)
         })
         return
       }
     }
     const checked = behaviour.check(value, key)
-    withMoves(this, this.#schema, () => {
+    withMoves(this, this.schema, () => {
       if (behaviour.parts?.hasMovables)
         reconcile(this.engine, this.address + segment(key), behaviour, checked)
       else behaviour.replace(this.untyped, key, checked)
@@ -103,7 +105,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    * that the schema does not know stay.
    */
   reconcile(value: ObjectInit<Of>): void {
-    const { behaviour } = this.#schema
+    const { behaviour } = this.schema
     reconcile(this.engine, this.address, behaviour, behaviour.check(value, 'value'))
   }
 
@@ -116,34 +118,33 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** Deletes a key, together with concurrent edits inside its value. */
   delete(key: keyof Of & string): void {
     this.field(key)
-    withMoves(this, this.#schema, () => {
+    withMoves(this, this.schema, () => {
       this.untyped.delete(key)
     })
   }
 
   toJSON(): Content {
-    return readTyped(this, Expected.Map, this.#schema.behaviour) as Content
+    return readTyped(this, Expected.Map, this.schema.behaviour) as Content
   }
 
   /** @internal */
   override get source(): Source {
-    return this.patchedSource(Expected.Map, this.#schema.behaviour, {})
+    return this.patchedSource(Expected.Map, this.schema.behaviour, {})
   }
 
   /** @internal */
   withAddress(address: string): Movable {
-    return this.#schema.behaviour.open(this.engine, address) as Movable
+    return this.schema.behaviour.open(this.engine, address) as Movable
   }
 
   /** The same map without a schema, which also has the keys that the schema does not know. */
   get untyped(): MapHandle {
-    // All edits go through this handle, so it is the one that keeps the node number.
-    return (this.#untyped ??= new MapHandle(this.engine, this.address))
+    return this.map
   }
 
   /** @internal */
   protected field(key: string): Schema {
-    return this.#fieldAt(checkString(key, 'key'))
+    return this.fieldAt(checkString(key, 'key'))
   }
 }
 
@@ -188,36 +189,51 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<
   }
 }
 
+function insertTyped(list: ListBase<unknown>, index: number, elements: Uint8Array): void {
+  list.node = list.engine.raw.insertTyped(list.node, list.address, index, elements)
+}
+
+/** An edit beyond the end of the list throws, and must not have enabled moves by then. */
+function editUpTo<Result>(
+  list: ListBase<unknown> & Movable,
+  schema: Schema,
+  end: number,
+  edit: () => Result,
+): Result {
+  const asksForMoves = schema.behaviour.parts?.hasMovables === true
+  return asksForMoves && end <= list.length ? withMoves(list, schema, edit) : edit()
+}
+
 /** A list whose elements all have one schema. An element of another type reads as empty, so the indices stay right. */
 export class TypedListHandle<Element extends ElementSchema> extends ListBase<Infer<Element>> {
-  readonly #schema: Schema
-  readonly #element: ElementSchema
+  private readonly schema: Schema
+  private readonly element: ElementSchema
 
   /** @internal */
   constructor(engine: Engine, address: string, schema: Schema, element: Element) {
     super(engine, address)
-    this.#schema = schema
-    this.#element = element
+    this.schema = schema
+    this.element = element
   }
 
   get(index: number): Infer<Element> | undefined {
     const stored = this.readElement(index)
-    return stored === undefined ? undefined : this.#element.behaviour.read(stored)
+    return stored === undefined ? undefined : this.element.behaviour.read(stored)
   }
 
   /** The handle for an element. It follows the element when that moves. */
   at(index: number): HandleOf<Element> {
-    return this.#element.behaviour.open(this.engine, this.elementAddress(index))
+    return this.element.behaviour.open(this.engine, this.elementAddress(index))
   }
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
   insert(index: number, value: InitOf<Element>): HandleOf<Element> {
     const bytes = Packer.build((out) => {
       out.byte(Tag.Array).length(1)
-      packPart(this.#element.behaviour, value, out, 'value')
+      packPart(this.element.behaviour, value, out, 'value')
     })
-    return this.#editUpTo(checkIndex(index, 'index'), () => {
-      this.#insert(index, bytes)
+    return editUpTo(this, this.schema, checkIndex(index, 'index'), () => {
+      insertTyped(this, index, bytes)
       // A listener may move the element.
       const handle = this.at(index)
       this.engine.updated('local')
@@ -227,15 +243,11 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** Inserts many elements at once, which is faster than a call for each. */
   insertAll(index: number, values: readonly InitOf<Element>[]): void {
-    const { bytes } = packTyped(this.#schema.behaviour, values, 'values')
-    this.#editUpTo(checkIndex(index, 'index'), () => {
-      this.#insert(index, bytes)
+    const { bytes } = packTyped(this.schema.behaviour, values, 'values')
+    editUpTo(this, this.schema, checkIndex(index, 'index'), () => {
+      insertTyped(this, index, bytes)
       this.engine.updated('local')
     })
-  }
-
-  #insert(index: number, elements: Uint8Array): void {
-    this.node = this.engine.raw.insertTyped(this.node, this.address, index, elements)
   }
 
   push(value: InitOf<Element>): HandleOf<Element> {
@@ -243,60 +255,54 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
   }
 
   override delete(index: number, count = 1): void {
-    this.#editUpTo(checkIndex(index, 'index') + checkIndex(count, 'count'), () => {
+    editUpTo(this, this.schema, checkIndex(index, 'index') + checkIndex(count, 'count'), () => {
       super.delete(index, count)
     })
   }
 
-  /** An edit beyond the end of the list throws, and must not have enabled moves by then. */
-  #editUpTo<Result>(end: number, edit: () => Result): Result {
-    const asksForMoves = this.#schema.behaviour.parts?.hasMovables === true
-    return asksForMoves && end <= this.length ? withMoves(this, this.#schema, edit) : edit()
-  }
-
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
   reconcile(values: readonly InitOf<Element>[]): void {
-    const { behaviour } = this.#schema
+    const { behaviour } = this.schema
     reconcile(this.engine, this.address, behaviour, behaviour.check(values, 'values'))
   }
 
   /** Like `ListHandle.moveHere`, for a container with the schema of the elements. */
   moveHere(index: number, source: SourceFor<Element>): HandleOf<Element> {
-    const { behaviour } = this.#element
+    const { behaviour } = this.element
     checkFits(source, behaviour.open(this.engine, this.address))
     return behaviour.open(this.engine, moveToIndex(source, this, index))
   }
 
   /** @internal */
   withAddress(address: string): Movable {
-    return this.#schema.behaviour.open(this.engine, address) as Movable
+    return this.schema.behaviour.open(this.engine, address) as Movable
   }
 
   toJSON(): Infer<Element>[] {
-    return readTyped(this, Expected.List, this.#schema.behaviour) as Infer<Element>[]
+    return readTyped(this, Expected.List, this.schema.behaviour) as Infer<Element>[]
   }
 
   /** @internal */
   override get source(): Source {
-    return this.patchedSource(Expected.List, this.#schema.behaviour, [])
+    return this.patchedSource(Expected.List, this.schema.behaviour, [])
   }
 }
 
 /** A tree whose nodes all have one schema. The parent `null` is the top. */
 export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data>> {
-  readonly #schema: Schema
-  readonly #data: Schema
+  private readonly schema: Schema
+  private readonly dataSchema: Schema
 
   /** @internal */
   constructor(engine: Engine, address: string, schema: Schema, data: Data) {
     super(engine, address)
-    this.#schema = schema
-    this.#data = data
+    this.schema = schema
+    this.dataSchema = data
   }
 
   /** Creates a node with this data, by default after its siblings, and returns its id. */
   create(data: InitOf<Data>, parent: string | null = null, index?: number): string {
-    const { bytes } = packTyped(this.#data.behaviour, data, 'data')
+    const { bytes } = packTyped(this.dataSchema.behaviour, data, 'data')
     return this.engine.transact(() => {
       const node = this.createNode(parent, index)
       this.engine.raw.fillTyped(NO_NODE, this.dataAddress(node), bytes)
@@ -306,15 +312,15 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
 
   /** The handle for the content of a node. */
   data(node: string): HandleOf<Data> {
-    return this.#data.behaviour.open(this.engine, this.dataAddress(node))
+    return this.dataSchema.behaviour.open(this.engine, this.dataAddress(node))
   }
 
   toJSON(): TreeRow<Infer<Data>>[] {
-    return this.#schema.behaviour.read(this.read(Expected.Tree)) as TreeRow<Infer<Data>>[]
+    return this.schema.behaviour.read(this.read(Expected.Tree)) as TreeRow<Infer<Data>>[]
   }
 
   /** @internal */
   override get source(): Source {
-    return this.patchedSource(Expected.Tree, this.#schema.behaviour, [])
+    return this.patchedSource(Expected.Tree, this.schema.behaviour, [])
   }
 }
