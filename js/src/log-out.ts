@@ -3,6 +3,7 @@
 import { checkFunction, checkOptions, checkString } from './check.js'
 import { confirmAndLeave, lastKeyOf, type Confirm } from './losses.js'
 import { init } from './init.js'
+import { forgetVaults, reopenVault } from './known-vaults.js'
 import { accountsAt, exclusively, listAccounts, removeAccount, type Account } from './storage/accounts.js'
 import { NESTED_ACCOUNT, NestedStore, VAULT_KEYS } from './storage/nested.js'
 import { explain, isTolerable, LOGGED_OUT, rethrow } from './storage/partition.js'
@@ -102,6 +103,28 @@ async function lastKeysIn({ keys }: Selection): Promise<Unsent[]> {
   return (await Promise.all(keys.map(check))).flat()
 }
 
+async function confirmAndRemove(selection: Selection, confirm: Confirm | undefined): Promise<boolean> {
+  const findLosses = async () => {
+    // This may wait for a daemon, so the edits are counted after it.
+    const keys = await lastKeysIn(selection)
+    return [...(await unsentIn(selection)), ...keys]
+  }
+  const { store, hubs, old } = selection
+  const openVaults = hubs.flatMap(({ data }) => [...data.vaults])
+  if (!(await confirmAndLeave(findLosses, openVaults, confirm))) return false
+  await exclusively(async () => {
+    for (const { data } of hubs) {
+      await removeAccount(store, data.account.id).catch(
+        (cause: unknown) => explain(cause).code === 'storage-unavailable' || rethrow(cause),
+      )
+      data.end(LOGGED_OUT)
+      forgetVaults(data)
+    }
+  })
+  for (const copy of old.values()) await copy.remove()
+  return true
+}
+
 /** The local documents with changes that no daemon has, whether or not they are open. */
 export async function listUnsent(options: LocalDataOptions = {}): Promise<Unsent[]> {
   return withSelection(checkOptions(options, ['server', 'user', 'directory']), unsentIn)
@@ -115,23 +138,13 @@ export async function logOut(options: LogOutOptions = {}): Promise<boolean> {
   const { confirm } = checkOptions(options, ['server', 'user', 'directory', 'confirm'])
   if (confirm !== undefined) checkFunction(confirm, 'confirm')
   return withSelection(options, async (selection) => {
-    const findLosses = async () => {
-      // This may wait for a daemon, so the edits are counted after it.
-      const keys = await lastKeysIn(selection)
-      return [...(await unsentIn(selection)), ...keys]
+    // With nobody to ask, only a daemon can tell that the key of a closed vault is a spare one.
+    const unasked = confirm === undefined ? selection.keys : []
+    const reopened = await Promise.all(unasked.map(({ hub, id }) => reopenVault(hub, id)))
+    try {
+      return await confirmAndRemove(selection, confirm)
+    } finally {
+      await Promise.allSettled(reopened.map(async (vault) => vault?.close()))
     }
-    const { store, hubs, old } = selection
-    const openVaults = hubs.flatMap(({ data }) => [...data.vaults])
-    if (!(await confirmAndLeave(findLosses, openVaults, confirm))) return false
-    await exclusively(async () => {
-      for (const { data } of hubs) {
-        await removeAccount(store, data.account.id).catch(
-          (cause: unknown) => explain(cause).code === 'storage-unavailable' || rethrow(cause),
-        )
-        data.end(LOGGED_OUT)
-      }
-    })
-    for (const copy of old.values()) await copy.remove()
-    return true
   })
 }

@@ -2,6 +2,7 @@
 
 import { checkFunction, checkOptions, checkString, invalidArgument } from './check.js'
 import { RawKeyring, vaultOfInvitation, vaultOfPhrase } from './generated/vault-bindings.js'
+import { rememberVault } from './known-vaults.js'
 import type { Confirm } from './losses.js'
 import { SyncError } from './status.js'
 import { exclusively } from './storage/accounts.js'
@@ -54,6 +55,16 @@ function check<Row>(options: VaultOptions<Row>, ...more: string[]): { settings: 
   return { settings, base: prefix }
 }
 
+async function storedKeyring({ partition }: Opening, id: string): Promise<RawKeyring> {
+  const keyring = await loadDevice(partition, id)
+  if (keyring === undefined)
+    throw new SyncError({
+      code: 'not-a-member',
+      message: 'this device has no key for the vault; join or recover it',
+    })
+  return keyring
+}
+
 async function start<Row>(
   options: VaultOptions<Row>,
   { settings, base }: ReturnType<typeof check>,
@@ -62,6 +73,21 @@ async function start<Row>(
 ): Promise<Vault<Row>> {
   const prefix = `${base}${id}/`
   const sealed = await signIn(settings, { name: prefix, isPrefix: true })
+  const place = { settings, prefix, id }
+  const vault = await startIn(sealed, place, findKeyring, options.index)
+  rememberVault(sealed.data, id, (hub) =>
+    startIn(hub.retain(), place, (opening) => storedKeyring(opening, id)),
+  )
+  return vault
+}
+
+/** It takes over a hub that has been acquired for it. */
+async function startIn<Row>(
+  sealed: Hub,
+  { settings, prefix, id }: { settings: Settings; prefix: string; id: string },
+  findKeyring: (opening: Opening) => Promise<RawKeyring>,
+  index?: IndexOptions<Row>,
+): Promise<Vault<Row>> {
   let carriers: Workspace | undefined
   let membership
   try {
@@ -79,7 +105,7 @@ async function start<Row>(
     throw cause
   }
   const plain = Hub.acquire(new NestedStore(settings.store, sealed.data.account, id), NESTED_ACCOUNT)
-  return Vault.assemble({ plain, sealed, carriers, membership }, options.index)
+  return Vault.assemble({ plain, sealed, carriers, membership }, index)
 }
 
 /**
@@ -106,15 +132,7 @@ export async function openVault<Row = unknown>(
   if (!/^[0-9a-f]{32}$/.test(id))
     throw invalidArgument('id must be that of a vault, which has 32 hexadecimal digits')
   await initVaults()
-  return start(options, checked, id, async ({ partition }) => {
-    const keyring = await loadDevice(partition, id)
-    if (keyring === undefined)
-      throw new SyncError({
-        code: 'not-a-member',
-        message: 'this device has no key for the vault; join or recover it',
-      })
-    return keyring
-  })
+  return start(options, checked, id, (opening) => storedKeyring(opening, id))
 }
 
 /** Asks to join a vault, also offline. `invitation` is the link or its code. Joining again with the same one opens the vault. */

@@ -34,6 +34,7 @@ export const WRONG_USER: StatusError = {
 /** What a logout needs of a vault that is open in this tab. */
 export interface OpenVault {
   readonly id: string
+  readonly isClosing: boolean
   /** Whether the member is known to keep its access and its documents without this device. */
   isDeviceSpare(): Promise<boolean>
   /** Takes this device off the list of members, and resolves with whether a daemon has confirmed that. */

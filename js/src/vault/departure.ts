@@ -11,6 +11,7 @@ const DROPPED: StatusError = { code: 'logged-out', message: 'the vault has been 
 
 /** What a departure needs of its vault. */
 interface Owner {
+  readonly isClosing: boolean
   unsent(): Unsent[]
   whenSynced(): Promise<void>
   close(): Promise<void>
@@ -29,8 +30,14 @@ export class Departure implements OpenVault {
     this.#owner = owner
   }
 
+  get isClosing(): boolean {
+    return this.#owner.isClosing
+  }
+
   async isDeviceSpare(): Promise<boolean> {
     const { membership } = this.#sides
+    // A removal is final, and a daemon may no longer answer such a device.
+    if (membership.isRemovalKnown) return true
     // The member's other devices may have left since this one was last online.
     if (!(await this.#succeedsInTime(membership.whenSynced()))) return false
     if (membership.exclusion !== undefined || !membership.hasKeys) return true
@@ -44,6 +51,7 @@ export class Departure implements OpenVault {
   }
 
   async leave(): Promise<boolean> {
+    if (this.#sides.membership.isRemovalKnown) return true
     try {
       await this.#sides.membership.change((keyring) => {
         keyring.remove(keyring.device())

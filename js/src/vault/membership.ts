@@ -105,6 +105,11 @@ export class Membership {
       : undefined
   }
 
+  /** Whether this device has been removed, and a daemon has the record of that. */
+  get isRemovalKnown(): boolean {
+    return this.access === 'removed' && this.#members.status.unsynced === 0
+  }
+
   /** Why this device may not change documents. */
   get writeRefusal(): StatusError | undefined {
     const [access, message] = this.keyring.access() as [Access, string]

@@ -333,6 +333,11 @@ export class Vault<Row = unknown> extends Workspace<Row> {
   }
 
   /** @internal */
+  get isClosing(): boolean {
+    return this.#closing !== undefined
+  }
+
+  /** @internal */
   drop(confirm: Confirm | undefined): Promise<boolean> {
     const hub = this.#parts.sealed.retain()
     return this.#departure.drop(confirm).finally(hub.release.bind(hub))
