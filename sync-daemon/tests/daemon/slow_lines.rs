@@ -95,7 +95,7 @@ async fn write_receipts(peer: &Peer, count: usize) -> (Vec<Written>, usize) {
 
 async fn arrive(peer: &Peer, all: &[Written]) {
     for (doc, version) in all {
-        timeout(Duration::from_secs(600), peer.wait_covers(doc, version)).await.expect(doc.as_str()).unwrap();
+        timeout(Duration::from_secs(600), peer.wait_covers(doc, version)).await.unwrap().unwrap();
     }
 }
 

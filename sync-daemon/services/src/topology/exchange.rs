@@ -13,6 +13,7 @@ use sync_daemon_engine::internal::net::address::Target;
 use sync_daemon_engine::internal::peers::Peers;
 use sync_daemon_engine::internal::tasks::Tasks;
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
 
 use super::{MAX_MESSAGE_BYTES, Message, Topology};
 use crate::http_client::daemon::send_once;
@@ -25,7 +26,10 @@ const IDLE_PAUSE: Duration = Duration::from_secs(5);
 /// Each time that the network has this many more daemons, the pause grows by its length. That limits the
 /// traffic, because a message has a report for each daemon.
 const DAEMONS_PER_PAUSE: usize = 32;
-const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(45);
+/// After an exchange that was slower than [`WATCHED_PAUSE`], a peer rests this many times as long. Reports would
+/// otherwise fill a narrow line.
+const REST_FACTOR: u32 = 20;
 /// The pause after a refusal, such as that of an older daemon, which does not have the route.
 const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 
@@ -52,8 +56,14 @@ async fn run(topology: Arc<Topology>, own_id: String, peers: Peers) {
 
         while exchanges.try_join_next().is_some() {}
         running.retain(|_, exchange| !exchange.is_finished());
-        // A slow peer misses rounds, and does not hold up the others.
         let mut targets = peers.connected();
+        for (url, exchange) in &running {
+            // A peer that comes back should not have to wait for the end of an exchange or a rest.
+            if !targets.iter().any(|target| target.status().url == *url) {
+                exchange.abort();
+            }
+        }
+        // A slow peer misses rounds, and does not hold up the others.
         targets.retain(|target| !running.contains_key(&target.status().url));
         if targets.is_empty() {
             continue;
@@ -64,8 +74,11 @@ async fn run(topology: Arc<Topology>, own_id: String, peers: Peers) {
             let (url, own_id) = (target.status().url, own_id.clone());
             let (topology, dialer, body) = (Arc::clone(&topology), peers.dialer().clone(), body.clone());
             let exchange = async move {
-                if let Some(message) = exchange(&dialer, &target, body).await {
-                    topology.receive(&own_id, message);
+                let began = Instant::now();
+                let Some(message) = exchange(&dialer, &target, body).await else { return };
+                topology.receive(&own_id, message);
+                if began.elapsed() > WATCHED_PAUSE {
+                    tokio::time::sleep(began.elapsed() * REST_FACTOR).await;
                 }
             };
             running.insert(url, exchanges.spawn(exchange));
