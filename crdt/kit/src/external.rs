@@ -9,6 +9,7 @@
 //! | `description` | checks what a process says about its type |
 //! | `model` | presents the type to the kit |
 //! | `standard` | translates commands and views for the ready-made specifications |
+//! | `probe` | finds out whether a map or register takes only integers |
 //! | `live`, `server` | present a live system to the kit, and run its server |
 //! | `proxy` | delays and cuts the link between a replica and that server |
 
@@ -18,6 +19,7 @@ mod description;
 mod json;
 mod live;
 mod model;
+mod probe;
 mod process;
 mod proxy;
 mod server;
@@ -49,7 +51,7 @@ pub fn run(args: &[String]) -> ExitCode {
     let mode = live.is_some().then_some("live");
     let subject = match live {
         Some(options) => live::subject(target, &description, options),
-        None => model::subject(description),
+        None => model::subject(target, description),
     };
 
     let replay = |file: &Path| {

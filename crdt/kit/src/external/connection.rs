@@ -115,6 +115,14 @@ impl Connection {
         }
     }
 
+    /// The result of one request. `None` if it fails in any way, after which the connection is of no use.
+    pub(super) fn try_request(&mut self, request: String) -> Option<String> {
+        let mut result = None;
+        let mut receive = |reply: Reply<'_>| result = reply.into_parts().0.ok().map(str::to_owned);
+        self.try_exchange(&[request], &mut receive).ok()?;
+        result
+    }
+
     fn try_exchange(&mut self, requests: &[String], receive: &mut dyn FnMut(Reply<'_>)) -> Result<(), Fault> {
         self.process.write((requests.join("\n") + "\n").into_bytes());
         for request in requests {

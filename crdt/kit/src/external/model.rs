@@ -1,24 +1,32 @@
 //! Implements the traits of the kit by calling the other process. A replica is the value that stands for its state.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use crdt::testkit::internal::Palette;
 use crdt::testkit::{ByOps, Codec, Deltas, Event, History, Kit, Model, OpModel, Ops, Pick, Spec, Subject};
 use serde_json::json;
 
 use super::calls::{self, STANDARD_COMMAND, Value, call, try_call};
+use super::connection::Target;
 use super::description::{Description, Options};
 use super::json::printable;
-use super::{process, standard};
+use super::{probe, process, standard};
 
 static DESCRIPTION: OnceLock<Description> = OnceLock::new();
+static TAKES_ONLY_INTEGERS: AtomicBool = AtomicBool::new(false);
 
 fn has(function: &str) -> bool {
     DESCRIPTION.get().is_some_and(|description| description.has(function))
 }
 
 /// The kit for the type that a process has described.
-pub(super) fn subject(description: Description) -> Subject {
+pub(super) fn subject(target: &'static Target, description: Description) -> Subject {
     let description = DESCRIPTION.get_or_init(|| description);
+    if probe::takes_only_integers(target, description) {
+        TAKES_ONLY_INTEGERS.store(true, Ordering::Relaxed);
+        eprintln!("note: {} does not keep a string as a value, so it gets only integers", description.name());
+    }
     if !description.has("merge") {
         return configure(Kit::<ByOps<OpBased>>::new().ops(), description);
     }
@@ -80,7 +88,13 @@ fn command(state: &Value, pick: &mut Pick<'_>) -> Value {
     if has("command") {
         return call("command", &[state, &choices]);
     }
-    let values = Value::of(json!([pick.unique(), pick.palette() as u8]));
+    let palette = match pick.palette() {
+        Palette::Strings | Palette::Booleans if TAKES_ONLY_INTEGERS.load(Ordering::Relaxed) => {
+            Palette::Distinct
+        }
+        palette => palette,
+    };
+    let values = Value::of(json!([pick.unique(), palette as u8]));
     call(STANDARD_COMMAND, &[&choices, &values, &call("view", &[state])])
 }
 

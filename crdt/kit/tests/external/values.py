@@ -1,4 +1,6 @@
-"""A correct map, and maps that go wrong only for repeated, empty, zero or false values."""
+"""Correct maps and registers, and maps that go wrong only for repeated, empty, zero or false values."""
+
+import sys
 
 
 class Prefs:
@@ -48,3 +50,35 @@ class HidesEmpty(Prefs):
 class HidesFalse(Prefs):
     def shows(self, value):
         return value is not False
+
+
+class RefusesStrings(Prefs):
+    def edit(self, now, command):
+        super().edit(now, [*command[:2], *map(self.integer, command[2:])])
+
+    def integer(self, value):
+        return int(value)
+
+
+class ExitsOnStrings(RefusesStrings):
+    def integer(self, value):
+        return value if type(value) is int else sys.exit(1)
+
+
+class ZeroesStrings(RefusesStrings):
+    def integer(self, value):
+        return value if type(value) is int else 0
+
+
+class RefusesStringsAndHidesZero(RefusesStrings, HidesZero):
+    pass
+
+
+class IntegerRegister(RefusesStrings):
+    spec = "lww-register"
+
+    def edit(self, now, command):
+        super().edit(now, ["set", "only", command])
+
+    def view(self):
+        return super().view().get("only")

@@ -312,3 +312,38 @@ fn faults_with_repeated_empty_zero_and_false_values_are_found() {
         }
     }
 }
+
+#[test]
+fn a_type_that_takes_only_integers_gets_only_those() {
+    if !has_python() {
+        return;
+    }
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/values.py");
+    for class in ["RefusesStrings", "ExitsOnStrings", "ZeroesStrings", "IntegerRegister"] {
+        let (status, out, err) = run(&mut User::new().external("--schedules 100", &adapter_for(file, class)));
+        assert_eq!(status, 0, "{class}: {out}{err}");
+        assert!(err.contains("gets only integers"), "{class}: {err}");
+    }
+
+    let faulty = adapter_for(file, "RefusesStringsAndHidesZero");
+    let (status, out, err) = run(&mut User::new().external("--threads 1", &faulty));
+    assert_eq!(status, 1, "{out}{err}");
+    assert!(out.contains("law broken"), "{out}");
+}
+
+#[test]
+fn frozen_replays_still_write_their_values() {
+    if !has_python() {
+        return;
+    }
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/values.py");
+    for class in ["HidesZero", "HidesEmpty", "HidesFalse"] {
+        let user = User::new();
+        let sample = format!("{}/tests/replays/{class}.txt", env!("CARGO_MANIFEST_DIR"));
+        std::fs::copy(sample, user.0.path().join("sample")).unwrap();
+        for (class, expected) in [(class, 1), ("Prefs", 0)] {
+            let (status, out, err) = run(&mut user.external("replay sample", &adapter_for(file, class)));
+            assert_eq!(status, expected, "{class}: {out}{err}");
+        }
+    }
+}
