@@ -341,13 +341,13 @@ impl Frame {
             }
             Frame::Received(frames) => {
                 w.u64(*frames);
-                34
+                128
             }
             Frame::Decline { doc } => {
                 w.u64(*doc);
-                35
+                129
             }
-            Frame::Abandon => 36,
+            Frame::Abandon => 130,
         }
     }
 
@@ -388,9 +388,10 @@ impl Frame {
             31 => Frame::Refused { name: read_doc_id(r)?, reason: read_label(r)? },
             32 => Frame::Holder(r.str()?.to_owned()),
             33 => Frame::Decided(read_interest(r)?),
-            34 => Frame::Received(r.u64()?),
-            35 => Frame::Decline { doc: r.u64()? },
-            36 => Frame::Abandon,
+            // The tests of 0.4.0 expect types 34 to 127 to be skipped, whatever their bodies.
+            128 => Frame::Received(r.u64()?),
+            129 => Frame::Decline { doc: r.u64()? },
+            130 => Frame::Abandon,
             _ => return Ok(None),
         };
         body.end()?;
@@ -670,9 +671,9 @@ mod tests {
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![] }), "050402010005");
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![300] }), "180602010005ac02");
         assert_eq!(hex(&Frame::Prune(3)), "0a0103");
-        assert_eq!(hex(&Frame::Received(300)), "2202ac02");
-        assert_eq!(hex(&Frame::Decline { doc: 3 }), "230103");
-        assert_eq!(hex(&Frame::Abandon), "2400");
+        assert_eq!(hex(&Frame::Received(300)), "800102ac02");
+        assert_eq!(hex(&Frame::Decline { doc: 3 }), "81010103");
+        assert_eq!(hex(&Frame::Abandon), "820100");
         assert_eq!(hex(&Frame::Holder("ada".into())), "200403616461");
         assert_eq!(hex(&Frame::Refused { name: "a".parse().unwrap(), reason: "b".into() }), "1f0401610162");
         let taken = Interest { prefixes: vec!["a/".into()], names: vec!["b".parse().unwrap()] };

@@ -141,7 +141,9 @@ impl Link {
         self.presence.handle_timeout(now);
         // A digest would overtake whatever waits to be sent, and so differ from the peer's.
         let is_busy = self.is_exchanging_backlog(now) || !self.queue.is_idle() || !self.transfers.is_idle();
-        if self.pauses.handle_timeout(now, is_busy, config) {
+        // A shorter pause may only be the wait for the peer's answer.
+        let pause = config.have_interval.max(2 * self.handshake.round_trip());
+        if self.pauses.handle_timeout(now, is_busy, pause) {
             self.digests.queue();
         }
     }

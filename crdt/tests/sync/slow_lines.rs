@@ -9,9 +9,10 @@ struct Bounds {
     bytes_over_content: f64,
 }
 
-const TREE: Bounds = Bounds { deltas_per_doc: 1.05, bytes_over_content: 2.0 };
-const CYCLES: Bounds = Bounds { deltas_per_doc: 2.0, bytes_over_content: 4.0 };
-const TWO_HUBS: Bounds = Bounds { deltas_per_doc: 1.3, bytes_over_content: 2.5 };
+const TREE: Bounds = Bounds { deltas_per_doc: 1.05, bytes_over_content: 1.2 };
+/// A new author's deltas take every link until its tree has formed, which costs each link a few messages.
+const CYCLES: Bounds = Bounds { deltas_per_doc: 1.4, bytes_over_content: 1.75 };
+const TWO_HUBS: Bounds = Bounds { deltas_per_doc: 1.05, bytes_over_content: 1.4 };
 
 struct Case {
     name: &'static str,
@@ -50,7 +51,8 @@ fn a_backlog_reaches_each_node_about_once() {
     let cases = Topology::ALL.map(|topology| {
         let is_tree = matches!(topology, Topology::Line | Topology::Star | Topology::Tree);
         let bounds = if is_tree { TREE } else { CYCLES };
-        Case { name: topology.name(), plan: plan(topology, 6), backlog: Backlog::default(), bounds }
+        let plan = Plan { docs: if is_tree { 300 } else { 1_500 }, ..plan(topology, 6) };
+        Case { name: topology.name(), plan, backlog: Backlog::default(), bounds }
     });
     check(&cases);
 }

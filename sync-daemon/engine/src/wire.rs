@@ -49,6 +49,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(45);
 const LEAST_TAKEN: usize = 4 << 10;
 /// The capacity that an empty buffer for waiting messages may keep.
 const KEPT_ROOM: usize = 1 << 10;
+const PACKET_BYTES: usize = 1_200;
 
 /// The first byte of WebSocket frames: FIN and the opcode.
 pub(crate) const BINARY: u8 = 0x82;
@@ -75,6 +76,8 @@ pub(crate) struct Out {
     /// Nothing is sent after a close frame, or after the socket has failed.
     ends: bool,
     failed: Option<std::io::ErrorKind>,
+    /// Until when the waiting bytes are kept back, so that further ones can share their packet.
+    gathers_until: Option<Instant>,
     /// The task that writes the backlog.
     flusher: Option<Waker>,
 }
@@ -85,6 +88,7 @@ impl Out {
         if self.ends || self.failed.is_some() {
             return;
         }
+        self.gathers_until = None;
         let mut rest = frames;
         if self.waiting.is_empty() && !self.holds {
             // This attempt wakes nobody: the flusher waits for the socket, and looks again.
@@ -108,6 +112,19 @@ impl Out {
             (self.stuck, self.taken) = (Some(Instant::now()), 0);
         }
         self.waiting.extend_from_slice(rest);
+        if let Some(flusher) = self.flusher.take() {
+            flusher.wake();
+        }
+    }
+
+    /// Like [`put`](Self::put), but what does not fill a packet waits this long for more.
+    fn gather(&mut self, frames: &[u8], time: Duration) {
+        let is_open = !self.ends && self.failed.is_none();
+        if !is_open || self.waiting.len() + frames.len() >= PACKET_BYTES {
+            return self.put(frames);
+        }
+        self.gathers_until.get_or_insert_with(|| Instant::now() + time);
+        self.waiting.extend_from_slice(frames);
         if let Some(flusher) = self.flusher.take() {
             flusher.wake();
         }
@@ -216,6 +233,7 @@ impl Wire {
             taken: 0,
             ends: false,
             failed: None,
+            gathers_until: None,
             flusher: None,
         };
         let meter = Meter::default();
@@ -472,8 +490,17 @@ impl Wire {
     /// Writes what lanes could not write. Returns the lanes that may send again, one bit for each, or why the
     /// connection has ended.
     pub(crate) async fn write_backlog(&self) -> Result<u8, String> {
+        let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         poll_fn(|cx| {
             let mut out = self.out();
+            if let Some(until) = out.gathers_until {
+                timer.as_mut().reset(until);
+                if timer.as_mut().poll(cx).is_pending() {
+                    out.flusher = Some(cx.waker().clone());
+                    return Poll::Pending;
+                }
+                out.gathers_until = None;
+            }
             // The reading side may have written the backlog when it answered a ping. The lanes are notified all the same.
             let nothing =
                 out.waiting.is_empty() && !out.holds && out.busy == 0 && out.failed.is_none() && !out.ends;

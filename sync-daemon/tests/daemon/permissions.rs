@@ -423,7 +423,7 @@ fn frame_types() -> Vec<(u8, Effect)> {
         7 | 8 => Effect::Writes,
         _ => Effect::Other,
     };
-    (0..=33).filter(|kind| *kind != 14).map(|kind| (kind, effect(kind))).collect()
+    (0..=33).chain(128..=130).filter(|kind| *kind != 14).map(|kind| (kind, effect(kind))).collect()
 }
 
 fn hello(replica: ReplicaId, is_daemon: bool) -> Vec<u8> {
@@ -463,13 +463,15 @@ fn frame_body(kind: u8, replica: ReplicaId) -> Vec<u8> {
         30 => [&[2, 0, 1][..], replica.as_bytes(), &[1]].concat(), // Page
         31 => [&name[..], &[1, b'!']].concat(), // Refused
         32 => encode(|w| w.str("root")),   // Holder
+        128 | 129 => vec![2],              // Received, Decline
+        130 => vec![],                     // Abandon
         _ => panic!("frame {kind} has no row"),
     }
 }
 
 fn frame(kind: u8, body: &[u8]) -> Vec<u8> {
     encode(|w| {
-        w.u8(kind);
+        w.u64(kind.into());
         w.bytes(body);
     })
 }
@@ -516,7 +518,7 @@ async fn native_frames() {
     world.check(&rows, attempt).await;
 
     // Unknown frames are skipped, whereas a known one is malformed with one of these bodies.
-    let others = (0..128).filter(|kind| rows.iter().all(|(row, _)| row != kind));
+    let others = (0..=255).filter(|kind| rows.iter().all(|(row, _)| row != kind));
     let others: Vec<u8> = others.flat_map(|kind| [frame(kind, &[]), frame(kind, &[0xff])].concat()).collect();
     let outcome = send_frames(&world, Token::Operator, new_replica(), 14, &others).await;
     assert_eq!(outcome.end, "", "a frame has no row");

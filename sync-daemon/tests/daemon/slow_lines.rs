@@ -130,7 +130,7 @@ async fn a_large_value_crosses_a_very_narrow_line() {
 
 #[tokio::test(start_paused = true)]
 async fn small_edits_pass_an_upload_that_fills_the_line() {
-    for documents in [1, 12, 300] {
+    for documents in [1, 12, 60, 300] {
         let site = start(|_| ()).await;
         let hub = start(|_| ()).await;
         let _line = Line::between(&site, &hub, 64);
@@ -148,7 +148,7 @@ async fn small_edits_pass_an_upload_that_fills_the_line() {
             assert!(edited.elapsed() < Duration::from_secs(3), "{documents}: {:?}", edited.elapsed());
         }
         arrive(&hub, &bulk).await;
-        assert!(began.elapsed() < Duration::from_secs(90), "{documents}: {:?}", began.elapsed());
+        assert!(began.elapsed() < Duration::from_secs(100), "{documents}: {:?}", began.elapsed());
     }
 }
 

@@ -2,6 +2,9 @@
 //!
 //! Live changes go before the backlog, so that a keystroke does not wait for the ten thousand documents of a
 //! first sync. The backlog still gets a third of a busy link. Within each group, documents take turns.
+//!
+//! While a line is full, only *urgent* documents are sent: those that the shell has named, and the last few that have
+//! changed. An import changes thousands, so the latest change goes first.
 
 use std::collections::VecDeque;
 use std::ops::Bound;
@@ -9,10 +12,11 @@ use std::ops::Bound;
 use crdt_core::internal::sorted::SortedSet;
 
 use crate::DocId;
-use crate::link::send_queue::SMALL_BYTES_PER_TURN;
 use crate::link::transfer::FRAGMENT_BYTES;
 
-/// How many new documents count as urgent. More of them are an import.
+/// How many bytes of live changes may go before the backlog has a turn.
+const LIVE_BYTES_PER_TURN: usize = 2 * FRAGMENT_BYTES;
+/// How many changed documents count as urgent. More of them are an import.
 const MAX_RECENT: usize = 8;
 
 /// Documents that take turns.
@@ -41,10 +45,11 @@ impl RoundRobin {
 pub(crate) struct Scheduler {
     live: RoundRobin,
     backlog: RoundRobin,
-    /// The last few documents that were created here, or changed before the peer's version was known. They are urgent,
-    /// wherever they wait.
+    /// The documents that go before both groups.
+    first: RoundRobin,
+    /// The last few documents that were created, or changed while others waited, the latest first.
     recent: VecDeque<DocId>,
-    /// The live documents that the peer has asked for and lacks much of. They are not urgent under a bandwidth limit.
+    /// The live documents of which the peer lacks much. They are not urgent.
     requested: SortedSet<DocId>,
     /// Whether it is the backlog's turn.
     is_backlog_turn: bool,
@@ -52,7 +57,7 @@ pub(crate) struct Scheduler {
 
 impl Scheduler {
     pub(crate) fn is_empty(&self) -> bool {
-        self.live.docs.is_empty() && self.backlog.docs.is_empty()
+        self.first.docs.is_empty() && self.live.docs.is_empty() && self.backlog.docs.is_empty()
     }
 
     pub(crate) fn has_backlog(&self) -> bool {
@@ -64,11 +69,18 @@ impl Scheduler {
     }
 
     pub(crate) fn contains(&self, doc: &DocId) -> bool {
-        self.live.docs.contains(doc) || self.backlog.docs.contains(doc)
+        self.first.docs.contains(doc) || self.live.docs.contains(doc) || self.backlog.docs.contains(doc)
+    }
+
+    pub(crate) fn push_first(&mut self, doc: &DocId) {
+        self.first.docs.insert(doc.clone());
     }
 
     /// Marks a document that has just changed.
     pub(crate) fn push_live(&mut self, doc: &DocId) {
+        if self.has_backlog() || self.changed() >= MAX_RECENT {
+            self.mark_recent(doc);
+        }
         // A document in the backlog stays there, because the peer lacks more than this change.
         if !self.contains(doc) {
             self.live.docs.insert(doc.clone());
@@ -88,6 +100,10 @@ impl Scheduler {
         self.mark_recent(doc);
     }
 
+    pub(crate) fn is_recent(&self, doc: &DocId) -> bool {
+        self.recent.contains(doc)
+    }
+
     pub(crate) fn mark_recent(&mut self, doc: &DocId) {
         self.recent.retain(|recent| recent != doc);
         self.recent.push_front(doc.clone());
@@ -102,7 +118,14 @@ impl Scheduler {
         }
     }
 
+    /// Puts a document back whose delta has turned out too large to be urgent.
+    pub(crate) fn demote(&mut self, doc: &DocId) {
+        self.recent.retain(|recent| recent != doc);
+        self.push_requested(doc);
+    }
+
     pub(crate) fn remove(&mut self, doc: &DocId) {
+        self.first.docs.remove(doc);
         self.requested.remove(doc);
         self.live.docs.remove(doc);
         self.backlog.docs.remove(doc);
@@ -110,26 +133,36 @@ impl Scheduler {
 
     /// The document whose turn it is.
     pub(crate) fn next(&mut self) -> Option<DocId> {
-        self.is_backlog_turn = self.live.docs.is_empty()
-            || self.live.bytes >= SMALL_BYTES_PER_TURN && !self.backlog.docs.is_empty();
-        let next = if self.is_backlog_turn { self.backlog.next() } else { self.live.next() }?;
+        let has_live = !self.first.docs.is_empty() || !self.live.docs.is_empty();
+        self.is_backlog_turn = !has_live || self.live.bytes >= LIVE_BYTES_PER_TURN && self.has_backlog();
+        if self.is_backlog_turn {
+            return self.backlog.next();
+        }
+        let next = self.first.next().or_else(|| self.live.next())?;
         self.requested.remove(&next);
         Some(next)
     }
 
-    pub(crate) fn has_urgent(&self) -> bool {
-        self.live.docs.len() > self.requested.len() || self.next_recent().is_some()
+    /// The number of live documents that wait with a change.
+    fn changed(&self) -> usize {
+        self.live.docs.len() - self.requested.len()
     }
 
-    fn next_recent(&self) -> Option<&DocId> {
-        self.recent.iter().rfind(|doc| self.contains(doc))
+    /// The document that [`next_urgent`](Self::next_urgent) takes.
+    pub(crate) fn urgent(&self) -> Option<&DocId> {
+        if let Some(first) = self.first.docs.first() {
+            return Some(first);
+        }
+        if (1..=MAX_RECENT).contains(&self.changed()) {
+            return self.live.docs.difference(&self.requested).next();
+        }
+        self.recent.iter().find(|doc| self.contains(doc))
     }
 
-    /// The next document that has just been changed or created, even if the backlog is due.
+    /// The next urgent document, even if the backlog is due.
     pub(crate) fn next_urgent(&mut self) -> Option<DocId> {
-        let changed = self.live.docs.difference(&self.requested).next();
-        self.is_backlog_turn = changed.is_none();
-        let next = changed.or_else(|| self.next_recent())?.clone();
+        let next = self.urgent()?.clone();
+        self.is_backlog_turn = self.backlog.docs.contains(&next);
         self.remove(&next);
         Some(next)
     }

@@ -12,9 +12,6 @@ use crate::link::scheduler::Scheduler;
 use crate::link::transfer::FRAGMENT_BYTES;
 use crate::{DocId, Interest};
 
-/// How many bytes of small deltas may go before a waiting fragment. This leaves a third of a busy link to
-/// large deltas.
-pub(super) const SMALL_BYTES_PER_TURN: usize = 2 * FRAGMENT_BYTES;
 const MIN_FRAGMENT_BYTES: usize = 256;
 /// The maximum number of documents that are loaded from disk for one link at a time.
 const MAX_LOADING: usize = 16;
@@ -37,7 +34,7 @@ pub(crate) struct SendQueue {
     holds_bulk: bool,
     /// The size of fragments, if the shell has set one.
     fragment_bytes: Option<usize>,
-    /// The documents that count as live, however much of them the peer lacks.
+    /// The documents that go first, however much of them the peer lacks.
     priority: Arc<Interest>,
 }
 
@@ -60,49 +57,58 @@ impl SendQueue {
 
     /// The size at which a message is full. Small frames compress well, so they may take more room than a fragment.
     pub(crate) fn message_bytes(&self, is_transferring: bool) -> usize {
-        let fragments = if is_transferring { 1 } else { 4 };
+        let fragments = if is_transferring { 1 } else { 2 };
         BATCH_BYTES.min(fragments * self.fragment_bytes())
     }
 
-    /// The largest delta that the document whose turn it is may send in one frame.
-    pub(crate) fn max_whole_delta(&self, is_transferring: bool) -> usize {
-        // In fragments, a live edit would have to wait for the end of the current transfer.
-        if is_transferring && self.dirty.is_live_turn() {
+    /// The largest delta that the document whose turn it is may send in one frame, during a transfer of so many bytes.
+    pub(crate) fn max_whole_delta(&self, doc: &DocId, transfer_bytes: usize) -> usize {
+        // In fragments, a fresh edit would have to wait for other transfers.
+        let is_fresh = self.dirty.is_live_turn() || self.dirty.is_recent(doc);
+        if is_fresh && transfer_bytes > FRAGMENT_BYTES {
             return FRAGMENT_BYTES;
         }
-        FRAGMENT_BYTES.min(8 * self.fragment_bytes())
+        let fragments = if is_fresh { 8 } else { 2 };
+        FRAGMENT_BYTES.min(fragments * self.fragment_bytes())
     }
 
     /// Marks a document that has just changed.
     pub(crate) fn push_live(&mut self, doc: &DocId) {
-        self.dirty.push_live(doc);
+        self.push(doc, Scheduler::push_live);
     }
 
     /// Marks a document of which the peer may lack a lot.
     pub(crate) fn push_backlog(&mut self, doc: &DocId) {
-        if self.priority.includes(doc) {
-            self.dirty.push_live(doc);
-        } else {
-            self.dirty.push_backlog(doc);
-        }
+        self.push(doc, Scheduler::push_backlog);
     }
 
     /// Marks a document that has just been created.
     pub(crate) fn push_created(&mut self, doc: &DocId) {
-        if self.priority.includes(doc) {
-            self.dirty.push_live(doc);
-        } else {
-            self.dirty.push_created(doc);
-        }
+        self.push(doc, Scheduler::push_created);
     }
 
     /// Marks a document that the peer has asked for and lacks much of.
     pub(crate) fn push_requested(&mut self, doc: &DocId) {
+        self.push(doc, Scheduler::push_requested);
+    }
+
+    fn push(&mut self, doc: &DocId, as_usual: fn(&mut Scheduler, &DocId)) {
         if self.priority.includes(doc) {
-            self.dirty.push_live(doc);
+            self.dirty.push_first(doc);
         } else {
-            self.dirty.push_requested(doc);
+            as_usual(&mut self.dirty, doc);
         }
+    }
+
+    /// Puts the document whose turn it is back, if the line is full and its delta of so many bytes is only one of many.
+    /// Returns whether it did.
+    pub(crate) fn defer_if_bulky(&mut self, doc: &DocId, bytes: usize) -> bool {
+        let is_one_of_many = self.holds_bulk && self.has_dirty() && !self.priority.includes(doc);
+        let is_deferred = is_one_of_many && bytes > self.fragment_bytes() / 2;
+        if is_deferred {
+            self.dirty.demote(doc);
+        }
+        is_deferred
     }
 
     /// Lets the document whose turn it is stay urgent while the peer is asked for its version.
@@ -131,7 +137,7 @@ impl SendQueue {
 
     /// Whether a dirty document may be sent.
     pub(crate) fn can_send_dirty(&self) -> bool {
-        if self.holds_bulk { self.dirty.has_urgent() } else { self.has_dirty() }
+        if self.holds_bulk { self.dirty.urgent().is_some() } else { self.has_dirty() }
     }
 
     /// Takes the dirty document whose turn it is; `None` if that one already waits among the large ones.
@@ -166,7 +172,8 @@ impl SendQueue {
 
     /// Whether small deltas have used up their share, so that large ones go next.
     pub(crate) fn is_large_turn(&self) -> bool {
-        self.sends_bulk() && self.small_bytes >= SMALL_BYTES_PER_TURN
+        // This leaves a third of a busy link to large deltas.
+        self.sends_bulk() && self.small_bytes >= 2 * self.fragment_bytes()
     }
 
     /// Ends the turn of large deltas, if it is theirs. They cannot save up a turn that they do not use.

@@ -10,6 +10,9 @@ use super::throttle::Pace;
 use super::{BINARY, PING, Refusal, Wire};
 use crate::net::greeting::Terms;
 
+const FAR_ROUND_TRIP: Duration = Duration::from_millis(200);
+const MAX_GATHERING: Duration = Duration::from_millis(100);
+
 impl Wire {
     /// Applies what the two sides of a new link have agreed on in their handshake.
     pub fn agree(&self, terms: Terms) {
@@ -67,8 +70,12 @@ impl Wire {
         let mut out = self.out();
         if self.throttle.charge(scratch.len(), pace) {
             self.append_ping(scratch);
+            out.put(scratch);
+        } else if let Some(time) = self.gathering_time() {
+            out.gather(scratch, time);
+        } else {
+            out.put(scratch);
         }
-        out.put(scratch);
         if !out.waiting.is_empty() {
             out.busy |= 1 << lane;
         }
@@ -89,6 +96,13 @@ impl Wire {
         let Ok(number) = payload.try_into().map(u64::from_be_bytes) else { return };
         self.meter.record_answer(number);
         self.throttle.record_answer(number);
+    }
+
+    /// How long a short message waits for others. Each packet and its acknowledgement cost over 100 bytes, which is more
+    /// than a compressed record. Only a line that is slow anyway is worth that wait.
+    fn gathering_time(&self) -> Option<Duration> {
+        let round_trip = self.round_trip();
+        (round_trip >= FAR_ROUND_TRIP).then(|| MAX_GATHERING.min(round_trip / 10))
     }
 
     fn append_ping(&self, frames: &mut Vec<u8>) {

@@ -9,7 +9,7 @@
 //! answered once until the documents change, and each pause that is used doubles the length of the next. A link thus
 //! uses only a handful of pauses, until an interest changes.
 
-use crate::{Config, Millis};
+use crate::Millis;
 
 /// How often the length of a pause doubles.
 const MAX_DOUBLINGS: u32 = 16;
@@ -101,14 +101,14 @@ impl Pauses {
     }
 
     /// Returns whether to send a digest now. A link that `is_busy` has no pause, however slow it is.
-    pub(crate) fn handle_timeout(&mut self, now: Millis, is_busy: bool, config: &Config) -> bool {
+    pub(crate) fn handle_timeout(&mut self, now: Millis, is_busy: bool, first_length: Millis) -> bool {
         if self.deadline().is_none_or(|at| at > now) {
             return false;
         }
         if is_busy {
             self.restart(now);
         }
-        let length = config.have_interval.max(1).saturating_mul(1 << self.used);
+        let length = first_length.max(1).saturating_mul(1 << self.used);
         self.check_at = self.since.saturating_add(length);
         if now < self.check_at {
             return false;

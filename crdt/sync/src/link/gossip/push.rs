@@ -157,12 +157,16 @@ impl Link {
             true => resident.delta_cache.with_runs(delta, |delta| D::with_runs(kind, delta)),
             false => delta,
         };
+        if self.queue.defer_if_bulky(doc, delta.body.len()) {
+            return Ok(true);
+        }
         let is_last_step = has_all_authors && events(&delta.spans) >= missing_events;
         let has_more_steps = has_all_authors && !is_last_step;
         if has_more_steps {
             self.queue.push_backlog(doc);
         }
-        if delta.body.len() <= self.queue.max_whole_delta(self.transfers.is_sending())
+        let transfer_bytes = self.transfers.outgoing().map_or(0, |transfer| transfer.len());
+        if delta.body.len() <= self.queue.max_whole_delta(doc, transfer_bytes)
             && delta.spans.len() + delta.others.len() <= MAX_INDEXED_REPLICAS
         {
             debug_assert!(self.scope.may_read(doc), "the peer must not learn of this document");
