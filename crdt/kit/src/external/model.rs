@@ -25,7 +25,7 @@ pub(super) fn subject(target: &'static Target, description: Description) -> Subj
     let description = DESCRIPTION.get_or_init(|| description);
     if probe::takes_only_integers(target, description) {
         TAKES_ONLY_INTEGERS.store(true, Ordering::Relaxed);
-        eprintln!("note: {} does not keep a string as a value, so it gets only integers", description.name());
+        eprintln!("note: {} fails on a string as a value, so it gets only integers", description.name());
     }
     if !description.has("merge") {
         return configure(Kit::<ByOps<OpBased>>::new().ops(), description);

@@ -65,9 +65,24 @@ class ExitsOnStrings(RefusesStrings):
         return value if type(value) is int else sys.exit(1)
 
 
-class ZeroesStrings(RefusesStrings):
-    def integer(self, value):
-        return value if type(value) is int else 0
+class LosesStrings(Prefs):
+    def shows(self, value):
+        return not isinstance(value, str)
+
+
+class SubtractsOnOverwrite(Prefs):
+    def edit(self, now, command):
+        old = self.view().get(command[1])
+        if old is not None and command[0] == "set":
+            _ = command[2] - old
+        super().edit(now, command)
+
+
+class BreaksTiesByValue(Prefs):
+    def edit(self, now, command):
+        self.clock += 1
+        rank = command[2] if command[0] == "set" else -1
+        self.entries[command[1]] = (self.clock, rank), list(command[2:])
 
 
 class RefusesStringsAndHidesZero(RefusesStrings, HidesZero):

@@ -303,7 +303,7 @@ fn faults_with_repeated_empty_zero_and_false_values_are_found() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/values.py");
     let (status, out, err) = run(&mut User::new().external("--schedules 200", &adapter_for(file, "Prefs")));
     assert_eq!(status, 0, "{out}{err}");
-    for class in ["KeepsTheStampOfAnEqualValue", "HidesZero", "HidesEmpty", "HidesFalse"] {
+    for class in ["KeepsTheStampOfAnEqualValue", "HidesZero", "HidesEmpty", "HidesFalse", "LosesStrings"] {
         let user = User::new();
         for expected in ["law broken", "an earlier run has saved this failure"] {
             let (status, out, err) = run(&mut user.external("--threads 1", &adapter_for(file, class)));
@@ -319,7 +319,9 @@ fn a_type_that_takes_only_integers_gets_only_those() {
         return;
     }
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/values.py");
-    for class in ["RefusesStrings", "ExitsOnStrings", "ZeroesStrings", "IntegerRegister"] {
+    let classes =
+        ["RefusesStrings", "ExitsOnStrings", "SubtractsOnOverwrite", "BreaksTiesByValue", "IntegerRegister"];
+    for class in classes {
         let (status, out, err) = run(&mut User::new().external("--schedules 100", &adapter_for(file, class)));
         assert_eq!(status, 0, "{class}: {out}{err}");
         assert!(err.contains("gets only integers"), "{class}: {err}");
