@@ -122,3 +122,18 @@ test('a patch reaches the text of an element through `content` or through `delta
     assert.equal(body.code, code, path)
   }
 })
+
+test('a merge patch removes the text of an element through `content` or through `delta`', async t => {
+  const backend = new Backend(await Daemon.start(t))
+  const doc = new Y.Doc()
+  const heading = new Y.Node('heading')
+  doc.get('page').setAttr('title', heading)
+  heading.insert(0, 'Plan')
+  for (const key of ['content', 'delta']) {
+    const name = `yjs/${key}`
+    await backend.post(name, Y.encodeStateAsUpdate(doc))
+    await backend.patch(name, { page: { title: { [key]: null } } })
+    const { page } = await backend.rich(name)
+    assert.deepEqual(page.title, { type: 'heading' }, key)
+  }
+})

@@ -45,6 +45,13 @@ pub(super) fn write(
     let is_patch = matches!(edit, JsonEdit::JsonPatch(_) | JsonEdit::MergePatch(_));
     let reconcile = || -> Result<_, JsonError> {
         let reading = Reading::of(doc)?;
+        let needs_deltas = match edit {
+            JsonEdit::MergePatch(patch) if !options.is_typed() => {
+                removes_delta(patch, Pointer::root(), &Shown::new(&reading, false))
+            }
+            _ => false,
+        };
+        let reading = if needs_deltas { reading.with_deltas().unwrap_or(reading) } else { reading };
         let error = match attempt(&reading) {
             Err(error) if is_patch && !options.is_typed() => error,
             result => return result,
@@ -58,6 +65,19 @@ pub(super) fn write(
         *doc = edited;
     }
     Ok(())
+}
+
+/// Whether a merge patch removes the `delta` of an element that is shown with `content`. In that view, it would
+/// succeed and change nothing.
+fn removes_delta(patch: &Json, path: &Pointer, shown: &Shown<'_, '_>) -> bool {
+    let Json::Object(entries) = patch else { return false };
+    let shows = |key: &str| shown.at(&path.with_trailing_token(key)).is_some();
+    let is_removal = entries.get("delta").is_some_and(Json::is_null) && !entries.contains_key("content");
+    if is_removal && shows("content") && !shows("delta") {
+        return true;
+    }
+    let mut objects = entries.iter().filter(|(_, entry)| entry.is_object());
+    objects.any(|(key, entry)| removes_delta(entry, &path.with_trailing_token(key.as_str()), shown))
 }
 
 impl From<Refusal> for JsonError {
