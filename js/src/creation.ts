@@ -2,27 +2,16 @@
 
 import { checkBoolean, checkOptions } from './check.js'
 import type { Engine } from './engine.js'
-import { RawOutbox } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
 import { UndoManager } from './undo.js'
 
 export interface InitializeOptions {
-  /** Whether to send the content without waiting for an edit, which creates the document on the daemon. The default is false. */
+  /** Whether to send the content at once, which creates the document on the daemon. Each such call is an edit. The default is false. */
   create?: boolean | undefined
 }
 
 /** Unicode sets this character aside for internal use, so no key or origin of an app has it. */
 const CREATION = '\ufdd0create'
-
-function hasEdits(engine: Engine): boolean {
-  // An outbox that has met no daemon counts the edits of all replicas, and no initial content.
-  const outbox = new RawOutbox()
-  try {
-    return outbox.unsynced(engine.raw) > 0
-  } finally {
-    outbox.free()
-  }
-}
 
 /** Initial content travels with any edit. Stores, tabs, vaults and `logOut` therefore need to know nothing of a creation. */
 function editInvisibly(engine: Engine): void {
@@ -44,7 +33,7 @@ export function initializeWith(engine: Engine, options: InitializeOptions, write
   const { create = false } = checkOptions(options, ['create'])
   checkBoolean(create, 'create')
   const hasWritten = write()
-  // An earlier call without the option may have written the content.
-  if (create && (hasWritten || !hasEdits(engine))) editInvisibly(engine)
+  // Even if nothing was missing, the content of an earlier call without the option may still wait for an edit.
+  if (create) editInvisibly(engine)
   return hasWritten
 }

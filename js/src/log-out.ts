@@ -138,9 +138,8 @@ export async function logOut(options: LogOutOptions = {}): Promise<boolean> {
   const { confirm } = checkOptions(options, ['server', 'user', 'directory', 'confirm'])
   if (confirm !== undefined) checkFunction(confirm, 'confirm')
   return withSelection(options, async (selection) => {
-    // With nobody to ask, only a daemon can tell that the key of a closed vault is a spare one.
-    const unasked = confirm === undefined ? selection.keys : []
-    const reopened = await Promise.all(unasked.map(({ hub, id }) => reopenVault(hub, id)))
+    // Only an open vault can tell whether its key is a spare one, and tell the other devices that this one has left.
+    const reopened = await Promise.all(selection.keys.map(({ hub, id }) => reopenVault(hub, id)))
     try {
       return await confirmAndRemove(selection, confirm)
     } finally {

@@ -9,7 +9,7 @@ export type Confirm = (unsent: Unsent[]) => boolean | Promise<boolean>
 const LAST_KEY: StatusError = {
   code: 'last-key',
   message:
-    "this device may have the member's only key to the vault, or the last copy of a document; wait until the vault is synced and has another device, or pass confirm",
+    "this device may have the member's only key to the vault, or the last copy of a document; open the vault while signed in and online, and wait until it is synced and has another device, or pass confirm",
 }
 const MAX_NAMED = 10
 

@@ -106,12 +106,36 @@ test('a creation leaves undo and redo as they are', () => {
   assert.deepEqual(doc.toJSON(), TEMPLATE)
 })
 
-test('a call at the next start writes nothing', () => {
+test('content that has been waiting since the last edit is sent', async t => {
+  const { backend, open } = await setUp(t)
+  const doc = await open()
+  doc.put('isDone', true)
+  await doc.whenSynced()
+  doc.initialize(TEMPLATE)
+  create(doc)
+  await doc.whenSynced()
+  assert.deepEqual(await backend.read(NAME), { ...TEMPLATE, isDone: true })
+})
+
+test('a template that is written as an edit wins over the defaults of another device', () => {
+  for (const title of ['Meeting', 'Invoice', 'Retro', 'Plan', 'Diary', 'Bug']) {
+    const [ada, bob] = [new Doc(), new Doc()]
+    const page = { title, tags: [title] }
+    ada.initialize(TEMPLATE)
+    ada.reconcile(page)
+    bob.initialize(TEMPLATE)
+    bob.merge(ada)
+    assert.deepEqual(bob.toJSON(), page)
+  }
+})
+
+test('a call at the next start changes no value', () => {
   const doc = new Doc()
   create(doc)
+  doc.put('title', 'Mine')
   const later = Doc.load(doc.save())
   create(later)
-  assert.deepEqual(later.version, doc.version)
+  assert.deepEqual(later.toJSON(), doc.toJSON())
 })
 
 test('wrong options are refused, and write nothing', () => {

@@ -97,6 +97,23 @@ test('an object with toJSON is indexed as what that returns, and a date stays a 
   assert.deepEqual(second.stored, expected)
 })
 
+test('toJSON is applied once, with its key', async t => {
+  class Itself {
+    size = 1
+    toJSON() {
+      return this
+    }
+  }
+  class Spread {
+    size = 2
+    toJSON = () => ({ ...this })
+  }
+  const key = { toJSON: key => key }
+  const row = () => ({ itself: new Itself(), spread: new Spread(), key, list: [key] })
+  const { rows } = await useIndex(t, await newDevice(t), { version: 1, row })
+  assert.deepEqual(rows, [{ itself: { size: 1 }, spread: { size: 2 }, key: 'key', list: ['0'] }])
+})
+
 test('a value that would come back as another is an error that names its place', async t => {
   class Labels extends Set {}
   const cycle = {}
@@ -109,7 +126,7 @@ test('a value that would come back as another is an error that names its place',
     [new Set([Symbol()]), /^row\[0\] must be .*, not a symbol$/],
     [{ later: Promise.resolve() }, /^row\.later must be .*, not an instance of Promise$/],
     [cycle, /contains itself/],
-    [{ toJSON() { return this } }, /contains itself/],
+    [{ toJSON() { return [this] } }, /contains itself/],
   ]
   for (const [value, message] of cases) {
     const { rows, errors } = await useIndex(t, directory, { version: 1, row: () => value })

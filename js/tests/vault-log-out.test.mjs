@@ -39,6 +39,14 @@ test('the key stays if the second device has logged out since the vault was clos
   assert.equal(back.access, 'owner')
 })
 
+test('the key stays if the second device has logged out of its closed vault with confirm', async t => {
+  const { world, laptop, directory } = await setUp(t)
+  await laptop.close()
+  const { options } = await world.device('laptop')
+  await logOut({ directory: options.directory, confirm: () => true })
+  await assert.rejects(logOut({ directory }), { code: 'last-key', message: /signed in and online/ })
+})
+
 test('the key stays while no daemon can tell whether the second device is still there', async t => {
   const { ada, wire, directory } = await setUp(t)
   await ada.close()

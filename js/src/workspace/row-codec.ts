@@ -7,6 +7,7 @@ import { isPlainObject, MAX_DEPTH, wrongType } from '../check.js'
 import { setEntry } from '../packed.js'
 
 const SUPPORTED = 'JSON, a bigint, a Date, a Set, a Map, a Uint8Array or an object with toJSON'
+const KEPT_CLASSES = new Set<string | undefined>(['Array', 'Date', 'Map', 'Set', 'Uint8Array'])
 
 function tagged(type: string, value?: unknown): unknown {
   return { $: type, value }
@@ -18,15 +19,19 @@ function builtInClassOf(value: unknown): string | undefined {
   return Object.prototype.toString.call(value) === `[object ${name}]` ? name : undefined
 }
 
-function hasToJSON(value: unknown): value is { toJSON(): unknown } {
-  return typeof (value as { toJSON?: unknown }).toJSON === 'function'
+function needsToJSON(value: unknown): value is { toJSON(key: string): unknown } {
+  if (Object(value) !== value) return false
+  if (typeof (value as { toJSON?: unknown }).toJSON !== 'function') return false
+  return !KEPT_CLASSES.has(builtInClassOf(value))
 }
 
 /**
  * Throws for a value that would not come back as it is, unless its `toJSON` says what stands for it. Like a document, it leaves
  * out the properties that are undefined.
  */
-export function encodeRow(value: unknown, name = 'row', depth = 0): unknown {
+export function encodeRow(original: unknown, name = 'row', key = '', depth = 0): unknown {
+  const isConverted = needsToJSON(original)
+  const value = isConverted ? original.toJSON(key) : original
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return value
   if (value === undefined) return tagged('undefined')
   if (typeof value === 'bigint') return tagged('bigint', String(value))
@@ -35,25 +40,32 @@ export function encodeRow(value: unknown, name = 'row', depth = 0): unknown {
   if (depth > MAX_DEPTH)
     throw new RangeError(`the row contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
 
-  if (isPlainObject(value) && !hasToJSON(value)) {
-    const fields = {}
-    for (const [key, field] of Object.entries(value)) {
-      if (field !== undefined) setEntry(fields, key, encodeRow(field, `${name}.${key}`, depth + 1))
-    }
-    return '$' in fields ? tagged('Object', fields) : fields
-  }
-
   const type = builtInClassOf(value)
   if (type === 'Date') return tagged(type, String((value as Date).getTime()))
   if (type === 'Uint8Array') return tagged(type, toBase64(value as Uint8Array))
-  if (type !== 'Array' && type !== 'Set' && type !== 'Map') {
-    if (!hasToJSON(value)) throw wrongType(name, SUPPORTED, value)
-    return encodeRow(value.toJSON(), name, depth + 1)
-  }
-  const elements = Array.from(value as Iterable<unknown>, (element, index) =>
-    encodeRow(element, `${name}[${String(index)}]`, depth + 1),
+  if (type === 'Set' || type === 'Map') return tagged(type, encodeElements(value, name, depth))
+  if (type === 'Array') return encodeElements(value, name, depth)
+  if (!isConverted && isPlainObject(value)) return encodeFields(Object.entries(value), name, depth)
+  if (!isConverted || typeof value !== 'object') throw wrongType(name, SUPPORTED, value)
+
+  // As in JSON, the result of `toJSON` may be of any class, and loses its methods, which may include `toJSON` itself.
+  if (Array.isArray(value)) return encodeElements(value, name, depth)
+  const entries = Object.entries(value).filter(([, field]) => typeof field !== 'function')
+  return encodeFields(entries, name, depth)
+}
+
+function encodeElements(elements: unknown, name: string, depth: number): unknown[] {
+  return Array.from(elements as Iterable<unknown>, (element, index) =>
+    encodeRow(element, `${name}[${String(index)}]`, String(index), depth + 1),
   )
-  return type === 'Array' ? elements : tagged(type, elements)
+}
+
+function encodeFields(entries: [string, unknown][], name: string, depth: number): unknown {
+  const fields = {}
+  for (const [key, field] of entries) {
+    if (field !== undefined) setEntry(fields, key, encodeRow(field, `${name}.${key}`, key, depth + 1))
+  }
+  return '$' in fields ? tagged('Object', fields) : fields
 }
 
 /** The objects and arrays of the result are frozen, because all queries share them. */
