@@ -49,6 +49,7 @@ use crate::link::broadcasts::{Broadcast, LinkBroadcasts};
 use crate::link::decisions::Decisions;
 use crate::link::gossip::announce::Announcements;
 use crate::link::gossip::atomic::MAX_ATOMIC_TRANSFER;
+use crate::link::gossip::race::Race;
 use crate::link::gossip::requests::Requests;
 use crate::link::gossip::tree::LinkTree;
 use crate::link::handshake::Handshake;
@@ -92,6 +93,7 @@ pub(crate) struct Link {
     pub(crate) tree: LinkTree,
     pub(crate) announcements: Announcements,
     pub(crate) requests: Requests,
+    pub(crate) race: Race,
     pub(crate) summaries: Summaries,
 
     // Anti-entropy.
@@ -129,6 +131,7 @@ impl Link {
             self.pauses.deadline(),
             self.differences.deadline(),
             self.requests.deadline(),
+            self.race.deadline(),
             self.presence.deadline(),
         ];
         deadlines.into_iter().flatten().min()
@@ -199,6 +202,11 @@ impl Link {
         if self.handshake.supports(Capabilities::ATOMIC) { MAX_ATOMIC_TRANSFER } else { MAX_TRANSFER }
     }
 
+    /// Whether the current transfer is of a document that goes first.
+    fn has_urgent_transfer(&self) -> bool {
+        self.transfers.outgoing().is_some_and(|transfer| self.queue.priority().includes(transfer.doc()))
+    }
+
     /// Whether presence and broadcasts must let a delta or fragment go first.
     fn is_content_due(&self) -> bool {
         self.queue.is_content_due(self.transfers.is_sending())
@@ -244,6 +252,7 @@ impl Link {
         self.transfers.normalize(now);
         self.announcements.normalize(now);
         self.requests.normalize(now);
+        self.race = Race::default();
         self.digests.normalize(now, never);
         // The checker turns off the periodic rounds, so that they cannot make up for a fault of gossip. These could too.
         self.pauses = Pauses::default();

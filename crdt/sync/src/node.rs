@@ -339,6 +339,7 @@ impl<D: Document> Node<D> {
             if link.digests.handle_timeout(now, next_digest, has_backlog, config) {
                 self.progress.retry_ack_all(now, link, docs, config, outputs);
             }
+            self.plumtree.finish_race(now, id, links, docs, &config.interest);
             self.plumtree.request_overdue(now, id, links, docs, &self.clock_skew);
         }
         self.cursors.handle_timeout(now, links, docs, config);

@@ -93,6 +93,18 @@ async fn write_receipts(peer: &Peer, count: usize) -> (Vec<Written>, usize) {
     (all, size)
 }
 
+/// Two linked hubs that have 800 KB in so many documents.
+async fn hubs_with_backlog(documents: usize) -> ([Peer; 2], Vec<Written>, Line) {
+    let hubs = [start(|_| ()).await, start(|_| ()).await];
+    let backbone = Line::between(&hubs[0], &hubs[1], 10_000);
+    let mut backlog = Vec::new();
+    for number in 0..documents {
+        backlog.push(write_noise(&hubs[0], &format!("prices/{number}"), 800_000 / documents).await);
+    }
+    arrive(&hubs[1], &backlog).await;
+    (hubs, backlog, backbone)
+}
+
 async fn arrive(peer: &Peer, all: &[Written]) {
     for (doc, version) in all {
         timeout(Duration::from_secs(600), peer.wait_covers(doc, version)).await.unwrap().unwrap();
@@ -173,14 +185,7 @@ async fn named_prefixes_go_before_the_backlog() {
 async fn a_site_with_two_hubs_downloads_once_even_if_a_line_breaks() {
     for (documents, broken) in [(1, None), (1, Some(0)), (1, Some(1)), (400, None), (400, Some(0))] {
         let site = start(|_| ()).await;
-        let hubs = [start(|_| ()).await, start(|_| ()).await];
-        let _backbone = Line::between(&hubs[0], &hubs[1], 10_000);
-        let mut backlog = Vec::new();
-        for number in 0..documents {
-            backlog.push(write_noise(&hubs[0], &format!("prices/{number}"), 800_000 / documents).await);
-        }
-        arrive(&hubs[1], &backlog).await;
-
+        let (hubs, backlog, _backbone) = hubs_with_backlog(documents).await;
         let mut lines = hubs.each_ref().map(|hub| Line::between(&site, hub, 64));
         sleep(Duration::from_secs(10)).await;
         if let Some(broken) = broken {
@@ -190,5 +195,19 @@ async fn a_site_with_two_hubs_downloads_once_even_if_a_line_breaks() {
         sleep(Duration::from_secs(30)).await;
         let bytes: usize = lines.iter().map(Line::bytes).sum();
         assert!(bytes < 1_000_000, "{documents} documents, {broken:?}: {bytes} bytes");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wide_line_takes_a_backlog_over_from_a_narrow_one() {
+    for documents in [1, 400] {
+        let site = start(|_| ()).await;
+        let (hubs, backlog, _backbone) = hubs_with_backlog(documents).await;
+        let narrow = Line::between(&site, &hubs[0], 32);
+        sleep(Duration::from_secs(10)).await;
+        let _wide = Line::between(&site, &hubs[1], 4_000);
+        arrive(&site, &backlog).await;
+        sleep(Duration::from_secs(60)).await;
+        assert!(narrow.bytes() < 300_000, "{documents} documents: {} bytes", narrow.bytes());
     }
 }

@@ -6,6 +6,7 @@
 pub(crate) mod announce;
 pub(super) mod atomic;
 mod push;
+pub(crate) mod race;
 pub(crate) mod requests;
 mod sources;
 pub(crate) mod tree;

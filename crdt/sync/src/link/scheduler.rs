@@ -60,6 +60,10 @@ impl Scheduler {
         self.first.docs.is_empty() && self.live.docs.is_empty() && self.backlog.docs.is_empty()
     }
 
+    pub(crate) fn has_live(&self) -> bool {
+        !self.first.docs.is_empty() || !self.live.docs.is_empty()
+    }
+
     pub(crate) fn has_backlog(&self) -> bool {
         !self.backlog.docs.is_empty()
     }
@@ -133,8 +137,8 @@ impl Scheduler {
 
     /// The document whose turn it is.
     pub(crate) fn next(&mut self) -> Option<DocId> {
-        let has_live = !self.first.docs.is_empty() || !self.live.docs.is_empty();
-        self.is_backlog_turn = !has_live || self.live.bytes >= LIVE_BYTES_PER_TURN && self.has_backlog();
+        self.is_backlog_turn =
+            !self.has_live() || self.live.bytes >= LIVE_BYTES_PER_TURN && self.has_backlog();
         if self.is_backlog_turn {
             return self.backlog.next();
         }

@@ -68,7 +68,7 @@ impl SendQueue {
         if is_fresh && transfer_bytes > FRAGMENT_BYTES {
             return FRAGMENT_BYTES;
         }
-        let fragments = if is_fresh { 8 } else { 2 };
+        let fragments = if is_fresh && !self.dirty.has_live() { 8 } else { 2 };
         FRAGMENT_BYTES.min(fragments * self.fragment_bytes())
     }
 

@@ -83,7 +83,7 @@ tasks! { |link|
     link.queue.sends_bulk() && link.differences.has_backlog() && link.has_room_for_differences() => AnnounceDifferences;
 
     // Large deltas get whatever bandwidth is left.
-    link.queue.sends_bulk() && link.transfers.is_sending() => Fragment;
+    link.queue.sends_bulk() && link.transfers.is_sending() || link.has_urgent_transfer() => Fragment;
     link.queue.sends_bulk() && link.queue.has_large() => Large;
 
     // A cursor vouches for everything sent before it, so it goes last.

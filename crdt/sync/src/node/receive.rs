@@ -225,9 +225,7 @@ impl<D: Document> Node<D> {
         let total = total.ok_or("a delta exceeds the maximum transfer size")?;
         let (delta, has_changed) = link.transfers.reassemble(now, &doc, kind, total, offset, bytes)?;
         link.requests.record_progress(now);
-        if offset == 0 {
-            self.links.decline_if_needless(now, id, &doc, &self.docs, self.plumtree.max_timeout());
-        }
+        self.links.decline_if_needless(now, id, &doc, &self.docs, self.plumtree.max_timeout());
         // The limit is not checked for every tiny fragment, because the check scans all links.
         if has_changed {
             self.limit_incoming_transfers(now);

@@ -18,16 +18,20 @@ const PARTS: usize = 4;
 /// The most that one answer multiplies the window by. A traffic shaper lets a short burst pass at any speed.
 const MAX_GROWTH: f64 = 8.0;
 /// The time that messages may spend in queues, besides half a round trip.
-const QUEUE_TIME: Duration = Duration::from_millis(400);
+const QUEUE_TIME: Duration = Duration::from_millis(800);
 /// A large window that has not been needed for this long starts again, because the line may have changed.
 const VALID_FOR: Duration = Duration::from_secs(10);
+/// For how long a queue that others cause is accepted, before the link looks whether it is still there.
+const SHARED_FOR: Duration = Duration::from_secs(60);
+/// The longest such queue, unless even the least window meets a longer one. Two links would otherwise outbid each other.
+const MAX_SHARED_QUEUE: Duration = Duration::from_secs(3);
 
 /// A line with a shorter round trip is a local network, unless it proves narrow.
 const LOCAL_ROUND_TRIP: Duration = Duration::from_millis(5);
 /// A line is narrow if it delays messages and has a smaller window than this, which is about 5 Mbit/s.
-const NARROW_BYTES: usize = 256 << 10;
+const NARROW_BYTES: usize = 512 << 10;
 /// A line with this window carries about 100 Mbit/s.
-const WIDE_BYTES: usize = 5 << 20;
+const WIDE_BYTES: usize = 10 << 20;
 
 /// What a link may send now.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -66,9 +70,13 @@ pub(super) struct Window {
     pings: VecDeque<Ping>,
     /// When the first message after the last ping was sent, and the bytes since then.
     unpinged: Option<(Instant, usize)>,
-    /// The delay of the line without our own queue, and the latest one with it.
+    /// The least delay of an answer, and the latest.
     round_trip: Option<Duration>,
     last_delay: Duration,
+    /// While answers are late: the bytes that were on their way before the first of them.
+    late_with: Option<usize>,
+    /// The delay that other traffic on the line causes, and when that was found.
+    shared: Option<(Duration, Instant)>,
     /// When the link last carried enough to justify the window.
     needed_at: Instant,
 }
@@ -83,6 +91,8 @@ impl Window {
             unpinged: None,
             round_trip: None,
             last_delay: Duration::ZERO,
+            late_with: None,
+            shared: None,
             needed_at: now,
         }
     }
@@ -101,7 +111,7 @@ impl Window {
 
     /// Whether compressing would cost more time than it saves.
     pub(super) fn is_fast(&self) -> bool {
-        let is_narrow = self.last_delay > QUEUE_TIME / 4 && self.bytes < NARROW_BYTES;
+        let is_narrow = self.last_delay > QUEUE_TIME / 8 && self.bytes < NARROW_BYTES;
         let is_local = self.round_trip() < LOCAL_ROUND_TRIP && !is_narrow;
         is_local || self.bytes >= WIDE_BYTES
     }
@@ -154,10 +164,10 @@ impl Window {
         let Some(ping) = self.pings.drain(..answered).next_back() else { return false };
         self.arrived = ping.sent;
         self.last_delay = now - ping.at;
-        // A delay that remains at the least window is caused by others, and holding back would leave the line to them.
-        if ping.had_least_window || self.round_trip.is_none_or(|least| self.last_delay < least) {
+        if self.round_trip.is_none_or(|least| self.last_delay < least) {
             self.round_trip = Some(self.last_delay);
         }
+        self.look_for_other_traffic(now, &ping);
         self.resize(now, &ping);
         true
     }
@@ -168,8 +178,30 @@ impl Window {
         self.arrived = self.sent;
     }
 
+    /// The delay at which the window neither grows nor shrinks.
+    fn aim(&self) -> Duration {
+        let unavoidable = self.shared.map_or(self.round_trip(), |(delay, _)| delay);
+        unavoidable * 3 / 2 + QUEUE_TIME
+    }
+
+    /// If answers stay late with half the bytes on their way, the queue is not ours. Holding back would then only leave
+    /// the line to others.
+    fn look_for_other_traffic(&mut self, now: Instant, ping: &Ping) {
+        self.shared.take_if(|(_, found)| now - *found > SHARED_FOR);
+        if self.last_delay <= self.aim() {
+            self.late_with = None;
+            return;
+        }
+        let first = *self.late_with.get_or_insert(ping.ahead);
+        if ping.had_least_window {
+            self.shared = Some((self.last_delay, now));
+        } else if ping.ahead <= first / 2 {
+            self.shared = Some((self.last_delay.min(self.round_trip() + MAX_SHARED_QUEUE), now));
+        }
+    }
+
     fn resize(&mut self, now: Instant, ping: &Ping) {
-        let aim = self.round_trip() * 3 / 2 + QUEUE_TIME;
+        let aim = self.aim();
         let carried_in_aim = |took: Duration| {
             let factor = aim.div_duration_f64(took).min(MAX_GROWTH);
             (ping.ahead as f64 * factor) as usize
@@ -222,7 +254,7 @@ mod tests {
     #[test]
     fn a_line_is_kept_busy_with_a_short_queue() {
         let lines =
-            [(500.0, 600, 8.0), (8e3, 600, 2.0), (8e3, 3_000, 4.0), (125e3, 60, 1.0), (1e7, 100, 1.0)];
+            [(500.0, 600, 8.0), (8e3, 600, 2.5), (8e3, 3_000, 5.0), (125e3, 60, 1.5), (1e7, 100, 1.5)];
         for (rate, round_trip, longest_queue) in lines {
             let mut now = Instant::now();
             let (used, queue) =

@@ -156,6 +156,10 @@ impl Requests {
         self.timers.len()
     }
 
+    pub(crate) fn awaited_docs(&self) -> Vec<DocId> {
+        self.timers.keys().cloned().collect()
+    }
+
     /// Queues a Want frame for the authors of these events.
     pub(crate) fn push(&mut self, doc: &DocId, missing: &[Span]) {
         self.send.insert(doc.clone(), missing.iter().map(|span| span.replica).collect());

@@ -6,6 +6,7 @@
 use crdt_core::Span;
 
 use crate::docs::Docs;
+use crate::link::gossip::race::Score;
 use crate::link::{Link, Links};
 use crate::{DocId, Document, LinkId, Millis};
 
@@ -57,7 +58,7 @@ impl Links {
         self.alternatives(now, id, grace).find(|other| other.is_bringing(doc, missing))
     }
 
-    /// Declines the transfer that has just begun on a link, if its events are here or are arriving on another one.
+    /// Declines the transfer on a link, if its events are here or another link is ahead with them.
     pub(crate) fn decline_if_needless<D: Document>(
         &mut self,
         now: Millis,
@@ -66,10 +67,17 @@ impl Links {
         docs: &Docs<D>,
         grace: Millis,
     ) {
+        if self.daemons().nth(1).is_none() {
+            return;
+        }
         let Some(link) = self.get(&id).filter(|link| link.handshake.is_daemon()) else { return };
         let Some(part) = link.transfers.arriving(doc) else { return };
-        let has_twin =
-            |other: &Link| other.transfers.arriving(doc).is_some_and(|twin| twin.has_events_of(part));
+        let has_twin = |other: &Link| {
+            other
+                .transfers
+                .arriving(doc)
+                .is_some_and(|twin| twin.len() >= part.len() && twin.has_events_of(part))
+        };
         let is_needless =
             part.is_known_to(docs.version(doc)) || self.alternatives(now, id, grace).any(has_twin);
         if is_needless && let Some(link) = self.get_mut(&id) {
@@ -77,12 +85,18 @@ impl Links {
         }
     }
 
+    pub(crate) fn score(&self, id: LinkId, rival: LinkId) -> Score {
+        let received = |id| self.get(&id).map_or(0, |link| link.wire.traffic().bytes_in);
+        Score { own: received(id), rival: received(rival) }
+    }
+
     /// The other links to daemons that are worth waiting for. One with a far longer round trip is not: a ship that
     /// reaches the harbour's network should not go on waiting for its satellite.
     fn alternatives(&self, now: Millis, id: LinkId, grace: Millis) -> impl Iterator<Item = &Link> {
         let own = self.get(&id).map_or(0, |link| link.handshake.round_trip());
         let longest = 3 * own + ROUND_TRIP_NOISE;
-        let others = self.daemons().filter(move |(other, _)| *other != id).map(|(_, link)| link);
+        let stands_by = self.get(&id).is_some_and(|link| link.race.stands_by());
+        let others = self.daemons().filter(move |(other, _)| stands_by && *other != id).map(|(_, link)| link);
         others.filter(move |link| link.handshake.round_trip() <= longest && link.is_delivering(now, grace))
     }
 }
