@@ -11,7 +11,7 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sync_daemon_engine::internal::dial::{Credentials, Dialer};
 use sync_daemon_engine::internal::net::address::Target;
-use sync_daemon_engine::internal::net::pulse::{HANDSHAKE_WITHIN, Pulse, unless};
+use sync_daemon_engine::internal::net::pulse::{HANDSHAKE_WITHIN, NEXT_SIGN_WITHIN, Pulse, unless};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
@@ -64,7 +64,9 @@ impl Connection {
             // Other requests may keep the pulse going while the connection of this one is dead.
             let upload = Duration::from_secs((length / SLOWEST_UPLOAD) as u64);
             let longest = within.saturating_add(HANDSHAKE_WITHIN + upload);
-            let answered = timeout(longest, limit(&self.pulse, within, sent));
+            // Signs of life have to pass the queue that the body fills, so a long one gets the patience of a link.
+            let queued = if length >= LONG_BODY { upload.min(NEXT_SIGN_WITHIN) } else { Duration::ZERO };
+            let answered = timeout(longest, limit(&self.pulse, within.saturating_add(queued), sent));
             let response = tokio::select! {
                 biased;
                 result = answered => result.map_err(|_| no_answer(longest))??,

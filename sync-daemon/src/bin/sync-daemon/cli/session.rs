@@ -11,7 +11,7 @@ use hyper::{Method, StatusCode};
 use sync_daemon::internal::command::{CommandOutcome, CommandReply};
 use sync_daemon::internal::http;
 use sync_daemon::internal::pulse::{FIRST_SIGN_WITHIN, unless};
-use sync_daemon::{Event, Peer, PeerConfig, PeerError, Phase, WriteConcern};
+use sync_daemon::{Event, Outcome, Peer, PeerConfig, PeerError, Phase, WriteConcern};
 use tokio::sync::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError};
 
@@ -24,6 +24,8 @@ const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const PROGRESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// So many bytes between two looks are progress. Fewer may be the digests of an idle link.
 const PROGRESS_BYTES: u64 = 512;
+/// A link that has sent this much within one time limit is uploading, and not only asking for acknowledgements.
+const UPLOAD_BYTES: u64 = 2 << 10;
 
 /// An in-memory peer that has synced one document with a daemon.
 pub(super) struct Session {
@@ -115,7 +117,7 @@ impl Session {
         let concern = if disks == 1 { WriteConcern::Local } else { WriteConcern::N(disks) };
         let waited = tokio::select! {
             biased;
-            waited = self.peer.wait_for(&self.doc, events, concern, self.client.timeout()) => waited,
+            waited = self.wait_while_sending(events, concern) => waited,
             reason = self.refusal() => bail!("cannot write to {} at {}: {}", self.doc, self.client.host(), escape(&reason)),
             reason = self.storage_unavailable(), if disks == 1 => return Ok(CommandReply::in_memory(events, reason)),
         };
@@ -139,6 +141,27 @@ impl Session {
             self.peer.shutdown().await;
         }
         Ok(reply)
+    }
+
+    /// Waits for the disks, and starts the time limit again for as long as a large write is still going out.
+    async fn wait_while_sending(
+        &self,
+        events: &VersionVector,
+        concern: WriteConcern,
+    ) -> Result<Outcome, PeerError> {
+        let mut sent = 0;
+        loop {
+            let outcome = self.peer.wait_for(&self.doc, events, concern, self.client.timeout()).await?;
+            if let Outcome::Acked { .. } = outcome {
+                return Ok(outcome);
+            }
+            let links = self.peer.status().await?.links;
+            let total: u64 = links.iter().map(|link| link.traffic.bytes_out).sum();
+            if total < sent + UPLOAD_BYTES {
+                return Ok(outcome);
+            }
+            sent = total;
+        }
     }
 
     /// Completes, with the reason, if the daemon refuses the write, for example because of a quota.
