@@ -20,9 +20,7 @@ impl Wire {
         if terms.compresses {
             self.deflater.get_or_init(Default::default);
             // The round trip decides whether to compress, so it is measured before there is any content.
-            let mut ping = Vec::new();
-            self.append_ping(&mut ping);
-            self.out().put(&ping);
+            self.measure_round_trip();
         }
     }
 
@@ -96,6 +94,16 @@ impl Wire {
         let Ok(number) = payload.try_into().map(u64::from_be_bytes) else { return };
         self.meter.record_answer(number);
         self.throttle.record_answer(number);
+        if self.compresses() && self.throttle.needs_ping() {
+            self.measure_round_trip();
+        }
+    }
+
+    fn measure_round_trip(&self) {
+        let mut out = self.out();
+        let mut ping = Vec::new();
+        self.append_ping(&mut ping);
+        out.put(&ping);
     }
 
     /// How long a short message waits for others. Each packet and its acknowledgement cost over 100 bytes, which is more

@@ -117,6 +117,10 @@ impl Throttle {
         self.state().window.record_ping(Instant::now(), number);
     }
 
+    pub(super) fn needs_ping(&self) -> bool {
+        self.state().window.needs_ping()
+    }
+
     pub(super) fn awaits_answer(&self) -> bool {
         self.state().window.awaits_answer()
     }

@@ -27,8 +27,11 @@ const SHARED_FOR: Duration = Duration::from_secs(60);
 const MAX_SHARED_QUEUE: Duration = Duration::from_secs(3);
 
 /// A line with a shorter round trip is a local network, unless it proves narrow.
-const LOCAL_ROUND_TRIP: Duration = Duration::from_millis(5);
-/// A line is narrow if it delays messages and has a smaller window than this, which is about 5 Mbit/s.
+const LOCAL_ROUND_TRIP: Duration = Duration::from_millis(20);
+/// A busy machine delays an answer now and then, so a line counts as long only after this many.
+const ANSWERS_TO_JUDGE: u8 = 4;
+/// A line is narrow once it has been full for this long, with a smaller window than that of about 5 Mbit/s.
+const NARROW_AFTER: Duration = Duration::from_secs(2);
 const NARROW_BYTES: usize = 512 << 10;
 /// A line with this window carries about 100 Mbit/s.
 const WIDE_BYTES: usize = 10 << 20;
@@ -73,6 +76,9 @@ pub(super) struct Window {
     /// The least delay of an answer, and the latest.
     round_trip: Option<Duration>,
     last_delay: Duration,
+    answers: u8,
+    /// The first and the latest of the answers in a row that have found the line full.
+    full: Option<(Instant, Instant)>,
     /// While answers are late: the bytes that were on their way before the first of them.
     late_with: Option<usize>,
     /// The delay that other traffic on the line causes, and when that was found.
@@ -91,6 +97,8 @@ impl Window {
             unpinged: None,
             round_trip: None,
             last_delay: Duration::ZERO,
+            answers: 0,
+            full: None,
             late_with: None,
             shared: None,
             needed_at: now,
@@ -111,9 +119,15 @@ impl Window {
 
     /// Whether compressing would cost more time than it saves.
     pub(super) fn is_fast(&self) -> bool {
-        let is_narrow = self.last_delay > QUEUE_TIME / 8 && self.bytes < NARROW_BYTES;
-        let is_local = self.round_trip() < LOCAL_ROUND_TRIP && !is_narrow;
-        is_local || self.bytes >= WIDE_BYTES
+        let stays_full = self.full.is_some_and(|(first, latest)| latest - first >= NARROW_AFTER);
+        let is_narrow = stays_full && self.bytes < NARROW_BYTES;
+        let is_long = self.round_trip() >= LOCAL_ROUND_TRIP && self.answers >= ANSWERS_TO_JUDGE;
+        !is_narrow && !is_long || self.bytes >= WIDE_BYTES
+    }
+
+    /// Whether it takes another ping to tell a long line from a busy machine.
+    pub(super) fn needs_ping(&self) -> bool {
+        self.round_trip() >= LOCAL_ROUND_TRIP && self.answers < ANSWERS_TO_JUDGE && !self.awaits_answer()
     }
 
     pub(super) fn pace(&self) -> Pace {
@@ -167,6 +181,9 @@ impl Window {
         if self.round_trip.is_none_or(|least| self.last_delay < least) {
             self.round_trip = Some(self.last_delay);
         }
+        self.answers = self.answers.saturating_add(1);
+        let full_since = self.full.map_or(now, |(first, _)| first);
+        self.full = (self.last_delay > QUEUE_TIME / 3).then_some((full_since, now));
         self.look_for_other_traffic(now, &ping);
         self.resize(now, &ping);
         true
@@ -271,6 +288,28 @@ mod tests {
         fill(&mut window, &mut now, 125e3, Duration::from_millis(60));
         let (used, _) = fill(&mut window, &mut now, 125e3, Duration::from_secs(2));
         assert!(used > 0.6, "{used}");
+    }
+
+    #[test]
+    fn only_a_long_or_narrow_line_is_worth_compressing() {
+        for (rate, round_trip, is_fast) in
+            [(5e6, 1, true), (2e5, 1, false), (5e6, 60, false), (1e8, 60, true)]
+        {
+            let mut now = Instant::now();
+            let mut window = Window::new(now);
+            fill(&mut window, &mut now, rate, Duration::from_millis(round_trip));
+            assert_eq!(window.is_fast(), is_fast, "{rate} bytes a second, {round_trip} ms");
+        }
+    }
+
+    #[test]
+    fn one_late_answer_does_not_make_a_line_long() {
+        let now = Instant::now();
+        let mut window = Window::new(now);
+        window.record_ping(now, 1);
+        window.record_answer(now + Duration::from_millis(500), 1);
+        assert!(window.is_fast());
+        assert!(window.needs_ping());
     }
 
     #[test]
