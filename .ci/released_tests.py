@@ -48,7 +48,8 @@ class Suite:
         # A listed failure must not hide a crash that has kept the later tests from running.
         has_summary = re.search(r"^(test result: |# tests )", output, re.MULTILINE) is not None
         is_explained = ended.returncode == 0 or bool(failed)
-        if not (results and has_summary and is_explained):
+        has_tests = bool(results) or " # SKIP" in output
+        if not (has_tests and has_summary and is_explained):
             failed.append(WHOLE_SUITE)
         return passed, failed
 
@@ -56,10 +57,12 @@ class Suite:
 def node_results(output: str) -> list[tuple[str, str]]:
     results = []
     for _, verdict, name, details in NODE_RESULT.findall(output):
-        if "failureType: 'subtestsFailed'" in details:
+        if "failureType: 'subtestsFailed'" in details or " # SKIP" in name:
             continue
-        # Node names the file if it fails outside of its tests.
-        results.append((WHOLE_SUITE if name.endswith(".test.mjs") else name, verdict))
+        results.append((name, verdict))
+    # This is all that Node says of an exception outside of any test.
+    if re.search(r"^# Error: ", output, re.MULTILINE):
+        results.append((WHOLE_SUITE, "not ok"))
     return results
 
 
@@ -118,11 +121,13 @@ def node_suites(release: str, tree: Path, package: str, pattern: str) -> list[Su
     for folder in ("js/dist", "js/src"):
         shutil.rmtree(tree / folder, ignore_errors=True)
         shutil.copytree(ROOT / folder, tree / folder)
-    shutil.copy(ROOT / "js/package.json", tree / "js")
+    for name in ("js/package.json", "LICENSE-APACHE", "LICENSE-MIT"):
+        shutil.copy(ROOT / name, tree / "js")
 
     suites = []
     for file in sorted((tree / package).glob(pattern)):
-        command = ["node", "--test", "--test-force-exit", "--test-reporter=tap", str(file)]
+        # With --test, a parent process would print a summary even after a crash.
+        command = ["node", "--test-force-exit", "--test-reporter=tap", str(file)]
         suites.append(Suite(str(file.relative_to(tree)), command, tree / package))
     return suites
 
@@ -162,6 +167,9 @@ def run_all(suites: list[Suite], listed: set[tuple[str, str]], logs: Path) -> bo
         for suite, log, (passed, failed) in zip(suites, paths, pool.map(Suite.run, suites, paths), strict=True):
             print(f"{suite.name}: {passed} of {passed + len(failed)} pass", flush=True)
             total_passed += passed
+            for listed_suite, name in sorted(listed):
+                if listed_suite == suite.name and name not in failed:
+                    print(f"  listed, but has not failed: {name}")
             for name in failed:
                 if (suite.name, name) in listed:
                     excused += 1

@@ -132,9 +132,19 @@ impl Editor {
         let kind =
             if self.dice.one_in(self.type_changes) { self.dice.pick(&['{', '[', '"', '0']) } else { usual };
         match kind {
-            '{' if !list.is_empty() => self.map(&mut list.map(index).unwrap(), depth),
-            '[' if !list.is_empty() && depth < MAX_DEPTH => self.list(&mut list.list(index).unwrap(), depth),
-            '"' if !list.is_empty() => self.text(&mut list.text(index).unwrap()),
+            // A record that has moved here cannot be opened as another type.
+            '{' if !list.is_empty() => {
+                let Some(mut map) = list.map(index) else { return };
+                self.map(&mut map, depth);
+            }
+            '[' if !list.is_empty() && depth < MAX_DEPTH => {
+                let Some(mut inner) = list.list(index) else { return };
+                self.list(&mut inner, depth);
+            }
+            '"' if !list.is_empty() => {
+                let Some(mut text) = list.text(index) else { return };
+                self.text(&mut text);
+            }
             _ => _ = list.put(index, self.scalar()),
         }
     }
