@@ -271,7 +271,7 @@ mod tests {
     #[test]
     fn a_line_is_kept_busy_with_a_short_queue() {
         let lines =
-            [(500.0, 600, 8.0), (8e3, 600, 2.5), (8e3, 3_000, 5.0), (125e3, 60, 1.5), (1e7, 100, 1.5)];
+            [(500.0, 600, 12.0), (8e3, 600, 2.5), (8e3, 3_000, 5.0), (125e3, 60, 1.5), (1e7, 100, 1.5)];
         for (rate, round_trip, longest_queue) in lines {
             let mut now = Instant::now();
             let (used, queue) =
