@@ -1,4 +1,4 @@
-//! [`Throttle`]: when a link may send, given its [window](super::window) and its bandwidth limit.
+//! [`Throttle`]: when a link may send, given its window and its bandwidth limit.
 //!
 //! Under a limit, a message is written at once, and the link then owes the time that it would have taken. While it is
 //! in debt or its window is full, it sends only what is urgent. So a small edit finds little before it on the line.
