@@ -5,6 +5,7 @@ import { newReplicaId } from '../replica-id.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
 import { encodeTabs } from './presence.js'
+import { contentOf } from '../storage/catalogue.js'
 import { withClaim } from '../storage/claim.js'
 import { generationOf, hasUnsentReuse, noteOfSuccessor, type Note } from '../storage/note.js'
 import { newReplica, noSpans, type Spans } from '../storage/replica.js'
@@ -36,6 +37,8 @@ export class Hosted {
   readonly #data: LocalData
   readonly #events: HostedEvents
   readonly #closing = new AbortController()
+  /** Whether the catalogue had no version to give the session when the copy began to load. */
+  readonly #seemedEmpty: boolean
   /** The epoch in which the session got the document. It is undefined while the session does not have it. */
   #epoch: string | undefined
   #isRequested = false
@@ -69,6 +72,7 @@ export class Hosted {
         if (!this.#closing.signal.aborted) events.onChange()
       },
     })
+    this.#seemedEmpty = data.catalogue.stale.has(name) || !this.#hasStoredContent
     if (created !== undefined) this.#epoch = this.copy.replica.epoch
     // Another process may have stored a document that the catalogue lacks, which only matters once the app has opened it.
     if (data.catalogue.keysOf(name).length === 0 && !data.copies.isOpen(name)) this.copy.loadEmpty()
@@ -142,8 +146,14 @@ export class Hosted {
     }
     this.#completePredecessors()
     if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
+    const mayBeMisjudged = this.#seemedEmpty && this.#isRequested && replica.note.deletion === undefined
     if (this.#isRequested) this.#supply()
     const tombstone = session.tombstone(this.id)
+    // Any tombstone deletes a document that seems empty, even an unrelated one. The next connection knows the version.
+    if (tombstone !== undefined && mayBeMisjudged && this.#hasStoredContent && copy.failure === undefined) {
+      this.#events.onConflict()
+      return
+    }
     if (session.isNameReused(this.id) && this.#followName(tombstone)) return
     if (tombstone !== undefined) {
       this.#noteDeletion(tombstone)
@@ -207,6 +217,11 @@ export class Hosted {
   get isOfOtherDocument(): boolean {
     const { name, replica, isLoaded } = this.copy
     return isLoaded && idOf(name, generationOf(replica.note)) !== this.id
+  }
+
+  get #hasStoredContent(): boolean {
+    const stored = this.#data.catalogue.entries.get(this.copy.name)
+    return stored !== undefined && contentOf(stored) !== undefined
   }
 
   async #replay(firstSnapshot: Uint8Array): Promise<void> {
