@@ -69,6 +69,9 @@ pub struct PeerOptions {
     pub bandwidth_limit: Option<u64>,
     /// Turns off compression on all links of this peer, in both directions.
     pub no_compression: bool,
+    /// The time between pings on an idle link to another daemon, from 5 seconds to an hour; 15 seconds by default. A dead line
+    /// is noticed 30 seconds later. If both sides set a time, the longer one applies.
+    pub keepalive: Option<Duration>,
     /// Prefixes of the documents that this peer sends before the rest of a backlog, such as `alarms/`.
     pub send_first: Vec<String>,
     /// How this daemon and its [paired](crate::Peer::pair) devices reach each other.

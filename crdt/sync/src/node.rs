@@ -92,6 +92,8 @@ pub struct Node<D> {
     ignored: SortedSet<DocId>,
     /// The documents that are [sent first](Self::send_first).
     priority: Arc<Interest>,
+    /// How many rounds of anti-entropy an [idle link leaves out](Self::skip_idle_digests).
+    idle_rounds: u32,
 
     // Links, and the protocol state that outlives or spans them.
     links: Links,
@@ -132,6 +134,7 @@ impl<D: Document> Node<D> {
             clock_skew: ClockSkew::default(),
             ignored: SortedSet::new(),
             priority: Arc::default(),
+            idle_rounds: 0,
             links: Links::default(),
             plumtree: Plumtree::new(&config),
             cursors: Cursors::default(),
@@ -337,6 +340,7 @@ impl<D: Document> Node<D> {
             link.handle_timeout(now, config);
             let has_backlog = link.is_exchanging_backlog(now);
             if link.digests.handle_timeout(now, next_digest, has_backlog, config) {
+                link.begin_round(self.idle_rounds, docs, config);
                 self.progress.retry_ack_all(now, link, docs, config, outputs);
             }
             self.plumtree.finish_race(now, id, links, docs, &config.interest);

@@ -27,19 +27,23 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use crate::lane::Lanes;
 use crate::lane::driver::Command;
+use crate::neighbours::Channel;
 use crate::net::admission::Ticket;
 use crate::net::budget::{Budget, Permit};
 use crate::wire::compression::{COMPRESSED, Inflater};
 use crate::wire::{Code, LOOK_EVERY, Refusal, SILENT_AT_MOST, Wire};
 use arrival::Arrival;
 use frame_tracker::Frames;
+use keepalive::{DEAD_AFTER, Keepalive};
 use reading::read;
 use spool::Spool;
 
 mod arrival;
 mod frame_tracker;
+mod keepalive;
 mod reading;
 mod spool;
+
 async fn until_expired(wire: &Wire) {
     while !wire.has_expired() {
         tokio::time::sleep(CHECK_ANSWERS_EVERY).await;
@@ -56,10 +60,6 @@ const CHECK_ANSWERS_EVERY: Duration = Duration::from_secs(1);
 const MAX_MESSAGE: usize = crdt::sync::MAX_MESSAGE + (64 << 10);
 /// A peer that sends a message of this size probably has more.
 const FULL_MESSAGE: usize = 16 << 10;
-/// How often a quiet connection is pinged.
-const PING_EVERY: Duration = Duration::from_secs(15);
-/// A connection that has been silent for this long is dead.
-const DEAD_AFTER: Duration = Duration::from_secs(45);
 /// How long a peer has to receive a close frame.
 const GOODBYE_WITHIN: Duration = Duration::from_secs(1);
 /// How long a peer has to read the rest and answer the close frame, when this side [leaves](Wire::leave).
@@ -226,8 +226,9 @@ pub fn serve(
                 }
             }
         }
+        let (channel, inbox) = wire.has_channel().then(Channel::new).unzip();
         let mut flushing = std::pin::pin!(flush(&wire, link, &lanes));
-        let mut reading = std::pin::pin!(read(ws, link, dialed, &wire, &lanes));
+        let mut reading = std::pin::pin!(read(ws, link, dialed, &wire, &lanes, inbox));
         let reason = tokio::select! {
             biased; // deterministic, so that simulations are reproducible
             end = &mut reading => {
@@ -250,6 +251,7 @@ pub fn serve(
                 reason
             }
             never = watch_handshake(link, &wire, &lanes, ticket) => match never {},
+            never = lanes.neighbours().attend(link, &wire, channel) => match never {},
         };
         tracing::debug!(link = link.0, reason, "a connection ended");
         wire.meter().set_end(&reason);
@@ -321,10 +323,7 @@ pub type End = Result<String, Refusal>;
 pub struct Incoming {
     ws: WebSocketStream<Pipe>,
     wire: Arc<Wire>,
-    /// The bytes read at the last check, and when that number last grew.
-    read: u64,
-    heard: Instant,
-    pinged: Instant,
+    keepalive: Keepalive,
     arrival: Arrival,
     inflater: Inflater,
     look: Interval,
@@ -337,13 +336,11 @@ impl Incoming {
         let now = Instant::now();
         let mut look = tokio::time::interval_at(now + LOOK_EVERY, LOOK_EVERY);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (wire, read) = (Arc::clone(&ws.get_ref().wire), ws.get_ref().read);
+        let wire = Arc::clone(&ws.get_ref().wire);
         Incoming {
             ws,
+            keepalive: Keepalive::new(&wire),
             wire,
-            read,
-            heard: now,
-            pinged: now,
             arrival: Arrival::default(),
             inflater: Inflater::default(),
             look,
@@ -427,7 +424,7 @@ impl Incoming {
             let pause = self.wire.paused_until().map(|until| until.min(Instant::now() + RESUME_WITHIN));
             if pause.is_some() {
                 // The peer is not to blame for what is not read.
-                self.heard = Instant::now();
+                self.keepalive.excuse();
                 self.arrival = Arrival::default();
                 self.wire.throttle().waive_answers();
             }
@@ -448,11 +445,7 @@ impl Incoming {
             if self.wire.has_expired() {
                 return Err(Err(Refusal::expired(self.wire.granted())));
             }
-            // An incomplete message also shows that the peer is alive.
-            let read = self.ws.get_ref().read;
-            if std::mem::replace(&mut self.read, read) != read {
-                self.heard = Instant::now();
-            }
+            self.keepalive.listen(&self.wire);
             let message = match next {
                 // During a pause, messages may be waiting unread, and would be lost with the connection.
                 None if pause.is_none() && self.wire.has_room_again() => {
@@ -463,15 +456,12 @@ impl Incoming {
                 None if pause.is_none() && (self.wire.is_stuck() || self.wire.has_failed()) => {
                     return Err(Ok("the peer stopped reading".to_owned()));
                 }
-                None if self.heard.elapsed() > DEAD_AFTER => {
+                None if self.keepalive.is_dead(&self.wire) => {
                     return Err(Ok("the peer stopped responding".to_owned()));
                 }
                 None => {
                     self.wire.end_idle_compression();
-                    if self.pinged.elapsed() >= PING_EVERY {
-                        self.pinged = Instant::now();
-                        self.wire.ping();
-                    }
+                    self.keepalive.ping_if_due(&self.wire);
                     None
                 }
                 Some(None) => return Err(Ok("the peer disconnected".to_owned())),

@@ -19,6 +19,7 @@ use crate::documents::Documents;
 use crate::event::Event;
 use crate::lane::driver::Command;
 use crate::monitor::Monitor;
+use crate::neighbours::Neighbours;
 use crate::peers::Peers;
 use crate::status::Progress;
 use crate::store_handle::DroppedEdits;
@@ -62,6 +63,11 @@ impl Engine {
     /// The daemons that this peer dials.
     pub fn peers(&self) -> &Peers {
         &self.peers
+    }
+
+    /// The daemons that are linked to this peer.
+    pub fn neighbours(&self) -> &Neighbours {
+        self.documents.lanes().neighbours()
     }
 
     /// The open connections, which are closed when the peer stops.
@@ -205,6 +211,7 @@ impl Engine {
 impl Drop for Engine {
     fn drop(&mut self) {
         self.begin_stopping();
+        self.neighbours().stop_answering();
         // Connections and handles keep the lanes alive, and nothing else could stop them.
         for lane in self.documents.lanes().all() {
             if let Err(mpsc::error::TrySendError::Full(stop)) = lane.try_send(Command::Stop)

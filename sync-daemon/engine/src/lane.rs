@@ -25,6 +25,7 @@ use sync_daemon_store::internal::lanes::LANES;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::lane::driver::{Command, Driver, Work};
+use crate::neighbours::Neighbours;
 
 /// How many bytes of messages a lane may hold, from all connections together, from reading them until their content is with the
 /// store. All lanes together hold at most 64 MiB, however many connections there are and however slow the disk is.
@@ -55,6 +56,7 @@ struct Inner {
     /// For each lane, how many more bytes it can hold.
     room: Vec<Arc<Semaphore>>,
     next_link: AtomicU64,
+    neighbours: Neighbours,
 }
 
 /// Limits how much of one connection waits for a lane.
@@ -74,7 +76,12 @@ pub(crate) struct WeakLanes(Weak<Inner>);
 impl Lanes {
     pub(crate) fn new(senders: Vec<mpsc::Sender<Command>>) -> Self {
         let room = senders.iter().map(|_| Arc::new(Semaphore::new(MAX_INFLIGHT_BYTES))).collect();
-        Lanes(Arc::new(Inner { senders, room, next_link: AtomicU64::new(1) }))
+        Lanes(Arc::new(Inner {
+            senders,
+            room,
+            next_link: AtomicU64::new(1),
+            neighbours: Neighbours::default(),
+        }))
     }
 
     /// Passes a message to a lane; `false` if the lane is gone. Waits while the lane holds too much, with connections taking
@@ -143,6 +150,11 @@ impl Lanes {
             results.push(self.run(number, move |driver, _| work(driver)).await?);
         }
         Ok(results)
+    }
+
+    /// The daemons among the links that all lanes share.
+    pub fn neighbours(&self) -> &Neighbours {
+        &self.0.neighbours
     }
 
     /// An id for a new connection, the same in all lanes.

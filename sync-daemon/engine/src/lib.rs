@@ -33,6 +33,8 @@ pub mod metrics;
 #[cfg_attr(doc, doc(hidden))]
 pub mod monitor;
 #[cfg_attr(doc, doc(hidden))]
+pub mod neighbours;
+#[cfg_attr(doc, doc(hidden))]
 pub mod net;
 #[cfg_attr(doc, doc(hidden))]
 pub mod peers;

@@ -204,7 +204,11 @@ impl Peers {
             self.update_count().await;
             drop(turn);
             if has_names {
-                let _ = tokio::time::timeout(names::RESOLVE_EVERY, self.0.dialed.changed()).await;
+                tokio::select! {
+                    biased;
+                    () = self.0.dialed.changed() => {}
+                    () = names::until_due(&self.0.dialed, self.0.lanes.neighbours()) => {}
+                }
             } else {
                 self.0.dialed.changed().await;
             }

@@ -19,17 +19,20 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use crdt::sync::Access;
+use crdt::sync::{Access, PeerInfo};
 use sync_daemon_store::internal::platform::wall_clock_ms;
 use tokio::io::AsyncWrite;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use crate::access::Granted;
 use crate::metrics::Metrics;
 use crate::net::admission::{Admission, TimedTicket};
+use crate::net::greeting::Terms;
 use crate::quota::{Allowance, Quotas};
 use compression::Deflater;
+pub(crate) use link::{LAST_PART, MORE_PARTS};
 pub(crate) use liveness::Liveness;
 use liveness::Probe;
 use meter::Meter;
@@ -65,6 +68,8 @@ pub(crate) struct Out {
     /// Bytes that the socket has not accepted yet, from `at` on; only the first frame may be incomplete.
     pub(crate) waiting: Vec<u8>,
     pub(crate) at: usize,
+    /// How many bytes the socket has accepted.
+    written: u64,
     /// Whether the sink has accepted bytes but not sent them, as TLS may do.
     holds: bool,
     /// The lanes with a waiting message, and those to notify once it is sent; one bit per lane.
@@ -103,6 +108,7 @@ impl Out {
                     break;
                 }
             }
+            self.written += (frames.len() - rest.len()) as u64;
             self.send_on(&mut cx);
             if rest.is_empty() && self.failed.is_none() && !self.holds {
                 return;
@@ -149,6 +155,7 @@ impl Out {
             match result {
                 Ok(taken @ 1..) => {
                     self.at += taken;
+                    self.written += taken as u64;
                     self.taken += taken;
                     if self.taken >= LEAST_TAKEN {
                         (self.stuck, self.taken) = (Some(Instant::now()), 0);
@@ -196,6 +203,10 @@ pub struct Wire {
     throttle: Throttle,
     /// Set if both sides have agreed on compression.
     deflater: OnceLock<Mutex<Deflater>>,
+    terms: OnceLock<Terms>,
+    /// The daemon at the other end, once it has introduced itself.
+    daemon: OnceLock<Arc<PeerInfo>>,
+    daemon_is_known: Notify,
     opened: Instant,
     /// Where a client's messages that exceed a limit are counted.
     pub metrics: OnceLock<Metrics>,
@@ -226,6 +237,7 @@ impl Wire {
             sink,
             waiting: Vec::new(),
             at: 0,
+            written: 0,
             holds: false,
             busy: 0,
             wanted: 0,
@@ -255,6 +267,9 @@ impl Wire {
             meter,
             throttle: Throttle::default(),
             deflater: OnceLock::new(),
+            terms: OnceLock::new(),
+            daemon: OnceLock::new(),
+            daemon_is_known: Notify::new(),
             opened: Instant::now(),
             metrics: OnceLock::new(),
         })
@@ -263,6 +278,14 @@ impl Wire {
     /// What counts this connection's traffic.
     pub fn meter(&self) -> &Meter {
         &self.meter
+    }
+
+    pub(crate) fn bytes_in(&self) -> u64 {
+        self.read.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn bytes_out(&self) -> u64 {
+        self.out().written
     }
 
     /// What limits the rate of this connection.

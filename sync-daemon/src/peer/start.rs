@@ -145,6 +145,7 @@ impl Peer {
             retention::spawn(documents, &jobs, tasks);
             topology::exchange::spawn(&topology, documents.config(), peers, tasks);
             authenticator.start(tasks, peers, config.role);
+            engine.neighbours().begin_answering();
 
             let server = listener.map(|listener| {
                 listener.serve(Services {
@@ -192,6 +193,7 @@ fn engine_settings(config: &PeerConfig, options: &PeerOptions, metrics: Metrics)
         cluster: options.cluster.clone(),
         bandwidth_limit: options.bandwidth_limit,
         no_compression: options.no_compression,
+        keepalive: options.keepalive,
         send_first: options.send_first.clone(),
         credentials: config.credentials.clone(),
         dial_backoff_max: config.dial_backoff_max,

@@ -42,6 +42,18 @@ impl Link {
         self.pauses.record_sent(self.docs.is_in_sync(&config.interest, self.scope.interest()));
     }
 
+    /// Sends the digest of a periodic round. Two idle daemons leave out up to `idle_rounds` of those in a row.
+    pub(crate) fn begin_round<D: Document>(&mut self, idle_rounds: u32, docs: &mut Docs<D>, config: &Config) {
+        let between_daemons = config.role == Role::Daemon && self.handshake.is_daemon();
+        if idle_rounds > 0 && between_daemons && !docs.is_indexing(self.scope.compared(config)) {
+            let hash = self.digest(docs, config);
+            if self.digests.skip_round(hash, idle_rounds) {
+                return;
+            }
+        }
+        self.digests.queue();
+    }
+
     /// See [`digest::digest`].
     pub(crate) fn digest<D: Document>(&self, docs: &mut Docs<D>, config: &Config) -> [u8; 16] {
         digest::digest(&self.scope, &self.handshake, docs, config)
@@ -64,7 +76,7 @@ impl Link {
         }
         let is_indexed = docs.index_for(self.scope.compared(config)).is_some();
         let is_repeated = self.digests.has_received_any();
-        self.digests.record_received(is_equal);
+        self.digests.record_received(digest.hash, is_equal);
         self.pauses.record_received(is_equal);
         let between_daemons = config.role == Role::Daemon && !self.handshake.is_client();
         // Change feeds and sketches apply if the two share everything, or are daemons that compare by index.

@@ -51,6 +51,12 @@ impl<D: Document> Node<D> {
         self.priority = docs.into();
     }
 
+    /// Lets a link between two daemons leave out this many rounds of anti-entropy in a row, while their digests are equal and
+    /// do not change. The default is 0. The shell then needs pings of its own to notice a dead link.
+    pub fn skip_idle_digests(&mut self, rounds: u32) {
+        self.idle_rounds = rounds;
+    }
+
     /// Whether there is something to send on a link now.
     pub fn owes(&self, link: LinkId) -> bool {
         self.links.get(&link).is_some_and(|link| link.has_work())

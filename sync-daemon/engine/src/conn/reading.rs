@@ -15,6 +15,7 @@ use super::{End, Incoming, Pipe};
 use crate::access::link::{LinkAccess, docs_in};
 use crate::lane::Lanes;
 use crate::lane::driver::{Command, Node};
+use crate::neighbours::Inbox;
 use crate::wire::{Refusal, Wire};
 
 /// How many bytes of messages are read ahead to find further documents to ask about.
@@ -29,6 +30,7 @@ pub(super) async fn read(
     dialed: bool,
     wire: &Arc<Wire>,
     lanes: &Lanes,
+    mut inbox: Option<Inbox>,
 ) -> End {
     // A lane learns of an accepted connection when the first message for it arrives.
     let mut open = [dialed; LANES];
@@ -47,6 +49,11 @@ pub(super) async fn read(
             Ok(None) => continue,
             Err(end) => return end,
         };
+        if let Some(inbox) = &mut inbox
+            && inbox.receive(&bytes)?
+        {
+            continue;
+        }
         let number = Lane::split(&bytes).map_or(LANES, |(number, _)| number.into());
         let (Some(lane), Some(open), Some(queue)) =
             (lanes.get(number), open.get_mut(number), queues.get_mut(number))

@@ -232,7 +232,7 @@ async fn an_idle_client_that_answers_pings_stays_connected() {
         Incoming::new(WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await);
     for _ in 0..4 * 60 * 24 {
         far.write_all(&[0x8a, 0x84, 0, 0, 0, 0, 1, 2, 3, 4]).await.unwrap();
-        let until = Instant::now() + PING_EVERY;
+        let until = Instant::now() + keepalive::PING_EVERY;
         while Instant::now() < until {
             assert_eq!(incoming.next_message().await, Ok(None));
         }

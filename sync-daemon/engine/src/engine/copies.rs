@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Role};
+use sync_daemon_store::internal::backoff::jitter;
 use sync_daemon_store::internal::embedded::StoreState;
 use sync_daemon_store::internal::embedded::copies::Copies;
 use sync_daemon_store::internal::error::PeerError;
@@ -18,7 +19,7 @@ use crate::lane::driver::Driver;
 const SETTLE: Duration = Duration::from_secs(1);
 /// The time between beacons while a daemon with this store id is known.
 const WHILE_KNOWN: Duration = Duration::from_secs(3);
-/// The time between beacons otherwise. These find a copy after a partition elsewhere has healed.
+/// The least time between the beacons of the whole network otherwise. These find a copy after a partition elsewhere has healed.
 const OTHERWISE: Duration = Duration::from_secs(300);
 /// Broadcasts are about a document. A beacon names this one under a prefix, and it is never created.
 const NAME: &str = ".beacon";
@@ -28,8 +29,7 @@ const MAX_PREFIXES: usize = 4;
 pub(super) async fn check(documents: Documents, store: Arc<StoreState>) -> Result<(), PeerError> {
     let copies = store.copies();
     for number in 1.. {
-        let pause = if copies.expire(Instant::now()) { WHILE_KNOWN } else { OTHERWISE };
-        let _ = tokio::time::timeout(pause, copies.news()).await;
+        until_due(copies).await;
         look_at_links(documents.lanes(), &store).await?;
         tokio::time::sleep(SETTLE).await;
         for doc in look_at_links(documents.lanes(), &store).await? {
@@ -38,6 +38,23 @@ pub(super) async fn check(documents: Documents, store: Arc<StoreState>) -> Resul
         }
     }
     Ok(())
+}
+
+async fn until_due(copies: &Copies) {
+    if copies.expire(Instant::now()) {
+        let _ = tokio::time::timeout(WHILE_KNOWN, copies.news()).await;
+        return;
+    }
+    // Every daemon gets every beacon. Each waits for a silence of random length, so that the traffic on a link does not
+    // grow with the network.
+    loop {
+        tokio::select! {
+            biased;
+            () = copies.news() => return,
+            () = copies.next_beacon() => {}
+            () = tokio::time::sleep(jitter(OTHERWISE, 1.0..4.0)) => return,
+        }
+    }
 }
 
 /// Notes the linked daemons, and returns names under which a beacon reaches them.

@@ -40,6 +40,8 @@ use crate::wire::sockets::Sockets;
 
 /// How long a daemon collects lost documents before it closes its connections.
 const RECONNECT_AFTER: Duration = Duration::from_millis(250);
+/// Idle daemons compare their digests about once an hour, instead of every 30 seconds.
+const IDLE_ROUNDS: u32 = 120;
 
 /// The settings of an engine. `PeerConfig` and `PeerOptions` of `sync-daemon` describe them.
 #[derive(Clone, Debug)]
@@ -62,6 +64,8 @@ pub struct Settings {
     pub bandwidth_limit: Option<u64>,
     /// Turns off the compression of links.
     pub no_compression: bool,
+    /// The time between pings on an idle link to a daemon.
+    pub keepalive: Option<Duration>,
     /// Prefixes of the documents that go before the rest of a backlog.
     pub send_first: Vec<String>,
     /// The access token to send to `peers`, and the certificate authority to trust.
@@ -110,6 +114,7 @@ impl Settings {
             cluster: None,
             bandwidth_limit: None,
             no_compression: false,
+            keepalive: None,
             send_first: Vec::new(),
             credentials: Credentials::default(),
             dial_backoff_max: Self::DIAL_BACKOFF_MAX,
@@ -158,6 +163,7 @@ impl Launch {
         }
         let greeting =
             Greeting::new(settings.cluster.as_deref(), settings.bandwidth_limit, !settings.no_compression)?;
+        let greeting = greeting.with_keepalive(settings.keepalive)?;
         Ok(Launch { settings, peers, greeting, requires_tokens: false })
     }
 
@@ -210,6 +216,7 @@ impl Launch {
             let suspects = (settings.role == Role::Client || storage.is_none()).then(Suspects::default);
             let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
                 node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
+                node.skip_idle_digests(IDLE_ROUNDS);
                 Driver::new(Setup {
                     lane: number,
                     node,
@@ -294,7 +301,9 @@ impl Engine {
     pub async fn start(settings: Settings) -> Result<Engine, StartError> {
         let launch = Launch::new(settings)?;
         let backend = launch.open_data_dir().await?;
-        launch.start(backend, String::new()).await
+        let engine = launch.start(backend, String::new()).await?;
+        engine.neighbours().begin_answering();
+        Ok(engine)
     }
 
     /// Applies `PeerOptions::strict_authors` and

@@ -2,6 +2,8 @@
 //!
 //! Earlier releases send none of these headers and ignore them, so a missing one never causes a refusal.
 
+use std::time::Duration;
+
 use crdt::ReplicaId;
 use http::{HeaderMap, HeaderValue};
 use sync_daemon_store::internal::error::StartError;
@@ -14,6 +16,11 @@ const CLUSTER: &str = "sync-cluster";
 const LIMIT: &str = "sync-bandwidth-limit";
 const COMPRESSION: &str = "sync-compression";
 const DEFLATE: &str = "deflate";
+const CHANNEL: &str = "sync-channel";
+const KEEPALIVE: &str = "sync-keepalive";
+/// The limits of the time between pings, in seconds.
+const MIN_KEEPALIVE: u64 = 5;
+const MAX_KEEPALIVE: u64 = 3600;
 const MAX_CLUSTER_NAME: usize = 64;
 
 /// The default says nothing.
@@ -25,6 +32,9 @@ pub struct Greeting {
     /// In bytes per second, for each direction.
     limit: Option<u64>,
     compresses: bool,
+    has_channel: bool,
+    /// The time between pings, in seconds.
+    keepalive: Option<u64>,
 }
 
 /// What follows for a link from the greetings of its two sides.
@@ -33,6 +43,9 @@ pub struct Terms {
     /// The lower of their bandwidth limits.
     pub(crate) limit: Option<u64>,
     pub(crate) compresses: bool,
+    pub(crate) has_channel: bool,
+    /// The longer of their times between pings.
+    pub(crate) keepalive: Option<Duration>,
 }
 
 /// Why two peers do not link.
@@ -72,11 +85,25 @@ impl Greeting {
             let reason = format!("a bandwidth limit must be at least {MIN_RATE} bytes per second");
             return Err(StartError::Links { reason });
         }
-        Ok(Greeting { daemon: None, cluster: cluster.map(cluster_name).transpose()?, limit, compresses })
+        Ok(Greeting {
+            cluster: cluster.map(cluster_name).transpose()?,
+            limit,
+            compresses,
+            ..Greeting::default()
+        })
+    }
+
+    pub(crate) fn with_keepalive(self, time: Option<Duration>) -> Result<Self, StartError> {
+        let keepalive = time.map(|time| time.as_secs());
+        if keepalive.is_some_and(|seconds| !(MIN_KEEPALIVE..=MAX_KEEPALIVE).contains(&seconds)) {
+            let reason = format!("the keepalive must be between {MIN_KEEPALIVE} and {MAX_KEEPALIVE} seconds");
+            return Err(StartError::Links { reason });
+        }
+        Ok(Greeting { keepalive, ..self })
     }
 
     pub(crate) fn of_daemon(self, id: ReplicaId) -> Self {
-        Greeting { daemon: Some(id.to_string()), ..self }
+        Greeting { daemon: Some(id.to_string()), has_channel: true, ..self }
     }
 
     /// Replaces the bandwidth limit, if one is given.
@@ -87,11 +114,14 @@ impl Greeting {
     /// Parses the other side's headers. Missing and invalid ones count as not set.
     pub fn read(headers: &HeaderMap) -> Self {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+        let keepalive: Option<u64> = text(KEEPALIVE).and_then(|seconds| seconds.parse().ok());
         Greeting {
             daemon: text(DAEMON).map(str::to_owned),
             cluster: text(CLUSTER).and_then(|name| cluster_name(name).ok()),
             limit: text(LIMIT).and_then(|limit| limit.parse().ok()).map(|limit: u64| limit.max(MIN_RATE)),
             compresses: text(COMPRESSION).is_some_and(|list| list.split(',').any(|it| it.trim() == DEFLATE)),
+            has_channel: headers.contains_key(CHANNEL),
+            keepalive: keepalive.map(|seconds| seconds.clamp(MIN_KEEPALIVE, MAX_KEEPALIVE)),
         }
     }
 
@@ -99,6 +129,12 @@ impl Greeting {
     pub fn write(&self, headers: &mut HeaderMap) {
         if self.compresses {
             headers.insert(COMPRESSION, HeaderValue::from_static(DEFLATE));
+        }
+        if self.has_channel {
+            headers.insert(CHANNEL, HeaderValue::from_static("1"));
+        }
+        if let Some(seconds) = self.keepalive {
+            headers.insert(KEEPALIVE, seconds.into());
         }
         let limit = self.limit.map(|limit| limit.to_string());
         for (name, text) in [(DAEMON, &self.daemon), (CLUSTER, &self.cluster), (LIMIT, &limit)] {
@@ -144,6 +180,11 @@ impl Greeting {
     /// The terms of a link to the peer that has sent `other`.
     pub fn terms_with(&self, other: &Greeting) -> Terms {
         let limit = self.limit.into_iter().chain(other.limit).min();
-        Terms { limit, compresses: self.compresses && other.compresses }
+        Terms {
+            limit,
+            compresses: self.compresses && other.compresses,
+            has_channel: self.has_channel && other.has_channel,
+            keepalive: self.keepalive.max(other.keepalive).map(Duration::from_secs),
+        }
     }
 }

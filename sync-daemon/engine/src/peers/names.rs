@@ -5,15 +5,31 @@ use std::time::Duration;
 
 use crdt::internal::sorted::SortedSet;
 use futures_util::future::join_all;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::MAX_PEERS;
 use super::dialed::Dialed;
 use crate::dial::{Proxy, happy_eyeballs};
+use crate::neighbours::{Neighbour, Neighbours};
 use crate::net::pulse::LATE_SIGN_WITHIN;
 
 /// The pause between two lookups of a name.
-pub(super) const RESOLVE_EVERY: Duration = Duration::from_secs(5);
+const RESOLVE_EVERY: Duration = Duration::from_secs(5);
+/// The same while all peers are linked and remote. Lookups would otherwise cost more than the idle links.
+const RESOLVE_REMOTE_EVERY: Duration = Duration::from_secs(900);
+
+/// Waits until it is time for the next lookup.
+pub(super) async fn until_due(dialed: &Dialed, neighbours: &Neighbours) {
+    let began = Instant::now();
+    let is_local = |neighbour: &Neighbour| neighbour.url().is_some() && !neighbour.wire().is_remote();
+    while began.elapsed() < RESOLVE_REMOTE_EVERY {
+        sleep(RESOLVE_EVERY).await;
+        let lacks_link = !dialed.targets(|status| !status.connected).is_empty();
+        if lacks_link || neighbours.all().iter().any(is_local) {
+            return;
+        }
+    }
+}
 
 /// Looks up each name once, and returns whether there is any. A name whose lookup fails keeps its addresses.
 pub(super) async fn resolve(dialed: &Dialed) -> bool {

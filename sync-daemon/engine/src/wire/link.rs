@@ -1,8 +1,9 @@
-//! How lanes send on a link: their messages are compressed, paced, and followed by the pings that measure the line.
+//! How lanes and the channel send on a link: their messages are compressed, paced, and followed by the pings that measure the line.
 
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crdt::sync::PeerInfo;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::compression::{COMPRESSED, Deflater};
@@ -13,14 +14,54 @@ use crate::net::greeting::Terms;
 const FAR_ROUND_TRIP: Duration = Duration::from_millis(200);
 const MAX_GATHERING: Duration = Duration::from_millis(100);
 
+/// The last bytes of the channel's messages, in the place of a lane's number.
+pub(crate) const LAST_PART: u8 = 0x40;
+pub(crate) const MORE_PARTS: u8 = 0x41;
+const MIN_PART_BYTES: usize = 1 << 10;
+const MAX_PART_BYTES: usize = 8 << 10;
+/// The channel sends nothing while this many bytes wait for the socket, and looks again after a pause.
+const MAX_BACKLOG: usize = 1 << 20;
+const FULL_PAUSE: Duration = Duration::from_millis(10);
+
 impl Wire {
     /// Applies what the two sides of a new link have agreed on in their handshake.
     pub fn agree(&self, terms: Terms) {
+        let _ = self.terms.set(terms);
         self.throttle.limit_to(terms.limit);
         if terms.compresses {
             self.deflater.get_or_init(Default::default);
             // The round trip decides whether to compress, so it is measured before there is any content.
             self.measure_round_trip();
+        }
+    }
+
+    /// Whether both sides are daemons that ask each other questions on the link.
+    pub(crate) fn has_channel(&self) -> bool {
+        self.terms.get().is_some_and(|terms| terms.has_channel) && self.granted.access().daemon
+    }
+
+    /// The time between pings, if one of the two daemons has asked for its own.
+    pub(crate) fn keepalive(&self) -> Option<Duration> {
+        self.terms.get()?.keepalive.filter(|_| self.has_channel())
+    }
+
+    /// Whether the line is slow, limited or metered.
+    pub(crate) fn is_remote(&self) -> bool {
+        !self.throttle.is_fast() || self.keepalive().is_some()
+    }
+
+    pub(crate) fn set_daemon(&self, peer: &PeerInfo) {
+        self.daemon.get_or_init(|| Arc::new(peer.clone()));
+        self.daemon_is_known.notify_one();
+    }
+
+    /// Waits until a daemon has introduced itself. Only the connection's own task may call this.
+    pub(crate) async fn until_daemon(&self) -> Arc<PeerInfo> {
+        loop {
+            if let Some(peer) = self.daemon.get() {
+                return Arc::clone(peer);
+            }
+            self.daemon_is_known.notified().await;
         }
     }
 
@@ -46,6 +87,38 @@ impl Wire {
 
     /// Sends frames of a lane for which there is room. `scratch` is a buffer that callers reuse.
     pub(crate) fn send(&self, lane: usize, message: &[u8], pace: Pace, scratch: &mut Vec<u8>) {
+        self.write(message, lane as u8, pace, true, scratch);
+        let mut out = self.out();
+        if !out.waiting.is_empty() {
+            out.busy |= 1 << lane;
+        }
+    }
+
+    /// Sends a message of the channel. A short one, such as a revocation, waits neither for the window nor for the limit.
+    pub(crate) async fn send_in_parts(&self, message: &[u8], is_secret: bool) {
+        let mut rest = message;
+        let mut scratch = Vec::new();
+        while !rest.is_empty() {
+            let is_first = rest.len() == message.len();
+            if !is_first {
+                tokio::time::sleep_until(self.throttle.paid_at()).await;
+            }
+            let (pace, fragment_bytes) = self.throttle.pace();
+            let is_full = pace == Pace::Nothing && !is_first || self.out().waiting.len() > MAX_BACKLOG;
+            if is_full {
+                tokio::time::sleep(FULL_PAUSE).await;
+                continue;
+            }
+            let size = fragment_bytes.clamp(MIN_PART_BYTES, MAX_PART_BYTES);
+            let (part, after) = rest.split_at(size.min(rest.len()));
+            let last = if after.is_empty() { LAST_PART } else { MORE_PARTS };
+            self.write(part, last, pace, !is_secret, &mut scratch);
+            rest = after;
+        }
+    }
+
+    /// Writes a message, followed by the `last` byte that says whose it is.
+    fn write(&self, message: &[u8], last: u8, pace: Pace, may_compress: bool, scratch: &mut Vec<u8>) {
         if self.has_expired() {
             return self.close(CloseCode::Policy, Refusal::expired(&self.granted).reason());
         }
@@ -54,12 +127,12 @@ impl Wire {
         // This lock lasts until the message is written, because the peer must inflate in the same order.
         let mut deflater = self.deflater();
         let compressed = match &mut deflater {
-            Some(deflater) if !self.throttle.is_fast() => deflater.deflate(message, lane as u8),
+            Some(deflater) if may_compress && !self.throttle.is_fast() => deflater.deflate(message, last),
             _ => Ok(None),
         };
         match compressed {
             Ok(Some(compressed)) => self.frame(BINARY, &[&compressed, &[COMPRESSED]], scratch),
-            Ok(None) => self.frame(BINARY, &[message, &[lane as u8]], scratch),
+            Ok(None) => self.frame(BINARY, &[message, &[last]], scratch),
             Err(error) => {
                 return self.close(CloseCode::Error, &format!("cannot compress a message: {error}"));
             }
@@ -73,9 +146,6 @@ impl Wire {
             out.gather(scratch, time);
         } else {
             out.put(scratch);
-        }
-        if !out.waiting.is_empty() {
-            out.busy |= 1 << lane;
         }
     }
 

@@ -93,6 +93,11 @@ impl Throttle {
         (within_limit.min(state.window.pace()), state.window.fragment_bytes())
     }
 
+    /// When the bandwidth limit has allowed for all that was sent so far.
+    pub(super) fn paid_at(&self) -> Instant {
+        self.state().paid_at
+    }
+
     /// Whether bytes on this link cost less than compressing them would.
     pub(super) fn is_fast(&self) -> bool {
         self.state().is_fast()

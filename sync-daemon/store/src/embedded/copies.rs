@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use crdt::ReplicaId;
-use crdt::internal::sorted::SortedMap;
+use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{Broadcast, DocId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -24,6 +24,7 @@ const MAGIC: &[u8] = b"\0store beacon\0";
 const FORGET_AFTER: Duration = Duration::from_secs(15);
 /// How many daemons with this store id are remembered.
 const MAX_OTHERS: usize = 64;
+const MAX_MET: usize = 10_000;
 /// How many characters of another daemon's name and address are shown.
 const MAX_SHOWN: usize = 200;
 
@@ -42,7 +43,10 @@ struct Beacon {
 #[derive(Debug, Default)]
 pub struct Copies {
     others: Mutex<SortedMap<ReplicaId, Other>>,
+    /// The daemons that have been linked since the start.
+    met: Mutex<SortedSet<ReplicaId>>,
     news: Notify,
+    beacons: Notify,
 }
 
 /// A daemon with this store id.
@@ -56,14 +60,26 @@ struct Other {
 }
 
 impl Copies {
-    /// Notes a new link to a daemon.
-    pub fn mark_linked(&self) {
-        self.news.notify_one();
+    /// Notes a new link of the daemon `own` to another.
+    pub fn mark_linked(&self, own: ReplicaId, other: ReplicaId) {
+        let mut met = lock(&self.met);
+        if met.len() >= MAX_MET {
+            met.clear();
+        }
+        // A site whose line drops all day must not send the whole network a beacon each time.
+        if met.insert(other) || store_of(own) == store_of(other) {
+            self.news.notify_one();
+        }
     }
 
     /// Waits until a beacon is called for.
     pub async fn news(&self) {
         self.news.notified().await;
+    }
+
+    /// Waits for a beacon of any other daemon.
+    pub async fn next_beacon(&self) {
+        self.beacons.notified().await;
     }
 
     /// Notes a daemon to which the daemon `own` has a link.
@@ -74,6 +90,7 @@ impl Copies {
     /// Handles a broadcast that the daemon `own` has received. Returns whether it is a beacon.
     pub fn receive(&self, now: Instant, own: ReplicaId, broadcast: &Broadcast) -> bool {
         let Some(json) = broadcast.data.strip_prefix(MAGIC) else { return false };
+        self.beacons.notify_one();
         if let Ok(Beacon { name, address, heard }) = serde_json::from_slice(json)
             && self.see(now, own, broadcast.author, &name, &address, heard.contains(own.as_bytes()))
         {

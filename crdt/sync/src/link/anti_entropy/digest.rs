@@ -26,6 +26,11 @@ pub(crate) struct DigestExchange {
     retries: u32,
     /// The number of digests received.
     received: u64,
+    /// The hashes in the last digests of both sides.
+    ours: [u8; 16],
+    theirs: [u8; 16],
+    /// How many rounds were left out since our last digest; `None` if the peer may be waiting for another.
+    skipped: Option<u32>,
     /// The change feed cursor in our last digest.
     sent_cursor: u64,
     /// Whether our digest waits for a scoped index to be completed.
@@ -40,7 +45,7 @@ impl DigestExchange {
         (self.send, self.next_at) = (true, Some(next_at));
     }
 
-    /// Starts a round if one is due, and then sets the next for `next_at`. Returns whether it did.
+    /// Returns whether a round is due, and then sets the next for `next_at`.
     pub(crate) fn handle_timeout(
         &mut self,
         now: Millis,
@@ -56,13 +61,23 @@ impl DigestExchange {
             self.next_at = Some(now.saturating_add(config.have_interval.max(1)));
             return false;
         }
-        self.start_round(next_at);
+        self.next_at = Some(next_at);
         true
+    }
+
+    /// Leaves a round out if it would only repeat what both sides have said, up to `limit` times in a row. Returns whether it did.
+    pub(super) fn skip_round(&mut self, hash: [u8; 16], limit: u32) -> bool {
+        let is_repetition = hash == self.ours && hash == self.theirs;
+        self.skipped =
+            self.skipped.filter(|rounds| is_repetition && *rounds < limit).map(|rounds| rounds + 1);
+        self.skipped.is_some()
     }
 
     pub(super) fn stage(&mut self, digest: Digest, wire: &mut Wire) {
         self.send = false;
         self.sent_cursor = digest.cursor;
+        self.ours = digest.hash;
+        self.skipped = Some(0);
         wire.stage(&Frame::Digest(digest));
     }
 
@@ -80,6 +95,7 @@ impl DigestExchange {
     /// Starts the next round no later than `at`.
     pub(crate) fn expedite(&mut self, at: Millis) {
         self.next_at = self.next_at.map(|next| next.min(at));
+        self.skipped = None;
     }
 
     /// Follows up with another round soon, with exponential backoff from `interval`.
@@ -97,7 +113,12 @@ impl DigestExchange {
         self.received > 0
     }
 
-    pub(super) fn record_received(&mut self, is_equal: bool) {
+    pub(super) fn record_received(&mut self, hash: [u8; 16], is_equal: bool) {
+        // Our last digest may have reached the peer before the change that this one shows.
+        if self.has_received_any() && hash != self.theirs {
+            self.skipped = None;
+        }
+        self.theirs = hash;
         self.received += 1;
         if is_equal {
             self.retries = 0;
@@ -133,6 +154,10 @@ impl DigestExchange {
     #[cfg(feature = "testkit")]
     pub(crate) fn normalize(&mut self, now: Millis, never: Millis) {
         self.next_at = self.next_at.filter(|at| *at < never).map(|at| at.saturating_sub(now));
+        // The checker skips no rounds.
+        self.ours = [0; 16];
+        self.theirs = [0; 16];
+        self.skipped = None;
     }
 }
 

@@ -139,6 +139,9 @@ impl Connections {
                 }
             }
         }
+        if peer.role == Role::Daemon {
+            wire.set_daemon(peer);
+        }
         Ok(wire.mark_identified())
     }
 

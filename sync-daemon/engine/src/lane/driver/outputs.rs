@@ -163,7 +163,7 @@ impl Driver {
                 self.membership.mark_daemon_linked();
             }
             if let Some(store) = &self.store {
-                store.state.copies().mark_linked();
+                store.state.copies().mark_linked(self.node.config().id, peer.id);
             }
         }
         self.emit(Event::Connected { link, peer });

@@ -182,6 +182,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     options.read_only = settings.read_only;
     (options.cluster, options.bandwidth_limit) = (settings.cluster.clone(), settings.bandwidth_limit);
     options.no_compression = settings.no_compression;
+    options.keepalive = settings.keepalive;
     options.send_first = settings.send_first.clone();
     options.devices.listen = settings.pair_listen;
     options.devices.addresses.clone_from(&settings.pair_addresses);
