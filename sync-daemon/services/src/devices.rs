@@ -6,8 +6,8 @@
 //! 1. TLS, in which both sides prove their [`key`]. An address is only a hint, so the dialing side stops here unless
 //!    the key is the expected one.
 //! 2. A [`hello`] from each side, which the accepting side refuses unless the other is paired or has a [`ticket`].
-//! 3. An ordinary link, limited to the documents that both are [`sharing`]. A second connection becomes its [`control`]
-//!    channel.
+//! 3. An ordinary link, limited to the documents that both are [`sharing`]. It also carries their [`control`] requests,
+//!    for which an [`older`] device needs a second connection.
 //!
 //! [`dialing`] and [`accepting`] take these steps, [`device`] has what is known about one paired device, and [`saved`]
 //! keeps it. [`addresses`] and [`discovery`] supply the hints.
@@ -25,6 +25,7 @@ mod error;
 mod hello;
 mod invitations;
 mod key;
+mod older;
 mod record;
 mod registry;
 mod revocations;
@@ -48,7 +49,7 @@ use sync_daemon_engine::internal::status::{DeviceStatus, Status};
 use sync_daemon_engine::internal::streams::Streams;
 use sync_daemon_engine::internal::tasks::Tasks;
 use sync_daemon_store::internal::error::StartError;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 
 use crate::auth::{Authenticator, Grant, interest};
 use accepting::Port;
@@ -148,6 +149,8 @@ struct Inner {
     /// See [`Hello::run`].
     run: u64,
     publishing: Mutex<()>,
+    /// Marked when a pairing begins, changes or ends.
+    pairings_changed: watch::Sender<()>,
     /// Opened when it is first needed.
     port: OnceCell<Port>,
 }
@@ -173,7 +176,7 @@ impl Devices {
     pub fn start(prepared: Prepared, host: Host) -> BoxFuture<'static, Result<Devices, StartError>> {
         Box::pin(async move {
             let Prepared { options, saved, obstacle } = prepared;
-            let (registry, invitations) = (Registry::new(saved), Invitations::default());
+            let registry = Registry::new(saved, host.documents.lanes().neighbours().clone());
             let devices = Devices(Arc::new(Inner {
                 run: fastrand::u64(1..),
                 publishing: Mutex::default(),
@@ -181,7 +184,8 @@ impl Devices {
                 options,
                 obstacle,
                 registry,
-                invitations,
+                invitations: Invitations::default(),
+                pairings_changed: watch::Sender::new(()),
                 port: OnceCell::new(),
             }));
             devices.0.host.peers.set_paired(Arc::<Inner>::downgrade(&devices.0));
@@ -190,6 +194,7 @@ impl Devices {
             if devices.0.options.discover || !paired.is_empty() {
                 devices.port().await.map_err(|error| StartError::Links { reason: error.to_string() })?;
             }
+            control::spawn(&devices);
             for device in paired {
                 devices.keep_linked(device);
             }
@@ -340,6 +345,7 @@ impl Devices {
             secret: None,
             polls: false,
             controls: false,
+            answers: true,
             sharing: Some(sharing.unwrap_or_default()),
         }
     }
@@ -369,6 +375,7 @@ impl Devices {
             }
         }
         self.0.host.documents.quotas().set_mirrored(mirrored);
+        self.0.pairings_changed.send_replace(());
     }
 
     /// Saves a pairing, which `fill` writes into a new record or into that of an earlier pairing.

@@ -95,15 +95,16 @@ impl Authenticator {
             tasks.spawn(refresh_keys(Arc::clone(cache)));
         }
         if role == Role::Daemon {
-            tasks.spawn(revocations::exchange::run(
-                self.revocations().clone(),
-                peers.clone(),
-                self.is_required(),
-            ));
+            tasks.spawn(self.revocations().clone().keep_saved());
         }
-        if revocations::exchange::uses_tokens(peers, self.is_required()) {
+        if self.uses_tokens(peers) {
             tasks.spawn(revocations::shared::follow(self.revocations().clone()));
         }
+    }
+
+    /// Whether this daemon checks tokens, or shows one to its peers.
+    pub(crate) fn uses_tokens(&self, peers: &Peers) -> bool {
+        self.is_required() || peers.dialer().authorization().is_some()
     }
 
     /// Whether clients have to authenticate.

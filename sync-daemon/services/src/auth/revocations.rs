@@ -7,10 +7,12 @@
 //! | `target` | names a user or a token |
 //! | `list` | the replicated data type |
 //! | `withdrawals` | the answers that the app's backend has taken back |
-//! | `exchange` | keeps the lists of linked daemons equal |
+//! | `linked` | keeps the lists of linked daemons equal |
+//! | `exchange` | does so with daemons of release 0.4.0 and earlier |
 //! | `shared` | keeps the list in the database of a fleet |
 
 pub mod exchange;
+pub mod linked;
 mod list;
 pub(crate) mod shared;
 mod target;
@@ -27,6 +29,7 @@ use sync_daemon_engine::internal::access::{Granted, Withdrawable};
 use sync_daemon_store::internal::error::StartError;
 use sync_daemon_store::internal::platform;
 use sync_daemon_store::internal::storage::shared::SharedStore;
+use sync_daemon_store::internal::throttle::warn_throttled;
 use tokio::sync::watch;
 
 use list::List;
@@ -44,6 +47,10 @@ pub const MAX_BYTES: usize = 16 << 20;
 const FORMAT: u32 = 1;
 /// How long a request waits for the list in a shared store before it uses the one that this daemon has.
 const REFRESH_WITHIN: Duration = Duration::from_secs(2);
+/// The pause between two messages to a daemon, in which a burst of changes accumulates.
+const PAUSE: Duration = Duration::from_millis(100);
+/// How often the saved list is checked. A save can fail, and a database can lose one.
+const CHECK_SAVED_EVERY: Duration = Duration::from_millis(500);
 
 /// The list of one daemon. Clones share it.
 #[derive(Clone, Debug)]
@@ -204,6 +211,17 @@ impl Revocations {
             Ok(())
         };
         tokio::task::spawn_blocking(save).await?
+    }
+
+    /// Saves what arrives from other daemons. It never returns.
+    pub(super) async fn keep_saved(self) {
+        let mut changes = self.0.list.subscribe();
+        loop {
+            if let Err(error) = self.save().await {
+                warn_throttled!(%error, "cannot save the revocations; they are in force, and saving will be retried");
+            }
+            let _ = tokio::time::timeout(CHECK_SAVED_EVERY, changes.changed()).await;
+        }
     }
 
     /// Whether the list survives a restart.

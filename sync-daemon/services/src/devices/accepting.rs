@@ -16,7 +16,7 @@ use super::addresses::{self, DEFAULT_PORT};
 use super::admission::admit;
 use super::hello::{self, Hello, Reply};
 use super::key::DeviceKey;
-use super::{Devices, PairError, control, dialing, discovery, revocations};
+use super::{Devices, PairError, dialing, discovery, older};
 
 /// How many connections may be on their way to becoming a link.
 const MAX_HANDSHAKES: usize = 128;
@@ -170,11 +170,11 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
     };
     hello::send(&mut stream, &Reply::Welcome(devices.hello(port, id))).await?;
     if controls {
-        host.tasks.spawn(control::run(devices.clone(), device, stream));
+        host.tasks.spawn(older::run_channel(devices.clone(), device, stream));
         return Ok(());
     }
     if polls {
-        let answer = revocations::answer(host.authenticator.clone(), stream, granted);
+        let answer = older::answer_poll(host.authenticator.clone(), stream, granted);
         // A poll that waits must not take the place of a handshake.
         if device.record().may_write_all() {
             host.tasks.spawn(async move { drop(timeout(POLL_WITHIN, answer).await) });

@@ -1,6 +1,6 @@
-//! [`Channel`]: a second connection beside a link, on which either device can make a [`Request`] of the other.
+//! The [`Request`]s that devices make of each other, and the [`Channel`] that carries them if the link cannot.
 //!
-//! A request never waits behind documents or a bandwidth limit. Messages are framed like a [`Hello`].
+//! A channel is a second connection to an [older](super::older) device. Its messages are framed like a [`Hello`].
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,6 +12,7 @@ use futures_util::{TryStreamExt, stream};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use sync_daemon_engine::internal::neighbours::Topic;
 use sync_daemon_engine::internal::streams::ByteStream;
 use tokio::sync::{mpsc, oneshot};
 
@@ -19,6 +20,8 @@ use super::hello::{self, Hello};
 use super::key::DeviceId;
 use crate::auth::revocations::{Entry, MAX_BYTES};
 
+/// A request on a link. One to join holds the secret of a ticket.
+pub(super) const REQUEST: Topic<Request, Value> = Topic::secret("device");
 /// How many messages may wait to be sent, and how many are handled at once.
 const MAX_IN_FLIGHT: usize = 16;
 
@@ -26,7 +29,7 @@ const MAX_IN_FLIGHT: usize = 16;
 #[serde(rename_all = "lowercase")]
 pub(super) enum Request {
     Ping,
-    /// The sender's whole list, which also has its rechecks.
+    /// The sender's whole list, which also has its rechecks. It is sent only on a channel.
     Revocations(Vec<Entry>),
     /// Asks for the state of these documents, there and on further devices that are not `visited`.
     Compare {
@@ -36,6 +39,8 @@ pub(super) enum Request {
     },
     /// Asks which documents the receiver syncs with this third device.
     Relayed(DeviceId),
+    /// Says that the answers to `Relayed` may have changed.
+    Changed,
     /// Redeems a ticket whose maker cannot be dialed.
     Join(Box<Hello>),
 }

@@ -1,101 +1,103 @@
-//! What a daemon asks and answers on the [`Channel`] to a device.
+//! What a daemon asks and answers on the link to a device.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::Interest;
-use futures_util::future::BoxFuture;
 use serde_json::{Value, to_value};
-use sync_daemon_engine::internal::streams::ByteStream;
+use sync_daemon_engine::internal::neighbours::Neighbour;
 
-use super::channel::{Channel, Request};
+use super::channel::{REQUEST, Request};
 use super::device::Device;
 use super::hello::{Hello, Reply};
 use super::key::DeviceId;
 use super::sharing::{documents, patterns};
-use super::{Devices, admission, comparison};
-use crate::auth::revocations::{Entry, exchange};
+use super::{Devices, admission, comparison, revocations};
 
-/// Pings find a dead connection, and keep an idle one in the tables of routers.
-const PING_EVERY: Duration = Duration::from_secs(30);
 /// An answer may wait behind a long list of revocations.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// Serves a channel until it fails or is replaced. It outlasts its link, because redeeming a ticket restarts the link.
-pub(super) fn run(devices: Devices, device: Arc<Device>, stream: impl ByteStream) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let (channel, queue) = Channel::new();
-        let session = Session { devices, device, channel: Arc::new(channel) };
-        let revocations = session.devices.0.host.authenticator.revocations();
-        let send_revocations = |entries| session.send_revocations(entries);
-        let result = tokio::select! {
-            biased;
-            () = session.device.hold_channel(&session.channel) => Ok(()),
-            result = session.channel.run(stream, queue, |request| session.answer(request)) => result,
-            error = exchange::push(revocations, send_revocations) => Err(error),
-            result = session.keep_alive() => result,
-        };
-        if let Err(error) = result {
-            tracing::debug!(device = %session.device.id(), %error, "a control channel has ended");
+/// Serves the links of all devices that answer questions, until the peer stops.
+pub(super) fn spawn(devices: &Devices) {
+    let host = &devices.0.host;
+    let neighbours = host.documents.lanes().neighbours();
+    let answering = devices.clone();
+    neighbours.answer(REQUEST, move |from, request| {
+        let session = Session::on_link(&answering, &from);
+        async move {
+            let Some(session) = session else { return Err("the devices are not paired".to_owned()) };
+            session.answer(request).await.map_err(|error| error.to_string())
         }
-    })
+    });
+    let following = devices.clone();
+    host.tasks.spawn(neighbours.for_each(move |neighbour| {
+        let session = Session::on_link(&following, &neighbour);
+        async move {
+            if let Some(session) = session {
+                tokio::join!(session.follow_relayed(), session.announce_changes(&neighbour));
+            }
+        }
+    }));
 }
 
-struct Session {
+pub(super) struct Session {
     devices: Devices,
     device: Arc<Device>,
-    channel: Arc<Channel>,
 }
 
 impl Session {
+    pub(super) fn new(devices: Devices, device: Arc<Device>) -> Self {
+        Session { devices, device }
+    }
+
+    fn on_link(devices: &Devices, neighbour: &Neighbour) -> Option<Self> {
+        let device = devices.0.registry.with_id(neighbour.device()?)?;
+        neighbour.can_answer().then(|| Session::new(devices.clone(), device))
+    }
+
     /// Fails once the device has been unpaired or revoked.
-    fn check_access(&self) -> io::Result<()> {
+    pub(super) fn check_access(&self) -> io::Result<()> {
         self.device.granted(&self.devices.0.host.authenticator).map(drop).map_err(io::Error::other)
     }
 
-    async fn send_revocations(&self, entries: Vec<Entry>) -> io::Result<()> {
-        self.check_access()?;
-        if !self.device.record().takes_revocations() {
-            return Ok(());
-        }
-        self.channel.ask(Request::Revocations(entries), ANSWER_WITHIN).await
-    }
-
-    fn receive_revocations(&self, mut entries: Vec<Entry>) {
-        let record = self.device.record();
-        if !record.may_revoke() {
-            return;
-        }
-        if !record.may_write_all() {
-            let shared = record.ours.readable();
-            for entry in &mut entries {
-                entry.docs = patterns(&entry.scope().meet(&shared));
-                // An entry keeps its first source, or those of two sources would overwrite each other here.
-                entry.via.get_or_insert_with(|| record.id.to_string());
-            }
-            // An undo still matters after the last shared document was withdrawn.
-            entries.retain(|entry| !entry.docs.is_empty() || !entry.revoked);
-        }
-        self.devices.0.host.authenticator.revocations().merge(entries);
-    }
-
-    async fn keep_alive(&self) -> io::Result<()> {
+    /// What a device relays depends on the pairings of both sides.
+    async fn follow_relayed(&self) {
+        let mut ours = self.devices.0.pairings_changed.subscribe();
+        let mut theirs = self.device.watch_its_pairings();
         loop {
-            self.update_relayed().await?;
-            tokio::time::sleep(PING_EVERY).await;
-            self.channel.ask::<()>(Request::Ping, ANSWER_WITHIN).await?;
+            while self.update_relayed().await.is_err() {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+            // This session holds both senders, so the channels cannot close.
+            tokio::select! {
+                biased;
+                _ = ours.changed() => {}
+                _ = theirs.changed() => {}
+            }
+        }
+    }
+
+    async fn announce_changes(&self, neighbour: &Neighbour) {
+        let mut changes = self.devices.0.pairings_changed.subscribe();
+        loop {
+            if self.device.follows_pairings() {
+                // If the link ends first, the device asks again on the next one.
+                let _ = neighbour.ask(REQUEST, &Request::Changed).await;
+            }
+            let _ = changes.changed().await;
         }
     }
 
     /// Finds out which of the documents that this daemon mirrors can also arrive through this device.
-    async fn update_relayed(&self) -> io::Result<()> {
+    pub(super) async fn update_relayed(&self) -> io::Result<()> {
         let mut relayed = Interest::default();
         for source in self.devices.0.registry.all() {
             let mirrored = source.mirrored();
             if source.id() != self.device.id() && mirrored != Interest::default() {
                 let synced: Vec<String> =
-                    self.channel.ask(Request::Relayed(source.id()), ANSWER_WITHIN).await?;
+                    self.device.ask(Request::Relayed(source.id()), ANSWER_WITHIN).await?;
                 relayed = relayed.join(&mirrored.meet(&documents(&synced)));
             }
         }
@@ -113,18 +115,26 @@ impl Session {
         Ok(())
     }
 
-    async fn answer(&self, request: Request) -> io::Result<Value> {
+    pub(super) async fn answer(&self, request: Request) -> io::Result<Value> {
         self.check_access()?;
         Ok(match request {
             Request::Ping => Value::Null,
             Request::Revocations(entries) => {
-                self.receive_revocations(entries);
+                let accepted = revocations::accepted(&self.device.record(), entries);
+                self.devices.0.host.authenticator.revocations().merge(accepted);
                 Value::Null
             }
             Request::Compare { docs, visited, within } => {
                 to_value(comparison::describe(&self.devices, &self.device, &docs, visited, within).await?)?
             }
-            Request::Relayed(source) => to_value(self.received_from(source))?,
+            Request::Relayed(source) => {
+                self.device.mark_following();
+                to_value(self.received_from(source))?
+            }
+            Request::Changed => {
+                self.device.note_changed_pairings();
+                Value::Null
+            }
             Request::Join(hello) => to_value(self.admit(*hello).await?)?,
         })
     }
@@ -140,6 +150,12 @@ impl Session {
     async fn admit(&self, theirs: Hello) -> io::Result<Reply> {
         let id = self.device.id();
         let port = self.devices.port().await.map_err(io::Error::other)?;
+        // Pairing again would end this link too, and lose the answer once more.
+        let redeemed =
+            theirs.secret.as_ref().and_then(|secret| self.devices.0.invitations.redeemed_by(secret, id));
+        if redeemed.is_some_and(|grant| self.device.record().has_joined_with(&grant)) {
+            return Ok(Reply::Welcome(self.devices.hello(port, id)));
+        }
         let admitted = tokio::spawn(admission::admit(self.devices.clone(), id, theirs, None)).await?;
         Ok(match admitted {
             Ok(_) => Reply::Welcome(self.devices.hello(port, id)),

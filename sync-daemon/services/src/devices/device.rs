@@ -11,13 +11,14 @@ use crdt::internal::sorted::SortedSet;
 use crdt::sync::Interest;
 use serde::de::DeserializeOwned;
 use sync_daemon_engine::internal::access::{Granted, Withdrawable};
+use sync_daemon_engine::internal::neighbours::{Neighbour, Neighbours};
 use sync_daemon_engine::internal::status::DeviceStatus;
 use sync_daemon_store::internal::platform::wall_clock_ms;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::addresses;
-use super::channel::{Channel, Request};
+use super::channel::{Channel, REQUEST, Request};
 use super::hello::{Hello, printable};
 use super::key::DeviceId;
 use super::record::Record;
@@ -34,6 +35,11 @@ pub(super) struct Device {
     state: watch::Sender<State>,
     /// Notified when an attempt to connect has a better chance than the last.
     news: Notify,
+    neighbours: Neighbours,
+    /// Whether it has asked what this daemon relays, and so is told when the pairings here change.
+    follows_pairings: AtomicBool,
+    /// Marked when it tells that of its own pairings.
+    pairings_changed: watch::Sender<()>,
 }
 
 struct State {
@@ -141,7 +147,7 @@ impl State {
 }
 
 impl Device {
-    pub(super) fn new(record: Record) -> Self {
+    pub(super) fn new(record: Record, neighbours: Neighbours) -> Self {
         let state = State {
             record,
             announced: VecDeque::new(),
@@ -153,7 +159,13 @@ impl Device {
             since_ms: wall_clock_ms(),
             runs: [0; 2],
         };
-        Device { state: watch::Sender::new(state), news: Notify::new() }
+        Device {
+            state: watch::Sender::new(state),
+            news: Notify::new(),
+            neighbours,
+            follows_pairings: AtomicBool::new(false),
+            pairings_changed: watch::Sender::new(()),
+        }
     }
 
     pub(super) fn id(&self) -> DeviceId {
@@ -252,11 +264,52 @@ impl Device {
         if self.state.borrow().is_outdated {
             return Err(io::Error::other("it runs an earlier release; upgrade it"));
         }
-        // The channel opens a moment after the link.
-        let is_settled = |state: &State| state.link.is_none() || state.open_channel().is_some();
-        let _ = timeout(within, self.state.subscribe().wait_for(is_settled)).await;
-        let channel = self.state.borrow().open_channel().ok_or(io::ErrorKind::NotConnected)?;
-        channel.ask(request, within).await
+        let deadline = Instant::now() + within;
+        let mut links = self.neighbours.changes();
+        let mut states = self.state.subscribe();
+        loop {
+            if let Some(neighbour) = self.neighbour() {
+                let answer = timeout(within, neighbour.ask(REQUEST, &request)).await?;
+                return Ok(serde_json::from_value(answer.map_err(io::Error::other)?)?);
+            }
+            let channel = self.state.borrow().open_channel();
+            if let Some(channel) = channel {
+                return channel.ask(request, within).await;
+            }
+            if !self.is_linked() || Instant::now() >= deadline {
+                return Err(io::ErrorKind::NotConnected.into());
+            }
+            // The device introduces itself, or opens its channel, a moment after the link has begun.
+            tokio::select! {
+                biased;
+                () = links.next() => {}
+                _ = states.changed() => {}
+                () = sleep_until(deadline) => {}
+            }
+        }
+    }
+
+    /// The device's latest link, if that carries requests.
+    fn neighbour(&self) -> Option<Neighbour> {
+        let id = self.id().to_string();
+        let latest = self.neighbours.all().into_iter().rfind(|it| it.device() == Some(id.as_str()))?;
+        (latest.can_answer() && !latest.granted().has_expired()).then_some(latest)
+    }
+
+    pub(super) fn mark_following(&self) {
+        self.follows_pairings.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn follows_pairings(&self) -> bool {
+        self.follows_pairings.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn note_changed_pairings(&self) {
+        self.pairings_changed.send_replace(());
+    }
+
+    pub(super) fn watch_its_pairings(&self) -> watch::Receiver<()> {
+        self.pairings_changed.subscribe()
     }
 
     /// Fails for a daemon that has this device's key, while another [run](Hello::run) is linked and alive.
@@ -341,6 +394,10 @@ impl Device {
 
     pub(super) fn is_linked(&self) -> bool {
         self.state.borrow().link.is_some()
+    }
+
+    pub(super) async fn until_linked(&self) {
+        let _ = self.state.subscribe().wait_for(|state| state.link.is_some()).await;
     }
 
     pub(super) async fn until_unlinked(&self) {

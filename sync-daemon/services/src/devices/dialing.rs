@@ -9,7 +9,6 @@ use sync_daemon_engine::internal::net::pulse::{FIRST_SIGN_WITHIN, LATE_SIGN_WITH
 use sync_daemon_engine::internal::status::DeviceStatus;
 use sync_daemon_store::internal::backoff::{Backoff, jitter};
 use sync_daemon_store::internal::platform::TcpStream;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsStream;
 
@@ -18,11 +17,11 @@ use super::device::{Connection, Device};
 use super::hello::{self, Hello, Reply, printable};
 use super::key::{DeviceId, DeviceKey};
 use super::record::Side;
-use super::{Devices, PairError, Ticket, addresses, control, revocations};
+use super::{Devices, PairError, Ticket, addresses, older};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(200);
-/// The longest pause between two attempts to open a control channel.
-const LONGEST_CHANNEL_PAUSE: Duration = Duration::from_secs(5);
+pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(200);
+/// How long a link may take to come back after its pairing has changed.
+const RESTART_WITHIN: Duration = Duration::from_secs(2);
 /// A link that lasted this long counts as stable, so that the next pause is short again.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 
@@ -51,7 +50,7 @@ pub(super) async fn join(
         Ok(Welcomed { stream, address, hello }) => (hello, Some((stream, address))),
         Err(error @ PairError::Unreachable(_)) => {
             let own = with_secret(devices.hello(devices.port().await?, ticket.device()));
-            let reply = join_on_channel(&devices, ticket.device(), own).await.ok_or(error)?;
+            let reply = join_on_link(&devices, ticket.device(), own).await.ok_or(error)?;
             (welcome(reply)?, None)
         }
         Err(error) => return Err(error),
@@ -76,9 +75,19 @@ pub(super) async fn join(
 }
 
 /// A device that cannot be dialed may have dialed this one, if they are paired already.
-async fn join_on_channel(devices: &Devices, id: DeviceId, own: Hello) -> Option<Reply> {
+async fn join_on_link(devices: &Devices, id: DeviceId, own: Hello) -> Option<Reply> {
     let device = devices.0.registry.get(id)?;
-    device.ask(Request::Join(Box::new(own)), LATE_SIGN_WITHIN).await.ok()
+    timeout(RESTART_WITHIN, device.until_linked()).await.ok()?;
+    // Redeeming the ticket ends the link before the answer is sent, so that comes on the next one.
+    let asking = async {
+        loop {
+            match device.ask::<Reply>(Request::Join(Box::new(own.clone())), LATE_SIGN_WITHIN).await {
+                Ok(reply) => return reply,
+                Err(_) => sleep(FIRST_PAUSE).await,
+            }
+        }
+    };
+    timeout(LATE_SIGN_WITHIN, asking).await.ok()
 }
 
 fn welcome(reply: Reply) -> Result<Hello, PairError> {
@@ -145,15 +154,15 @@ async fn link(devices: &Devices, device: &Arc<Device>, welcomed: Welcomed) -> Re
     let connection = connection.map_err(|error| error.to_string())?;
     let link = host.streams.connect(stream, device.granted(&host.authenticator)?).await;
     let link = link.map_err(|error| error.to_string())?.with_device(device.id().to_string());
-    let channel = keep_channel(devices.clone(), Arc::clone(device), address.clone());
-    let polls = keep_polling(devices.clone(), Arc::clone(device), address);
-    let has_channel = hello.has_channel();
-    let needs_polls = !has_channel && device.record().may_write_all();
+    let channel = older::keep_channel(devices.clone(), Arc::clone(device), address.clone());
+    let polls = older::keep_polling(devices.clone(), Arc::clone(device), address);
+    let needs_channel = hello.has_channel() && !hello.answers;
+    let needs_polls = !hello.has_channel() && device.record().may_write_all();
     let running = async move {
         tokio::select! {
             biased;
             reason = link.run() => reason,
-            () = channel, if has_channel => String::new(),
+            () = channel, if needs_channel => String::new(),
             () = polls, if needs_polls => String::new(),
         }
     };
@@ -161,31 +170,15 @@ async fn link(devices: &Devices, device: &Arc<Device>, welcomed: Welcomed) -> Re
     Ok(())
 }
 
-/// Keeps a control channel open. That is up to the side that has dialed the link, as the other may be unable to.
-async fn keep_channel(devices: Devices, device: Arc<Device>, address: String) {
-    let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_CHANNEL_PAUSE);
-    loop {
-        let purpose = |hello| Hello { controls: true, ..hello };
-        if let Ok(welcomed) = greet(&devices, device.id(), vec![address.clone()], purpose).await {
-            let running = control::run(devices.clone(), Arc::clone(&device), welcomed.stream);
-            let (alive, ended) = oneshot::channel::<()>();
-            devices.0.host.tasks.spawn(async move {
-                running.await;
-                drop(alive);
-            });
-            let _ = ended.await;
-        }
-        sleep(backoff.advance()).await;
-    }
-}
-
-async fn keep_polling(devices: Devices, device: Arc<Device>, address: String) {
-    let open = || async {
-        let purpose = |hello| Hello { polls: true, ..hello };
-        let welcomed = greet(&devices, device.id(), vec![address.clone()], purpose).await;
-        welcomed.map(|welcomed| welcomed.stream).map_err(|error| error.to_string())
-    };
-    revocations::follow(&devices.0.host.authenticator, device.status().name, open).await;
+/// Opens a further connection to a linked device.
+pub(super) async fn open_beside(
+    devices: &Devices,
+    id: DeviceId,
+    address: &str,
+    purpose: fn(Hello) -> Hello,
+) -> Result<TlsStream<TcpStream>, PairError> {
+    let welcomed = greet(devices, id, vec![address.to_owned()], purpose).await?;
+    Ok(welcomed.stream)
 }
 
 pub(super) fn connection(stream: &TlsStream<TcpStream>, is_preferred: bool) -> io::Result<Connection> {

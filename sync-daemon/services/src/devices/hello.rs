@@ -16,7 +16,7 @@ const MAX_TEXT: usize = 200;
 /// The longest greeting, in bytes.
 pub(super) const MAX_HELLO: usize = 64 << 10;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Hello {
     pub(super) name: String,
     pub(super) cluster: Option<String>,
@@ -28,12 +28,15 @@ pub(super) struct Hello {
     pub(super) run: u64,
     /// The secret of a ticket, from a device that joins.
     pub(super) secret: Option<Secret>,
-    /// Whether a [poll for revocations](super::revocations) follows instead of a link.
+    /// Whether a [poll for revocations](super::older) follows instead of a link.
     #[serde(default)]
     pub(super) polls: bool,
     /// Whether a [control channel](super::channel) follows instead of a link.
     #[serde(default)]
     pub(super) controls: bool,
+    /// Whether the sender answers requests on the link, and so needs no control channel.
+    #[serde(default)]
+    pub(super) answers: bool,
     /// What the sender lets the receiver do.
     pub(super) sharing: Option<Sharing>,
 }

@@ -124,6 +124,13 @@ impl Invitations {
         Ok((grant, user))
     }
 
+    /// The grant of a ticket, if it is the one that this device has redeemed last.
+    pub(super) fn redeemed_by(&self, secret: &Secret, device: DeviceId) -> Option<Grant> {
+        let all = self.all();
+        let invitation = all.get(&key(secret))?;
+        (invitation.state == Use::By(device)).then(|| invitation.grant.clone())
+    }
+
     /// The tickets that can still be used, in the order in which they expire.
     pub(super) fn open(&self) -> Vec<OpenTicket> {
         let mut open =

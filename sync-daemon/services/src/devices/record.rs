@@ -81,6 +81,13 @@ impl Record {
         self.set_theirs(theirs);
     }
 
+    /// Whether the device has what a ticket of this daemon with that grant would give it.
+    pub(super) fn has_joined_with(&self, grant: &Grant) -> bool {
+        self.ticket_maker == Some(Side::Here)
+            && self.ours.read == grant.read
+            && self.ours.write == grant.write
+    }
+
     /// Earlier releases did not save who made the ticket. Only a ticket for reading shows it.
     pub(super) fn infer_ticket_maker(&mut self) {
         if self.theirs.is_some() || self.ticket_maker.is_some() {

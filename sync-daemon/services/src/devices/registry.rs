@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crdt::internal::sorted::SortedMap;
+use sync_daemon_engine::internal::neighbours::Neighbours;
 
 use super::PairError;
 use super::device::Device;
@@ -21,15 +22,17 @@ pub(super) struct Registry {
     saved: tokio::sync::Mutex<Saved>,
     devices: Mutex<Paired>,
     id: OnceLock<DeviceId>,
+    neighbours: Neighbours,
 }
 
 impl Registry {
-    pub(super) fn new(saved: Saved) -> Self {
+    pub(super) fn new(saved: Saved, neighbours: Neighbours) -> Self {
         let records = saved.content().into_iter().flat_map(|content| content.devices.clone());
-        let devices = records.map(|record| (record.id, Arc::new(Device::new(record)))).collect();
+        let devices =
+            records.map(|record| (record.id, Arc::new(Device::new(record, neighbours.clone())))).collect();
         let key = saved.content().and_then(|content| content.key().ok());
         let id = key.map_or_else(OnceLock::new, |key| key.id().into());
-        Registry { saved: saved.into(), devices: Mutex::new(devices), id }
+        Registry { saved: saved.into(), devices: Mutex::new(devices), id, neighbours }
     }
 
     fn devices(&self) -> MutexGuard<'_, Paired> {
@@ -46,6 +49,11 @@ impl Registry {
 
     pub(super) fn get(&self, id: DeviceId) -> Option<Arc<Device>> {
         self.devices().get(&id).cloned()
+    }
+
+    /// The device with this whole id, as a link names it.
+    pub(super) fn with_id(&self, id: &str) -> Option<Arc<Device>> {
+        self.get(DeviceId::try_from(id.to_owned()).ok()?)
     }
 
     /// Finds a device by its name, its id or the start of its id.
@@ -101,7 +109,7 @@ impl Registry {
             device.edit(edit);
             return Ok((device, false));
         }
-        let device = Arc::new(Device::new(record));
+        let device = Arc::new(Device::new(record, self.neighbours.clone()));
         self.devices().insert(id, Arc::clone(&device));
         Ok((device, true))
     }

@@ -1,43 +1,36 @@
-//! Exchanges revocations with a device of an earlier release, which has no control channel, if it shares all documents.
-//!
-//! The device that has dialed the link polls the other, each time on a new connection.
+//! Which revocations cross a pairing.
 
-use std::io;
+use super::Devices;
+use super::record::Record;
+use super::sharing::patterns;
+use crate::auth::revocations::Entry;
+use crate::auth::revocations::linked::Pairings;
 
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::streams::ByteStream;
+impl Pairings for Devices {
+    fn takes_revocations(&self, device: &str) -> bool {
+        self.0.registry.with_id(device).is_some_and(|device| device.record().takes_revocations())
+    }
 
-use super::hello::{receive, send};
-use crate::auth::Authenticator;
-use crate::auth::revocations::{MAX_BYTES, exchange};
-
-/// Polls a device on the connections that `open` returns. It never returns.
-pub(super) async fn follow<S: ByteStream, F>(
-    authenticator: &Authenticator,
-    name: String,
-    open: impl Fn() -> F,
-) where
-    F: Future<Output = Result<S, String>>,
-{
-    let poll = |poll| {
-        let opening = open();
-        async move {
-            let mut stream = opening.await?;
-            send(&mut stream, &poll).await.map_err(|error| error.to_string())?;
-            receive(&mut stream, MAX_BYTES).await.map_err(|error| error.to_string())
-        }
-    };
-    exchange::follow(authenticator.revocations(), name, poll).await;
+    fn accepted_revocations(&self, device: &str, entries: Vec<Entry>) -> Vec<Entry> {
+        let Some(device) = self.0.registry.with_id(device) else { return Vec::new() };
+        accepted(&device.record(), entries)
+    }
 }
 
-pub(super) async fn answer(
-    authenticator: Authenticator,
-    mut stream: impl ByteStream,
-    granted: Granted,
-) -> io::Result<()> {
-    let poll = receive(&mut stream, MAX_BYTES).await?;
-    match exchange::answer(authenticator.revocations(), poll, true, || !granted.has_expired()).await {
-        Some(reply) => send(&mut stream, &reply).await,
-        None => Ok(()),
+/// What counts here of a device's entries. Those of a limited device protect only the documents that it shares.
+pub(super) fn accepted(record: &Record, mut entries: Vec<Entry>) -> Vec<Entry> {
+    if !record.may_revoke() {
+        return Vec::new();
     }
+    if !record.may_write_all() {
+        let shared = record.ours.readable();
+        for entry in &mut entries {
+            entry.docs = patterns(&entry.scope().meet(&shared));
+            // An entry keeps its first source, or those of two sources would overwrite each other here.
+            entry.via.get_or_insert_with(|| record.id.to_string());
+        }
+        // An undo still matters after the last shared document was withdrawn.
+        entries.retain(|entry| !entry.docs.is_empty() || !entry.revoked);
+    }
+    entries
 }

@@ -1,4 +1,4 @@
-//! Exchanges revocations between daemons, with a long poll from each daemon to every peer that it dials.
+//! How release 0.4.0 and earlier ones exchange revocations: with a long poll from each daemon to every peer that it dials.
 //!
 //! A [`Poll`] carries the dialing daemon's list if the other may lack some of it. The [`Reply`] comes as soon as the other's list
 //! differs from what the dialing daemon last saw. So changes travel both ways at once, and lists that stay different, as they do
@@ -6,20 +6,12 @@
 
 use std::time::Duration;
 
-use crdt::internal::sorted::SortedMap;
-use http_body_util::{BodyExt, Limited};
-use hyper::{Request, StatusCode, header};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::dial::Dialer;
-use sync_daemon_engine::internal::net::address::Target;
-use sync_daemon_engine::internal::peers::Peers;
 use sync_daemon_store::internal::backoff::Backoff;
 use sync_daemon_store::internal::throttle::warn_throttled;
-use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-use super::{Entry, MAX_BYTES, Revocations};
-use crate::http_client::daemon::send_once;
+use super::{Entry, PAUSE, Revocations};
 
 /// The route. Like `/sync`, it is served under any host name.
 pub const ROUTE: &str = "/sync/revocations";
@@ -27,12 +19,10 @@ pub const ROUTE: &str = "/sync/revocations";
 const WAIT: Duration = Duration::from_secs(20);
 /// How long a poll may take in all.
 const POLL_WITHIN: Duration = Duration::from_secs(40);
-/// The pause between two polls, in which a burst of changes accumulates.
-const PAUSE: Duration = Duration::from_millis(100);
 /// The first and the longest pause after a poll has failed.
 const FIRST_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
-/// How often the links, the file, and the token of a waiting poll are checked.
+/// How often the token of a waiting poll is checked.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// The long poll with which a daemon compares its revocations with those of a peer that it dials.
@@ -101,36 +91,6 @@ where
     }
 }
 
-/// Polls every linked peer and saves what arrives, until the peer stops.
-pub(in crate::auth) async fn run(revocations: Revocations, peers: Peers, requires_tokens: bool) {
-    let (mut tasks, mut polled) = (JoinSet::new(), SortedMap::<Target, AbortHandle>::new());
-    let mut changes = revocations.0.list.subscribe();
-    loop {
-        let mut unlinked = std::mem::take(&mut polled);
-        let partners = if uses_tokens(&peers, requires_tokens) { peers.connected() } else { Vec::new() };
-        for target in partners {
-            let start =
-                || tasks.spawn(follow_peer(revocations.clone(), peers.dialer().clone(), target.clone()));
-            let task = unlinked.remove(&target).unwrap_or_else(start);
-            polled.insert(target, task);
-        }
-        unlinked.values().for_each(AbortHandle::abort);
-        while tasks.try_join_next().is_some() {}
-        if let Err(error) = revocations.save().await {
-            warn_throttled!(%error, "cannot save the revocations; they are in force, and saving will be retried");
-        }
-        let _ = tokio::time::timeout(CHECK_EVERY, changes.changed()).await;
-    }
-}
-
-pub(in crate::auth) fn uses_tokens(peers: &Peers, requires_tokens: bool) -> bool {
-    requires_tokens || peers.dialer().authorization().is_some()
-}
-
-async fn follow_peer(revocations: Revocations, dialer: Dialer, target: Target) {
-    follow(&revocations, target.status().url, |poll| send(&dialer, &target, poll)).await;
-}
-
 /// Keeps the list equal to that of one peer, to which `send` takes a poll. It never returns.
 pub(crate) async fn follow<F>(revocations: &Revocations, peer: String, send: impl Fn(Poll) -> F)
 where
@@ -182,23 +142,4 @@ where
             }
         }
     }
-}
-
-async fn send(dialer: &Dialer, target: &Target, poll: Poll) -> Result<Reply, String> {
-    let body = serde_json::to_vec(&poll).map_err(|error| error.to_string())?;
-    let request = Request::post(ROUTE).header(header::CONTENT_TYPE, "application/json").body(body.into());
-    let response = send_once(dialer, target, request.map_err(|error| error.to_string())?).await;
-    let response = response.map_err(|error| error.to_string())?;
-    match response.status() {
-        StatusCode::OK => {}
-        StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
-            return Err(format!(
-                "it does not serve POST {ROUTE}: upgrade it, or let its proxy pass that route"
-            ));
-        }
-        status => return Err(format!("it answered {status}")),
-    }
-    let body =
-        Limited::new(response.into_body(), MAX_BYTES).collect().await.map_err(|error| error.to_string())?;
-    serde_json::from_slice(&body.to_bytes()).map_err(|_| "its answer is not a list of revocations".to_owned())
 }

@@ -201,11 +201,22 @@ impl List {
 
     /// The withdrawals that an earlier state of this list did not have.
     pub(super) fn withdrawals_since(&self, earlier: &List) -> Vec<Withdrawal> {
-        let is_new = |entry: &&Entry| earlier.entries.get(&entry.key()) != Some(entry);
-        self.entries().filter(is_new).filter_map(Entry::withdrawal).collect()
+        self.changes_since(earlier).filter_map(Entry::withdrawal).collect()
     }
 
-    /// Keeps only the latest withdrawals, because every change sends the whole list to other daemons.
+    /// The entries that an earlier state of this list did not have.
+    pub(super) fn changes_since<'a>(&'a self, earlier: &'a List) -> impl Iterator<Item = &'a Entry> {
+        let changed =
+            self.entries.iter().filter(move |&(key, entry)| earlier.entries.get(key) != Some(entry));
+        changed.map(|(_, entry)| entry)
+    }
+
+    /// Whether this list has neither the entry nor a later one.
+    pub(super) fn lacks(&self, entry: &Entry) -> bool {
+        self.entries.get(&entry.key()).is_none_or(|own| own != entry && own.rank() <= entry.rank())
+    }
+
+    /// Keeps only the latest withdrawals, because a daemon that has missed a change is sent the whole list.
     fn drop_old_withdrawals(&mut self) {
         let withdrawals = self.entries().filter(|entry| entry.withdrawal().is_some());
         let mut by_time = Vec::from_iter(withdrawals.map(|entry| (entry.at_ms, entry.key())));
