@@ -6,15 +6,18 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use clap::{Args, Subcommand};
 use hyper::{Method, StatusCode};
-use sync_daemon::StartError;
-use sync_daemon::internal::Reclaimed;
+use sync_daemon::{Freed, StartError};
+use sync_daemon_services::internal::freeing::Compacted;
 
 use super::SUCCESS;
+use super::backup::progress::count;
 use super::client::Client;
 use crate::output::{self, outln};
 
 /// How long a daemon that has answered at all may take to compact its store.
 const COMPACT_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
+/// How many of the kept documents are named for each reason.
+const NAMES_SHOWN: usize = 10;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -28,6 +31,7 @@ pub(super) enum Command {
 #[command(after_help = "\
 Examples:
   sync-daemon compact
+  sync-daemon compact --free
   sync-daemon compact --data-dir /var/lib/sync-daemon
 
 A running daemon keeps serving meanwhile, and needs room for a copy of the remaining documents. It also compacts \
@@ -36,7 +40,10 @@ pub(super) struct CompactArgs {
     /// Compact the store of a stopped daemon, instead of asking a running one
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Print the sizes as JSON
+    /// Also remove the documents outside the daemon's --only, if a linked daemon has stored all their edits
+    #[arg(long, conflicts_with = "data_dir")]
+    free: bool,
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -64,29 +71,54 @@ pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
 }
 
 async fn compact(args: CompactArgs) -> anyhow::Result<u8> {
-    let sizes = match &args.data_dir {
+    let compacted = match &args.data_dir {
         Some(dir) => {
             refuse_url(dir, "the daemons compact a PostgreSQL store by themselves")?;
-            let compacted = sync_daemon::internal::compact_store(dir).await;
-            compacted
-                .map_err(|error| explain(error, dir, "stop it, or use --to ADDRESS instead of --data-dir"))?
+            let result = sync_daemon::internal::compact_store(dir).await;
+            let sizes = result
+                .map_err(|error| explain(error, dir, "stop it, or use --to ADDRESS instead of --data-dir"))?;
+            Compacted { sizes, not_carried: None, freed: None }
         }
-        None => ask_daemon(&args.client).await?,
+        None if args.free => ask_daemon(&args.client, "/v1/compact?free=true").await?,
+        None => ask_daemon(&args.client, "/v1/compact").await?,
     };
     if args.json {
-        output::json(&sizes)?;
-    } else {
-        let [before, after] =
-            [sizes.bytes_before, sizes.bytes_after].map(|bytes| bytes as f64 / f64::from(1 << 20));
-        outln!("compacted the store from {before:.1} MiB to {after:.1} MiB")?;
+        output::json(&compacted)?;
+        return Ok(SUCCESS);
+    }
+    let Compacted { sizes, not_carried, freed } = compacted;
+    let [before, after] =
+        [sizes.bytes_before, sizes.bytes_after].map(|bytes| bytes as f64 / f64::from(1 << 20));
+    outln!("compacted the store from {before:.1} MiB to {after:.1} MiB")?;
+    if let Some(freed) = freed {
+        print_freed(&freed)?;
+    } else if let Some(number) = not_carried {
+        let documents = count(number as u64, "document");
+        outln!(
+            "kept {documents} outside --only; `sync-daemon compact --free` frees what another daemon has"
+        )?;
     }
     Ok(SUCCESS)
 }
 
-async fn ask_daemon(client: &Client) -> anyhow::Result<Reclaimed> {
+fn print_freed(freed: &Freed) -> anyhow::Result<()> {
+    outln!("freed {}", count(freed.documents as u64, "document"))?;
+    for kept in &freed.kept {
+        outln!("kept {}: {}", count(kept.documents as u64, "document"), kept.reason)?;
+        for name in kept.names.iter().take(NAMES_SHOWN) {
+            outln!("  {name}")?;
+        }
+        if kept.documents > NAMES_SHOWN {
+            outln!("  and {} more", kept.documents - NAMES_SHOWN)?;
+        }
+    }
+    Ok(())
+}
+
+async fn ask_daemon(client: &Client, path: &str) -> anyhow::Result<Compacted> {
     // `--timeout` is for reaching the daemon. The work itself takes as long as the store is large.
     client.request(Method::GET, "/healthz", client.timeout()).await?;
-    let (status, body) = client.request(Method::POST, "/v1/compact", COMPACT_TIMEOUT).await?;
+    let (status, body) = client.request(Method::POST, path, COMPACT_TIMEOUT).await?;
     if status == StatusCode::GATEWAY_TIMEOUT {
         bail!("a proxy has stopped waiting; the daemon continues, and logs when it has compacted the store");
     }
