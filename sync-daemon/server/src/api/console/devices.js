@@ -1,7 +1,7 @@
 // The Devices view: the paired devices, what is shared with them, and tickets.
 import { Refused, explain, getJson, post, remove } from './api.js'
 import { byId, find, setText, showText, table } from './dom.js'
-import { count, duration } from './format.js'
+import { compareNames, count, duration } from './format.js'
 
 /** @import { Column } from './dom.js' */
 /**
@@ -89,6 +89,7 @@ export async function refreshDevices(signal) {
     /** @type {{ id: string | null, devices: Device[] }} */
     const { id, devices } = await getJson('v1/devices', signal)
     setText(byId('device-id'), id === null ? '' : `This device: ${id.slice(0, SHOWN_ID)}`)
+    devices.sort((a, b) => compareNames(a.name, b.name))
     showDevices(devices, 'This daemon is not paired with any device.')
     /** @type {{ tickets: Ticket[] }} */
     const { tickets } = await getJson('v1/tickets', signal)

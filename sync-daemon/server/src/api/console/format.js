@@ -1,7 +1,10 @@
-// Numbers, sizes and durations as people read them.
+// Numbers, sizes, durations and names as people read them.
 
 const WHOLE = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 const COMPACT = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 })
+
+/** Orders names so that `shop-10` comes after `shop-9`. */
+export const compareNames = new Intl.Collator('en', { numeric: true }).compare
 
 /** @param {number} n */
 export const count = n => WHOLE.format(n)

@@ -16,8 +16,9 @@ const MAX_STEPS = 20_000_000
  */
 export function layout(nodes, edges, width, height) {
   const distances = hops(nodes, edges)
-  const starts = Array.from({ length: nodes <= 40 ? 6 : 1 }, (_, attempt) => relax(spiral(nodes, attempt), distances))
-  const best = starts.reduce((a, b) => (stress(b, distances) < stress(a, distances) - 1e-3 ? b : a))
+  const weights = weigh(distances)
+  const starts = Array.from({ length: nodes <= 40 ? 6 : 1 }, (_, attempt) => relax(spiral(nodes, attempt), distances, weights))
+  const best = starts.reduce((a, b) => (stress(b, distances, weights) < stress(a, distances, weights) - 1e-3 ? b : a))
   return fit(align(best, width >= height), width, height)
 }
 
@@ -45,6 +46,16 @@ function hops(nodes, edges) {
 }
 
 /**
+ * How much the distance of any two nodes matters. Each site pulls its hubs to the same spot, so the weight that keeps
+ * them apart must grow with their links.
+ * @param {number[][]} distances
+ */
+function weigh(distances) {
+  const links = distances.map(row => Math.max(1, row.filter(distance => distance === 1).length))
+  return distances.map((row, i) => row.map((distance, j) => Math.min(links[i], links[j]) / distance ** 2))
+}
+
+/**
  * Starting positions, which differ for each attempt.
  * @param {number} nodes
  * @param {number} attempt
@@ -60,15 +71,16 @@ function spiral(nodes, attempt) {
  * Moves each node, in turn, to the weighted mean of where the other nodes want it.
  * @param {Point[]} points
  * @param {number[][]} distances
+ * @param {number[][]} weights
  */
-function relax(points, distances) {
+function relax(points, distances, weights) {
   const rounds = points.length < 2 ? 0 : Math.min(300, MAX_STEPS / points.length ** 2)
   for (let round = 0; round < rounds; round++) {
     points.forEach((point, i) => {
       let [x, y, total] = [0, 0, 0]
       points.forEach((other, j) => {
         if (i === j) return
-        const [dx, dy, weight] = [point.x - other.x, point.y - other.y, distances[i][j] ** -2]
+        const [dx, dy, weight] = [point.x - other.x, point.y - other.y, weights[i][j]]
         const stretch = distances[i][j] / (Math.sqrt(dx * dx + dy * dy) || 1)
         x += weight * (other.x + dx * stretch)
         y += weight * (other.y + dy * stretch)
@@ -84,11 +96,12 @@ function relax(points, distances) {
 /**
  * @param {Point[]} points
  * @param {number[][]} distances
+ * @param {number[][]} weights
  */
-function stress(points, distances) {
+function stress(points, distances, weights) {
   let sum = 0
   points.forEach((a, i) => points.slice(0, i).forEach((b, j) => {
-    sum += (Math.hypot(a.x - b.x, a.y - b.y) / distances[i][j] - 1) ** 2
+    sum += weights[i][j] * (Math.hypot(a.x - b.x, a.y - b.y) - distances[i][j]) ** 2
   }))
   return sum
 }

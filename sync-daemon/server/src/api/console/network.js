@@ -2,7 +2,7 @@
 import { explain, getJson } from './api.js'
 import { chart } from './chart.js'
 import { byId, html, keyedList, setText, showText, table } from './dom.js'
-import { bytes, compact, count, duration, plural } from './format.js'
+import { bytes, compact, compareNames, count, duration, plural } from './format.js'
 import { graph } from './graph.js'
 import { daemonHealth, linkHealth, problems } from './health.js'
 import { HISTORY_MS, Rates } from './rates.js'
@@ -57,7 +57,7 @@ const showDaemons = table(byId('daemons'), daemon => daemon.id, /** @type {Colum
   { title: 'State', text: daemon => daemonHealth(daemon).label, style: daemon => `state ${daemonHealth(daemon).style}` },
   { title: 'Documents', layout: 'number', text: reported(documents) },
   { title: 'Clients', layout: 'number', text: reported(report => count(report.clients)) },
-  { title: 'Uptime', layout: 'number', text: reported(report => duration(report.uptime_ms)) },
+  { title: 'Uptime', layout: 'number', text: uptime },
   { title: 'Reported', layout: 'number', text: reported(({ age_ms }) => (age_ms < 3000 ? 'now' : `${duration(age_ms)} ago`)) },
   { title: 'Version', text: reported(report => report.version) },
   { title: 'Address', layout: 'wide', text: daemon => daemon.address },
@@ -70,6 +70,15 @@ const showLinks = table(byId('links'), link => `${link.from} ${link.to}`, /** @t
   { title: 'Unconfirmed', text: unconfirmed },
   { title: 'Last error', layout: 'wide', text: link => link.error ?? '' },
 ]))
+
+/**
+ * A daemon that is reachable has kept running since its last report.
+ * @param {Daemon} daemon
+ */
+function uptime({ reachable, report }) {
+  if (!report) return ''
+  return duration(report.uptime_ms + (reachable ? report.age_ms : 0))
+}
 
 /**
  * Whether a link has figures. One that is not up has them only if a reachable daemon is waiting to use it.
@@ -127,11 +136,21 @@ function drawCharts(id) {
   for (const drawChart of charts) drawChart(samples, now, period)
 }
 
+/** @param {Network} network */
+function sortByName({ daemons, links }) {
+  daemons.sort((a, b) => compareNames(a.name, b.name))
+  const ranks = new Map(daemons.map((daemon, rank) => [daemon.id, rank]))
+  /** @param {string} id */
+  const rankOf = id => ranks.get(id) ?? 0
+  links.sort((a, b) => rankOf(a.from) - rankOf(b.from) || rankOf(a.to) - rankOf(b.to))
+}
+
 /** @param {AbortSignal} signal */
 export async function refreshNetwork(signal) {
   let refusal = ''
   try {
     network = /** @type {Network} */ (await getJson('v1/network', signal))
+    sortByName(network)
     rates.record(network, performance.now())
     setText(byId('daemon-name'), nameOf(network.id))
     document.title = `${byId('daemon-name').textContent} · sync-daemon`
