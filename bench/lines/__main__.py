@@ -11,7 +11,8 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from trial import SCENARIOS, Program, Trial
+from idle import Settings
+from trial import Program, Trial, scenarios
 
 
 def parse_program(kind: str, argument: str) -> Program:
@@ -33,26 +34,36 @@ def parse_arguments() -> argparse.Namespace:
             metavar="[LABEL=]PATH",
             help=f"a {name} to measure; may be repeated",
         )
-    slow = [name for name in SCENARIOS["daemon"] if name != "loopback"]
-    parser.add_argument("--only", nargs="+", choices=SCENARIOS["daemon"], default=slow, help="default: all but loopback")
+    defaults = Settings()
+    names = list(scenarios("daemon", defaults))
+    slow = [name for name in names if not name.startswith(("loopback", "idle"))]
+    parser.add_argument("--only", nargs="+", choices=names, default=slow, help="default: all but loopback and idle*")
     parser.add_argument("--runs", type=int, default=1, help="print the median of this many runs (default: 1)")
     parser.add_argument("--jobs", type=int, default=32, help="trials on slow lines that run at once (default: 32)")
+    idle = parser.add_argument_group("idle scenarios")
+    for name, meaning in [
+        ("settle", "seconds to wait before counting"),
+        ("window", "seconds to count for"),
+        ("sites", "sites around the hub"),
+        ("crowd", "sites around the hub in idle-crowd"),
+    ]:
+        idle.add_argument(f"--{name}", type=int, default=getattr(defaults, name), help=f"{meaning} (default: %(default)s)")
     arguments = parser.parse_args()
     if not arguments.programs:
         parser.error("name a program with --daemon or --nats")
-    if min(arguments.runs, arguments.jobs) < 1:
-        parser.error("--runs and --jobs must be at least 1")
+    if min(arguments.runs, arguments.jobs, arguments.settle, arguments.window, arguments.sites, arguments.crowd) < 1:
+        parser.error("--runs, --jobs, --settle, --window, --sites and --crowd must be at least 1")
     return arguments
 
 
-def plan(programs: list[Program], scenarios: list[str], runs: int) -> list[Trial]:
+def plan(programs: list[Program], names: list[str], runs: int, settings: Settings) -> list[Trial]:
     """The programs take turns in alternating order, so that a change in the machine's load affects all alike."""
     return [
-        Trial(program, scenario, variant)
-        for scenario in scenarios
+        Trial(program, scenario, variant, settings)
+        for scenario in names
         for run in range(runs)
         for program in (programs[::-1] if run % 2 else programs)
-        for variant in range(len(SCENARIOS[program.kind].get(scenario, [])))
+        for variant in range(len(scenarios(program.kind, settings).get(scenario, [])))
     ]
 
 
@@ -83,7 +94,8 @@ def print_table(programs: list[Program], trials: list[Trial], results: list[dict
 
 def main() -> int:
     arguments = parse_arguments()
-    trials = plan(arguments.programs, arguments.only, arguments.runs)
+    settings = Settings(arguments.settle, arguments.window, arguments.sites, arguments.crowd)
+    trials = plan(arguments.programs, arguments.only, arguments.runs, settings)
     waiting = [trial for trial in trials if trial.scenario != "loopback"]
     busy = [trial for trial in trials if trial.scenario == "loopback"]
     with ThreadPoolExecutor(arguments.jobs) as pool:

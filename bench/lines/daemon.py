@@ -18,17 +18,22 @@ from waiting import wait_until
 PORTS = itertools.count(7001)
 
 
+def make_certificate(line: Line) -> None:
+    """Writes cert.pem and key.pem, for both ends of a line."""
+    request = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=hub -addext"
+    names = f"subjectAltName=IP:{line.hub.address},IP:{line.site.address}"
+    subprocess.run([*request.split(), names], check=True, capture_output=True)
+
+
 class Credentials:
     """A certificate for both ends of a line, a key, and tokens for the daemons and for the benchmark."""
 
     def __init__(self, program: str, line: Line) -> None:
-        request = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=hub -addext"
-        names = f"subjectAltName=IP:{line.hub.address},IP:{line.site.address}"
-        subprocess.run([*request.split(), names], check=True, capture_output=True)
+        make_certificate(line)
         Path("keys").write_text(secrets.token_hex(32))
         issue = [program, "access-token", "--keys", "keys", "--write", "*"]
         peer_token = subprocess.check_output([*issue, "--daemon"], text=True).strip()
-        self.token = subprocess.check_output(issue, text=True).strip()
+        self.token = subprocess.check_output([*issue, "--admin"], text=True).strip()
         self.flags = ["--keys", "keys", "--access-token", peer_token, "--ca", "cert.pem"]
         self.flags += ["--tls-cert", "cert.pem", "--tls-key", "key.pem"]
 
@@ -99,6 +104,11 @@ class Daemon:
     def _status(self) -> Any:
         _, answer = self.call("GET", "/v1/status")
         return json.loads(answer)
+
+    def reporting_daemons(self) -> int:
+        """Asks for the network, as the console does."""
+        _, answer = self.call("GET", "/v1/network")
+        return sum(daemon["reachable"] and daemon["report"] is not None for daemon in json.loads(answer)["daemons"])
 
     def documents(self) -> int:
         _, metrics = self.call("GET", "/metrics")

@@ -25,9 +25,18 @@ class Nats:
         with self._log.open("wb") as log:
             self._process = subprocess.Popen([*host.enter, program, "--config", config], stderr=log)
         wait_until("NATS to start", self._is_ready, step=0.02)
-        self._stream = socket.create_connection((host.address, CLIENT_PORT), timeout=60).makefile("rwb")
-        self._send(b'CONNECT {"verbose":false,"headers":true,"no_responders":true}\r\nSUB %b.reply 1' % domain.encode())
+        self._host = host
         self._domain = domain
+        self.connect()
+
+    def connect(self) -> None:
+        with socket.create_connection((self._host.address, CLIENT_PORT), timeout=60) as connection:
+            self._stream = connection.makefile("rwb")
+        self._send(b'CONNECT {"verbose":false,"headers":true,"no_responders":true}')
+        self._send(f"SUB {self._domain}.reply 1".encode())
+
+    def disconnect(self) -> None:
+        self._stream.close()
 
     def _is_ready(self) -> bool:
         if self._process.poll() is not None:

@@ -88,6 +88,7 @@ class Line:
         keeper = new_namespace()
         self.hub = Host("192.0.2.1")
         self.site = Host("198.51.100.2", ("nsenter", f"--target={keeper}", "--net"))
+        self.site_on_line = "192.0.2.2"
         near = open_tun("slow1")
         far = open_tun("slow2")
         self.hub.ip(f"link set slow2 netns {keeper}")

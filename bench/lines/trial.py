@@ -6,15 +6,19 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from functools import partial
 
 import fast
+import idle
 import slow
 
-# For each kind of program, the variants of each scenario.
-SCENARIOS: dict[str, dict[str, list[Callable[[str], dict[str, float]]]]] = {
-    "daemon": {
+
+def scenarios(kind: str, settings: idle.Settings) -> dict[str, list[Callable[[str], dict[str, float]]]]:
+    """The variants of each scenario, for a kind of program."""
+    if kind == "nats":
+        return {"backlog": [slow.nats_backlog], "idle": [partial(idle.leaf_node, settings)]}
+    return {
         "connect": [partial(slow.connect, round_trip_ms=ms) for ms in [300, 750, 1500, 3000]],
         "narrow": [partial(slow.narrow, kbit=kbit) for kbit in [32, 16, 8, 4]],
         "backlog": [slow.backlog],
@@ -22,9 +26,10 @@ SCENARIOS: dict[str, dict[str, list[Callable[[str], dict[str, float]]]]] = {
         "small-edit": [slow.small_edit],
         "two-hubs": [slow.two_hubs],
         "loopback": [fast.pair],
-    },
-    "nats": {"backlog": [slow.nats_backlog]},
-}
+        "idle": [partial(variant, settings) for variant in [idle.alone, idle.among_sites, idle.watched, idle.paired]],
+        "idle-metered": [partial(idle.metered, settings)],
+        "idle-crowd": [partial(idle.in_crowd, settings)],
+    }
 
 
 @dataclass(frozen=True)
@@ -39,11 +44,13 @@ class Trial:
     program: Program
     scenario: str
     variant: int
+    settings: idle.Settings
 
     def run(self) -> dict[str, float]:
         """Returns the figures, or none if the trial has failed. Either way, it reports to standard error."""
         command = ["unshare", "--net", "--pid", "--kill-child", "--mount-proc", sys.executable, os.path.abspath(__file__)]
         command += [self.program.kind, self.scenario, str(self.variant), self.program.path]
+        command += map(str, astuple(self.settings))
         # The user's own settings and proxies must not reach the servers.
         environment = {"PATH": os.environ["PATH"]}
         with tempfile.TemporaryDirectory(prefix="lines-") as folder:
@@ -56,6 +63,7 @@ class Trial:
 if __name__ == "__main__":
     if os.getpid() != 1:
         sys.exit("A trial changes the network, so it needs its own namespaces. Run `python3 bench/lines` instead.")
-    kind, scenario, variant, path = sys.argv[1:]
-    measure = SCENARIOS[kind][scenario][int(variant)]
+    kind, scenario, variant, path, *numbers = sys.argv[1:]
+    settings = idle.Settings(*map(int, numbers))
+    measure = scenarios(kind, settings)[scenario][int(variant)]
     print(json.dumps(measure(path)))
