@@ -1,9 +1,10 @@
-//! Changing a running daemon: `/v1/peers` for the peers that it dials, and `/v1/reload`.
+//! Changing a running daemon: `/v1/peers` for the peers that it dials and its members, and `/v1/reload`.
 
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use sync_daemon_engine::internal::members::{Members, RetireError};
 use sync_daemon_engine::internal::net::address::Target;
 use sync_daemon_engine::internal::net::budget::Budget;
 use sync_daemon_engine::internal::peers::{Peers, ReconfigureError, Source};
@@ -19,7 +20,7 @@ use super::{Request, Route, route};
 pub(super) const ROUTES: &[Route] = &[
     route(Get, Exact("/v1/peers"), Admin, |r| list(r).boxed()),
     route(Post, Exact("/v1/peers"), Admin, |r| add(r).boxed()),
-    route(Delete, Exact("/v1/peers"), Admin, |r| remove(r).boxed()).taking(&["url"]),
+    route(Delete, Exact("/v1/peers"), Admin, |r| remove(r).boxed()).taking(&["url", "member"]),
     route(Post, Exact("/v1/reload"), Admin, |r| reload(r).boxed()),
 ];
 
@@ -66,8 +67,13 @@ async fn add(mut request: Request) -> Response {
 }
 
 async fn remove(request: Request) -> Response {
-    let Some(url) = request.query("url") else {
-        return text(StatusCode::BAD_REQUEST, "name the peer to remove with ?url=ADDRESS\n");
+    let url = match (request.query("url"), request.query("member")) {
+        (Some(url), None) => url,
+        (None, Some(name)) => return retire(request.services().monitor.members(), &name).await,
+        _ => {
+            let usage = "name the peer to remove with ?url=ADDRESS, or a member with ?member=NAME\n";
+            return text(StatusCode::BAD_REQUEST, usage);
+        }
     };
     let removed = find(&request.services().peers, &url);
     match request.services().peers.remove(&url).await {
@@ -77,6 +83,15 @@ async fn remove(request: Request) -> Response {
             "this daemon does not dial that peer; name it by its address, as `peers list` shows it\n",
         ),
         Err(error) => failure(&error),
+    }
+}
+
+async fn retire(members: &Members, name: &str) -> Response {
+    match members.retire(name).await {
+        Ok(member) => json_response(StatusCode::OK, &json!({ "member": member })),
+        Err(RetireError::Store(error)) => response::unavailable(error),
+        Err(error @ RetireError::Unknown) => text(StatusCode::NOT_FOUND, &format!("{error}\n")),
+        Err(error) => text(StatusCode::CONFLICT, &format!("{error}\n")),
     }
 }
 

@@ -1,14 +1,22 @@
-//! Checks whether paired devices have the same documents. Each device that is asked checks its own devices in turn.
+//! Checks whether daemons that may not see each other's status, such as paired devices, agree on the documents that they
+//! share. Each one that is asked checks its own devices and peers in turn.
 
+use std::collections::VecDeque;
 use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crdt::ReplicaId;
 use crdt::internal::sorted::SortedMap;
-use crdt::sync::Interest;
-use futures_util::future::join_all;
+use crdt::sync::{Interest, MAX_INTERESTS};
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, stream};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::status::{LinkStatus, Status};
-use sync_daemon_store::internal::reserved;
+use sync_daemon_engine::internal::access::short_fingerprint;
+use sync_daemon_engine::internal::neighbours::{Neighbour, Topic};
+use sync_daemon_engine::internal::status::Status;
+use sync_daemon_store::internal::{platform, reserved};
+use tokio::time::timeout;
 
 use super::Devices;
 use super::channel::Request;
@@ -17,94 +25,228 @@ use super::hello::printable;
 use super::key::DeviceId;
 use super::sharing::{documents, overlap, patterns};
 
-pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+const COMPARE: Topic<Question, Description> = Topic::new("compare");
+pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(25);
+const QUESTIONS_AT_ONCE: usize = 16;
+/// How many checks a daemon recognises when they reach it again.
+const MAX_RECENT: usize = 1024;
 
-/// The answer to [`Request::Compare`].
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
+struct Question {
+    /// The same in all questions of one check.
+    check: u64,
+    docs: Vec<String>,
+    /// The devices that others compare.
+    visited: Vec<DeviceId>,
+    within: Duration,
+}
+
+impl Question {
+    fn new(docs: &Interest, visited: Vec<DeviceId>, within: Duration) -> Self {
+        Question { check: platform::new_number(), docs: patterns(docs), visited, within }
+    }
+
+    fn about(&self, shared: &Interest) -> Self {
+        Question { docs: patterns(&documents(&self.docs).meet(shared)), ..self.clone() }
+    }
+}
+
+/// The answer to a [`Question`], and to [`Request::Compare`].
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Description {
-    /// Those of the requested documents that the device shares too.
+    /// Those of the requested documents that the daemon shares too.
     docs: Vec<String>,
     fingerprint: u64,
-    /// Why the device does not count as converged, even with an equal fingerprint. It names no document and no daemon.
+    /// Why the daemon does not count as converged, even with an equal fingerprint. It names no document and no daemon.
     problem: Option<String>,
-    /// The ids of the peers of this device and of those that it has asked.
+    /// The ids of the daemons behind this one that could not be asked.
     peers: Vec<String>,
 }
 
-/// The result of asking the paired devices what they have.
+/// The result of asking other daemons what they have.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Comparison {
-    /// A sentence for each device that is away or differs.
+    /// A sentence for each one that is away or differs.
     pub problems: Vec<String>,
-    /// The ids of the daemons that are linked to devices with `--peer`, each with the name of the device that leads to it.
-    /// A device cannot ask its peers, so these are not compared.
+    /// The ids of the daemons that are not compared, because they or their neighbours run release 0.4.0 or an earlier one.
+    /// Each has the name of the daemon that leads to it.
     pub peers: SortedMap<String, String>,
+}
+
+/// The ids of the daemons that could not be asked, or else a sentence about the problem.
+type Outcome = Result<Vec<String>, String>;
+
+/// The checks that this daemon has passed on, so that none goes round a cycle.
+#[derive(Default)]
+struct Recent(Mutex<VecDeque<(u64, String)>>);
+
+impl Recent {
+    /// Returns whether the question is new.
+    fn insert(&self, question: &Question) -> bool {
+        let key = (question.check, short_fingerprint(&question.docs.join("\n")));
+        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if recent.contains(&key) {
+            return false;
+        }
+        recent.push_front(key);
+        recent.truncate(MAX_RECENT);
+        true
+    }
+}
+
+impl Devices {
+    /// Compares this daemon with the linked one that has this replica id, or else with its devices.
+    pub fn compare_with<'a>(&'a self, peer: Option<&'a str>) -> BoxFuture<'a, Comparison> {
+        let Some(peer) = peer else { return self.compare() };
+        Box::pin(async move {
+            let mut links = links(self);
+            links.retain(|link| link.peer().id.to_string() == peer);
+            if links.is_empty() {
+                return Comparison { problems: vec!["a link has ended".to_owned()], ..Comparison::default() };
+            }
+            let question = Question::new(&Interest::everything(), Vec::new(), ANSWER_WITHIN);
+            compare_peers(self, links, &question).await
+        })
+    }
+
+    pub(crate) fn answer_comparisons(&self) {
+        let devices = self.clone();
+        let recent = Arc::new(Recent::default());
+        let neighbours = self.0.host.documents.lanes().neighbours();
+        neighbours.answer(COMPARE, move |asker, question| {
+            answer(devices.clone(), Arc::clone(&recent), asker, question)
+        });
+    }
 }
 
 /// Compares `docs` with each device that shares some of them.
 pub(super) async fn compare_all(
     devices: &Devices,
     docs: &Interest,
-    mut visited: Vec<DeviceId>,
+    visited: Vec<DeviceId>,
     within: Duration,
 ) -> Comparison {
-    let mut asked = devices.0.registry.all();
-    asked.retain(|device| !visited.contains(&device.id()) && overlap(docs, &shared(devices, device)));
-    visited.extend(devices.0.registry.id());
-    let results = join_all(asked.iter().map(|device| compare(devices, device, docs, &visited, within))).await;
-    let mut comparison = Comparison::default();
-    for (device, result) in asked.iter().zip(results) {
-        match result {
-            Ok(peers) => comparison.peers.extend(peers.into_iter().map(|id| (id, device.status().name))),
-            Err(problem) => comparison.problems.push(problem),
-        }
-    }
-    comparison
+    compare_devices(devices, &Question::new(docs, visited, within)).await
 }
 
-/// Returns the ids of the peers behind a device that has the same versions, or else a sentence about the problem.
-async fn compare(
-    devices: &Devices,
-    device: &Device,
-    docs: &Interest,
-    visited: &[DeviceId],
-    within: Duration,
-) -> Result<Vec<String>, String> {
-    let status = device.status();
-    let name = status.name;
-    if !status.connected {
-        let error = status.error.as_deref().unwrap_or("connecting");
-        return Err(format!(
-            "not connected to the device {name}: {error}; if it is gone for good, unpair it"
-        ));
-    }
-    let failed = |cause: String| format!("cannot compare the documents with the device {name}: {cause}");
-    let docs = docs.meet(&shared(devices, device));
-    // The device need not ask those that this daemon compares on the same documents.
-    let mut visited = visited.to_vec();
-    for other in devices.0.registry.all() {
-        let accepted = other.record().theirs.unwrap_or_default().readable();
-        if shared(devices, &other).meet(&accepted).includes_all(&docs) {
-            visited.push(other.id());
+async fn compare_devices(devices: &Devices, question: &Question) -> Comparison {
+    let docs = documents(&question.docs);
+    let mut asking = Vec::new();
+    for device in devices.0.registry.all() {
+        let shared = shared(devices, &device);
+        if !question.visited.contains(&device.id()) && overlap(&docs, &shared) {
+            let name = device.status().name;
+            asking.push((name, compare_device(devices.clone(), device, question.about(&shared)).boxed()));
         }
     }
-    let request = Request::Compare { docs: patterns(&docs), visited, within };
-    let theirs: Description = device.ask(request, within).await.map_err(|error| failed(error.to_string()))?;
+    gather(asking).await
+}
 
+async fn compare_peers(devices: &Devices, links: Vec<Neighbour>, question: &Question) -> Comparison {
+    let mut asking = Vec::new();
+    for link in links {
+        let question = question.about(&shared_on(devices, &link));
+        if link.device().is_none() && !question.docs.is_empty() {
+            let name = link.peer().name.clone();
+            asking.push((name, compare_peer(devices.clone(), link, question).boxed()));
+        }
+    }
+    gather(asking).await
+}
+
+fn gather(asking: Vec<(String, BoxFuture<'static, Outcome>)>) -> BoxFuture<'static, Comparison> {
+    let named = asking.into_iter().map(|(name, outcome)| outcome.map(move |outcome| (name, outcome)));
+    let mut outcomes = stream::iter(named).buffer_unordered(QUESTIONS_AT_ONCE).boxed();
+    Box::pin(async move {
+        let mut comparison = Comparison::default();
+        while let Some((name, outcome)) = outcomes.next().await {
+            match outcome {
+                Ok(peers) => comparison.peers.extend(peers.into_iter().map(|id| (id, name.clone()))),
+                Err(problem) => comparison.problems.push(problem),
+            }
+        }
+        comparison.problems.sort();
+        comparison
+    })
+}
+
+async fn compare_device(devices: Devices, device: Arc<Device>, mut question: Question) -> Outcome {
+    let status = device.status();
+    let name = format!("the device {}", status.name);
+    if !status.connected {
+        let error = status.error.as_deref().unwrap_or("connecting");
+        return Err(format!("not connected to {name}: {error}; if it is gone for good, unpair it"));
+    }
+    let docs = documents(&question.docs);
+    // The device need not ask those that this daemon compares on the same documents.
+    question.visited.extend(devices.0.registry.id());
+    for other in devices.0.registry.all() {
+        let accepted = other.record().theirs.unwrap_or_default().readable();
+        if shared(&devices, &other).meet(&accepted).includes_all(&docs) {
+            question.visited.push(other.id());
+        }
+    }
+    let link = links(&devices).into_iter().rfind(|link| link.device() == Some(status.id.as_str()));
+    let theirs = match link.filter(Neighbour::can_answer) {
+        Some(link) => ask(&link, &question).await,
+        None => {
+            let Question { docs, visited, within, .. } = question;
+            device.ask(Request::Compare { docs, visited, within }, within).await
+        }
+    };
+    judge(&devices, &name, &docs, theirs).await
+}
+
+async fn compare_peer(devices: Devices, link: Neighbour, question: Question) -> Outcome {
+    if !link.can_answer() {
+        return Ok(vec![link.peer().id.to_string()]);
+    }
+    let theirs = ask(&link, &question).await;
+    judge(&devices, &link.peer().name, &documents(&question.docs), theirs).await
+}
+
+async fn ask(link: &Neighbour, question: &Question) -> io::Result<Description> {
+    timeout(question.within, link.ask(COMPARE, question)).await?.map_err(io::Error::other)
+}
+
+async fn judge(devices: &Devices, name: &str, docs: &Interest, theirs: io::Result<Description>) -> Outcome {
+    let failed = |cause: String| format!("cannot compare the documents with {name}: {cause}");
+    let theirs = theirs.map_err(|error| failed(error.to_string()))?;
     let docs = docs.meet(&documents(&theirs.docs));
     let ours = devices.0.host.monitor.fingerprint(&docs).await.map_err(|error| failed(error.to_string()))?;
     if ours != theirs.fingerprint {
         let shared = patterns(&docs).join(", ");
-        return Err(format!("the device {name} has different versions of some documents in {shared}"));
+        return Err(format!("{name} has different versions of some documents in {shared}"));
     }
     match theirs.problem {
-        Some(problem) => Err(format!("the device {name} reports that {}", printable(&problem))),
+        Some(problem) => Err(format!("{name} reports that {}", printable(&problem))),
         None => Ok(theirs.peers),
     }
 }
 
-/// Describes the state of some documents to a device.
+async fn answer(
+    devices: Devices,
+    recent: Arc<Recent>,
+    asker: Neighbour,
+    question: Question,
+) -> Result<Description, String> {
+    if asker.granted().has_expired() {
+        return Err("the permissions of this link have ended".to_owned());
+    }
+    if question.docs.len() > MAX_INTERESTS {
+        return Err("the question names too many documents".to_owned());
+    }
+    let question = question.about(&shared_on(&devices, &asker));
+    let description = if !question.docs.is_empty() && recent.insert(&question) {
+        describe_all(&devices, question, Some(asker.peer().id)).await
+    } else {
+        describe_own(&devices, question.docs).await
+    };
+    description.map_err(|error| error.to_string())
+}
+
+/// Answers [`Request::Compare`], which devices of release 0.4.0 send.
 pub(super) async fn describe(
     devices: &Devices,
     asker: &Device,
@@ -112,36 +254,70 @@ pub(super) async fn describe(
     visited: Vec<DeviceId>,
     within: Duration,
 ) -> io::Result<Description> {
-    let monitor = &devices.0.host.monitor;
     let docs = documents(docs).meet(&shared(devices, asker));
-    let status = monitor.status("", 0).await.map_err(io::Error::other)?;
-    let mut problem = own_problem(&status);
-    // A further device that is silent must time out here first, or the asker would blame this one.
-    let within = within.min(ANSWER_WITHIN).mul_f32(0.8);
-    let further = compare_all(devices, &docs, visited, within).await;
-    if problem.is_none() && !further.problems.is_empty() {
-        problem = Some("another of its devices is away or differs; run this check there");
-    }
-    let fingerprint = monitor.fingerprint(&docs).await.map_err(io::Error::other)?;
-    let peers = peer_links(&status).map(|link| link.id.clone()).chain(further.peers.into_keys()).collect();
-    Ok(Description { docs: patterns(&docs), fingerprint, problem: problem.map(str::to_owned), peers })
+    describe_all(devices, Question::new(&docs, visited, within), None).await
 }
 
-fn own_problem(status: &Status) -> Option<&'static str> {
-    if status.failure.is_some() || status.store.starts_with("failed") || !status.quarantined.is_empty() {
-        return Some("it has failed or has damaged documents; see its status");
-    }
-    let is_cut_off = status.cluster_size > Some(1) && peer_links(status).next().is_none();
-    let is_away = is_cut_off || status.peers.iter().any(|peer| !peer.connected);
-    is_away.then_some("one of its peers is away; run this check there")
+/// Describes this daemon, and those behind it.
+async fn describe_all(
+    devices: &Devices,
+    mut question: Question,
+    asker: Option<ReplicaId>,
+) -> io::Result<Description> {
+    let status = devices.0.host.monitor.status("", 0).await.map_err(io::Error::other)?;
+    // A further daemon that is silent must time out here first, or the asker would blame this one.
+    question.within = question.within.min(ANSWER_WITHIN).mul_f32(0.8);
+    let mut links = links(devices);
+    links.retain(|link| Some(link.peer().id) != asker);
+    let (of_devices, of_peers) =
+        tokio::join!(compare_devices(devices, &question), compare_peers(devices, links, &question));
+    let problems = [
+        (is_damaged(&status), "it has failed or has damaged documents; see its status"),
+        (misses_a_peer(&status), "one of its peers is away; run this check there"),
+        (!of_devices.problems.is_empty(), "another of its devices is away or differs; run this check there"),
+        (!of_peers.problems.is_empty(), "a daemon behind it is away or differs; run this check there"),
+    ];
+    let problem = problems.into_iter().find_map(|(applies, problem)| applies.then(|| problem.to_owned()));
+    let peers = of_devices.peers.into_keys().chain(of_peers.peers.into_keys()).collect();
+    let own = describe_own(devices, question.docs).await?;
+    Ok(Description { problem, peers, ..own })
 }
 
-fn peer_links(status: &Status) -> impl Iterator<Item = &LinkStatus> {
-    status.links.iter().filter(|link| link.role == "daemon" && link.device.is_none())
+async fn describe_own(devices: &Devices, docs: Vec<String>) -> io::Result<Description> {
+    let fingerprint =
+        devices.0.host.monitor.fingerprint(&documents(&docs)).await.map_err(io::Error::other)?;
+    Ok(Description { docs, fingerprint, ..Description::default() })
+}
+
+fn is_damaged(status: &Status) -> bool {
+    status.failure.is_some() || !matches!(&*status.store, "ok" | "memory") || !status.quarantined.is_empty()
+}
+
+fn misses_a_peer(status: &Status) -> bool {
+    let has_peer = status.links.iter().any(|link| link.role == "daemon" && link.device.is_none());
+    (status.cluster_size > Some(1) && !has_peer)
+        || status.peers.iter().any(|peer| !peer.connected)
+        || status.members.iter().any(|member| !member.connected)
+}
+
+fn links(devices: &Devices) -> Vec<Neighbour> {
+    devices.0.host.documents.lanes().neighbours().all()
+}
+
+fn carried(devices: &Devices) -> Interest {
+    reserved::strip(&devices.0.host.documents.config().interest)
 }
 
 /// The documents that this daemon carries and shares with a device.
 fn shared(devices: &Devices, device: &Device) -> Interest {
-    let carried = reserved::strip(&devices.0.host.documents.config().interest);
-    device.record().ours.readable().meet(&carried)
+    device.record().ours.readable().meet(&carried(devices))
+}
+
+/// The same for any neighbour. The fingerprints of prefixes give names away, so it takes the right to list them.
+fn shared_on(devices: &Devices, link: &Neighbour) -> Interest {
+    let Some(id) = link.device() else {
+        return reserved::strip(&link.granted().listable()).meet(&carried(devices));
+    };
+    let device = devices.0.registry.all().into_iter().find(|device| device.status().id == id);
+    device.map(|device| shared(devices, &device)).unwrap_or_default()
 }

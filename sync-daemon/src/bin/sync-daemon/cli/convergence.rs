@@ -1,108 +1,127 @@
 //! `status --cluster`: discovers the daemons of a cluster and checks that they have converged.
 
+mod discovery;
+mod route;
+
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
-use futures_util::future::join_all;
-use hyper::Method;
-use sync_daemon::{LinkStatus, Status};
+use sync_daemon::{LinkStatus, MemberStatus, PeerStatus, Status};
+use sync_daemon_engine::internal::status::DEFAULT_LISTED;
 use sync_daemon_services::internal::devices::Comparison;
 
-use super::client::{Client, Refused, Unreachable};
-use super::{NOT_CONVERGED, SUCCESS};
+use super::backup::progress::count;
+use super::client::Client;
+use super::{NOT_CONVERGED, SUCCESS, natural, peers};
 use crate::output::{self, WriteError, outln};
+use discovery::Discovery;
+use route::{Route, ask_all};
 
-const PROXY_HINT: &str = "; a daemon behind a proxy or NAT needs --public-url";
+/// With more daemons than this, the table has a row for each instead of a column.
+const MAX_COLUMNS: usize = 8;
+/// With more daemons than this, the table has only those that differ.
+const MAX_ROWS: usize = 50;
+/// More documents than this are listed only if some differ, because the lists may have to cross slow lines.
+const FEW_DOCUMENTS: usize = 100;
 
 /// A daemon that has answered.
 struct Member {
-    /// The client for further requests to this daemon.
-    client: Client,
+    route: Route,
     status: Status,
 }
 
 /// What is known about a cluster.
+#[derive(Default)]
 struct Survey {
-    /// The daemons that have answered, sorted by name.
+    /// The daemons that have answered.
     members: Vec<Member>,
     /// The addresses of linked daemons that have not.
     unreachable: SortedSet<String>,
+    /// The ids of the linked daemons whose status may not be read.
+    limited: SortedSet<String>,
+    /// The remembered daemons that are linked nowhere, each after the name of a daemon that misses it.
+    missing: Vec<(String, MemberStatus)>,
+    /// The ids of the daemons whose documents differ from those of the nearest daemon that carries them.
+    differing: SortedSet<String>,
     /// The reasons why the cluster does not count as converged.
     problems: Vec<String>,
 }
 
 /// Surveys the cluster of the daemon at `client`, prints the verdict, and returns the exit code.
 pub(super) async fn check(client: &Client, share_token: bool, json: bool) -> anyhow::Result<u8> {
-    let first = Member { client: client.clone(), status: client.status().await? };
+    let first = Member { route: Route::direct(client.clone()), status: client.status().await? };
     let others = if share_token { client.clone() } else { client.without_token() };
-    let mut survey = Survey::discover(first, &others).await;
-    survey.check_size();
+    let list = if json { DEFAULT_LISTED } else { 0 };
+    let mut survey = Discovery::new(others.clone(), list).run(first).await;
+    survey.check_completeness();
     survey.check_configured_peers(&others).await;
-    survey.check_devices().await;
+    survey.check_shared_documents().await;
     survey.check_health();
-    let daemons = serde_json::to_value(survey.statuses().collect::<Vec<_>>())?;
+    let mut daemons = Vec::from_iter(survey.statuses().cloned());
     survey.narrow_fleet_members();
-    match survey.documents_agree().await {
-        Ok(true) => {}
-        Ok(false) => survey.problems.push("the daemons have different versions of some documents".to_owned()),
-        Err(error) => survey.problems.push(format!("cannot compare the documents: {error:#}")),
+    if let Err(error) = survey.check_documents().await {
+        survey.problems.push(format!("cannot compare the documents: {error:#}"));
     }
     let converged = survey.problems.is_empty();
     if json {
+        daemons.sort_by_cached_key(|status| natural::key(&status.name));
+        let missing = Vec::from_iter(survey.missing.iter().map(|(_, member)| member));
         output::json(&serde_json::json!({
             "converged": converged,
             "problems": survey.problems,
             "unreachable": survey.unreachable,
+            "missing": missing,
             "daemons": daemons,
         }))?;
     } else {
+        survey.members.sort_by_cached_key(|member| natural::key(&member.status.name));
+        survey.problems.sort_by_cached_key(|problem| natural::key(problem));
         survey.print()?;
     }
     Ok(if converged { SUCCESS } else { NOT_CONVERGED })
 }
 
 impl Survey {
-    /// Asks the neighbours of `first`, their neighbours, and so on.
-    async fn discover(first: Member, others: &Client) -> Survey {
-        let mut seen = SortedSet::from([first.status.id.clone()]);
-        let mut survey = Survey { members: Vec::new(), unreachable: SortedSet::new(), problems: Vec::new() };
-        let mut found = vec![first];
-        while !found.is_empty() {
-            let links = found
-                .iter()
-                .flat_map(|Member { status, .. }| daemon_links(status).filter(|link| link.device.is_none()));
-            let links: Vec<LinkStatus> = links.filter(|link| seen.insert(link.id.clone())).cloned().collect();
-            survey.members.append(&mut found);
-            let answers = join_all(links.iter().map(|link| query_neighbour(link, others))).await;
-            for (link, answer) in links.into_iter().zip(answers) {
-                match answer {
-                    Ok(member) => found.push(member),
-                    Err(problem) => {
-                        survey.problems.push(problem);
-                        survey.unreachable.extend(Some(link.address).filter(|address| !address.is_empty()));
-                    }
-                }
-            }
-        }
-        survey.members.sort_by(|a, b| a.status.name.cmp(&b.status.name));
-        survey
-    }
-
     fn statuses(&self) -> impl Iterator<Item = &Status> {
         self.members.iter().map(|member| &member.status)
     }
 
-    /// The largest `--cluster-size` of any member, if fewer daemons than that have answered.
-    fn unmet_size(&self) -> Option<usize> {
-        self.statuses()
-            .filter_map(|status| status.cluster_size)
-            .max()
-            .filter(|size| self.members.len() < *size)
+    fn has_answered(&self, id: &str) -> bool {
+        self.statuses().any(|status| status.id == id)
     }
 
-    fn check_size(&mut self) {
+    /// The largest `--cluster-size` of any member, if fewer daemons than that have answered.
+    fn unmet_size(&self) -> Option<usize> {
+        self.statuses().filter_map(|status| status.cluster_size).max().filter(|size| self.size() < *size)
+    }
+
+    fn size(&self) -> usize {
+        self.members.len() + self.limited.len()
+    }
+
+    /// The remembered daemons to which the check has found no link, each after the name of one that remembers it.
+    fn unseen(&self) -> Vec<(String, MemberStatus)> {
+        let ids =
+            self.statuses().flat_map(|status| daemon_links(status).map(|link| &link.id).chain([&status.id]));
+        let stores: SortedSet<String> =
+            ids.map(|id| id.replace('-', "").chars().take(16).collect()).collect();
+        let mut unseen = Vec::new();
+        for status in self.statuses() {
+            for member in status.members.iter().filter(|member| !stores.contains(&member.id)) {
+                unseen.push((status.name.clone(), member.clone()));
+            }
+        }
+        unseen.sort_by_cached_key(|(_, member)| natural::key(&member.name));
+        unseen
+    }
+
+    fn check_completeness(&mut self) {
+        self.missing = self.unseen();
+        self.missing.retain(|(_, member)| !member.connected);
+        let missing = SortedSet::from_iter(self.missing.iter().map(|(_, member)| &member.id)).len();
         if let Some(size) = self.unmet_size() {
-            self.problems
-                .push(format!("the cluster size is {size}, but only {} answered", self.members.len()));
+            self.problems.push(format!("the cluster size is {size}, but only {} answered", self.size()));
+        } else if missing > 0 {
+            self.problems.push(format!("the cluster lacks {}", count(missing as u64, "member")));
         }
     }
 
@@ -110,10 +129,12 @@ impl Survey {
     /// is the case when one link of a ring is down, or when all daemons share one list of peers and so each
     /// lists itself.
     async fn check_configured_peers(&mut self, others: &Client) {
-        let down = self.statuses().flat_map(|status| &status.peers).filter(|peer| !peer.connected);
+        let is_down =
+            |peer: &&PeerStatus| !peer.connected && !peer.id.as_ref().is_some_and(|id| self.has_answered(id));
+        let down = self.statuses().flat_map(|status| &status.peers).filter(is_down);
         let urls: SortedSet<&str> = down.map(|peer| peer.url.as_str()).collect();
         let ids =
-            join_all(urls.iter().map(async |url| Some(others.with_address(url).status().await.ok()?.id)))
+            ask_all(urls.iter().map(async |url| Some(others.with_address(url).status().await.ok()?.id)))
                 .await;
         let ids: SortedMap<&str, Option<String>> = urls.into_iter().zip(ids).collect();
         let is_member = |url: &str| {
@@ -121,7 +142,7 @@ impl Survey {
         };
         let mut problems = Vec::new();
         for status in self.statuses() {
-            for peer in status.peers.iter().filter(|peer| !peer.connected && !is_member(&peer.url)) {
+            for peer in status.peers.iter().filter(is_down).filter(|peer| !is_member(&peer.url)) {
                 problems.push(format!("{}: {peer}", status.name));
             }
             // A connection becomes a link once the other side has introduced itself.
@@ -133,28 +154,41 @@ impl Survey {
         self.problems.extend(problems);
     }
 
-    /// A paired device has no port at which this command could ask it, so the daemon that it is paired with does.
-    async fn check_devices(&mut self) {
-        for Member { client, status } in
-            self.members.iter().filter(|member| !member.status.devices.is_empty())
-        {
-            let problems = self.problems_of_devices(client).await.unwrap_or_else(|error| {
-                vec![format!("cannot compare the documents with its devices: {error:#}")]
-            });
-            self.problems.extend(problems.iter().map(|problem| format!("{}: {problem}", status.name)));
+    /// A paired device or a limited link gives no status, so the daemon at the near end compares what they share.
+    async fn check_shared_documents(&mut self) {
+        let mut asked = Vec::new();
+        for member in &self.members {
+            if !member.status.devices.is_empty() {
+                asked.push((member, None));
+            }
+            asked.extend(self.limited_links(&member.status).map(|link| (member, Some(link.id.as_str()))));
         }
+        let answers = ask_all(asked.iter().map(|(member, peer)| member.route.comparison(*peer))).await;
+        let mut problems = Vec::new();
+        for ((member, _), answer) in asked.into_iter().zip(answers) {
+            let found = match answer {
+                Ok(comparison) => self.problems_of(comparison),
+                Err(error) => vec![format!("cannot compare the documents that it shares: {error:#}")],
+            };
+            problems.extend(found.iter().map(|problem| format!("{}: {problem}", member.status.name)));
+        }
+        self.problems.extend(problems);
     }
 
-    async fn problems_of_devices(&self, client: &Client) -> anyhow::Result<Vec<String>> {
-        let Comparison { mut problems, mut peers, .. } = compare_with_devices(client).await?;
-        peers.retain(|id, _| self.statuses().all(|status| status.id != *id));
-        for device in SortedSet::from_iter(peers.into_values()) {
+    fn limited_links<'a>(&'a self, status: &'a Status) -> impl Iterator<Item = &'a LinkStatus> {
+        peer_links(status).filter(move |link| self.limited.contains(&link.id))
+    }
+
+    fn problems_of(&self, comparison: Comparison) -> Vec<String> {
+        let Comparison { mut problems, mut peers, .. } = comparison;
+        peers.retain(|id, _| !self.has_answered(id));
+        for name in SortedSet::from_iter(peers.into_values()) {
             problems.push(format!(
-                "the device {device} has the same documents, but the daemons that are linked behind it with --peer \
-                 cannot be compared from here; this check compares them if it is run on one of them"
+                "{name} or a daemon behind it runs release 0.4.0 or an earlier one, so some daemons cannot be \
+                 compared from here; upgrade it, or run this check there"
             ));
         }
-        Ok(problems)
+        problems
     }
 
     fn check_health(&mut self) {
@@ -191,45 +225,75 @@ impl Survey {
         }
     }
 
-    /// Whether daemons that carry the same documents have the same versions of them. Fingerprints cover all
-    /// documents, even if there are too many to list.
-    async fn documents_agree(&self) -> anyhow::Result<bool> {
+    /// Checks that daemons which carry the same documents have the same versions of them.
+    async fn check_documents(&mut self) -> anyhow::Result<()> {
         let prefixes: SortedSet<&String> = self.statuses().flat_map(|status| &status.prefixes).collect();
-        for prefix in prefixes {
-            let mut fingerprints = SortedSet::new();
-            for Member { client, status } in self.members.iter().filter(|m| carries_all_of(&m.status, prefix))
-            {
-                let is_all =
-                    status.prefixes == [prefix.as_str()] && status.names.is_empty() && status.fleet.is_none();
-                let part = if is_all { None } else { Some(client.status_of_prefix(prefix, 0).await?) };
-                fingerprints.insert(part.as_ref().unwrap_or(status).fingerprint.clone());
-            }
-            if fingerprints.len() > 1 {
-                return Ok(false);
-            }
+        let of_prefixes = ask_all(prefixes.into_iter().map(|prefix| self.differing_in(prefix))).await;
+        for differing in of_prefixes {
+            self.differing.extend(differing?);
         }
-        match self.listed_documents() {
-            Some(docs) => Ok(docs.into_iter().all(|doc| self.agree_on(doc))),
-            None => self.named_documents_agree().await,
+        self.list_documents().await?;
+        let differing = self.differing_in_names().await?;
+        self.differing.extend(differing);
+        if !self.differing.is_empty() {
+            self.problems.push("the daemons have different versions of some documents".to_owned());
         }
+        Ok(())
     }
 
-    /// Compares the documents that an embedded daemon carries by name, which no fingerprint of a prefix
-    /// covers.
-    async fn named_documents_agree(&self) -> anyhow::Result<bool> {
-        for doc in self.statuses().flat_map(|status| &status.names).collect::<SortedSet<_>>() {
-            let mut digests = SortedSet::new();
-            for member in self.members.iter().filter(|member| carries(&member.status, doc)) {
-                let part = member.client.status_of_prefix(doc, usize::MAX).await?;
-                let digest = digest(&part, doc);
-                anyhow::ensure!(digest.is_some() || lists_all(&part), "too many names start with {doc}");
-                digests.insert(digest.map(str::to_owned));
-            }
-            if digests.len() > 1 {
-                return Ok(false);
-            }
+    /// Fingerprints cover all documents with a prefix, even if there are too many to list.
+    async fn differing_in(&self, prefix: &str) -> anyhow::Result<Vec<String>> {
+        let carriers =
+            Vec::from_iter(self.members.iter().filter(|member| carries_all_of(&member.status, prefix)));
+        let carries_no_more = |status: &Status| {
+            status.prefixes == [prefix]
+                && status.names.is_empty()
+                && status.fleet.is_none()
+                && !status.limited
+        };
+        let is_all = prefix.is_empty() || carriers.iter().all(|member| carries_no_more(&member.status));
+        // Daemons that agree on everything agree on each part, so only one of them is asked.
+        let mut parts: SortedMap<&String, String> = SortedMap::new();
+        let mut fingerprints = Vec::new();
+        for Member { route, status } in carriers {
+            let part = match parts.get(&status.fingerprint) {
+                Some(part) => part.clone(),
+                None if is_all => status.fingerprint.clone(),
+                None => route.status(prefix, 0).await?.fingerprint,
+            };
+            parts.insert(&status.fingerprint, part.clone());
+            fingerprints.push((status, part));
         }
-        Ok(true)
+        Ok(unlike_the_first(&fingerprints))
+    }
+
+    /// Fetches the lists of documents, if the table is to show them.
+    async fn list_documents(&mut self) -> anyhow::Result<()> {
+        let most = if self.differing.is_empty() { FEW_DOCUMENTS } else { DEFAULT_LISTED };
+        if self.members.len() > MAX_COLUMNS || self.statuses().any(|status| status.documents > most) {
+            return Ok(());
+        }
+        let unlisted = Vec::from_iter(self.members.iter_mut().filter(|member| !lists_all(&member.status)));
+        let answers = ask_all(unlisted.iter().map(|member| member.route.status("", DEFAULT_LISTED))).await;
+        for (member, answer) in unlisted.into_iter().zip(answers) {
+            member.status.docs = answer?.docs;
+        }
+        Ok(())
+    }
+
+    /// Compares the documents that a daemon carries by name, which no fingerprint of a prefix covers.
+    async fn differing_in_names(&self) -> anyhow::Result<Vec<String>> {
+        let mut differing = Vec::new();
+        for doc in self.statuses().flat_map(|status| &status.names).collect::<SortedSet<_>>() {
+            let carriers = Vec::from_iter(self.members.iter().filter(|member| carries(&member.status, doc)));
+            let answers = ask_all(carriers.iter().map(|member| fetch_digest(member, doc))).await;
+            let mut digests = Vec::new();
+            for (member, answer) in carriers.into_iter().zip(answers) {
+                digests.push((&member.status, answer?));
+            }
+            differing.extend(unlike_the_first(&digests));
+        }
+        Ok(differing)
     }
 
     /// The names of all documents, unless a daemon has too many to list.
@@ -244,16 +308,48 @@ impl Survey {
         carriers.map(|status| digest(status, doc)).collect::<SortedSet<_>>().len() < 2
     }
 
-    fn print(&self) -> Result<(), WriteError> {
-        if let Some(docs) = self.listed_documents() {
+    fn print_table(&self) -> Result<(), WriteError> {
+        if self.members.len() <= MAX_COLUMNS
+            && let Some(docs) = self.listed_documents()
+        {
             let names = self.statuses().map(|status| status.name.as_str());
             let header: Vec<&str> = ["document"].into_iter().chain(names).chain(["state", "lag"]).collect();
-            output::table(&header, docs.into_iter().map(|doc| self.row(doc)))?;
-        } else {
-            let row = |s: &Status| vec![s.name.clone(), s.documents.to_string(), s.fingerprint.clone()];
-            output::table(&["daemon", "documents", "fingerprint"], self.statuses().map(row))?;
+            return output::table(&header, docs.into_iter().map(|doc| self.row(doc)));
+        }
+        let mut rows = Vec::new();
+        for Status { id, name, documents, fingerprint, .. } in self.statuses() {
+            let differs = self.differing.contains(id);
+            if differs || self.members.len() <= MAX_ROWS {
+                let state = if differs { "differs" } else { "" };
+                rows.push(vec![name.clone(), documents.to_string(), fingerprint.clone(), state.to_owned()]);
+            }
+        }
+        if rows.is_empty() {
+            return Ok(());
+        }
+        output::table(&["daemon", "documents", "fingerprint", ""], rows.into_iter())
+    }
+
+    /// Says what the verdict does not cover.
+    fn print_notes(&self) -> Result<(), WriteError> {
+        let with_limits = self.statuses().filter(|status| status.limited).count() as u64;
+        if with_limits > 0 {
+            outln!("the verdict covers only what access tokens allow for {}", count(with_limits, "daemon"))?;
+        }
+        let elsewhere = self.unseen().into_iter().filter(|(_, member)| member.connected);
+        let elsewhere = SortedSet::from_iter(elsewhere.map(|(_, member)| member.id)).len() as u64;
+        if elsewhere > 0 {
+            outln!("the verdict leaves out {} of other daemons in the fleet", count(elsewhere, "member"))?;
         }
         for status in self.statuses() {
+            let hidden = self.limited_links(status).count() as u64;
+            if hidden > 0 {
+                outln!(
+                    "{} is linked to {} whose status is not available: the verdict covers the documents that they share",
+                    status.name,
+                    count(hidden, "daemon")
+                )?;
+            }
             if status.fleet.is_some() {
                 outln!(
                     "{} is in a fleet: only the documents that it shares with linked daemons are compared",
@@ -271,13 +367,25 @@ impl Survey {
                 outln!("warning from {}: {warning}", status.name)?;
             }
         }
+        Ok(())
+    }
+
+    fn print(&self) -> Result<(), WriteError> {
+        self.print_table()?;
+        self.print_notes()?;
+        for (name, member) in &self.missing {
+            outln!("{name}: {}", peers::describe_missing(member))?;
+        }
+        if !self.missing.is_empty() {
+            outln!("{}", peers::RETIRE_HINT)?;
+        }
         for problem in &self.problems {
             outln!("{problem}")?;
         }
         let verdict = if self.problems.is_empty() { "CONVERGED" } else { "NOT CONVERGED" };
         let of_size = self.unmet_size().map(|size| format!(" of {size}")).unwrap_or_default();
         let documents = self.statuses().map(|status| status.documents).max().unwrap_or(0);
-        outln!("{verdict}: {}{of_size} daemons, {documents} documents", self.members.len())
+        outln!("{verdict}: {}{of_size} daemons, {documents} documents", self.size())
     }
 
     fn row(&self, doc: &str) -> Vec<String> {
@@ -295,36 +403,28 @@ impl Survey {
     }
 }
 
-/// Asks the daemon at the other end of a link. The error describes the problem.
-async fn query_neighbour(link: &LinkStatus, others: &Client) -> Result<Member, String> {
-    let LinkStatus { name, address, .. } = link;
-    if address.is_empty() {
-        return Err(format!("cannot ask {name}: it does not listen on any address"));
+async fn fetch_digest(member: &Member, doc: &str) -> anyhow::Result<Option<String>> {
+    if lists_all(&member.status) {
+        return Ok(digest(&member.status, doc).map(str::to_owned));
     }
-    let client = others.with_address(address);
-    let why = match client.status().await {
-        Ok(status) if status.id == link.id => return Ok(Member { client, status }),
-        // From here, an address may lead elsewhere: to this machine, or to a proxy.
-        Ok(status) => format!("another daemon, {}, answers at that address{PROXY_HINT}", status.name),
-        Err(error) if error.downcast_ref().is_some_and(Refused::is_unauthorized) && !client.has_token() => {
-            "it requires an access token, which is sent to other daemons only with --share-token".to_owned()
-        }
-        Err(error) if error.is::<Unreachable>() => format!("{}{PROXY_HINT}", error.root_cause()),
-        Err(error) => error.root_cause().to_string(),
-    };
-    Err(format!("cannot reach {address} ({name}): {why}"))
+    let part = member.route.status(doc, usize::MAX).await?;
+    let digest = digest(&part, doc);
+    anyhow::ensure!(digest.is_some() || lists_all(&part), "too many names start with {doc}");
+    Ok(digest.map(str::to_owned))
+}
+
+/// The ids of the daemons whose value is not that of the first.
+fn unlike_the_first<T: PartialEq>(values: &[(&Status, T)]) -> Vec<String> {
+    let Some((_, first)) = values.first() else { return Vec::new() };
+    values.iter().filter(|(_, value)| value != first).map(|(status, _)| status.id.clone()).collect()
 }
 
 fn daemon_links(status: &Status) -> impl Iterator<Item = &LinkStatus> {
     status.links.iter().filter(|link| link.role == "daemon")
 }
 
-async fn compare_with_devices(client: &Client) -> anyhow::Result<Comparison> {
-    let (status, body) = client.request(Method::GET, "/v1/devices/comparison", client.timeout()).await?;
-    if !status.is_success() {
-        return Err(client.refused(status, &body));
-    }
-    Ok(serde_json::from_str(&body)?)
+fn peer_links(status: &Status) -> impl Iterator<Item = &LinkStatus> {
+    daemon_links(status).filter(|link| link.device.is_none())
 }
 
 fn lists_all(status: &Status) -> bool {
@@ -362,10 +462,10 @@ mod tests {
     async fn a_damaged_daemon_is_a_problem() {
         let healthy = Peer::start(PeerConfig::new("n1")).await.unwrap().status().await.unwrap();
         let problems = |damage: fn(&mut Status)| {
-            let mut member = Member { client: Flags::parse_from(["status"]).client, status: healthy.clone() };
+            let route = Route::direct(Flags::parse_from(["status"]).client);
+            let mut member = Member { route, status: healthy.clone() };
             damage(&mut member.status);
-            let mut survey =
-                Survey { members: vec![member], unreachable: SortedSet::new(), problems: vec![] };
+            let mut survey = Survey { members: vec![member], ..Survey::default() };
             survey.check_health();
             survey.problems.join("\n")
         };

@@ -6,17 +6,21 @@ use hyper::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use sync_daemon::MemberStatus;
 use sync_daemon::internal::{ReloadReport, http};
 
-use super::SUCCESS;
 use super::client::Client;
+use super::inspect::describe_duration;
+use super::{SUCCESS, natural};
 use crate::output::{self, errln, outln};
 
 const ROUTE: &str = "/v1/peers";
+pub(super) const RETIRE_HINT: &str =
+    "if a member is gone for good, run `sync-daemon peers retire NAME` on the daemon that misses it";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// List, add or remove the peers that a running daemon dials
+    /// List, add or remove the peers that a running daemon dials, or retire a member
     #[command(subcommand)]
     Peers(PeersCommand),
     /// Make a daemon reload its configuration, as SIGHUP does, and show the result
@@ -33,6 +37,16 @@ pub(super) enum PeersCommand {
     /// Stop dialing a peer, and close the link to it
     #[command(alias = "rm")]
     Remove(PeerArgs),
+    /// Forget a member that has dialed in and is gone for good
+    Retire(RetireArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct RetireArgs {
+    /// Name or id of the missing member, as `status` shows it
+    member: String,
+    #[command(flatten)]
+    options: Options,
 }
 
 #[derive(Debug, Args)]
@@ -75,11 +89,17 @@ struct Changed {
     saved: bool,
 }
 
+#[derive(Deserialize)]
+struct Retired {
+    member: MemberStatus,
+}
+
 pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
     match command {
         Command::Peers(PeersCommand::List(options)) => list(&options).await,
         Command::Peers(PeersCommand::Add(args)) => add(&args).await,
         Command::Peers(PeersCommand::Remove(args)) => remove(&args).await,
+        Command::Peers(PeersCommand::Retire(args)) => retire(&args).await,
         Command::Reload(options) => reload(&options).await,
     }?;
     Ok(SUCCESS)
@@ -131,6 +151,30 @@ async fn remove(PeerArgs { url, options }: &PeerArgs) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+async fn retire(RetireArgs { member, options }: &RetireArgs) -> anyhow::Result<()> {
+    let path = format!("{ROUTE}?member={}", http::encode_percent(member));
+    let answer = options.client.request(Method::DELETE, &path, options.client.timeout()).await?;
+    let Some(Retired { member }) = options.read(answer)? else { return Ok(()) };
+    Ok(outln!("retired {}; it becomes a member again if it connects", member.name)?)
+}
+
+pub(super) fn show_missing(members: &[MemberStatus]) -> anyhow::Result<()> {
+    let mut missing = Vec::from_iter(members.iter().filter(|member| !member.connected));
+    missing.sort_by_cached_key(|member| natural::key(&member.name));
+    for member in &missing {
+        outln!("{}", describe_missing(member))?;
+    }
+    if !missing.is_empty() {
+        outln!("{RETIRE_HINT}")?;
+    }
+    Ok(())
+}
+
+pub(super) fn describe_missing(member: &MemberStatus) -> String {
+    let away = describe_duration(sync_daemon::wall_clock_ms().saturating_sub(member.last_seen_ms));
+    format!("{} is missing (last seen {away} ago, id {})", member.name, member.id)
 }
 
 async fn reload(options: &Options) -> anyhow::Result<()> {
