@@ -12,7 +12,7 @@
 //! 6. *Reconnect*: in a small network of its own, a client or a daemon connects to a daemon during edits.
 //!
 //! [`run_over`] gives the links the bandwidth and the buffer of a [`Line`], and [`catch_up`] measures how a backlog
-//! crosses such links.
+//! crosses such links. In [`self_heal`], the nodes choose their own links.
 //!
 //! The same [`Plan`], including its seed, always gives the same [`Report`].
 //!
@@ -31,6 +31,7 @@ mod backlog;
 mod graph;
 mod ledger;
 mod line;
+mod mesh;
 mod net;
 mod reconnect;
 
@@ -44,6 +45,7 @@ pub use backlog::{Backlog, CatchUp, catch_up};
 use graph::distances;
 pub use graph::{BadTopology, Topology};
 pub use line::Line;
+pub use mesh::{Healing, self_heal};
 use net::{Crash, Hardware, Micros, Net, Spread};
 
 /// The time that nodes have to converge after each stage, in virtual milliseconds.
@@ -311,14 +313,17 @@ struct Run<'a> {
 impl<'a> Run<'a> {
     /// Creates the network of a plan. All links start down.
     fn new(plan: &'a Plan) -> Self {
+        Run::with_edges(plan, &plan.topology.edges(plan.nodes.max(2), plan.seed))
+    }
+
+    fn with_edges(plan: &'a Plan, edges: &[(usize, usize)]) -> Self {
         let mut rng = Rng::new(plan.seed);
         let nodes = plan.nodes.max(2);
-        let edges = plan.topology.edges(nodes, plan.seed);
         let docs: Vec<DocId> =
             (0..plan.docs.max(1)).filter_map(|i| format!("doc-{i}").parse().ok()).collect();
         let interests = plan.interests(nodes, &docs);
         let configs = interests.into_iter().map(|interest| net::config(Role::Daemon, interest)).collect();
-        let net = Net::new(configs, &edges, plan.hardware(), &mut rng);
+        let net = Net::new(configs, edges, plan.hardware(), &mut rng);
         Run { net, rng, docs, writers: Vec::new(), plan }
     }
 

@@ -3,6 +3,7 @@
 mod connection;
 mod dialed;
 mod handshake;
+pub(crate) mod mesh;
 mod names;
 mod rotation;
 mod saved;

@@ -155,7 +155,7 @@ impl Net {
         rng: &mut Rng,
     ) -> Self {
         let n = configs.len();
-        let mut peers: Vec<Peer> = (configs.into_iter().enumerate())
+        let peers: Vec<Peer> = (configs.into_iter().enumerate())
             .map(|(i, config)| Peer {
                 node: new_node(i, 0, config),
                 alive: true,
@@ -168,31 +168,10 @@ impl Net {
                 past: Traffic::default(),
             })
             .collect();
-        let mut wires = Vec::with_capacity(edges.len());
-        for (a, b) in edges {
-            for end in [*a, *b] {
-                peers[end].wires.push(wires.len());
-            }
-            let (least, most) = hardware.latency;
-            let latency = least + rng.below(most.saturating_sub(least) as usize) as Micros;
-            let wire = Wire {
-                ends: [*a, *b],
-                latency,
-                up: false,
-                generation: 0,
-                free_at: [0; 2],
-                sending: [false; 2],
-                drained_at: [0; 2],
-                flying: [0; 2],
-                silent: [false; 2],
-                held: Default::default(),
-            };
-            wires.push(wire);
-        }
-        Net {
+        let mut net = Net {
             now: 0,
             peers,
-            wires,
+            wires: Vec::with_capacity(edges.len()),
             processors: (0..if hardware.processors == 0 { n } else { hardware.processors })
                 .map(|_| Processor::default())
                 .collect(),
@@ -205,7 +184,33 @@ impl Net {
             queue: BinaryHeap::new(),
             ticket: 0,
             faults: vec![],
+        };
+        for (a, b) in edges {
+            net.add_wire(*a, *b, rng);
         }
+        net
+    }
+
+    /// Adds a wire that is down, and returns its number.
+    pub(super) fn add_wire(&mut self, a: usize, b: usize, rng: &mut Rng) -> usize {
+        let number = self.wires.len();
+        for end in [a, b] {
+            self.peers[end].wires.push(number);
+        }
+        let (least, most) = self.hardware.latency;
+        self.wires.push(Wire {
+            ends: [a, b],
+            latency: least + rng.below(most.saturating_sub(least) as usize) as Micros,
+            up: false,
+            generation: 0,
+            free_at: [0; 2],
+            sending: [false; 2],
+            drained_at: [0; 2],
+            flying: [0; 2],
+            silent: [false; 2],
+            held: Default::default(),
+        });
+        number
     }
 
     /// Sets the capacity of all wires.

@@ -166,6 +166,21 @@ impl Connector {
         while tasks.next().await.is_some() {}
     }
 
+    /// Makes one attempt, and serves the link until it ends. The link gets no URL, so it counts as no configured peer.
+    pub(super) async fn link_once(
+        &self,
+        target: &Target,
+        mut is_patient: bool,
+        opened: impl FnOnce(Arc<Wire>),
+    ) -> Result<(), Failure> {
+        let attempt = self.connect_after(Some(Duration::ZERO), None, target, &mut is_patient).await;
+        let Some((ws, lanes)) = attempt.zip(self.running_lanes()) else { return Ok(()) };
+        let ws = ws?;
+        opened(Arc::clone(ws.get_ref().wire()));
+        self.serve(ws, lanes).await;
+        Ok(())
+    }
+
     fn running_lanes(&self) -> Option<Lanes> {
         self.lanes.upgrade().filter(|lanes| !lanes.is_stopped() && !self.sockets.are_closed())
     }

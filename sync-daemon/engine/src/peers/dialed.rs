@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crdt::internal::sorted::SortedMap;
 use futures_util::FutureExt;
 use sync_daemon_store::internal::supervisor::Supervisor;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::connection::{Connector, Order};
 use super::{Member, Rotation, Source};
@@ -20,11 +20,14 @@ pub(super) struct Dialed {
     connector: Connector,
     supervisor: Supervisor,
     state: Mutex<State>,
+    replaced: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
     members: Vec<Member>,
+    /// The URLs of the members that are not dialed at present, because the mesh reaches them.
+    resting: Vec<String>,
     /// What the names of the members resolve to.
     addresses: SortedMap<String, Vec<IpAddr>>,
     /// One for each member or, if its name has several addresses, for each of those.
@@ -41,6 +44,9 @@ struct Entry {
 
 impl State {
     fn targets_of(&self, member: &Member) -> Vec<Target> {
+        if self.resting.contains(&member.target.url()) {
+            return Vec::new();
+        }
         match self.addresses.get(member.target.name()) {
             Some(all) if all.len() > 1 => {
                 all.iter().map(|address| member.target.pinned_to(*address)).collect()
@@ -53,13 +59,17 @@ impl State {
 impl Dialed {
     /// Starts to dial these peers.
     pub(super) fn start(members: Vec<Member>, connector: Connector, supervisor: Supervisor) -> Dialed {
-        let peers = Dialed { connector, supervisor, state: Mutex::default() };
+        let peers = Dialed { connector, supervisor, state: Mutex::default(), replaced: Notify::new() };
         let entries = members.iter().map(|member| peers.dial(member.target.clone(), member.source)).collect();
         Dialed { state: Mutex::new(State { members, entries, ..State::default() }), ..peers }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn connector(&self) -> &Connector {
+        &self.connector
     }
 
     pub(super) fn members(&self) -> Vec<Member> {
@@ -83,12 +93,29 @@ impl Dialed {
         self.connector.changed.notified().await;
     }
 
+    /// Waits until the members have been replaced. Like [`changed`](Self::changed), this wakes only one task.
+    pub(super) async fn replaced(&self) {
+        self.replaced.notified().await;
+    }
+
+    /// Stops dialing the members with these URLs, and dials all others.
+    pub(super) fn set_resting(&self, urls: Vec<String>) {
+        let mut state = self.state();
+        if state.resting != urls {
+            tracing::info!(peers = ?urls, "the configured peers that are reached through the mesh have changed");
+            state.resting = urls;
+            self.update(&mut state);
+            self.connector.changed.notify_one();
+        }
+    }
+
     /// Dials the peers that are new, and closes the links to those that are gone. All other links stay up.
     pub(super) fn replace(&self, members: Vec<Member>) {
         let mut state = self.state();
         state.addresses.retain(|name, _| members.iter().any(|member| member.target.name() == name));
         state.members = members;
         self.update(&mut state);
+        self.replaced.notify_one();
         self.connector.changed.notify_one();
     }
 

@@ -12,6 +12,7 @@ macro_rules! say {
 mod backlog;
 mod bars;
 mod gossip;
+mod mesh;
 mod reconcile;
 
 use std::fmt::Write as _;
@@ -33,6 +34,9 @@ Usage: crdt-sim [OPTIONS]
            --edits edits each, which the others lack, or with --stale have in an earlier version.
            The defaults are --nodes 6 --docs 300 --edits 60 --writers 1 --latency 280-320
            --bandwidth 64 --buffer 65536
+       crdt-sim mesh [OPTIONS]
+           Let nodes join through one seed and choose their own links. Kill the seed and --kill percent
+           of the others [default: 33], split the rest in two, restart them, and end the partition
        crdt-sim gossip [FOLDER]
            Compare the cost of an edit with flooding and Plumtree on many topologies. Writes
            gossip.md, gossip.csv and two plots to FOLDER [default: bench/results]
@@ -127,6 +131,7 @@ fn main() -> ExitCode {
     }
     let status = match args.split_first() {
         Some((first, rest)) if first == "backlog" => backlog::run(rest),
+        Some((first, rest)) if first == "mesh" => mesh::run(rest),
         _ => options(&args, &["--holders", "--stale"]).map(|options| simulate(&options)),
     };
     match status {

@@ -289,6 +289,33 @@ impl Cluster {
         Ok(serde_json::from_str(&body)?)
     }
 
+    /// Waits until the members of a mesh have saved each other's addresses.
+    pub(crate) async fn wait_joined(&self) -> anyhow::Result<()> {
+        let started = Instant::now();
+        let knows_all = |member: &Member| {
+            let saved = std::fs::read_to_string(member.dir.join("mesh.json")).unwrap_or_default();
+            self.members.iter().all(|other| saved.contains(&other.address.to_string()))
+        };
+        while !self.members.iter().all(knows_all) {
+            ensure!(started.elapsed() < START_TIMEOUT, "the daemons did not find each other");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Ok(())
+    }
+
+    /// The links that the members of a mesh have chosen. They pass through no proxy.
+    pub(crate) async fn learned_links(&self) -> anyhow::Result<Vec<(usize, usize)>> {
+        let mut learned = Vec::new();
+        for from in 0..self.members.len() {
+            let links = if self.is_alive(from) { self.status(from).await?.links } else { Vec::new() };
+            for link in links.iter().filter(|link| link.dialed && link.url.is_none()) {
+                let to = self.members.iter().position(|member| member.name == link.name);
+                learned.extend(to.map(|to| (from, to)));
+            }
+        }
+        Ok(learned)
+    }
+
     /// Traffic between daemons in both directions, over all their processes.
     pub(crate) async fn traffic(&self) -> anyhow::Result<Traffic> {
         let mut all = Traffic::default();

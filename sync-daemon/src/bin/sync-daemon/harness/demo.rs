@@ -57,6 +57,10 @@ pub(crate) struct DemoArgs {
     /// script then kills a daemon and the bus
     #[arg(long, conflicts_with = "topology")]
     fleet: bool,
+    /// Give each daemon only the address of n1, and let them find each other as with `run --mesh`. The default script
+    /// then kills n1
+    #[arg(long, conflicts_with_all = ["topology", "fleet", "line"])]
+    mesh: bool,
     /// Number of daemons, from 2 to 64 [default: 5, or 2 for a pair, or 3 for a fleet]
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
@@ -107,6 +111,9 @@ struct ViewState {
 struct Demo {
     started: Instant,
     cluster: Cluster,
+    is_mesh: bool,
+    /// The links that the daemons had chosen themselves when the step began.
+    learned_links: Vec<(usize, usize)>,
     /// How much longer each wait for other daemons may take, because the lines are slow.
     slack: Duration,
     writers: Vec<Writer>,
@@ -134,7 +141,7 @@ struct Demo {
 }
 
 pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
-    let topology: Topology = args.topology.parse()?;
+    let topology: Topology = if args.mesh { Topology::Star } else { args.topology.parse()? };
     let nodes = args.nodes.unwrap_or(match topology {
         _ if args.fleet => 3,
         Topology::Pair => 2,
@@ -147,6 +154,8 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
     }
     let usable = if args.fleet && args.script == script::DEFAULT {
         script::FLEET
+    } else if args.mesh && args.script == script::DEFAULT {
+        script::MESH
     } else if nodes < 3 && args.script == script::DEFAULT {
         "quiet 20; replay 50; cut n1 n2; replay 20; heal; kill n2; replay 15; restart n2; replay 15; expect converged 60s"
     } else {
@@ -171,10 +180,18 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
     let mut demo = Demo::start(&args, trace, nodes, &edges, &dir).await?;
     let (samples, ticker) = demo.tick(places.clone(), Screen::new(args.plain || args.json, args.quiet));
     for step in steps {
+        if args.mesh {
+            demo.learned_links = demo.cluster.learned_links().await?;
+        }
         demo.step(step).await?;
     }
-    let summary =
-        demo.finish(if args.fleet { "fleet".to_owned() } else { topology.to_string() }, described).await?;
+    edges.extend(&demo.learned_links);
+    let shape = match topology {
+        _ if args.fleet => "fleet".to_owned(),
+        _ if args.mesh => "self-healing mesh".to_owned(),
+        _ => topology.to_string(),
+    };
+    let summary = demo.finish(shape, described).await?;
     ticker.abort();
     let samples = samples.lock().unwrap_or_else(PoisonError::into_inner).clone();
     if let Some(path) = &args.report {
@@ -216,7 +233,11 @@ impl Demo {
     ) -> anyhow::Result<Demo> {
         let started = Instant::now();
         let servers = args.fleet.then(Servers::start).transpose()?;
-        let cluster = Cluster::start(nodes, edges, args.line, servers, dir, &[], &[]).await?;
+        let options: &[&str] = if args.mesh { &["--mesh"] } else { &[] };
+        let cluster = Cluster::start(nodes, edges, args.line, servers, dir, options, &[]).await?;
+        if args.mesh {
+            cluster.wait_joined().await?;
+        }
         let (text, form): (DocId, DocId) = ("demo/text".parse()?, "demo/form".parse()?);
         let docs = [text.clone(), form.clone()];
         let record = Record::new(nodes);
@@ -235,6 +256,8 @@ impl Demo {
         Ok(Demo {
             started,
             cluster,
+            is_mesh: args.mesh,
+            learned_links: Vec::new(),
             slack: args.line.map_or(Duration::ZERO, |line| slack(line, nodes)),
             writers,
             _observers: observers,
@@ -301,6 +324,7 @@ impl Demo {
         view_state.phase = phase.to_owned();
         view_state.alive = (0..self.cluster.members.len()).map(|node| self.cluster.is_alive(node)).collect();
         view_state.links = self.cluster.edges.iter().map(|edge| (edge.a, edge.b, edge.is_up())).collect();
+        view_state.links.extend(self.learned_links.iter().map(|(a, b)| (*a, *b, true)));
     }
 
     fn mark(&mut self, what: String) {
@@ -486,7 +510,9 @@ impl Demo {
     /// Waits until every node has everything written so far.
     async fn wait_all(&self, within: Duration) -> bool {
         let target = lock(&self.record).written.clone();
-        let nodes = 0..self.cluster.members.len();
+        // A mesh shows that it converges without its dead members.
+        let is_awaited = |node: &usize| !self.is_mesh || self.cluster.is_alive(*node);
+        let nodes = (0..self.cluster.members.len()).filter(is_awaited);
         until_known(&self.record, nodes.collect(), &target, within).await.is_some()
     }
 

@@ -14,10 +14,15 @@ pub(crate) const DEFAULT: &str = "quiet 20; replay 30; cut n1 n2; replay 20; hea
 pub(crate) const FLEET: &str = "quiet 20; replay 25; kill n2; replay 15; restart n2; replay 15; kill bus; replay 20; \
      restart bus; replay 25; expect converged 60s";
 
+/// The default script with `--mesh`. The others must converge while their seed is dead.
+pub(crate) const MESH: &str = "replay 50; expect converged 60s; kill n1; write n2 500; expect converged 60s; wait 2s; \
+     restart n1; replay 50; expect converged 60s";
+
 /// The end of `demo --help`.
 pub(crate) const HELP: &str = r#"Examples:
   sync-daemon demo
   sync-daemon demo --fleet
+  sync-daemon demo --mesh
   sync-daemon demo --line 64:600
   sync-daemon demo --topology mesh --nodes 8 --report demo.html
   sync-daemon demo --topology pair --script "cut n1 n2; write n1 100; heal; expect converged 5s"
@@ -33,7 +38,7 @@ Script commands (separated by semicolons; the daemons are named n1, n2, ...):
   kill bus              With --fleet: kill Redis; `kill database` kills PostgreSQL
   restart bus           With --fleet: restart Redis; `restart database` restarts PostgreSQL
   wait 500ms            Pause the script
-  expect converged 5s   Fail unless all daemons converge within 5 seconds
+  expect converged 5s   Fail unless all daemons converge within 5 seconds; with --mesh, all running ones
 
 The exit code is 3 if the daemons do not converge or an edit is lost."#;
 

@@ -1,0 +1,312 @@
+//! [`Mesh`]: decides which members a daemon links to.
+//!
+//! Every member knows all offered addresses, whose hashes put them in order on two rings. On each ring, it keeps a link to
+//! the next member that answers, and keeps trying those that it has skipped. So the members that can reach each other are
+//! connected, the halves of a partition find each other again, and a whole mesh has nothing to say.
+//!
+//! A member does this for each of its prefixes, among those that carry all of that prefix. No document therefore depends on
+//! a member that does not carry it.
+
+mod directory;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use crdt_core::internal::sorted::{SortedMap, SortedSet};
+
+use crate::jitter::Jitter;
+use crate::{Interest, LinkId, Millis};
+pub use directory::{Directory, Offer};
+use directory::{Entry, RINGS, hash, places};
+
+/// How many of the members that share a seed stay linked to it in any case.
+const SEED_LINKS: usize = 8;
+/// The most members that are dialed at once on a ring, to get past a long row of absent ones.
+const MAX_DIALS: usize = 8;
+/// The limits of the pause between retries. All skipped members share it, so their number adds no traffic.
+const MIN_PAUSE: Millis = 1_000;
+const MAX_PAUSE: Millis = 1_800_000;
+const MAX_PAUSE_WITHOUT_LINKS: Millis = 10_000;
+
+/// Why a link exists.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Origin {
+    /// This member is configured to dial it.
+    Seed,
+    /// It follows from an [`Action::Dial`].
+    Learned,
+    /// The other side wants it.
+    Incoming,
+}
+
+/// What the shell must do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Action {
+    /// Make one attempt, and call [`Mesh::handle_dial_end`] when it has failed or its link has ended.
+    Dial {
+        /// What the member has offered.
+        address: String,
+        /// Whether nothing waits for this attempt, so that it may take long.
+        is_retry: bool,
+    },
+    /// End a learned link.
+    Close(LinkId),
+}
+
+#[derive(Debug)]
+struct Link {
+    member: Option<String>,
+    origin: Origin,
+}
+
+/// The result of walking along the rings.
+#[derive(Default)]
+struct Choice {
+    keep: SortedSet<String>,
+    dial: SortedSet<String>,
+    skipped: SortedSet<String>,
+}
+
+/// One member's view of a mesh. After any change, and at [`next_deadline`](Self::next_deadline), call [`poll`](Self::poll)
+/// and then [`spare_seeds`](Self::spare_seeds).
+#[derive(Debug)]
+pub struct Mesh {
+    address: String,
+    places: [u64; RINGS],
+    interest: Interest,
+    seeds: Vec<String>,
+    directory: Directory,
+    links: SortedMap<LinkId, Link>,
+    /// The dials that have not ended, and those of them that are being closed on purpose.
+    dials: SortedSet<String>,
+    closing: SortedSet<String>,
+    /// The members that did not answer, with the time of the last attempt.
+    absent: SortedMap<String, Millis>,
+    last_loss: Millis,
+    retry_at: Option<Millis>,
+    is_offering: bool,
+    /// This doubles with each offer, because two daemons that claim one address outbid each other.
+    offer_pause: Millis,
+    offer_at: Millis,
+    jitter: Jitter,
+}
+
+impl Mesh {
+    /// A member that knows no other. One that cannot be dialed passes any unique text as its `address`.
+    pub fn new(address: String, interest: Interest) -> Self {
+        Mesh {
+            places: places(&address),
+            jitter: Jitter::new(hash(&address)),
+            address,
+            interest,
+            seeds: Vec::new(),
+            directory: Directory::default(),
+            links: SortedMap::new(),
+            dials: SortedSet::new(),
+            closing: SortedSet::new(),
+            absent: SortedMap::new(),
+            last_loss: 0,
+            retry_at: None,
+            is_offering: false,
+            offer_pause: MIN_PAUSE,
+            offer_at: 0,
+        }
+    }
+
+    /// The offers to pass on to neighbours, and to keep across a restart.
+    pub fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    /// Offers this member's address from now on.
+    pub fn begin_offering(&mut self) {
+        self.is_offering = true;
+    }
+
+    /// Names the configured peers that this member may also reach through others.
+    pub fn set_seeds(&mut self, seeds: Vec<String>) {
+        if self.seeds != seeds {
+            self.seeds = seeds;
+            self.offer_pause = MIN_PAUSE;
+            self.offer_at = 0;
+        }
+    }
+
+    /// Takes an offer from a trusted source.
+    pub fn handle_offer(&mut self, offer: &Arc<Offer>) {
+        if self.directory.insert(offer) {
+            self.absent.remove(&offer.address);
+        }
+    }
+
+    /// Takes note of a link to a daemon, with its address if it is a trusted member.
+    pub fn handle_link_up(&mut self, link: LinkId, member: Option<String>, origin: Origin) {
+        // Whatever has kept this one away may have kept the others away too.
+        if member.as_ref().is_some_and(|member| self.absent.contains_key(member)) {
+            self.absent.clear();
+        }
+        self.links.insert(link, Link { member, origin });
+    }
+
+    /// Takes note that a link has ended.
+    pub fn handle_link_down(&mut self, link: LinkId) {
+        self.links.remove(&link);
+        if self.links.is_empty() {
+            self.retry_at = None;
+        }
+    }
+
+    /// Takes note that an [`Action::Dial`] has failed, or that its link has ended.
+    pub fn handle_dial_end(&mut self, now: Millis, address: &str) {
+        self.dials.remove(address);
+        if self.closing.remove(address) {
+            return;
+        }
+        if self.absent.insert(address.to_owned(), now).is_none() {
+            self.last_loss = now;
+            self.retry_at = None;
+        }
+    }
+
+    /// When to poll although nothing has happened. A whole mesh has no deadline.
+    pub fn next_deadline(&self) -> Option<Millis> {
+        let offer_at = self.owes_offer().then_some(self.offer_at);
+        offer_at.into_iter().chain(self.retry_at).min()
+    }
+
+    /// Returns what to do now.
+    pub fn poll(&mut self, now: Millis) -> Vec<Action> {
+        if self.owes_offer() && self.offer_at <= now {
+            let offer = self.own_offer(self.directory.next_serial());
+            self.directory.insert(&Arc::new(offer));
+            self.offer_at = now.saturating_add(self.offer_pause);
+            self.offer_pause = self.offer_pause.saturating_mul(2);
+        }
+        self.absent.retain(|address, _| self.directory.get(address).is_some());
+        let mut choice = Choice::default();
+        for prefix in self.prefixes() {
+            for ring in 0..RINGS {
+                self.walk(ring, prefix, &mut choice);
+            }
+        }
+        let mut actions = self.close_all_but(&choice.keep);
+        let retry = self.due_retry(now, choice.skipped);
+        for address in choice.dial.into_iter().chain(retry) {
+            if self.dials.insert(address.clone()) {
+                actions.push(Action::Dial { is_retry: self.absent.contains_key(&address), address });
+            }
+        }
+        actions
+    }
+
+    /// The seeds that need no link now, because a neighbour of a higher rank has them too. That one is linked to the seed
+    /// or relies on a still higher one, so a path remains.
+    pub fn spare_seeds(&self) -> Vec<String> {
+        // Nobody relies on a member without an offer, so it has the lowest rank.
+        let rank = self.directory.get(&self.address).map(|own| own.places);
+        let is_spare = |seed: &&String| {
+            let seed = hash(seed);
+            let stands_in = |entry: &&Entry| Some(entry.places) > rank && entry.offer.seeds.contains(&seed);
+            let has_path = |prefix: &str| {
+                let others = self.linked().filter(|entry| !self.has_link(&entry.offer.address, Origin::Seed));
+                others.filter(stands_in).any(|entry| entry.offer.carries(prefix))
+            };
+            let is_crowded = self.directory.entries().filter(stands_in).nth(SEED_LINKS - 1).is_some();
+            is_crowded && self.prefixes().all(has_path)
+        };
+        self.seeds.iter().filter(is_spare).cloned().collect()
+    }
+
+    fn own_offer(&self, serial: u64) -> Offer {
+        let seeds = SortedSet::from_iter(self.seeds.iter().map(|seed| hash(seed)));
+        Offer {
+            serial,
+            address: self.address.clone(),
+            prefixes: self.interest.outermost().into_iter().map(str::to_owned).collect(),
+            seeds: seeds.into_iter().collect(),
+        }
+    }
+
+    fn owes_offer(&self) -> bool {
+        let is_current = |known: &Entry| *known.offer == self.own_offer(known.offer.serial);
+        self.is_offering && !self.directory.get(&self.address).is_some_and(is_current)
+    }
+
+    /// What this member needs links for. A single name counts as a prefix.
+    fn prefixes(&self) -> impl Iterator<Item = &str> {
+        self.interest.outermost().into_iter().chain(self.interest.names.iter().map(|name| name.as_str()))
+    }
+
+    /// The other members to which there is a link. One that does not offer itself yet must dial, to show its token.
+    fn linked(&self) -> impl Iterator<Item = &Entry> {
+        let links = self.links.values().filter(|link| self.is_offering || link.origin != Origin::Incoming);
+        let members = links.filter_map(|link| link.member.as_deref());
+        members.filter(|member| *member != self.address).filter_map(|member| self.directory.get(member))
+    }
+
+    fn has_link(&self, member: &str, origin: Origin) -> bool {
+        self.links.values().any(|link| link.origin == origin && link.member.as_deref() == Some(member))
+    }
+
+    /// Keeps the nearest link on a ring, and looks for a nearer one.
+    fn walk(&self, ring: usize, prefix: &str, choice: &mut Choice) {
+        let distance = |entry: &Entry| entry.places[ring].wrapping_sub(self.places[ring]);
+        let carries = |entry: &&Entry| entry.offer.carries(prefix);
+        let nearest = self.linked().filter(carries).min_by_key(|entry| distance(entry));
+        choice.keep.extend(nearest.map(|entry| entry.offer.address.clone()));
+
+        let gap = 1..nearest.map_or(u64::MAX, distance);
+        let nearer = self.directory.entries().filter(|entry| gap.contains(&distance(entry))).filter(carries);
+        let nearer = SortedMap::from_iter(nearer.map(|entry| (distance(entry), &entry.offer.address)));
+        let mut skipped = 0;
+        let mut dialed = 0;
+        for address in nearer.into_values() {
+            if self.absent.contains_key(address) {
+                choice.skipped.insert(address.clone());
+                skipped += 1;
+                continue;
+            }
+            choice.dial.insert(address.clone());
+            dialed += 1;
+            if dialed >= MAX_DIALS.min(1 + skipped / 4) {
+                break;
+            }
+        }
+    }
+
+    fn close_all_but(&mut self, keep: &SortedSet<String>) -> Vec<Action> {
+        let learned = self.links.iter().filter(|(_, link)| link.origin == Origin::Learned);
+        let learned = Vec::from_iter(learned.filter_map(|(id, link)| Some((*id, link.member.clone()?))));
+        let mut actions = Vec::new();
+        for (link, member) in learned {
+            // Of two members that have dialed each other, only one may give way.
+            let gives_way = self.is_offering && self.address > member;
+            let is_double =
+                self.has_link(&member, Origin::Seed) || gives_way && self.has_link(&member, Origin::Incoming);
+            if self.dials.contains(&member) && (is_double || !keep.contains(&member)) {
+                self.links.remove(&link);
+                self.closing.insert(member);
+                actions.push(Action::Close(link));
+            }
+        }
+        actions
+    }
+
+    /// The skipped member whose turn has come. The pauses grow with the time since the last loss.
+    fn due_retry(&mut self, now: Millis, skipped: SortedSet<String>) -> Option<String> {
+        if skipped.is_empty() {
+            self.retry_at = None;
+            return None;
+        }
+        if self.retry_at.is_some_and(|at| now < at) {
+            return None;
+        }
+        let is_due = self.retry_at.is_some();
+        let longest = if self.links.is_empty() { MAX_PAUSE_WITHOUT_LINKS } else { MAX_PAUSE };
+        let pause = (now.saturating_sub(self.last_loss) / 8).clamp(MIN_PAUSE, longest);
+        self.retry_at = Some(now.saturating_add(self.jitter.jitter(pause)));
+        let waiting = skipped.into_iter().filter(|address| is_due && !self.dials.contains(address));
+        waiting.min_by_key(|address| self.absent.get(address).copied())
+    }
+}
