@@ -57,12 +57,15 @@ pub use sync_daemon_engine::internal::dial::Credentials;
 pub use sync_daemon_engine::internal::documents::Written;
 pub use sync_daemon_engine::internal::documents::listing::{DocInfo, DocPage, DocQuery};
 pub use sync_daemon_engine::internal::documents::typed::Observer;
+pub use sync_daemon_engine::internal::dropped::DroppedCopy;
 pub use sync_daemon_engine::internal::event::Event;
+pub use sync_daemon_engine::internal::members::RetireError;
 pub use sync_daemon_engine::internal::net::tls::Certificate;
 pub use sync_daemon_engine::internal::peers::ReconfigureError;
 pub use sync_daemon_engine::internal::quota::{Quota, QuotaScope};
 pub use sync_daemon_engine::internal::status::{
-    BusStatus, DeviceStatus, DocStatus, FleetStatus, LinkStatus, PeerStatus, Phase, Progress, Status,
+    BusStatus, DeviceStatus, DocStatus, FleetStatus, LinkStatus, MemberStatus, PeerStatus, Phase, Progress,
+    Status,
 };
 pub use sync_daemon_engine::internal::store_handle::DroppedEdits;
 pub use sync_daemon_engine::internal::write_concern::{Outcome, WriteConcern};
@@ -73,6 +76,7 @@ pub use sync_daemon_services::internal::decision::conditional::Condition;
 pub use sync_daemon_services::internal::devices::{
     BadTicket, DeviceOptions, OpenTicket, PairError, SharingChange, Ticket,
 };
+pub use sync_daemon_services::internal::freeing::{Freed, Kept, KeptReason};
 pub use sync_daemon_store::internal::embedded::Compaction;
 pub use sync_daemon_store::internal::error::{PeerError, StartError};
 pub use sync_daemon_store::internal::platform::wall_clock_ms;

@@ -62,6 +62,9 @@ pub struct PeerOptions {
     /// Keeps a link to only one of the [`peers`](crate::PeerConfig::peers), and moves to the next when that fails or does not answer. The first is tried
     /// first. They should carry the same documents, since what one does not carry counts as not carried.
     pub failover: bool,
+    /// Makes a daemon learn the addresses of other daemons from its [`peers`](crate::PeerConfig::peers), keep a few links
+    /// among them, and replace those that fail. The peers need this option too. It excludes [`failover`](Self::failover).
+    pub mesh: bool,
     /// The name of the cluster. Peers with different names refuse each other; one without a name links to any.
     pub cluster: Option<String>,
     /// The most bytes per second that each link to a daemon carries in each direction, at least 1,000. Small edits go before

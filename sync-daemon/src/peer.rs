@@ -3,6 +3,8 @@
 
 mod devices;
 mod documents;
+mod dropped;
+mod freeing;
 mod services;
 mod start;
 mod stop;
@@ -28,7 +30,8 @@ use sync_daemon_services::internal::versions::Versions;
 use tokio::sync::broadcast;
 
 use crate::{
-    AccessToken, Event, PeerConfig, PeerError, PeerStatus, Progress, Quota, ReconfigureError, Status, Trimmed,
+    AccessToken, Event, MemberStatus, PeerConfig, PeerError, PeerStatus, Progress, Quota, ReconfigureError,
+    RetireError, Status, Trimmed,
 };
 
 /// A running peer, with its documents, its store and its links to other peers.
@@ -175,6 +178,14 @@ impl Peer {
     /// See [`ReconfigureError`].
     pub async fn remove_peer(&self, address: &str) -> Result<bool, ReconfigureError> {
         self.0.engine.peers().remove(address).await
+    }
+
+    /// Forgets a missing [member](Status::members), given its name or id. It becomes a member again if it connects.
+    ///
+    /// # Errors
+    /// See [`RetireError`].
+    pub async fn retire_member(&self, name: &str) -> Result<MemberStatus, RetireError> {
+        self.0.engine.monitor().members().retire(name).await
     }
 
     /// Sets the access token for future connections. A daemon closes a connection when its token expires, and

@@ -7,6 +7,7 @@
 pub(crate) mod cache;
 mod change_feed;
 pub(crate) mod delta_cache;
+pub(crate) mod dropped;
 mod lifecycle;
 mod lookups;
 pub(crate) mod offload;

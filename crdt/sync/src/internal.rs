@@ -7,3 +7,5 @@ pub use crate::docs::offload::checked::CheckedEdits;
 pub use crate::fuzzing::round_trip_frames;
 #[doc(no_inline)]
 pub use crate::gate::{LARGE_VALUE, MAX_FREEING_DELTA};
+#[doc(no_inline)]
+pub use crate::mesh;

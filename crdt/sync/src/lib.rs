@@ -47,6 +47,8 @@ mod progress;
 mod fuzzing;
 pub mod guide;
 pub mod internal;
+#[doc(hidden)]
+pub mod mesh;
 mod mux;
 mod node;
 #[cfg(test)]

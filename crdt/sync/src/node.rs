@@ -31,6 +31,7 @@ use crate::broadcast::Broadcasts;
 use crate::clock_skew::ClockSkew;
 use crate::cursors::Cursors;
 use crate::docs::Docs;
+use crate::docs::dropped::Dropped;
 use crate::docs::offload::Offload;
 use crate::docs::pending::PendingBudget;
 use crate::docs::tombstone::RecentlyDeleted;
@@ -87,6 +88,7 @@ pub struct Node<D> {
     pending: PendingBudget,
     offload: Offload<D>,
     deleted: RecentlyDeleted<D>,
+    dropped: Dropped<D>,
     clock_skew: ClockSkew,
     /// The documents within the interest that are [not to be received](Self::ignore).
     ignored: SortedSet<DocId>,
@@ -131,6 +133,7 @@ impl<D: Document> Node<D> {
             pending: PendingBudget::default(),
             offload: Offload::default(),
             deleted: RecentlyDeleted::default(),
+            dropped: Dropped::default(),
             clock_skew: ClockSkew::default(),
             ignored: SortedSet::new(),
             priority: Arc::default(),

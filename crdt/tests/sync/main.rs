@@ -8,6 +8,7 @@ mod delta_sizes;
 mod documents;
 mod graphs;
 mod history;
+mod mesh;
 mod net;
 mod network;
 mod protocol;

@@ -25,6 +25,7 @@ use tokio::sync::{Mutex, broadcast};
 
 use self::names::Addressing;
 use crate::authors::{self, Author};
+use crate::dropped::DroppedCopies;
 use crate::event::{Event, Events};
 use crate::lane::driver::Driver;
 use crate::lane::names::Names;
@@ -51,6 +52,7 @@ pub(crate) struct Parts {
     pub(crate) is_read_only: bool,
     pub(crate) lanes: Lanes,
     pub(crate) store: StoreHandle,
+    pub(crate) dropped: Arc<DroppedCopies>,
     pub(crate) quotas: Quotas,
     pub(crate) metrics: Metrics,
     pub(crate) events: Events,

@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 use crate::documents::Documents;
 use crate::event::Event;
 use crate::lane::driver::Command;
+use crate::members::Members;
 use crate::monitor::Monitor;
 use crate::neighbours::Neighbours;
 use crate::peers::Peers;
@@ -41,6 +42,7 @@ const REQUEST_WITHIN: Duration = Duration::from_millis(500);
 pub struct Engine {
     documents: Documents,
     documents_by_name: Documents,
+    members: Members,
     peers: Peers,
     sockets: Sockets,
     streams: Streams,
@@ -88,7 +90,13 @@ impl Engine {
     /// Makes a handle that collects the peer's status.
     pub fn monitor(&self) -> Monitor {
         let clients = self.sockets.clients().clone();
-        Monitor::new(self.documents.clone(), self.peers.clone(), clients, self.tasks.supervisor().clone())
+        Monitor::new(
+            self.documents.clone(),
+            self.members.clone(),
+            self.peers.clone(),
+            clients,
+            self.tasks.supervisor().clone(),
+        )
     }
 
     /// Closes the connections of clients, and hands all edits to the linked daemons. This ends once `limit` has passed

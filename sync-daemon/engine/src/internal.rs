@@ -5,6 +5,7 @@
 pub use crate::testing;
 #[doc(inline)]
 pub use crate::{
-    access, attachments, authors, backend, conn, dial, documents, engine, event, lane, metrics, monitor,
-    neighbours, net, peers, quota, status, store_handle, streams, tasks, wire, write_concern,
+    access, attachments, authors, backend, conn, dial, documents, dropped, engine, event, lane, members,
+    metrics, monitor, neighbours, net, peers, quota, status, store_handle, streams, tasks, wire,
+    write_concern,
 };

@@ -22,12 +22,16 @@ pub mod dial;
 #[cfg_attr(doc, doc(hidden))]
 pub mod documents;
 #[cfg_attr(doc, doc(hidden))]
+pub mod dropped;
+#[cfg_attr(doc, doc(hidden))]
 pub mod engine;
 #[cfg_attr(doc, doc(hidden))]
 pub mod event;
 pub mod internal;
 #[cfg_attr(doc, doc(hidden))]
 pub mod lane;
+#[cfg_attr(doc, doc(hidden))]
+pub mod members;
 #[cfg_attr(doc, doc(hidden))]
 pub mod metrics;
 #[cfg_attr(doc, doc(hidden))]

@@ -10,6 +10,7 @@ use sync_daemon_store::internal::supervisor::Supervisor;
 
 use crate::documents::Documents;
 use crate::lane::driver::Driver;
+use crate::members::Members;
 use crate::peers::Peers;
 use crate::status::Status;
 use crate::wire::clients::Clients;
@@ -18,14 +19,26 @@ use crate::wire::clients::Clients;
 #[derive(Clone, Debug)]
 pub struct Monitor {
     documents: Documents,
+    members: Members,
     peers: Peers,
     clients: Clients,
     supervisor: Supervisor,
 }
 
 impl Monitor {
-    pub(crate) fn new(documents: Documents, peers: Peers, clients: Clients, supervisor: Supervisor) -> Self {
-        Monitor { documents, peers, clients, supervisor }
+    pub(crate) fn new(
+        documents: Documents,
+        members: Members,
+        peers: Peers,
+        clients: Clients,
+        supervisor: Supervisor,
+    ) -> Self {
+        Monitor { documents, members, peers, clients, supervisor }
+    }
+
+    /// The daemons that this one remembers.
+    pub fn members(&self) -> &Members {
+        &self.members
     }
 
     /// The status for the documents whose names start with `prefix`. It lists at most `list` of them.
@@ -37,6 +50,7 @@ impl Monitor {
             let failed = store.failure().await?.map(|reason| format!("failed: {reason}"));
             let failed = failed.or_else(|| store.outage().map(|reason| format!("unavailable: {reason}")));
             let fine = if store.exists() { "ok" } else { "memory" };
+            let (dropped_copies, dropped_documents) = self.documents.dropped().summary();
             Ok(Status {
                 cluster_size: self.documents.cluster_size(),
                 store: failed.unwrap_or_else(|| fine.to_owned()),
@@ -44,6 +58,8 @@ impl Monitor {
                 failure: self.supervisor.death().map(ToString::to_string),
                 quarantined: store.quarantined(),
                 copies: store.copies(),
+                dropped_copies,
+                dropped_documents,
                 compaction: store.embedded().map(|store| store.compaction()).unwrap_or_default(),
                 ..lanes
             })
@@ -76,6 +92,7 @@ impl Monitor {
         let mut status = lanes.next().ok_or(PeerError::Stopped)?;
         lanes.for_each(|lane| status.add(lane, list));
         status.peers = self.peers.statuses();
+        status.members = self.members.statuses();
         status.devices = self.peers.device_statuses();
         status.read_only = self.documents.is_read_only();
         status.withheld = self.documents.metrics().withheld().names();

@@ -2,6 +2,7 @@
 
 mod devices;
 mod fleet;
+mod members;
 mod peers;
 
 use crdt::doc::AnyDoc;
@@ -19,6 +20,7 @@ use sync_daemon_store::internal::storage::kind_name;
 use crate::metrics::backlog::Lag;
 pub use devices::DeviceStatus;
 pub use fleet::{BusStatus, FleetStatus};
+pub use members::MemberStatus;
 pub use peers::PeerStatus;
 pub(crate) use peers::Reached;
 
@@ -68,6 +70,12 @@ pub struct Status {
     /// Up to 100 documents that this peer keeps, although a linked one has deleted an unrelated document of that name.
     #[serde(default)]
     pub deletion_conflicts: Vec<String>,
+    /// How many copies of deleted documents it keeps, because they have edits that the deleter had not seen.
+    #[serde(default)]
+    pub dropped_copies: usize,
+    /// The names of up to 100 of these documents.
+    #[serde(default)]
+    pub dropped_documents: Vec<String>,
     /// Edits that are held back because their timestamps are too far ahead of this machine's clock: the document, the author, and
     /// by how much.
     #[serde(default)]
@@ -81,9 +89,15 @@ pub struct Status {
     /// It also carries these documents.
     #[serde(default)]
     pub names: Vec<String>,
+    /// Whether `prefixes` and `names` have only what access tokens let it sync with the daemon that has asked for this status.
+    #[serde(default)]
+    pub limited: bool,
     /// The peers that it is configured to connect to.
     #[serde(default)]
     pub peers: Vec<PeerStatus>,
+    /// The other daemons that have been linked to it, until they leave or are retired.
+    #[serde(default)]
+    pub members: Vec<MemberStatus>,
     /// The name of its cluster, if it has one.
     #[serde(default)]
     pub cluster: Option<String>,
@@ -273,10 +287,12 @@ pub struct DocStatus {
 }
 
 impl Status {
-    /// The daemons that should be connected: the configured peers, and the paired devices with `device:NAME/ID` as their URL.
+    /// The daemons that should be connected: the configured peers, the paired devices with `device:NAME/ID` as their URL,
+    /// and the members with `member:NAME/ID`.
     pub fn expected_peers(&self) -> Vec<PeerStatus> {
         let devices = self.devices.iter().map(DeviceStatus::as_peer);
-        self.peers.iter().cloned().chain(devices).collect()
+        let members = self.members.iter().map(PeerStatus::of_member);
+        self.peers.iter().cloned().chain(devices).chain(members).collect()
     }
 
     /// Adds the report of another lane.
@@ -423,6 +439,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         read_only: false,
         failure: None,
         peers: Vec::new(),
+        members: Vec::new(),
+        limited: false,
         cluster: None,
         device: None,
         devices: Vec::new(),
@@ -433,6 +451,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         copies: Vec::new(),
         withheld: Vec::new(),
         deletion_conflicts: deletion_conflicts(node),
+        dropped_copies: 0,
+        dropped_documents: Vec::new(),
         early: Vec::new(),
         cluster_size: None,
         prefixes: reserved::strip(&config.interest).prefixes,

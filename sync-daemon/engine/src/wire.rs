@@ -189,6 +189,8 @@ pub struct Wire {
     identified: AtomicBool,
     disconnected: AtomicBool,
     leaving: AtomicBool,
+    /// Whether one side has ended the connection because it no longer wants it.
+    parted: AtomicBool,
     /// Whether the connection has ended without a close frame from the peer.
     cut: AtomicBool,
     /// How many bytes were read, and whether the peer is still there.
@@ -259,6 +261,7 @@ impl Wire {
             identified: AtomicBool::new(false),
             disconnected: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
+            parted: AtomicBool::new(false),
             cut: AtomicBool::new(false),
             read: AtomicU64::new(0),
             probe: Mutex::default(),
@@ -426,6 +429,10 @@ impl Wire {
         let mut frame = Vec::new();
         self.frame(CLOSE, &[&u16::from(code).to_be_bytes(), reason.as_bytes()], &mut frame);
         let mut out = self.out();
+        let is_alive = !out.ends && out.failed.is_none() && !self.cut.load(Ordering::Acquire);
+        if is_alive && code == CloseCode::Normal {
+            self.parted.store(true, Ordering::Release);
+        }
         out.put(&frame);
         out.ends = true;
         if let Some(flusher) = out.flusher.take() {
@@ -437,6 +444,10 @@ impl Wire {
     pub(crate) fn leave(&self, code: CloseCode, reason: &str) {
         self.leaving.store(true, Ordering::Release);
         self.close(code, reason);
+    }
+
+    pub(crate) fn has_parted(&self) -> bool {
+        self.parted.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_leaving(&self) -> bool {

@@ -24,6 +24,7 @@ mod command;
 mod console;
 mod devices;
 pub(crate) mod docs;
+mod dropped;
 mod etag;
 mod forward;
 #[cfg_attr(not(feature = "gateways"), path = "api/no_gateways.rs")]
@@ -112,7 +113,7 @@ const ROUTES: &[Route] = &[
     route(Get, Exact("/healthz"), Public, |r| health::live(r).boxed()),
     route(Get, Exact("/readyz"), Optional, |r| health::ready(r).boxed()),
     route(Get, Exact("/metrics"), Metrics, |r| metrics::get(r).boxed()).taking(&["within"]),
-    route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()).taking(&["within", "list"]),
+    route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()).taking(&["within", "list", "via"]),
     route(Get, Exact("/v1/cluster"), Token, |r| cluster::get(r).boxed()),
     route(Get, Prefix(docs::ROUTE), Token, |r| docs::get(r).map(write::either).boxed()).taking(&[
         "covers",

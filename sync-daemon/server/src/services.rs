@@ -15,6 +15,7 @@ use sync_daemon_services::internal::changes::Feed;
 use sync_daemon_services::internal::devices::Devices;
 use sync_daemon_services::internal::lease::Leases;
 use sync_daemon_services::internal::metrics::Instruments;
+use sync_daemon_services::internal::survey::Survey;
 use sync_daemon_services::internal::topology::Topology;
 use sync_daemon_services::internal::versions::Versions;
 use tokio::sync::{mpsc, oneshot};
@@ -44,6 +45,8 @@ pub struct Services {
     pub instruments: Arc<Instruments>,
     /// Takes each operation on a lease to whoever decides it.
     pub leases: Leases,
+    /// Asks other daemons through the links.
+    pub survey: Survey,
     /// What the daemon knows about the network, for `GET /v1/network`.
     pub topology: Arc<Topology>,
     /// The saved versions of documents.

@@ -3,5 +3,6 @@
 #[doc(inline)]
 pub use crate::{
     accounting, attachments, auth, backup, bases, builtin, changes, command, content, decision, devices,
-    http_client, jobs, lease, metrics, retention, topology, versions, webhook,
+    freeing, http_client, jobs, lease, metrics, older_daemons, retention, survey, topology, versions,
+    webhook,
 };

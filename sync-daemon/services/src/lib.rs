@@ -31,6 +31,8 @@ pub mod decision;
 #[cfg_attr(doc, doc(hidden))]
 pub mod devices;
 #[cfg_attr(doc, doc(hidden))]
+pub mod freeing;
+#[cfg_attr(doc, doc(hidden))]
 pub mod http_client;
 pub mod internal;
 #[cfg_attr(doc, doc(hidden))]
@@ -40,7 +42,11 @@ pub mod lease;
 #[cfg_attr(doc, doc(hidden))]
 pub mod metrics;
 #[cfg_attr(doc, doc(hidden))]
+pub mod older_daemons;
+#[cfg_attr(doc, doc(hidden))]
 pub mod retention;
+#[cfg_attr(doc, doc(hidden))]
+pub mod survey;
 #[cfg_attr(doc, doc(hidden))]
 pub mod topology;
 #[cfg_attr(doc, doc(hidden))]

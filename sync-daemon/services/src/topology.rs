@@ -1,45 +1,47 @@
 //! [`Topology`]: what a daemon knows about the whole network, for `GET /v1/network`.
 //!
-//! Each daemon describes itself and its links in a [`Report`]. It regularly sends the latest report that it has
-//! of every daemon to the peers that it dials, and gets theirs in the response ([`exchange`]). Reports thus
-//! cross each link in both directions, and a daemon contacts no address but those that it was given. [`view`]
-//! turns the reports into one graph.
-//!
-//! While somebody watches the network on any daemon, all of them exchange their reports more often.
+//! Each daemon describes itself and its links in a [`Report`]. Word that somebody [watches] the network spreads
+//! over the links, and the reports [flow back](relay) along the shortest path. [`view`] turns them into one graph.
 
-pub mod exchange;
+mod relay;
 mod report;
+mod reports;
 mod view;
+mod watches;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crdt::internal::sorted::SortedMap;
+use crdt::sync::{LinkId, Role};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use sync_daemon_engine::internal::engine::Engine;
 use sync_daemon_engine::internal::monitor::Monitor;
+use sync_daemon_engine::internal::neighbours::Changes;
 use sync_daemon_engine::internal::store_handle::StoreHandle;
 use sync_daemon_store::internal::error::PeerError;
-use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 use report::Report;
+use reports::{MAX_REPORT_BYTES, Reports};
 use view::Network;
+use watches::{WATCH_FOR, Watches};
 
+/// The route on which daemons up to 0.4.0 exchange reports. It is not under `/v1/`, because a daemon may be dialed by a
+/// host name that it does not know itself.
+pub const ROUTE: &str = "/sync/network";
 /// The maximum size of a [`Message`] as JSON. If not all reports fit, the oldest are left out.
 pub const MAX_MESSAGE_BYTES: usize = 4 << 20;
-const MAX_REPORT_BYTES: usize = 128 << 10;
-const MAX_REPORTS: usize = 1000;
-/// How long the last report of a daemon is kept.
-const FORGET_AFTER: Duration = Duration::from_secs(3600);
 /// How long a daemon reuses its own report, however many ask for it.
 const REUSE_FOR: Duration = Duration::from_millis(250);
-/// How long the network counts as watched after a request.
-const WATCH_FOR: Duration = Duration::from_secs(60);
-/// What each link takes off that time, so that daemons cannot keep each other busy for ever.
-const WATCH_LOSS: Duration = Duration::from_secs(2);
+/// How often a watched daemon looks for changes to report, and how often it reports without any.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+const REPEAT_EVERY: Duration = Duration::from_secs(30);
+/// How long the first request of a watcher waits for the reports.
+const GATHER_WITHIN: Duration = Duration::from_secs(3);
 
-/// The body of an exchange's request, and of its response.
+/// The body of a request to [`ROUTE`], and of its response.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Message {
@@ -56,134 +58,135 @@ impl Message {
     }
 }
 
-/// The latest report of each daemon.
+/// The latest report of each daemon, and who wants them.
 #[derive(Debug)]
 pub struct Topology {
+    id: String,
     monitor: Monitor,
     store: StoreHandle,
-    state: Mutex<State>,
-    own: tokio::sync::Mutex<Option<Kept>>,
-    /// Notified when somebody starts to watch.
-    now_watched: Notify,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    /// By replica id.
-    reports: SortedMap<String, Kept>,
-    watched_until: Option<Instant>,
-}
-
-/// A report and when it arrived. Ages add up from daemon to daemon, so clocks need not agree.
-#[derive(Debug)]
-struct Kept {
-    report: Report,
-    arrived: Instant,
-    bytes: usize,
-}
-
-impl Kept {
-    fn new(report: Report) -> Self {
-        let bytes = serde_json::to_vec(&report).map_or(usize::MAX, |json| json.len());
-        Kept { report, arrived: Instant::now(), bytes }
-    }
-
-    fn age(&self) -> Duration {
-        Duration::from_millis(self.report.figures.age_ms).saturating_add(self.arrived.elapsed())
-    }
-
-    /// The report with its present age.
-    fn current(&self) -> Report {
-        let mut report = self.report.clone();
-        report.figures.age_ms = self.age().as_millis() as u64;
-        report
-    }
+    reports: Mutex<Reports>,
+    watches: Mutex<Watches>,
+    /// This daemon's latest report, which may be newer than the one that others have got.
+    own: tokio::sync::Mutex<Option<(Report, Instant)>>,
+    /// Signals a change of the reports or the watches.
+    news: watch::Sender<()>,
 }
 
 impl Topology {
-    /// Starts without any knowledge of other daemons.
-    pub fn new(monitor: Monitor, store: StoreHandle) -> Self {
-        Topology {
-            monitor,
-            store,
-            state: Mutex::default(),
+    /// Starts the tasks of a daemon, which end when it stops.
+    pub fn start(engine: &Engine) -> Arc<Self> {
+        let config = engine.documents().config();
+        let topology = Arc::new(Topology {
+            id: config.id.to_string(),
+            monitor: engine.monitor(),
+            store: engine.documents().store().clone(),
+            reports: Mutex::default(),
+            watches: Mutex::new(Watches::new(config.id.to_string())),
             own: Default::default(),
-            now_watched: Notify::new(),
+            news: watch::Sender::default(),
+        });
+        // Nobody watches a simulated network.
+        if config.role == Role::Daemon && !cfg!(feature = "simulation") {
+            engine.tasks().spawn(Arc::clone(&topology).keep_reporting(engine.neighbours().changes()));
+            relay::start(&topology, engine.neighbours(), engine.tasks());
         }
+        topology
     }
 
     /// The whole network, for somebody who watches it.
     pub fn network(&self) -> BoxFuture<'_, Result<Network, PeerError>> {
         Box::pin(async move {
-            self.watch(WATCH_FOR);
-            let own = self.own_report().await?;
-            Ok(view::network(own, self.reports(usize::MAX)))
+            let began = Instant::now();
+            let is_first = self.watches().watch_here(began, WATCH_FOR);
+            self.news.send_replace(());
+            // A script may ask only once.
+            while is_first && began.elapsed() < GATHER_WITHIN {
+                sleep(2 * REUSE_FOR).await;
+                if self.view().await?.has_reports_within(began.elapsed() + REUSE_FOR) {
+                    break;
+                }
+            }
+            self.view().await
         })
     }
 
-    /// What to tell another daemon.
+    /// Whether somebody watches the network, on any daemon.
+    pub fn is_watched(&self) -> bool {
+        !self.watches().time_left(Instant::now()).is_zero()
+    }
+
+    /// What to tell a daemon that uses [`ROUTE`].
     pub fn message(&self) -> BoxFuture<'_, Result<Message, PeerError>> {
         Box::pin(async move {
             let mut reports = vec![self.own_report().await?];
-            reports.extend(self.reports(MAX_MESSAGE_BYTES - 2 * MAX_REPORT_BYTES));
-            Ok(Message { watched_ms: self.watched_for().as_millis() as u64, reports })
+            reports.extend(self.of_others(MAX_MESSAGE_BYTES - 2 * MAX_REPORT_BYTES));
+            let watched_ms = self.watches().time_left(Instant::now()).as_millis() as u64;
+            Ok(Message { watched_ms, reports })
         })
     }
 
-    /// Keeps what is new in another daemon's message.
-    pub fn receive(&self, own_id: &str, message: Message) {
-        self.watch(Duration::from_millis(message.watched_ms).min(WATCH_FOR).saturating_sub(WATCH_LOSS));
-        let mut state = self.state();
-        for report in message.reports.into_iter().take(MAX_REPORTS).filter(|report| report.id != own_id) {
-            let known = state.reports.get(&report.id);
-            if known.is_none_or(|known| known.report.figures.uptime_ms < report.figures.uptime_ms) {
-                let kept = Kept::new(report);
-                if kept.bytes <= MAX_REPORT_BYTES {
-                    state.reports.insert(kept.report.id.clone(), kept);
-                }
-            }
-        }
-        let mut ages: Vec<Duration> = state.reports.values().map(Kept::age).collect();
-        ages.sort_unstable();
-        let too_old = ages.get(MAX_REPORTS).map_or(FORGET_AFTER, |age| FORGET_AFTER.min(*age));
-        state.reports.retain(|_, kept| kept.age() < too_old);
+    /// Keeps what is new in such a daemon's message, and watches on its behalf.
+    pub fn receive(&self, message: Message) {
+        self.watches().watch_here(Instant::now(), watches::after_one_link(message.watched_ms));
+        self.add_reports(message.reports, None);
+    }
+
+    fn add_reports(&self, mut reports: Vec<Report>, from: Option<LinkId>) {
+        reports.retain(|report| report.id != self.id);
+        self.reports().add(reports, from);
+        self.news.send_replace(());
+    }
+
+    async fn view(&self) -> Result<Network, PeerError> {
+        let own = self.own_report().await?;
+        Ok(view::network(own, self.of_others(usize::MAX)))
+    }
+
+    fn of_others(&self, room: usize) -> Vec<Report> {
+        self.reports().newest(room, |report, _| report.id != self.id).reports
     }
 
     async fn own_report(&self) -> Result<Report, PeerError> {
         let mut own = self.own.lock().await;
-        if let Some(kept) = own.as_ref().filter(|kept| kept.age() < REUSE_FOR) {
-            return Ok(kept.current());
+        if let Some((report, _)) = own.as_ref().filter(|(_, made)| made.elapsed() < REUSE_FOR) {
+            return Ok(report.clone());
         }
-        Ok(own.insert(Kept::new(Report::of(&self.monitor, &self.store).await?)).current())
+        let report = Report::of(&self.monitor, &self.store).await?;
+        *own = Some((report.clone(), Instant::now()));
+        Ok(report)
     }
 
-    /// The reports of other daemons, newest first, as far as they fit into this many bytes.
-    fn reports(&self, mut room: usize) -> Vec<Report> {
-        let state = self.state();
-        let mut all: Vec<&Kept> = state.reports.values().filter(|kept| kept.age() < FORGET_AFTER).collect();
-        all.sort_by_cached_key(|kept| kept.age());
-        let fitting = all.into_iter().map_while(|kept| {
-            room = room.checked_sub(kept.bytes)?;
-            Some(kept.current())
-        });
-        fitting.collect()
-    }
-
-    fn watch(&self, period: Duration) {
-        let left = self.watched_for();
-        if period > left {
-            self.state().watched_until = Some(Instant::now() + period);
-            if left.is_zero() {
-                self.now_watched.notify_one();
+    /// Publishes this daemon's report when its links change and, while it is watched, when anything else does.
+    async fn keep_reporting(self: Arc<Self>, mut links: Changes) {
+        let mut news = self.news.subscribe();
+        let mut published = Report::default();
+        let mut was_busy = false;
+        loop {
+            let was_watched = self.is_watched();
+            tokio::select! {
+                biased;
+                // Links often change in bursts.
+                () = links.next() => sleep(REUSE_FOR).await,
+                () = sleep(LOOK_EVERY), if was_watched => {}
+                () = async { drop(news.wait_for(|()| self.is_watched()).await) }, if !was_watched => {}
             }
+            let Ok(report) = self.own_report().await else { return };
+            let is_busy = !was_watched || report.differs_from(&published);
+            // From the report after the last change, a console learns that the rates are back at zero.
+            if is_busy || was_busy || report.time_since(&published) >= REPEAT_EVERY {
+                published = report.clone();
+                self.reports().add(vec![report], None);
+                self.news.send_replace(());
+            }
+            was_busy = is_busy;
         }
     }
 
-    fn watched_for(&self) -> Duration {
-        self.state().watched_until.map_or(Duration::ZERO, |until| until.duration_since(Instant::now()))
+    fn reports(&self) -> MutexGuard<'_, Reports> {
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn watches(&self) -> MutexGuard<'_, Watches> {
+        self.watches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

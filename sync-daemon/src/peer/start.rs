@@ -11,14 +11,18 @@ use sync_daemon_server::internal::{KeepDeleted, Listener, Services};
 use sync_daemon_services::internal::accounting::Accountant;
 use sync_daemon_services::internal::attachments;
 use sync_daemon_services::internal::auth::Authenticator;
+use sync_daemon_services::internal::auth::revocations;
 use sync_daemon_services::internal::changes::Feed;
 use sync_daemon_services::internal::devices::{self, Devices};
+use sync_daemon_services::internal::freeing;
 use sync_daemon_services::internal::jobs::Jobs;
 use sync_daemon_services::internal::lease::Leases;
 use sync_daemon_services::internal::lease::decider::Choice;
 use sync_daemon_services::internal::metrics::Instruments;
+use sync_daemon_services::internal::older_daemons;
 use sync_daemon_services::internal::retention;
-use sync_daemon_services::internal::topology::{self, Topology};
+use sync_daemon_services::internal::survey::Survey;
+use sync_daemon_services::internal::topology::Topology;
 use sync_daemon_services::internal::versions::Versions;
 use sync_daemon_services::internal::webhook::Webhooks;
 
@@ -128,7 +132,7 @@ impl Peer {
             let jobs = Jobs::new(config.name.clone(), store.shared().cloned(), tasks.clone());
             let leases =
                 Leases::new(decider, config.role, peers.clone(), store.clone(), engine.sockets().clone());
-            let topology = Arc::new(Topology::new(engine.monitor(), store.clone()));
+            let topology = Topology::start(&engine);
             let versions =
                 Versions::new(documents.clone(), feed.clone(), options.versions, options.retention);
             let accountant = Accountant::start(
@@ -143,8 +147,19 @@ impl Peer {
             versions.start(&jobs, tasks);
             attachments::spawn(documents, &feed, &jobs);
             retention::spawn(documents, &jobs, tasks);
-            topology::exchange::spawn(&topology, documents.config(), peers, tasks);
             authenticator.start(tasks, peers, config.role);
+            revocations::linked::spawn(&authenticator, devices.clone(), engine.neighbours(), peers, tasks);
+            older_daemons::spawn(documents, &authenticator, &topology, peers, tasks);
+            if config.role == Role::Daemon {
+                engine.monitor().members().start(engine.neighbours(), peers, tasks).await;
+            }
+            let survey = Survey::start(
+                engine.neighbours(),
+                engine.monitor(),
+                devices.clone(),
+                authenticator.is_required(),
+            );
+            freeing::answer_neighbours(documents);
             engine.neighbours().begin_answering();
 
             let server = listener.map(|listener| {
@@ -160,6 +175,7 @@ impl Peer {
                     feed: feed.clone(),
                     instruments: Arc::clone(&instruments),
                     leases: leases.clone(),
+                    survey,
                     topology,
                     versions: versions.clone(),
                     keep_deleted: KeepDeleted(options.yjs_keep_deleted),
@@ -190,6 +206,7 @@ fn engine_settings(config: &PeerConfig, options: &PeerOptions, metrics: Metrics)
         interest: config.interest.clone(),
         peers: config.peers.clone(),
         failover: options.failover,
+        mesh: options.mesh,
         cluster: options.cluster.clone(),
         bandwidth_limit: options.bandwidth_limit,
         no_compression: options.no_compression,

@@ -114,7 +114,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 /// The kind of a record that updates a document's [`OutboxState`].
 const OUTBOX: Kind = Kind(u8::MAX);
 /// The kind of records that quarantine a document: what is stored of it no longer counts. The spans are the version that it had,
-/// and the body is the reason. Without either, an app has forgotten the document, and nothing is quarantined.
+/// and the body is the reason. Without either, the document was forgotten or freed, and nothing is quarantined.
 const RESET: Kind = Kind(u8::MAX - 1);
 /// The kind of a record that holds a batch of [`side`] writes.
 const SIDE: Kind = Kind(u8::MAX - 2);
@@ -130,7 +130,7 @@ impl Record {
         self.kind != OUTBOX && self.kind != SIDE
     }
 
-    /// Whether it removes a document that an app has forgotten.
+    /// Whether it removes a document that an app has forgotten, or a daemon has freed.
     fn is_forgetting(&self) -> bool {
         self.kind == RESET && self.delta.spans.is_empty() && self.delta.body.is_empty()
     }

@@ -1,5 +1,6 @@
 //! Pairing on loopback. `tests/clients/lan.test.mjs` has discovery, changing addresses and firewalls.
 
+mod requests;
 mod sharing;
 mod status;
 

@@ -129,10 +129,10 @@ async fn a_configured_peer_that_is_down_is_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_daemon_that_cannot_be_asked_is_not_assumed_to_agree() {
+async fn a_daemon_that_does_not_listen_is_asked_through_its_link() {
     let hub = Peer::start(daemon("hub", &[])).await.unwrap();
     let _hidden = Peer::start(PeerConfig { listen: None, ..daemon("hidden", &[url(&hub)]) }).await.unwrap();
-    until_says(hub.local_addr().unwrap(), &["status", "--cluster"], 3, "cannot ask hidden").await;
+    until_says(hub.local_addr().unwrap(), &["status", "--cluster"], 0, "CONVERGED: 2 daemons").await;
 }
 
 /// A full disk was reported like a closed pipe: with no message.

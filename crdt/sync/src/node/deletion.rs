@@ -104,6 +104,19 @@ impl<D: Document> Node<D> {
         self.deleted.take(id)
     }
 
+    /// Keeps the last content of each document that a peer deletes without having seen all its edits. The shell must
+    /// then call [`take_dropped`](Self::take_dropped) after each [`Output::Deleted`].
+    #[doc(hidden)]
+    pub fn keep_dropped(&mut self) {
+        self.dropped.enable();
+    }
+
+    /// Takes the content that was [kept](Self::keep_dropped) of a deleted document.
+    #[doc(hidden)]
+    pub fn take_dropped(&mut self, id: &DocId) -> Option<D> {
+        self.dropped.take(id)
+    }
+
     /// The next document that a client has deleted, and the subject of that client.
     #[doc(hidden)]
     pub fn poll_deleter(&mut self) -> Option<(DocId, Arc<str>)> {
@@ -113,10 +126,13 @@ impl<D: Document> Node<D> {
     /// Replaces a document by its tombstone. Returns `false` if this program does not support tombstones.
     pub(super) fn replace_with_tombstone(&mut self, id: &DocId, is_swept: bool) -> bool {
         let Some((seen, mut tombstone)) = self.docs.get(id).and_then(|slot| slot.tombstone(is_swept)) else {
+            self.dropped.settle(id, None);
             return false;
         };
         tombstone.mark_unstored();
-        if let Some(last) = self.swap_doc(id, tombstone).filter(|_| self.config.role == Role::Client) {
+        let last = self.swap_doc(id, tombstone);
+        let last = self.dropped.settle(id, last);
+        if let Some(last) = last.filter(|_| self.config.role == Role::Client) {
             self.deleted.push(id, last);
         }
         self.clock_skew.forget(id);
@@ -200,7 +216,12 @@ impl<D: Document> Node<D> {
         // For the same reason, only the first announcement of a swept part has its flag.
         let was_swept = is_part && conflict.is_some();
         if is_by_id || !was_swept && tombstone::covers(theirs, doc, ours, role) {
-            self.accept_deletion(id, doc, theirs.get(SWEPT) > 0);
+            // Whoever deletes by id means all that is here.
+            let drops_edits = !is_by_id && self.may_drop_edits(doc, theirs);
+            if drops_edits {
+                self.dropped.record_seen(doc, theirs);
+            }
+            self.accept_deletion(id, doc, theirs.get(SWEPT) > 0, drops_edits);
             return;
         }
         if is_partial && !is_part {
@@ -220,14 +241,23 @@ impl<D: Document> Node<D> {
 
     /// Judges a tombstone that arrives as a delta. If that does not settle it, the peer is made to announce all of it.
     pub(super) fn judge_deletion_delta(&mut self, id: LinkId, doc: &DocId, delta: &Delta) {
-        let ends = delta.spans.iter().map(|span| (span.replica, span.to)).collect();
-        self.judge_deletion(id, doc, &ends, true);
+        let ends: VersionVector = delta.spans.iter().map(|span| (span.replica, span.to)).collect();
+        // A delta leaves out the events that both sides have, so they would look like unseen ones.
+        if !self.may_drop_edits(doc, &ends) {
+            self.judge_deletion(id, doc, &ends, true);
+        }
         if let Some(link) = self.links.get_mut(&id) {
             link.announce_again(doc);
         }
     }
 
-    fn accept_deletion(&mut self, id: LinkId, doc: &DocId, is_swept: bool) {
+    /// Whether a document may have to be [kept](Self::keep_dropped). One in transit can return with more edits.
+    fn may_drop_edits(&self, doc: &DocId, seen: &VersionVector) -> bool {
+        let has_more = |slot: &DocSlot<D>| slot.is_in_transit() || !seen.covers(slot.version());
+        self.dropped.applies_to(doc) && self.docs.get(doc).is_some_and(has_more)
+    }
+
+    fn accept_deletion(&mut self, id: LinkId, doc: &DocId, is_swept: bool, drops_edits: bool) {
         let Some(link) = self.links.get_mut(&id) else { return };
         link.docs.accept_again(doc);
         if !D::IS_CLIENT_ONLY
@@ -237,7 +267,7 @@ impl<D: Document> Node<D> {
         }
         // An app must get what it wrote, perhaps offline and before its last start, so that is loaded from
         // disk first.
-        let needs_content = self.config.role == Role::Client && !is_swept;
+        let needs_content = drops_edits || self.config.role == Role::Client && !is_swept;
         if !needs_content || self.ensure(doc) {
             self.replace_with_tombstone(doc, is_swept);
         } else if let Some(slot) = self.docs.get_mut(doc) {

@@ -357,7 +357,10 @@ impl<D: Document> Node<D> {
             None => drop(self.docs.insert(id.clone(), DocSlot::evicted(kind, VersionVector::new()))),
             Some(here) if here == kind => {}
             Some(Kind::DELETED) => return Vec::new(),
-            Some(_) if kind == Kind::DELETED => drop(self.replace_with_tombstone(id, events.get(SWEPT) > 0)),
+            Some(_) if kind == Kind::DELETED => {
+                self.dropped.record_seen(id, events);
+                self.replace_with_tombstone(id, events.get(SWEPT) > 0);
+            }
             Some(_) => self.replace_kind(now, id, kind),
         }
         let Some(slot) = self.docs.get_mut(id) else { return Vec::new() };

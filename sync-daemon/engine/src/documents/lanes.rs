@@ -9,6 +9,7 @@ use sync_daemon_store::internal::lanes::lane;
 use tokio::sync::{Mutex, oneshot};
 
 use super::Documents;
+use crate::dropped::DroppedCopies;
 use crate::lane::driver::{Command, Driver};
 use crate::lane::{Lanes, answered};
 use crate::metrics::Metrics;
@@ -39,6 +40,10 @@ impl Documents {
 
     pub fn store(&self) -> &StoreHandle {
         &self.0.store
+    }
+
+    pub fn dropped(&self) -> &DroppedCopies {
+        &self.0.dropped
     }
 
     pub fn quotas(&self) -> &Quotas {

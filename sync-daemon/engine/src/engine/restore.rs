@@ -106,7 +106,7 @@ fn count(totals: &[(u64, Total)]) -> usize {
 fn warn_not_carried(left_out: usize, config: &Config) {
     if left_out > 0 {
         let carried = status::describe(&config.interest);
-        tracing::warn!(left_out, %carried, "some stored documents are outside this peer's interest; they stay in the store but are not served");
+        tracing::warn!(left_out, %carried, "some stored documents are outside this peer's interest; they stay in the store but are not served, and `sync-daemon compact --free` frees them");
     }
 }
 

@@ -24,11 +24,13 @@ use crate::attachments::sweep;
 use crate::backend::Backend;
 use crate::dial::{Credentials, Dialer};
 use crate::documents::{Documents, Parts};
+use crate::dropped::DroppedCopies;
 use crate::event::Events;
 use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
 use crate::lane::names::Names;
 use crate::lane::suspects::Suspects;
 use crate::lane::{self, Lanes};
+use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::net::greeting::Greeting;
 use crate::peers::{Connector, Handshake, Initial, Peers, Rotation};
@@ -58,6 +60,8 @@ pub struct Settings {
     pub peers: Vec<String>,
     /// Keeps a link to only one of `peers`, and moves to the next when that fails.
     pub failover: bool,
+    /// Learns the addresses of other daemons from `peers`, and keeps a few links among them.
+    pub mesh: bool,
     /// Peers with different cluster names refuse each other. With `None`, this one links to any.
     pub cluster: Option<String>,
     /// The most bytes per second on each link to a daemon, in each direction.
@@ -111,6 +115,7 @@ impl Settings {
             interest,
             peers: Vec::new(),
             failover: false,
+            mesh: false,
             cluster: None,
             bandwidth_limit: None,
             no_compression: false,
@@ -145,6 +150,10 @@ pub struct Launch {
 impl Launch {
     /// Checks the settings and loads the peers to dial.
     pub fn new(mut settings: Settings) -> Result<Self, StartError> {
+        if settings.mesh && (settings.role != Role::Daemon || settings.failover) {
+            let reason = "only a daemon without failover can join a mesh".to_owned();
+            return Err(StartError::Links { reason });
+        }
         let peers = Initial::load(&settings.peers, &settings.credentials, settings.data_dir.as_deref())?;
         let fits = |interest: &Interest| {
             let parts = (0..LANES).map(|number| lane::part(interest, number));
@@ -214,9 +223,15 @@ impl Launch {
                 store.observe_compactions(move |doc| quotas.record_compacted(doc));
             }
             let suspects = (settings.role == Role::Client || storage.is_none()).then(Suspects::default);
+            let dropped =
+                DroppedCopies::new(storage.as_ref(), Arc::clone(&uptime), settings.retention.clone());
+            let dropped = Arc::new(dropped);
             let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
                 node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
                 node.skip_idle_digests(IDLE_ROUNDS);
+                if settings.role == Role::Daemon {
+                    node.keep_dropped();
+                }
                 Driver::new(Setup {
                     lane: number,
                     node,
@@ -232,6 +247,7 @@ impl Launch {
                     dropped_edits: Arc::clone(&dropped_edits),
                     is_read_only: settings.read_only,
                     retention: settings.retention.clone(),
+                    dropped_copies: Arc::clone(&dropped),
                     quotas: quotas.clone(),
                     suspects: suspects.clone(),
                     names: Arc::clone(&names),
@@ -269,14 +285,28 @@ impl Launch {
                 events,
                 names,
                 tasks: tasks.clone(),
+                dropped: Arc::clone(&dropped),
                 upload_turns: Default::default(),
             });
             let documents_by_name = documents.by_name();
-            let engine =
-                Engine { documents, documents_by_name, peers, sockets, streams, tasks, dropped_edits };
+            let members = Members::new(store.clone());
+            let engine = Engine {
+                documents,
+                documents_by_name,
+                members,
+                peers,
+                sockets,
+                streams,
+                tasks,
+                dropped_edits,
+            };
             // An app needs only one daemon, and so does a peer that fails over.
             if settings.role == Role::Daemon && !settings.failover {
                 engine.tasks.spawn(engine.peers.clone().follow_names());
+            }
+            if settings.mesh {
+                let data_dir = settings.data_dir.clone();
+                crate::peers::mesh::spawn(&engine.peers, engine.documents.config(), data_dir, &engine.tasks);
             }
             engine.set_author_rules(&settings).await;
             if let Some(state) = store.embedded().filter(|_| settings.role == Role::Daemon) {
@@ -287,6 +317,9 @@ impl Launch {
             }
             if settings.role == Role::Client {
                 engine.tasks.spawn(engine.documents.clone().keep_following_names());
+            }
+            if settings.role == Role::Daemon && store.exists() {
+                engine.tasks.spawn(dropped.keep_reviewing());
             }
             engine.spawn_standby_watch();
             engine.tasks.spawn(store.keep_uptime_saved());

@@ -40,6 +40,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use super::names::Names;
 use super::suspects::Suspects;
 use super::waiters::{Condition, Waiters};
+use crate::dropped::DroppedCopies;
 use crate::event::Events;
 use crate::metrics::Metrics;
 use crate::quota::Quotas;
@@ -208,6 +209,7 @@ pub(crate) struct Setup {
     /// Whether no client may write here.
     pub(crate) is_read_only: bool,
     pub(crate) retention: Policy,
+    pub(crate) dropped_copies: Arc<DroppedCopies>,
     pub(crate) quotas: Quotas,
     /// Where to note deletions, unless the change feed is followed for them.
     pub(crate) suspects: Option<Suspects>,
@@ -248,6 +250,7 @@ pub struct Driver {
     trimmer: Trimmer,
     large_values: LargeValues,
     local: LocalCopies,
+    dropped_copies: Arc<DroppedCopies>,
     suspects: Option<Suspects>,
     names: Arc<Names>,
     /// The last refusal of an attachment that was reported. Its other parts are refused for the same reason.
@@ -301,6 +304,7 @@ impl Driver {
             trimmer: Trimmer::new(setup.retention, store.clone(), shared, quotas.clone(), events.clone()),
             large_values: LargeValues::default(),
             local: LocalCopies::default(),
+            dropped_copies: setup.dropped_copies,
             suspects: setup.suspects,
             names: setup.names,
             refused_attachment: None,

@@ -110,6 +110,11 @@ impl Neighbour {
         self.wire.leave(CloseCode::Normal, reason);
     }
 
+    /// Whether either side has ended the link on purpose, and not by stopping, crashing or losing its line.
+    pub fn has_parted(&self) -> bool {
+        self.wire.has_parted()
+    }
+
     /// Waits until the link has ended.
     pub async fn ended(&self) {
         let mut alive = self.alive.clone();

@@ -6,6 +6,7 @@ use crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::internal::platform;
 
+use super::MemberStatus;
 use crate::metrics::backlog::Lag;
 
 /// One of the peers to stay connected to.
@@ -61,6 +62,22 @@ impl PeerStatus {
             lag_ms: 0,
             is_own: false,
         }
+    }
+
+    pub(super) fn of_member(member: &MemberStatus) -> Self {
+        PeerStatus {
+            connected: member.connected,
+            error: (!member.connected).then(|| "its link has ended, and it has not come back".to_owned()),
+            since_ms: member.since_ms,
+            id: Some(member.replica.clone()),
+            name: Some(member.name.clone()),
+            ..PeerStatus::new(format!("member:{}/{}", member.name, member.id))
+        }
+    }
+
+    /// Whether this stands for a [member](MemberStatus), which is not dialed and has no figures for its lag.
+    pub fn is_member(&self) -> bool {
+        self.url.starts_with("member:")
     }
 
     #[doc(hidden)] // for the server

@@ -9,6 +9,7 @@ use serde_json::json;
 use sync_daemon_engine::internal::net::budget::Budget;
 use sync_daemon_services::internal::auth::Grant;
 use sync_daemon_services::internal::devices::{PairError, TICKET_LIFETIME, Ticket};
+use sync_daemon_services::internal::survey::Subject;
 
 use super::Auth::{Admin, ReadAll};
 use super::Method::{Delete, Get, Patch, Post};
@@ -21,7 +22,7 @@ pub(super) const ROUTES: &[Route] = &[
     route(Post, Exact("/v1/tickets"), Admin, |r| pair(r).boxed()),
     route(Get, Exact("/v1/tickets"), Admin, |r| tickets(r).boxed()),
     route(Delete, Exact("/v1/tickets"), Admin, |r| cancel(r).boxed()).taking(&["id"]),
-    route(Get, Exact("/v1/devices/comparison"), ReadAll, |r| compare(r).boxed()),
+    route(Get, Exact("/v1/devices/comparison"), ReadAll, |r| compare(r).boxed()).taking(&["via", "peer"]),
     route(Patch, Exact("/v1/devices"), Admin, |r| share(r).boxed()).taking(&["device"]),
     route(Get, Exact("/v1/devices"), Admin, |r| list(r).boxed()),
     route(Post, Exact("/v1/devices"), Admin, |r| join(r).boxed()),
@@ -95,7 +96,11 @@ async fn list(request: Request) -> Response {
 }
 
 async fn compare(request: Request) -> Response {
-    let comparison = request.services().devices.compare().await;
+    let peer = request.query("peer");
+    if let Some(via) = request.query("via") {
+        return super::status::relay(request, &via, Subject::Comparison { peer }).await;
+    }
+    let comparison = request.services().devices.compare_with(peer.as_deref()).await;
     json_response(StatusCode::OK, &json!(comparison))
 }
 

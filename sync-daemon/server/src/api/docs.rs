@@ -239,7 +239,7 @@ impl Read {
     }
 }
 
-fn to_json(doc: &mut AnyDoc, view: JsonView, path: &str) -> Result<String, Box<Response>> {
+pub(super) fn to_json(doc: &mut AnyDoc, view: JsonView, path: &str) -> Result<String, Box<Response>> {
     // A `Doc` can read one part without loading the others.
     let is_direct = view == JsonView::Plain && !path.is_empty();
     let part = if let AnyDoc::Typed(doc) = doc {

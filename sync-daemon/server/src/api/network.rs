@@ -1,11 +1,10 @@
-//! `/v1/network`: the graph of all daemons, and the exchange of reports through which daemons learn it.
+//! `/v1/network`: the graph of all daemons, and the exchange of reports with daemons up to 0.4.0.
 
 use futures_util::FutureExt;
 use hyper::{StatusCode, header};
 use serde::Serialize;
 use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_services::internal::topology::exchange::ROUTE;
-use sync_daemon_services::internal::topology::{MAX_MESSAGE_BYTES, Message};
+use sync_daemon_services::internal::topology::{MAX_MESSAGE_BYTES, Message, ROUTE};
 use sync_daemon_store::internal::error::PeerError;
 
 use super::Auth::{Metrics, Token};
@@ -46,7 +45,7 @@ async fn exchange(mut request: Request) -> Response {
         theirs.keep_only_sender();
         Ok(Message::default())
     };
-    topology.receive(&request.documents().id().to_string(), theirs);
+    topology.receive(theirs);
     json(ours)
 }
 

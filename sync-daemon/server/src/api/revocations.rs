@@ -1,5 +1,5 @@
 //! The routes that take permissions away: `/v1/revocations` for operators, `/v1/recheck` for the app's backend, and
-//! `/sync/revocations` for other daemons.
+//! `/sync/revocations` for daemons of release 0.4.0 and earlier.
 
 use crdt::sync::Interest;
 use futures_util::FutureExt;

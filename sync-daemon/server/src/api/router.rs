@@ -24,7 +24,8 @@ use super::policy::{self, Page};
 use super::problem::Form;
 use super::response::{self, LimitHit, Response, text};
 use super::{
-    Api, Auth, Method, Path, Request, Route, docs, gateways, health, no_route, question, routes, sync, write,
+    Api, Auth, Method, Path, Request, Route, docs, dropped, gateways, health, no_route, question, routes,
+    sync, write,
 };
 use crate::caller::Caller;
 use crate::limits::ConnectionSlot;
@@ -225,6 +226,10 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         .any(|name| http.headers().contains_key(name));
     let is_stray = is_socket && is_foreign && !path.starts_with("/v1/") && !path.ends_with("/sync");
     let matched = if is_stray && path == "/" { Match::Nothing } else { matched };
+    let matched = match matched {
+        Match::Route(route) => Match::Route(dropped::reroute(route, http.uri().query().unwrap_or_default())),
+        other => other,
+    };
     let (auth, tail) = match matched {
         Match::Route(Route { auth, path: Path::Prefix(prefix), .. }) => (*auth, path.strip_prefix(prefix)),
         Match::Route(route) | Match::PathOnly(route) => (route.auth, None),

@@ -121,6 +121,9 @@ impl Scrape {
         ] {
             self.gauge(name, help, value as u64);
         }
+        let help =
+            "Copies of deleted documents that are kept because the deleter had not seen all their edits";
+        self.gauge("dropped_copies", help, status.dropped_copies as u64);
         self.gauge("events_not_durable", "Events that are not on this daemon's disk yet", status.undurable);
         for (name, help, value) in [
             ("trimmed_documents", "Times that retention has trimmed a document", trimmed.documents),
@@ -212,7 +215,11 @@ impl Scrape {
     fn traffic(&mut self, status: &Status) {
         let roles = [("daemon", &status.daemon_traffic), ("client", &status.client_traffic)];
         let both_ways: [(&str, &str, [Read; 2]); 3] = [
-            ("bytes", "Bytes of sync messages", [|t| t.bytes_in, |t| t.bytes_out]),
+            (
+                "bytes",
+                "Bytes of messages with clients, and all bytes on links to daemons, without TLS",
+                [|t| t.bytes_in, |t| t.bytes_out],
+            ),
             ("deltas", "Frames that carry a delta", [|t| t.deltas_in, |t| t.deltas_out]),
             ("control_frames", "Frames that carry no delta", [|t| t.control_in, |t| t.control_out]),
         ];
@@ -240,20 +247,21 @@ impl Scrape {
         let down = || configured.values().filter(|peer| !peer.connected);
         self.gauge(
             "peers_disconnected",
-            "Configured peers and paired devices without a connection",
+            "Configured peers, members and paired devices without a connection",
             down().count() as u64,
         );
         let up = configured.iter().map(|(url, peer)| (label(url), peer.connected.into()));
-        self.gauges("peer_up", "1 if a configured peer or a paired device is connected", up);
+        self.gauges("peer_up", "1 if a configured peer, a member or a paired device is connected", up);
         let since = configured.iter().map(|(url, peer)| (label(url), peer.since_ms / 1000));
-        let help = "When a configured peer or a paired device last became connected or disconnected";
+        let help =
+            "When a configured peer, a member or a paired device last became connected or disconnected";
         self.gauges("peer_state_change_timestamp_seconds", help, since);
         let reasons = down().map(|peer| {
             let reason = peer.error.as_deref().unwrap_or("connecting");
             let reason: String = reason.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();
             (labels([("peer", &peer.url), ("reason", &reason)]), 1)
         });
-        self.gauges("peer_down_info", "Why a configured peer or a paired device is down", reasons);
+        self.gauges("peer_down_info", "Why a configured peer, a member or a paired device is down", reasons);
 
         let lags = lags(status, &expected);
         let events = lags.iter().map(|(peer, lag)| (label(peer), lag.events));
@@ -284,6 +292,7 @@ impl Scrape {
 /// The lag of the expected peers by their URL, and of other linked daemons by their name. Of daemons with the same name,
 /// the one furthest behind counts.
 fn lags<'a>(status: &'a Status, expected: &'a [PeerStatus]) -> SortedMap<&'a str, Lag> {
+    let expected = Vec::from_iter(expected.iter().filter(|peer| !peer.is_member()));
     let configured: SortedSet<&str> = expected.iter().filter_map(|peer| peer.id.as_deref()).collect();
     let others = status.links.iter().filter(|link| link.role == "daemon" && !configured.contains(&*link.id));
     let mut others: Vec<_> = others.collect();

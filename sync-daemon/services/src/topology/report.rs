@@ -1,15 +1,19 @@
 //! [`Report`]: what a daemon tells the others about itself and its links. It names no document.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::internal::monitor::Monitor;
 use sync_daemon_engine::internal::status::{LinkStatus, PeerStatus, Status};
 use sync_daemon_engine::internal::store_handle::StoreHandle;
 use sync_daemon_store::internal::error::PeerError;
 
-const MAX_NEIGHBOURS: usize = 256;
+const MAX_NEIGHBOURS: usize = 1000;
+/// Less traffic than this on each link is no change, or else each report would be the reason for the next.
+const IDLE_BYTES: u64 = 8 << 10;
 
 /// Fields that another release does not send get their defaults.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Report {
     pub(super) id: String,
@@ -19,7 +23,7 @@ pub(super) struct Report {
     pub(super) neighbours: Vec<Neighbour>,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Figures {
     /// How long ago the report was made.
@@ -41,7 +45,7 @@ pub(super) struct Figures {
 }
 
 /// A daemon that is linked to the reporting one, or that the reporting one tries to dial.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Neighbour {
     /// Its replica id or, if it has never answered, its URL.
@@ -80,6 +84,26 @@ impl Report {
         let up = status.links.into_iter().filter(|link| link.role == "daemon").map(Neighbour::from);
         let neighbours = up.chain(down).take(MAX_NEIGHBOURS).collect();
         Ok(Report { id: status.id, name: status.name, address: status.address, figures, neighbours })
+    }
+
+    /// Whether more has happened since an earlier report than the passing of time.
+    pub(super) fn differs_from(&self, earlier: &Report) -> bool {
+        let traffic = |report: &Report| report.figures.bytes_in + report.figures.bytes_out;
+        let idle_bytes = IDLE_BYTES * (1 + self.neighbours.len() as u64);
+        traffic(self) > traffic(earlier) + idle_bytes || self.timeless() != earlier.timeless()
+    }
+
+    pub(super) fn time_since(&self, earlier: &Report) -> Duration {
+        Duration::from_millis(self.figures.uptime_ms.saturating_sub(earlier.figures.uptime_ms))
+    }
+
+    fn timeless(&self) -> Report {
+        let mut report = self.clone();
+        report.figures = Figures { uptime_ms: 0, bytes_in: 0, bytes_out: 0, ..report.figures };
+        for neighbour in report.neighbours.iter_mut().filter(|neighbour| !neighbour.connected) {
+            neighbour.lag_ms = 0;
+        }
+        report
     }
 }
 

@@ -1,5 +1,7 @@
 //! Combines the reports of all daemons, which differ in age and may contradict each other, into one graph.
 
+use std::time::Duration;
+
 use crdt::ReplicaId;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use serde::Serialize;
@@ -14,6 +16,14 @@ pub struct Network {
     id: String,
     daemons: Vec<Daemon>,
     links: Vec<Link>,
+}
+
+impl Network {
+    /// Whether every reachable daemon has a report of at most this age.
+    pub(super) fn has_reports_within(&self, age: Duration) -> bool {
+        let is_fresh = |report: &Figures| Duration::from_millis(report.age_ms) <= age;
+        self.daemons.iter().all(|daemon| !daemon.reachable || daemon.report.as_ref().is_some_and(is_fresh))
+    }
 }
 
 #[derive(Debug, Serialize)]

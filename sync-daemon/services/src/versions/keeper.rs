@@ -116,6 +116,11 @@ impl Versions {
         Ok(history)
     }
 
+    /// Whether a document has versions that have not expired, or their list cannot be read.
+    pub(crate) async fn may_have_any(&self, doc: &DocId) -> bool {
+        !self.history(doc).await.is_ok_and(|history| history.entries().is_empty())
+    }
+
     pub(super) fn has_expired(&self, doc: &DocId, entry: &Entry) -> bool {
         let period = rule_for(&self.0.retention, doc.as_str()).map(|(_, period)| period);
         entry.has_expired(period, self.store().uptime())

@@ -10,6 +10,7 @@ mod daemon;
 mod deletion;
 mod devices;
 mod docs;
+mod dropped;
 mod edit;
 mod editor;
 mod help;
@@ -19,6 +20,7 @@ mod lock;
 mod log;
 mod maintenance;
 mod manual;
+mod natural;
 mod peers;
 mod remote;
 mod revoke;
@@ -95,6 +97,9 @@ enum Command {
     Delete(deletion::DeleteArgs),
     /// Free the name of a deleted document
     Reuse(deletion::ReuseArgs),
+    /// List, export and discard the edits that deletions have dropped
+    #[command(subcommand)]
+    Dropped(dropped::Command),
     #[command(flatten)]
     Lock(lock::Command),
     /// Create an access token for daemons that run with --keys
@@ -150,6 +155,7 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Attachments(command) => attachments::run(command).await,
         Command::Delete(args) => deletion::delete(args).await,
         Command::Reuse(args) => deletion::reuse(args).await,
+        Command::Dropped(command) => dropped::run(command).await,
         Command::Lock(command) => lock::run(command).await,
         Command::AccessToken(args) => access::token(args),
         Command::Versions(command) => versions::run(command).await,

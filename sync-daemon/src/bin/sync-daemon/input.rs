@@ -1,6 +1,8 @@
 //! Parses the command line of every command as people type it: `~` in a path stands for the home directory, an empty
 //! environment variable counts as unset, and a duration has a unit.
 
+pub(crate) mod stars;
+
 use std::any::TypeId;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -14,6 +16,7 @@ use clap::{Arg, Command, Parser};
 pub(crate) fn parse<P: Parser>(command: Command) -> Result<P, clap::Error> {
     let mut command = relax(command);
     let mut matches = command.try_get_matches_from_mut(std::env::args_os()).map_err(add_tip)?;
+    stars::warn(&command, &matches);
     P::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 

@@ -23,6 +23,10 @@ pub enum Space {
     Clock = 8,
     /// The states that writers have read, and may name as the base of a write.
     Bases = 9,
+    /// The last states of deleted documents that had edits which the deleter had not seen.
+    Dropped = 10,
+    /// The daemons that have been linked, and are missed when they are away.
+    Members = 11,
 }
 
 impl Space {

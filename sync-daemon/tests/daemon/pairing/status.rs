@@ -79,11 +79,14 @@ async fn a_busy_port_and_a_typed_address_are_remembered() {
 }
 
 #[tokio::test]
-async fn the_check_does_not_vouch_for_the_peers_behind_a_device() {
+async fn the_check_covers_the_peers_behind_a_device() {
     let (home, laptop) = (start("home").await, start("laptop").await);
-    let _backup = Peer::start(daemon("backup", &[url(&home)])).await.unwrap();
+    let backup = Peer::start(daemon("backup", &[url(&home)])).await.unwrap();
     pair(&home, &laptop, &everything()).await;
     let check = ["status", "--cluster"];
     until_says(address(&home), &check, 0, "CONVERGED: 2 daemons").await;
-    until_says(address(&laptop), &check, 3, "cannot be compared from here").await;
+    until_says(address(&laptop), &check, 0, "CONVERGED").await;
+    backup.add_peer(&free_address().to_string()).await.unwrap();
+    let said = until_says(address(&laptop), &check, 3, "a daemon behind it is away or differs").await;
+    assert!(!said.contains("backup"), "{said}");
 }

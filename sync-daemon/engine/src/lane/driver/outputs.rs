@@ -125,6 +125,10 @@ impl Driver {
                 Event::Changed { doc, novel, from }
             }
             Output::Deleted { doc } => {
+                // The tombstone is still in this turn's batch, so the store gets the copy first.
+                if let Some(content) = self.node.take_dropped(&doc) {
+                    self.dropped_copies.keep(&doc, content);
+                }
                 self.suspects.iter().for_each(|suspects| suspects.add(&doc));
                 if reserved::is_reserved(doc.as_str()) {
                     self.node.take_deleted(&doc); // no app would take it

@@ -260,6 +260,10 @@ pub(super) struct Refused {
 }
 
 impl Refused {
+    pub(super) fn status(&self) -> StatusCode {
+        self.status
+    }
+
     pub(super) fn is_unavailable(&self) -> bool {
         self.status == StatusCode::SERVICE_UNAVAILABLE
     }

@@ -45,6 +45,9 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         config.refuse_open_proxy()?;
     }
     if args.checks_config() {
+        for warning in config.values.warnings() {
+            output::errln!("warning: {warning}");
+        }
         Peer::check_settings(&config.peer, &config.options)?;
         http::check_certificates(&config.peer)?;
         config.check_data_dir()?;
@@ -65,6 +68,9 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
     let log = Log::install(config.settings.log_format, &config.settings.log_level);
     let (log, level) = log.context("cannot start the logging thread")?;
     let _flush = log.flush_on_drop();
+    for warning in config.values.warnings() {
+        tracing::warn!("{warning}");
+    }
     for variable in config.values.empty_variables() {
         tracing::info!("ignoring {variable}, which is empty");
     }

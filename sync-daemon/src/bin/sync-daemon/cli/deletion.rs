@@ -16,7 +16,7 @@ use crate::output::{self, escape};
 Example:
   sync-daemon delete notes/a
 
-The deletion replicates to all daemons and apps, and also discards concurrent edits. It cannot be undone, \
+The deletion replicates to all daemons and apps, and also drops concurrent edits (see `dropped`). It cannot be undone, \
 and the name stays taken until `reuse` frees it. To remove values and keep the document, use `rm`.")]
 pub(crate) struct DeleteArgs {
     /// Name of the document

@@ -20,6 +20,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "authors",
             "delete",
             "reuse",
+            "dropped",
         ],
     ),
     ("devices and access", &["pair", "join", "share", "unpair", "access-token", "revoke"]),

@@ -25,7 +25,7 @@ Examples:
   sync-daemon status --cluster --to 127.0.0.1:7421
 
 With --cluster, the table shows the digest of each document on each daemon. A cell is empty if the daemon \
-does not replicate that document. The exit code is 3 if:
+does not replicate that document. A large cluster has a row for each daemon instead. The exit code is 3 if:
   - two daemons have different versions of a document,
   - a daemon is missing or unreachable, or
   - a daemon has a failed or unavailable store, a crashed task or quarantined documents.")]
@@ -33,7 +33,8 @@ pub(crate) struct StatusArgs {
     /// Query every daemon that is reachable through this one, and check that they have converged
     #[arg(long)]
     cluster: bool,
-    /// Send the access token to every daemon that --cluster discovers. Daemons report their own addresses, so
+    /// Send the access token to the daemons that --cluster cannot ask through their links.
+    /// Daemons report their own addresses, so
     /// use this only if you trust everyone who can add a daemon
     #[arg(long, requires = "cluster")]
     share_token: bool,
@@ -106,6 +107,7 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     for peer in status.peers.iter().filter(|peer| !peer.connected) {
         outln!("{}", describe_outage(peer))?;
     }
+    super::peers::show_missing(&status.members)?;
     if !status.withheld.is_empty() {
         outln!(
             "warning: in the last ten minutes, edits under the ids of other users were refused in {}. After a restore with --strict-authors, run with --allow-relay",
@@ -116,6 +118,13 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         outln!(
             "warning: this daemon keeps {}, but a linked peer has deleted unrelated documents with those names. Run `reuse --copy NAME` to sync one, or `delete NAME`",
             status.deletion_conflicts.join(", ")
+        )?;
+    }
+    if status.dropped_copies > 0 {
+        outln!(
+            "warning: deletions have dropped edits in {} (copies kept: {}). Run `dropped export NAME` to save one, and then `dropped discard NAME`",
+            status.dropped_documents.join(", "),
+            status.dropped_copies
         )?;
     }
     for warning in &status.copies {
@@ -139,7 +148,9 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         ]
     };
     let header = ["peer", "role", "address", "direction", "behind", "sent", "received"];
-    output::table(&header, status.links.iter().map(row))?;
+    let mut links = Vec::from_iter(&status.links);
+    links.sort_by_cached_key(|link| super::natural::key(&link.name));
+    output::table(&header, links.into_iter().map(row))?;
     super::devices::show(&status.devices)?;
     if let Some(clients) = describe_clients(&status) {
         outln!("{clients}")?;
@@ -197,7 +208,7 @@ fn describe_lag(events: u64, ms: u64) -> String {
     if ms < 1000 { format!("{events} events") } else { format!("{events} events, {}", describe_duration(ms)) }
 }
 
-fn describe_duration(ms: u64) -> String {
+pub(super) fn describe_duration(ms: u64) -> String {
     match ms / 1000 {
         seconds @ ..120 => format!("{seconds} s"),
         seconds @ ..7200 => format!("{} min", seconds / 60),

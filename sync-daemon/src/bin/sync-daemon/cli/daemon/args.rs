@@ -132,6 +132,10 @@ pub(super) struct Settings {
     #[arg(long = "peer", value_name = "URL", env = "SYNC_PEERS", value_delimiter = ',')]
     #[arg(help_heading = REPLICATION)]
     pub(super) peers: Vec<String>,
+    /// Learn the addresses of other daemons from the peers, keep a few links among them, and replace those that fail.
+    /// The peers need this flag too
+    #[arg(long, help_heading = REPLICATION)]
+    pub(super) mesh: bool,
     /// Name of the cluster. Daemons with different names refuse each other [default: none, which links to any]
     #[arg(long, value_name = "NAME", env = "SYNC_CLUSTER", help_heading = REPLICATION)]
     #[arg(value_parser = sync_daemon::internal::cluster_name)]
@@ -148,10 +152,14 @@ pub(super) struct Settings {
     /// Do not compress links. Otherwise a link to a daemon or a Rust app is compressed unless its line is fast
     #[arg(long, help_heading = REPLICATION)]
     pub(super) no_compression: bool,
-    /// Replicate only documents whose names start with this prefix, such as notes/. Other documents are
-    /// neither accepted nor relayed; any already on disk are kept, but not served. Can be repeated [default:
+    /// The time between pings on an idle link to another daemon, from 5s to 1h. A longer one saves bytes on a metered
+    /// line. A dead line is noticed 30s later than this [default: 15s]
+    #[arg(long, value_name = "DURATION", value_parser = crate::input::duration, help_heading = REPLICATION)]
+    pub(super) keepalive: Option<Duration>,
+    /// Replicate only documents whose names start with this prefix, such as notes/ or notes/*. Other documents are
+    /// neither accepted nor relayed; any already on disk are kept until `compact --free`, but not served. Can be repeated [default:
     /// all documents]
-    #[arg(long, value_name = "PREFIX", env = "SYNC_ONLY", value_delimiter = ',', value_parser = prefix)]
+    #[arg(long, value_name = "PREFIX", env = "SYNC_ONLY", value_delimiter = ',', value_parser = prefix_or_all)]
     #[arg(help_heading = REPLICATION)]
     pub(super) only: Vec<String>,
     /// Refuse the writes of clients. The daemon still replicates with other daemons, and serves reads, presence and

@@ -131,6 +131,7 @@ fn peer_config(settings: &Settings, values: &Values) -> anyhow::Result<PeerConfi
     let name = settings.name.clone().filter(|name| !name.is_empty()).unwrap_or_else(defaults::name);
     let interest = match settings.only.as_slice() {
         [] => Interest::everything(),
+        prefixes if prefixes.iter().any(String::is_empty) => Interest::everything(),
         prefixes => Interest { prefixes: prefixes.to_vec(), names: vec![] },
     };
     let tls = settings.tls_cert.clone().zip(settings.tls_key.clone());
@@ -181,6 +182,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
         decider.map(str::parse).transpose().map_err(|error| values.invalid("decider", error))?;
     options.read_only = settings.read_only;
     (options.cluster, options.bandwidth_limit) = (settings.cluster.clone(), settings.bandwidth_limit);
+    options.mesh = settings.mesh;
     options.no_compression = settings.no_compression;
     options.keepalive = settings.keepalive;
     options.send_first = settings.send_first.clone();

@@ -148,7 +148,11 @@ fn load_again(args: &RunArgs, old: &Values) -> anyhow::Result<Config> {
         ensure!(file.is_file(), "{} is not a regular file, so it cannot be read again", path.display());
         ensure!(file.len() > 0 || !old.has_values_from_file(), "{} is empty", path.display());
     }
-    Config::load(args)
+    let config = Config::load(args)?;
+    for warning in config.values.warnings() {
+        tracing::warn!("{warning}");
+    }
+    Ok(config)
 }
 
 fn log(report: &ReloadReport) {

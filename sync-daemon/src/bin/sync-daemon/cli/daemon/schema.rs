@@ -142,6 +142,11 @@ impl Setting {
         Ok(if self.is_path() { input::expand_home(Path::new(value))?.into() } else { value.to_owned() })
     }
 
+    /// What is valid but probably not meant in a value.
+    pub(super) fn warning(&self, value: &OsStr) -> Option<String> {
+        input::stars::warning(&self.arg, value.to_str()?)
+    }
+
     /// The values that it can have, if they are a fixed set of words.
     fn choices(&self) -> Option<Vec<String>> {
         let choices = self.arg.get_value_parser().possible_values()?;

@@ -267,6 +267,15 @@ impl Values {
         anyhow!(self.get(key).map_or(cause.clone(), |value| value.describe_error(None, cause)))
     }
 
+    /// What is valid but probably not meant in the values.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for value in &self.0 {
+            warnings.extend(value.items.iter().filter_map(|item| value.setting.warning(item)));
+        }
+        warnings
+    }
+
     /// The environment variables that were ignored because they are empty.
     pub(super) fn empty_variables(&self) -> Vec<String> {
         let names = self.0.iter().flat_map(|value| value.setting.variables());
