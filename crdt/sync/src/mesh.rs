@@ -83,6 +83,8 @@ pub struct Mesh {
     closing: SortedSet<String>,
     /// The members that did not answer, with the time of the last attempt.
     absent: SortedMap<String, Millis>,
+    /// The members that are retried although no ring needs them.
+    missed: Vec<String>,
     last_loss: Millis,
     retry_at: Option<Millis>,
     is_offering: bool,
@@ -106,6 +108,7 @@ impl Mesh {
             dials: SortedSet::new(),
             closing: SortedSet::new(),
             absent: SortedMap::new(),
+            missed: Vec::new(),
             last_loss: 0,
             retry_at: None,
             is_offering: false,
@@ -131,6 +134,16 @@ impl Mesh {
             self.offer_pause = MIN_PAUSE;
             self.offer_at = 0;
         }
+    }
+
+    /// Names the members that the shell reports as missing. One that comes back may choose other neighbours, so only
+    /// dialing it can end that report.
+    pub fn set_missed(&mut self, now: Millis, addresses: Vec<String>) {
+        if addresses.iter().any(|address| !self.missed.contains(address)) {
+            self.last_loss = now;
+            self.retry_at = None;
+        }
+        self.missed = addresses;
     }
 
     /// Takes an offer from a trusted source.
@@ -191,6 +204,12 @@ impl Mesh {
             }
         }
         let mut actions = self.close_all_but(&choice.keep);
+        for address in self.missed.iter().filter(|address| **address != self.address) {
+            let is_linked = self.linked().any(|entry| entry.offer.address == *address);
+            if !is_linked && self.directory.get(address).is_some() {
+                choice.skipped.insert(address.clone());
+            }
+        }
         let retry = self.due_retry(now, choice.skipped);
         for address in choice.dial.into_iter().chain(retry) {
             if self.dials.insert(address.clone()) {

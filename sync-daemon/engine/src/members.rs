@@ -113,6 +113,8 @@ impl Members {
             configured.retain(|url, _| urls.contains(url));
             self.update(&before, &links, configured.values().cloned().collect());
             before = links;
+            let missing = self.statuses().into_iter().filter(|member| !member.connected);
+            peers.set_missed(missing.map(|member| member.address).collect());
             changes.next().await;
         }
     }

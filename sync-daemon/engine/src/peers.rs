@@ -17,7 +17,7 @@ use serde::Serialize;
 use sync_daemon_store::internal::error::StartError;
 use sync_daemon_store::internal::supervisor::Supervisor;
 use thiserror::Error;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use crate::dial::{Credentials, Dialer};
 use crate::lane::Lanes;
@@ -148,6 +148,8 @@ struct Inner {
     /// The lanes set this when a daemon other than a paired device links to this peer.
     has_met_daemon: Arc<AtomicBool>,
     paired: OnceLock<Weak<dyn Paired>>,
+    /// The addresses of the missing members, which a mesh looks for.
+    missed: watch::Sender<Vec<String>>,
 }
 
 impl Peers {
@@ -168,6 +170,7 @@ impl Peers {
             lanes,
             has_met_daemon,
             paired: OnceLock::new(),
+            missed: watch::Sender::default(),
         }))
     }
 
@@ -229,6 +232,10 @@ impl Peers {
             return false;
         }
         !self.0.has_met_daemon.load(Ordering::SeqCst) && self.0.dialed.members().is_empty()
+    }
+
+    pub(crate) fn set_missed(&self, addresses: Vec<String>) {
+        self.0.missed.send_replace(addresses);
     }
 
     /// Makes the paired devices known. Only the first call has an effect.

@@ -137,6 +137,7 @@ impl Link {
                 return stopped();
             };
             let wire = Arc::clone(ws.get_ref().wire());
+            wire.meter().mark_stream();
             let _close = CloseOnDrop(Arc::clone(&wire));
             // The lanes must hear of the link's end even if the caller stops waiting.
             let task = tokio::spawn(async move {

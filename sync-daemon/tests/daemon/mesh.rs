@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use sync_daemon::{Grant, Peer, PeerConfig, PeerOptions};
+use sync_daemon::internal::http;
+use sync_daemon::{Credentials, Grant, Peer, PeerConfig, PeerOptions};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -154,6 +155,25 @@ async fn only_fully_trusted_members_of_the_cluster_are_offered() {
         assert!(!remembers(&dir, outsider), "{number}");
     }
     assert_eq!(links(&outsiders[0]).await, 1);
+}
+
+#[tokio::test]
+async fn revocations_cross_a_learned_link() {
+    let seed = Peer::start_with(keyed("seed", &[], "*"), mesh()).await.unwrap();
+    let seeds = [url(&seed)];
+    let first = Server::with(keyed("first", &seeds, "*"), mesh()).await;
+    let second = Peer::start_with(keyed("second", &seeds, "*"), mesh()).await.unwrap();
+    until("the address", async || remembers(&first.dir.path().join("data"), &second)).await;
+    seed.shutdown().await;
+
+    let admin = Credentials { access_token: Some(admin_token()), ..Credentials::default() };
+    let body = br#"{"user": "ada"}"#.to_vec();
+    http::post_json(&admin, &url(&first.peer), "/v1/revocations", body, PATIENCE).await.unwrap();
+    until("the revocation", async || {
+        let listed = http::ask(&admin, &url(&second), hyper::Method::GET, "/v1/revocations", PATIENCE).await;
+        listed.unwrap().1.contains("ada")
+    })
+    .await;
 }
 
 #[test]

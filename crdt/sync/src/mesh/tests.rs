@@ -60,3 +60,20 @@ fn a_full_directory_drops_the_oldest_offer_and_its_member_repeats_it() {
     assert!(mesh.directory.get("own").is_some());
     assert_eq!(mesh.directory.since(0).count(), MAX_OFFERS);
 }
+
+#[test]
+fn a_missed_member_is_retried_although_the_rings_are_whole() {
+    let mut mesh = member();
+    let addresses = Vec::from_iter((0..10).map(|number| number.to_string()));
+    for address in &addresses {
+        mesh.handle_offer(&offer(0, address));
+    }
+    for (link, action) in (1..).zip(mesh.poll(0)) {
+        let Action::Dial { address, .. } = action else { panic!("{action:?}") };
+        mesh.handle_link_up(LinkId(link), Some(address), Origin::Learned);
+    }
+    let missed = addresses.into_iter().find(|address| !mesh.dials.contains(address)).unwrap();
+    mesh.set_missed(0, vec![missed.clone()]);
+    assert_eq!(mesh.poll(0), []);
+    assert_eq!(mesh.poll(mesh.next_deadline().unwrap()), [Action::Dial { address: missed, is_retry: false }]);
+}

@@ -83,6 +83,11 @@ impl Neighbour {
         self.wire.meter().device()
     }
 
+    /// Whether the link runs over the app's own transport.
+    pub fn is_app_stream(&self) -> bool {
+        self.wire.meter().is_stream() && self.device().is_none()
+    }
+
     /// The round trip of the line; zero until it has been measured.
     pub fn round_trip(&self) -> Duration {
         self.wire.round_trip()

@@ -152,13 +152,16 @@ impl Driver {
     }
 
     async fn run(self: Arc<Self>) {
+        let mut missed = self.peers.0.missed.subscribe();
         loop {
+            self.mesh().set_missed(self.now(), missed.borrow().clone());
             let deadline = self.poll();
             let pause = Duration::from_millis(deadline.unwrap_or(0).saturating_sub(self.now()));
             tokio::select! {
                 biased; // deterministic, so that simulations are reproducible
                 () = self.changed.notified() => {}
                 () = self.peers.0.dialed.replaced() => {}
+                Ok(()) = missed.changed() => {}
                 () = sleep(pause), if deadline.is_some() => {}
             }
         }

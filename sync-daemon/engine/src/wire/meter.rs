@@ -20,6 +20,8 @@ pub struct Meter {
     url: OnceLock<String>,
     /// For a link to a paired device: its id.
     device: OnceLock<String>,
+    /// Set for a link over a stream that an app or a pairing has opened.
+    stream: OnceLock<()>,
     subject: OnceLock<Arc<str>>,
     /// The name of an app that speaks the native protocol.
     app: OnceLock<String>,
@@ -66,6 +68,14 @@ impl Meter {
 
     pub(crate) fn url(&self) -> Option<&str> {
         self.url.get().map(String::as_str)
+    }
+
+    pub(crate) fn mark_stream(&self) {
+        let _ = self.stream.set(());
+    }
+
+    pub(crate) fn is_stream(&self) -> bool {
+        self.stream.get().is_some()
     }
 
     pub(crate) fn set_device(&self, id: String) {

@@ -126,9 +126,11 @@ impl From<LinkStatus> for Neighbour {
 }
 
 impl From<PeerStatus> for Neighbour {
-    fn from(PeerStatus { url, id, name, connected, error, behind, lag_ms, .. }: PeerStatus) -> Self {
+    fn from(peer: PeerStatus) -> Self {
+        let dialed = !peer.is_member();
+        let PeerStatus { url, id, name, connected, error, behind, lag_ms, .. } = peer;
         let host = url.split_once("://").map_or(url.as_str(), |(_, rest)| rest).trim_end_matches("/sync");
         let (id, name) = (id.unwrap_or_else(|| url.clone()), name.unwrap_or_else(|| host.to_owned()));
-        Neighbour { id, name, address: url, dialed: true, connected, error, behind, lag_ms }
+        Neighbour { id, name, address: url, dialed, connected, error, behind, lag_ms }
     }
 }

@@ -73,7 +73,7 @@ impl Exchange {
             return Err("the permissions of this link have ended".to_owned());
         }
         let decides = neighbour.is_dialed() && neighbour.device().is_none();
-        let is_wanted = neighbour.url().is_some() && self.authenticator.uses_tokens(&self.peers);
+        let is_wanted = !neighbour.is_app_stream() && self.authenticator.uses_tokens(&self.peers);
         if decides && !is_wanted {
             return Err("this daemon exchanges no revocations on this link".to_owned());
         }

@@ -34,7 +34,7 @@ impl Daemon {
         Daemon { running, authenticator }
     }
 
-    /// Dials `hub` as the user "site", who may write `pattern` there. A stream has no URL, so this side takes it for a device.
+    /// Dials `hub` as the user "site", who may write `pattern` there. An app's stream would carry none, so this side takes it for a device.
     async fn dial(&self, hub: &Daemon, pattern: &str) {
         let grant = Grant { write: vec![pattern.to_owned()], daemon: true, ..Grant::default() };
         let of_hub = self.authenticator.grant(&grant).unwrap();
