@@ -25,13 +25,14 @@ use tokio::sync::watch;
 
 use crate::status::Status;
 use crate::wire::Wire;
+use channel::Answering;
 pub use channel::AskError;
 pub(crate) use channel::{Channel, Inbox};
 pub use message::Topic;
 pub use neighbour::Neighbour;
 
 /// Turns a question into its answer, both as JSON.
-type Handler = Arc<dyn Fn(Neighbour, Bytes) -> BoxFuture<'static, Result<Vec<u8>, String>> + Send + Sync>;
+type Handler = Arc<dyn Fn(Neighbour, Bytes) -> Answering + Send + Sync>;
 
 /// The linked daemons. Two that dial each other have two links, and so appear twice. Clones share their state.
 #[derive(Clone, Default)]
@@ -142,7 +143,7 @@ impl Neighbours {
         self.handlers.send_replace(Handlers::default());
     }
 
-    async fn dispatch(&self, from: Neighbour, topic: String, question: Bytes) -> Result<Vec<u8>, String> {
+    async fn dispatch(self, from: Neighbour, topic: String, question: Bytes) -> Result<Vec<u8>, String> {
         // This holds the sender, so the channel cannot close.
         let _ = self.handlers.subscribe().wait_for(|handlers| handlers.is_complete).await;
         let handler = self.handlers.borrow().by_topic.get(topic.as_str()).cloned();
@@ -166,7 +167,11 @@ impl Neighbours {
             self.linked.send_modify(|linked| drop(linked.all.insert(link, neighbour.clone())));
             let _listing = Listing { neighbours: self, link, wire, _alive: alive };
             if let Some(channel) = channel {
-                channel.run(wire, |topic, question| self.dispatch(neighbour.clone(), topic, question)).await;
+                let neighbours = self.clone();
+                let answer = move |topic, question| {
+                    neighbours.clone().dispatch(neighbour.clone(), topic, question).boxed()
+                };
+                channel.run(wire, answer).await;
             }
             std::future::pending::<Infallible>().await
         });

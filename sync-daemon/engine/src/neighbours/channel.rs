@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use crdt::internal::sorted::SortedMap;
+use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, join};
-use futures_util::{StreamExt, stream};
+use futures_util::stream::FuturesUnordered;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
@@ -42,6 +43,9 @@ pub enum AskError {
     #[error("its answer is not valid: {0}")]
     Invalid(#[from] serde_json::Error),
 }
+
+/// Yields an answer as JSON, or the reason why there is none.
+pub(super) type Answering = BoxFuture<'static, Result<Vec<u8>, String>>;
 
 struct Outgoing {
     bytes: Vec<u8>,
@@ -82,26 +86,27 @@ impl Channel {
     }
 
     /// Serves the channel until this is dropped. `answer` takes a topic and a question.
-    pub(super) async fn run<F>(self, wire: &Wire, answer: impl Fn(String, Bytes) -> F)
-    where
-        F: Future<Output = Result<Vec<u8>, String>>,
-    {
+    pub(super) async fn run(self, wire: &Wire, answer: impl Fn(String, Bytes) -> Answering) {
         let Channel { asker, mut outgoing, mut questions } = self;
         let writing = async {
             while let Some(message) = outgoing.recv().await {
                 wire.send_in_parts(&message.bytes, message.is_secret).await;
             }
         };
-        let reply = |Question { number, topic, body, memory }| {
-            let answering = answer(topic, body);
-            let asker = &asker;
-            async move {
-                asker.reply(number, answering.await).await;
-                drop(memory);
+        let answering = async {
+            let mut replies = FuturesUnordered::new();
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(()) = replies.next() => {}
+                    Some(question) = questions.recv(), if replies.len() < MAX_ANSWERING => {
+                        let Question { number, topic, body, memory } = question;
+                        replies.push(asker.reply(number, answer(topic, body), memory));
+                    }
+                    else => return,
+                }
             }
         };
-        let answering =
-            stream::poll_fn(|cx| questions.poll_recv(cx)).for_each_concurrent(MAX_ANSWERING, reply);
         join(writing, answering).await;
     }
 }
@@ -138,7 +143,8 @@ impl Asker {
         })
     }
 
-    async fn reply(&self, number: u64, result: Result<Vec<u8>, String>) {
+    async fn reply(&self, number: u64, answering: Answering, _memory: Permit) {
+        let result = answering.await;
         let sent = self.send(Message::Answer { number, result: result.map(Bytes::from) }, false).await;
         if let Err(error @ AskError::TooLong) = sent {
             let _ = self.send(Message::Answer { number, result: Err(error.to_string()) }, false).await;
