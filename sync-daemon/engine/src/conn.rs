@@ -399,6 +399,9 @@ impl Incoming {
 
     /// Inflates a message if it is compressed, and counts it.
     fn unpack(&mut self, mut message: Bytes) -> Result<Option<Bytes>, Refusal> {
+        if self.wire.has_channel() {
+            self.wire.throttle().record_received(message.len());
+        }
         if self.wire.compresses()
             && let Some(compressed) = message.strip_suffix(&[COMPRESSED])
         {

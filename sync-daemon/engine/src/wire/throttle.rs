@@ -122,6 +122,10 @@ impl Throttle {
         self.state().window.record_ping(Instant::now(), number);
     }
 
+    pub(crate) fn record_received(&self, bytes: usize) {
+        self.state().window.record_received(bytes);
+    }
+
     pub(super) fn needs_ping(&self) -> bool {
         self.state().window.needs_ping()
     }

@@ -63,6 +63,7 @@ struct Ping {
     /// How many bytes were on their way before it.
     ahead: usize,
     had_least_window: bool,
+    received: u64,
 }
 
 #[derive(Debug)]
@@ -70,6 +71,8 @@ pub(super) struct Window {
     bytes: usize,
     sent: Count,
     arrived: Count,
+    /// The bytes that the peer has sent.
+    received: u64,
     pings: VecDeque<Ping>,
     /// When the first message after the last ping was sent, and the bytes since then.
     unpinged: Option<(Instant, usize)>,
@@ -93,6 +96,7 @@ impl Window {
             bytes: FIRST_BYTES,
             sent: Count::default(),
             arrived: Count::default(),
+            received: 0,
             pings: VecDeque::new(),
             unpinged: None,
             round_trip: None,
@@ -169,7 +173,12 @@ impl Window {
             sent: self.sent,
             ahead: (self.sent.all - self.arrived.all) as usize,
             had_least_window: self.bytes == MIN_BYTES,
+            received: self.received,
         });
+    }
+
+    pub(super) fn record_received(&mut self, bytes: usize) {
+        self.received += bytes as u64;
     }
 
     /// Handles the answer to a ping and to all earlier ones. Returns whether it was awaited.
@@ -205,7 +214,9 @@ impl Window {
     /// the line to others.
     fn look_for_other_traffic(&mut self, now: Instant, ping: &Ping) {
         self.shared.take_if(|(_, found)| now - *found > SHARED_FOR);
-        if self.last_delay <= self.aim() {
+        // The peer's own bulk delays its answers too, but its window gives way as this one does.
+        let is_peer_busy = self.received - ping.received >= ping.ahead as u64 / 2;
+        if self.last_delay <= self.aim() || is_peer_busy {
             self.late_with = None;
             return;
         }
@@ -233,7 +244,9 @@ impl Window {
         if fitting >= self.bytes / 2 {
             self.needed_at = now;
         }
-        if self.last_delay > aim || fitting > self.bytes {
+        // With bulk in both directions, the larger window gives way first. The smaller one would otherwise never recover.
+        let is_smaller = self.received - ping.received > 2 * self.bytes as u64;
+        if self.last_delay > aim && !is_smaller || fitting > self.bytes {
             self.bytes = fitting.clamp(MIN_BYTES, MAX_BYTES);
         }
     }
@@ -278,6 +291,57 @@ mod tests {
                 fill(&mut Window::new(now), &mut now, rate, Duration::from_millis(round_trip));
             assert!(used > 0.9, "{rate} bytes a second: {used}");
             assert!(queue < longest_queue, "{rate} bytes a second: {queue}");
+        }
+    }
+
+    enum Arrival {
+        Ping { number: u64, bytes: usize },
+        Pong(u64),
+    }
+
+    #[test]
+    fn bulk_in_both_directions_keeps_both_queues_short() {
+        for rates in [[8e3, 8e3], [8e3, 64e3]] {
+            let began = Instant::now();
+            let latency = Duration::from_millis(300);
+            let mut now = began;
+            let mut windows = [Window::new(now), Window::new(now)];
+            let mut free_at = [now; 2];
+            // What each side has sent.
+            let mut lines = [VecDeque::new(), VecDeque::new()];
+            while now - began < Duration::from_secs(600) {
+                for (side, window) in windows.iter_mut().enumerate() {
+                    while window.pace() == Pace::Anything {
+                        let bytes = window.fragment_bytes();
+                        free_at[side] =
+                            free_at[side].max(now) + Duration::from_secs_f64(bytes as f64 / rates[side]);
+                        window.record_sent(now, bytes, Pace::Anything);
+                        let number = window.sent.all;
+                        window.record_ping(now, number);
+                        lines[side].push_back((free_at[side] + latency, Arrival::Ping { number, bytes }));
+                    }
+                    let queue = free_at[side] - now;
+                    assert!(queue < Duration::from_secs(6), "{queue:?} at {rates:?}");
+                }
+                let from = (0..2)
+                    .filter(|side| !lines[*side].is_empty())
+                    .min_by_key(|side| lines[*side][0].0)
+                    .unwrap();
+                let to = 1 - from;
+                let (at, arrival) = lines[from].pop_front().unwrap();
+                now = at;
+                match arrival {
+                    Arrival::Pong(number) => assert!(windows[to].record_answer(now, number)),
+                    Arrival::Ping { number, bytes } => {
+                        windows[to].record_received(bytes);
+                        lines[to].push_back((free_at[to].max(now) + latency, Arrival::Pong(number)));
+                    }
+                }
+            }
+            for (window, rate) in windows.iter().zip(rates) {
+                let used = window.sent.all as f64 / rate / 600.0;
+                assert!(used > 0.7, "{used} at {rates:?}");
+            }
         }
     }
 
