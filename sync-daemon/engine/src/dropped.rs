@@ -69,6 +69,13 @@ impl DroppedCopies {
         tracing::warn!(%doc, "a deletion has dropped edits that the deleter had not seen; `sync-daemon dropped` has a copy");
     }
 
+    /// Waits until the queued copies are durable, or the store has failed, which it reports itself.
+    pub(crate) async fn flush(&self) {
+        if let Ok(storage) = self.storage() {
+            let _ = storage.side_write(Vec::new()).await;
+        }
+    }
+
     /// The copies of the documents whose names start with `prefix`, in the order of the names.
     pub async fn list(&self, prefix: &str) -> Result<Vec<DroppedCopy>, PeerError> {
         Ok(record::describe(self.keys(prefix.as_bytes()).await?))

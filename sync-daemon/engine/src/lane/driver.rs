@@ -251,6 +251,7 @@ pub struct Driver {
     large_values: LargeValues,
     local: LocalCopies,
     dropped_copies: Arc<DroppedCopies>,
+    has_unsaved_copy: bool,
     suspects: Option<Suspects>,
     names: Arc<Names>,
     /// The last refusal of an attachment that was reported. Its other parts are refused for the same reason.
@@ -305,6 +306,7 @@ impl Driver {
             large_values: LargeValues::default(),
             local: LocalCopies::default(),
             dropped_copies: setup.dropped_copies,
+            has_unsaved_copy: false,
             suspects: setup.suspects,
             names: setup.names,
             refused_attachment: None,
@@ -426,6 +428,10 @@ impl Driver {
     /// waiters.
     async fn flush(&mut self) {
         self.handle_outputs();
+        // Our tombstone covers the dropped edits. If a peer sent it back after a crash, nothing would look unseen.
+        if std::mem::take(&mut self.has_unsaved_copy) && self.store.is_some() {
+            self.dropped_copies.flush().await;
+        }
         // Try each write now. If each counted as a step of this task, the runtime would put off most of them.
         tokio::task::unconstrained(async { self.transmit() }).await;
         self.handle_outputs();

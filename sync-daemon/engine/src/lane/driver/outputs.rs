@@ -128,6 +128,7 @@ impl Driver {
                 // The tombstone is still in this turn's batch, so the store gets the copy first.
                 if let Some(content) = self.node.take_dropped(&doc) {
                     self.dropped_copies.keep(&doc, content);
+                    self.has_unsaved_copy = true;
                 }
                 self.suspects.iter().for_each(|suspects| suspects.add(&doc));
                 if reserved::is_reserved(doc.as_str()) {
