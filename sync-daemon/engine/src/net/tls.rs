@@ -180,6 +180,21 @@ pub struct Trust<'a> {
     pub check: Check,
 }
 
+/// The authorities that this machine trusts. Reading them is slow, and a command may open hundreds of connections in a row.
+fn system_roots() -> RootCertStore {
+    const REUSE_FOR: Duration = Duration::from_secs(10);
+    static LAST: Mutex<Option<(Instant, RootCertStore)>> = Mutex::new(None);
+
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    last.take_if(|(read_at, _)| read_at.elapsed() > REUSE_FOR);
+    let (_, roots) = last.get_or_insert_with(|| {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        (Instant::now(), roots)
+    });
+    roots.clone()
+}
+
 impl Trust<'_> {
     /// Reads the trusted certificates and builds a configuration without a client certificate.
     pub fn client_config(
@@ -188,10 +203,7 @@ impl Trust<'_> {
     ) -> Result<ClientConfig, StartError> {
         let path = self.file.unwrap_or(Path::new(""));
         let given = self.file.map(certificates).transpose()?.unwrap_or_default();
-        let mut roots = RootCertStore::empty();
-        if self.has_system_roots {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
+        let mut roots = if self.has_system_roots { system_roots() } else { RootCertStore::empty() };
         for certificate in &given {
             roots.add(certificate.clone()).map_err(|why| unusable(path, why))?;
         }
