@@ -73,6 +73,8 @@ struct Choice {
 #[derive(Debug)]
 pub struct Mesh {
     address: String,
+    store: String,
+    name: String,
     places: [u64; RINGS],
     interest: Interest,
     seeds: Vec<String>,
@@ -101,6 +103,8 @@ impl Mesh {
             places: places(&address),
             jitter: Jitter::new(hash(&address)),
             address,
+            store: String::new(),
+            name: String::new(),
             interest,
             seeds: Vec::new(),
             directory: Directory::default(),
@@ -114,6 +118,22 @@ impl Mesh {
             is_offering: false,
             offer_pause: MIN_PAUSE,
             offer_at: 0,
+        }
+    }
+
+    /// Adds the id of this member's store and its name to its offer.
+    pub fn with_identity(self, store: String, name: String) -> Self {
+        Mesh { store, name, ..self }
+    }
+
+    /// Withdraws the offers of the member with this store. They then carry no prefix, so nobody dials them.
+    pub fn retire(&mut self, store: &str) {
+        let offers = Vec::from_iter(self.directory.since(0).filter(|offer| offer.store == store).cloned());
+        for offer in offers {
+            let serial = self.directory.next_serial();
+            let withdrawal =
+                Offer { serial, address: offer.address.clone(), is_retired: true, ..Offer::default() };
+            self.directory.insert(&Arc::new(withdrawal));
         }
     }
 
@@ -244,6 +264,9 @@ impl Mesh {
             address: self.address.clone(),
             prefixes: self.interest.outermost().into_iter().map(str::to_owned).collect(),
             seeds: seeds.into_iter().collect(),
+            store: self.store.clone(),
+            name: self.name.clone(),
+            is_retired: false,
         }
     }
 

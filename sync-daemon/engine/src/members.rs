@@ -7,7 +7,6 @@ mod roster;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crdt::ReplicaId;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::platform;
@@ -53,6 +52,7 @@ pub struct Members(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     store: StoreHandle,
+    peers: Peers,
     roster: Mutex<Roster>,
     changed: Notify,
     /// Held while the store is read or written, so that an older record never replaces a newer one.
@@ -60,9 +60,10 @@ struct Inner {
 }
 
 impl Members {
-    pub(crate) fn new(store: StoreHandle) -> Self {
+    pub(crate) fn new(store: StoreHandle, peers: Peers) -> Self {
         Members(Arc::new(Inner {
             store,
+            peers,
             roster: Mutex::default(),
             changed: Notify::new(),
             turn: Default::default(),
@@ -70,9 +71,10 @@ impl Members {
     }
 
     /// Loads the members of earlier runs, and follows the links from now on.
-    pub async fn start(&self, neighbours: &Neighbours, peers: &Peers, tasks: &Tasks) {
+    pub async fn start(&self, neighbours: &Neighbours, tasks: &Tasks) {
         report(self.load().await);
-        tasks.spawn(self.clone().follow(neighbours.clone(), peers.clone()));
+        tasks.spawn(self.clone().follow(neighbours.clone()));
+        tasks.spawn(self.clone().follow_mesh());
         tasks.spawn(self.clone().keep_saved());
     }
 
@@ -81,10 +83,19 @@ impl Members {
         self.roster().statuses()
     }
 
-    /// Forgets the missing member with this name or id.
+    /// The members that offer an address in this daemon's mesh, whether they were ever linked to it or not.
+    pub(crate) fn offered(&self) -> Vec<MemberStatus> {
+        self.0.peers.mesh().map(|mesh| mesh.offered()).unwrap_or_default()
+    }
+
+    /// Forgets the missing member with this name or id. The other members of a mesh do so too.
     pub async fn retire(&self, name: &str) -> Result<MemberStatus, RetireError> {
         self.load().await?;
-        let member = self.roster().find_missing(name)?;
+        let offered = self.offered();
+        let member = self.roster().find_missing(name, &offered)?;
+        if let Some(mesh) = self.0.peers.mesh() {
+            mesh.retire(&member);
+        }
         self.roster().forget(&member.id);
         self.save().await?;
         tracing::info!(member = %member.name, id = %member.id, "retired a member");
@@ -96,27 +107,48 @@ impl Members {
     }
 
     /// This never waits for the store, because its handles keep the sockets of ended links open.
-    async fn follow(self, neighbours: Neighbours, peers: Peers) {
+    async fn follow(self, neighbours: Neighbours) {
         let mut changes = neighbours.changes();
         let mut before = Vec::new();
         // The store that each configured URL last led to.
         let mut configured = SortedMap::new();
         loop {
             let mut links = neighbours.all();
-            links.retain(|link| has_store(link.peer().id));
+            links.retain(|link| MemberStatus::id_of(link.peer().id).is_some());
             for link in &links {
                 if let Some(url) = link.url() {
                     configured.insert(url.to_owned(), id_of(link));
                 }
             }
-            let urls = SortedSet::from_iter(peers.statuses().into_iter().map(|peer| peer.url));
+            let urls = SortedSet::from_iter(self.0.peers.statuses().into_iter().map(|peer| peer.url));
             configured.retain(|url, _| urls.contains(url));
             self.update(&before, &links, configured.values().cloned().collect());
             before = links;
-            let missing = self.statuses().into_iter().filter(|member| !member.connected);
-            peers.set_missed(missing.map(|member| member.address).collect());
+            self.compare_with_mesh();
             changes.next().await;
         }
+    }
+
+    async fn follow_mesh(self) {
+        let Some(mut changes) = self.0.peers.mesh().map(|mesh| mesh.changes()) else { return };
+        while changes.changed().await.is_ok() {
+            self.compare_with_mesh();
+        }
+    }
+
+    /// Forgets the missing members that were retired elsewhere, and has the mesh look for the others.
+    fn compare_with_mesh(&self) {
+        let Some(mesh) = self.0.peers.mesh() else { return };
+        let mut missed = Vec::new();
+        for member in self.statuses().into_iter().filter(|member| !member.connected) {
+            if mesh.is_retired(&member) {
+                self.roster().forget(&member.id);
+                self.0.changed.notify_one();
+            } else {
+                missed.push(member.address);
+            }
+        }
+        mesh.set_missed(missed);
     }
 
     /// The `expected` daemons and the paired devices have alarms of their own, and so are no members.
@@ -191,13 +223,8 @@ fn report(result: Result<(), PeerError>) {
     }
 }
 
-/// In every release, the id of a daemon without a store is a UUID of version 7, which starts with a time before 2074.
-fn has_store(daemon: ReplicaId) -> bool {
-    !matches!(daemon.as_bytes(), [0..=2, _, _, _, _, _, 0x70..=0x7f, ..])
-}
-
 fn id_of(link: &Neighbour) -> String {
-    format!("{:016x}", platform::store_of(link.peer().id))
+    MemberStatus::id_of(link.peer().id).unwrap_or_default()
 }
 
 fn describe(link: &Neighbour) -> MemberStatus {

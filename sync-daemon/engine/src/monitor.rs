@@ -58,6 +58,7 @@ impl Monitor {
                 failure: self.supervisor.death().map(ToString::to_string),
                 quarantined: store.quarantined(),
                 copies: store.copies(),
+                mesh: self.members.offered(),
                 dropped_copies,
                 dropped_documents,
                 compaction: store.embedded().map(|store| store.compaction()).unwrap_or_default(),

@@ -17,7 +17,7 @@ use serde::Serialize;
 use sync_daemon_store::internal::error::StartError;
 use sync_daemon_store::internal::supervisor::Supervisor;
 use thiserror::Error;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::Mutex;
 
 use crate::dial::{Credentials, Dialer};
 use crate::lane::Lanes;
@@ -148,8 +148,7 @@ struct Inner {
     /// The lanes set this when a daemon other than a paired device links to this peer.
     has_met_daemon: Arc<AtomicBool>,
     paired: OnceLock<Weak<dyn Paired>>,
-    /// The addresses of the missing members, which a mesh looks for.
-    missed: watch::Sender<Vec<String>>,
+    mesh: OnceLock<Weak<mesh::Driver>>,
 }
 
 impl Peers {
@@ -170,7 +169,7 @@ impl Peers {
             lanes,
             has_met_daemon,
             paired: OnceLock::new(),
-            missed: watch::Sender::default(),
+            mesh: OnceLock::new(),
         }))
     }
 
@@ -234,8 +233,9 @@ impl Peers {
         !self.0.has_met_daemon.load(Ordering::SeqCst) && self.0.dialed.members().is_empty()
     }
 
-    pub(crate) fn set_missed(&self, addresses: Vec<String>) {
-        self.0.missed.send_replace(addresses);
+    /// The mesh that this daemon is a member of.
+    pub(crate) fn mesh(&self) -> Option<Arc<mesh::Driver>> {
+        self.0.mesh.get()?.upgrade()
     }
 
     /// Makes the paired devices known. Only the first call has an effect.

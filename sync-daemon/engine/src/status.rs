@@ -98,6 +98,9 @@ pub struct Status {
     /// The other daemons that have been linked to it, until they leave or are retired.
     #[serde(default)]
     pub members: Vec<MemberStatus>,
+    /// The ids, names and addresses of the daemons with a store that offer themselves in its mesh.
+    #[serde(default)]
+    pub mesh: Vec<MemberStatus>,
     /// The name of its cluster, if it has one.
     #[serde(default)]
     pub cluster: Option<String>,
@@ -440,6 +443,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         failure: None,
         peers: Vec::new(),
         members: Vec::new(),
+        mesh: Vec::new(),
         limited: false,
         cluster: None,
         device: None,

@@ -152,6 +152,7 @@ impl Survey {
         // Lines can be slow, and the check knows the other daemons before it asks about a prefix.
         status.links.retain(|link| link.role == "daemon" && within.is_empty());
         status.members.retain(|_| within.is_empty());
+        status.mesh.clear();
         let carried = interest(&status.prefixes, &status.names);
         if !scope.includes_all(&carried) {
             let synced = scope.meet(&carried);

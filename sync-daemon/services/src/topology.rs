@@ -17,7 +17,6 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::internal::engine::Engine;
 use sync_daemon_engine::internal::monitor::Monitor;
-use sync_daemon_engine::internal::neighbours::Changes;
 use sync_daemon_engine::internal::store_handle::StoreHandle;
 use sync_daemon_store::internal::error::PeerError;
 use tokio::sync::watch;
@@ -87,7 +86,7 @@ impl Topology {
         });
         // Nobody watches a simulated network.
         if config.role == Role::Daemon && !cfg!(feature = "simulation") {
-            engine.tasks().spawn(Arc::clone(&topology).keep_reporting(engine.neighbours().changes()));
+            engine.tasks().spawn(Arc::clone(&topology).keep_reporting());
             relay::start(&topology, engine.neighbours(), engine.tasks());
         }
         topology
@@ -156,20 +155,15 @@ impl Topology {
         Ok(report)
     }
 
-    /// Publishes this daemon's report when its links change and, while it is watched, when anything else does.
-    async fn keep_reporting(self: Arc<Self>, mut links: Changes) {
+    /// Publishes this daemon's report while it is watched.
+    async fn keep_reporting(self: Arc<Self>) {
         let mut news = self.news.subscribe();
         let mut published = Report::default();
         let mut was_busy = false;
         loop {
             let was_watched = self.is_watched();
-            tokio::select! {
-                biased;
-                // Links often change in bursts.
-                () = links.next() => sleep(REUSE_FOR).await,
-                () = sleep(LOOK_EVERY), if was_watched => {}
-                () = async { drop(news.wait_for(|()| self.is_watched()).await) }, if !was_watched => {}
-            }
+            // This holds the sender, so the channel cannot close.
+            let _ = news.wait_for(|()| self.is_watched()).await;
             let Ok(report) = self.own_report().await else { return };
             let is_busy = !was_watched || report.differs_from(&published);
             // From the report after the last change, a console learns that the rates are back at zero.
@@ -179,6 +173,7 @@ impl Topology {
                 self.news.send_replace(());
             }
             was_busy = is_busy;
+            sleep(LOOK_EVERY).await;
         }
     }
 

@@ -151,7 +151,7 @@ impl Peer {
             revocations::linked::spawn(&authenticator, devices.clone(), engine.neighbours(), peers, tasks);
             older_daemons::spawn(documents, &authenticator, &topology, peers, tasks);
             if config.role == Role::Daemon {
-                engine.monitor().members().start(engine.neighbours(), peers, tasks).await;
+                engine.monitor().members().start(engine.neighbours(), tasks).await;
             }
             let survey = Survey::start(
                 engine.neighbours(),

@@ -176,6 +176,25 @@ async fn revocations_cross_a_learned_link() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn one_daemon_retires_a_member_for_the_whole_mesh() {
+    let seed = Server::with(daemon("seed", &[]), mesh()).await;
+    let seeds = [url(&seed.peer)];
+    let gone = Server::with(daemon("gone", &seeds), mesh()).await;
+    until("the offer", async || seed.peer.status().await.unwrap().mesh.len() == 2).await;
+    gone.peer.shutdown().await;
+
+    // This one knows the member only from its offer.
+    let late = Server::with(daemon("late", &seeds), mesh()).await;
+    until("all offers", async || late.peer.status().await.unwrap().mesh.len() == 3).await;
+    late.peer.retire_member("gone").await.unwrap();
+    until("the retirement", async || {
+        let status = seed.peer.status().await.unwrap();
+        status.members.iter().chain(&status.mesh).all(|member| member.name != "gone")
+    })
+    .await;
+}
+
 #[test]
 fn the_demo_converges_without_its_seed() {
     let script = "kill n1; write n2 5; expect converged 30s";

@@ -14,7 +14,7 @@ pub(super) const MAX_OFFERS: usize = 2048;
 const MAX_OFFER_BYTES: usize = 4096;
 
 /// What a member that can be dialed says about itself. Of two offers for an address, the greater one counts.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Offer {
     /// Greater than that of every offer that the member knew when it made this one.
     pub serial: u64,
@@ -24,6 +24,12 @@ pub struct Offer {
     pub prefixes: Vec<String>,
     /// The hashes of its seeds' addresses.
     pub seeds: Vec<u64>,
+    /// The id of its store; empty if it has none.
+    pub store: String,
+    /// Its name for people.
+    pub name: String,
+    /// Whether another member has withdrawn the offer. If its own member is still running, that repeats it.
+    pub is_retired: bool,
 }
 
 impl Offer {
@@ -33,11 +39,18 @@ impl Offer {
 
     fn size(&self) -> usize {
         let prefixes: usize = self.prefixes.iter().map(|prefix| prefix.len() + 8).sum();
-        self.address.len() + prefixes + 8 * self.seeds.len()
+        self.address.len() + self.store.len() + self.name.len() + prefixes + 8 * self.seeds.len()
     }
 
     fn fingerprint(&self) -> u64 {
-        let text = format!("{}\n{}\n{}", self.serial, self.address, self.prefixes.join("\n"));
+        let text = format!(
+            "{}\n{}\n{}\n{}\n{}",
+            self.serial,
+            self.address,
+            self.store,
+            self.name,
+            self.prefixes.join("\n")
+        );
         self.seeds.iter().copied().fold(hash(&text), u64::wrapping_add)
     }
 }
@@ -81,6 +94,11 @@ impl Directory {
     /// The offers that have arrived since the directory had this cursor.
     pub fn since(&self, cursor: u64) -> impl Iterator<Item = &Arc<Offer>> {
         self.entries().filter(move |entry| entry.cursor > cursor).map(|entry| &entry.offer)
+    }
+
+    /// Whether the offer of this address has been withdrawn.
+    pub fn is_retired(&self, address: &str) -> bool {
+        self.get(address).is_some_and(|entry| entry.offer.is_retired)
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {

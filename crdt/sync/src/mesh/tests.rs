@@ -4,7 +4,7 @@ use super::*;
 const DAY: Millis = 86_400_000;
 
 fn offer(serial: u64, address: &str) -> Arc<Offer> {
-    Arc::new(Offer { serial, address: address.to_owned(), prefixes: vec![String::new()], seeds: Vec::new() })
+    Arc::new(Offer { serial, address: address.to_owned(), prefixes: vec![String::new()], ..Offer::default() })
 }
 
 fn member() -> Mesh {

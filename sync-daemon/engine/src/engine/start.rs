@@ -289,7 +289,7 @@ impl Launch {
                 upload_turns: Default::default(),
             });
             let documents_by_name = documents.by_name();
-            let members = Members::new(store.clone());
+            let members = Members::new(store.clone(), peers.clone());
             let engine = Engine {
                 documents,
                 documents_by_name,

@@ -59,8 +59,9 @@ impl Roster {
     /// The missing member that is back with a new disk. A name is not enough, because it defaults to that of the host.
     fn replaced_by(&self, new: &MemberStatus) -> Option<String> {
         let mut missing = self.members.values().filter(|old| !old.connected);
-        let old =
-            missing.find(|old| old.name == new.name && old.address == new.address && old.user == new.user)?;
+        let is_same_site =
+            |old: &MemberStatus| old.user == new.user && (new.user.is_some() || old.address == new.address);
+        let old = missing.find(|old| old.name == new.name && is_same_site(old))?;
         Some(old.id.clone())
     }
 
@@ -70,10 +71,16 @@ impl Roster {
         }
     }
 
-    /// The missing member with this name or id.
-    pub(super) fn find_missing(&self, name: &str) -> Result<MemberStatus, RetireError> {
-        let named =
-            Vec::from_iter(self.members.values().filter(|member| member.id == name || member.name == name));
+    /// The missing member with this name or id. Without a link of its own, this daemon takes the operator's word for those that
+    /// are only `offered` in its mesh.
+    pub(super) fn find_missing(
+        &self,
+        name: &str,
+        offered: &[MemberStatus],
+    ) -> Result<MemberStatus, RetireError> {
+        let remote = offered.iter().filter(|member| !self.members.contains_key(&member.id));
+        let known = self.members.values().chain(remote);
+        let named = Vec::from_iter(known.filter(|member| member.id == name || member.name == name));
         let missing = Vec::from_iter(named.iter().copied().filter(|member| !member.connected));
         match missing[..] {
             [member] => Ok(member.clone()),
@@ -150,9 +157,9 @@ mod tests {
         let mut roster = Roster::default();
         link(&mut roster, 0, &[("1", "pi"), ("2", "pi")]);
         link(&mut roster, 1, &[]);
-        assert!(matches!(roster.find_missing("pi"), Err(RetireError::Ambiguous)));
+        assert!(matches!(roster.find_missing("pi", &[]), Err(RetireError::Ambiguous)));
         link(&mut roster, 2, &[("1", "pi")]);
-        assert_eq!(roster.find_missing("pi").unwrap().id, "2");
+        assert_eq!(roster.find_missing("pi", &[]).unwrap().id, "2");
     }
 
     #[test]

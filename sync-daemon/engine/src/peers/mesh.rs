@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::{Connector, Peers};
 use crate::neighbours::Neighbour;
 use crate::net::address::Target;
+use crate::status::MemberStatus;
 use crate::tasks::Tasks;
 use crate::wire::Wire;
 use addresses::Rules;
@@ -28,7 +29,7 @@ const NOT_NEEDED: &str = "this peer is no longer dialed";
 /// The pause after the addresses could not be saved.
 const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
-struct Driver {
+pub(crate) struct Driver {
     peers: Peers,
     /// This daemon's address, which may be empty.
     address: String,
@@ -46,6 +47,7 @@ pub(crate) fn spawn(peers: &Peers, config: &Config, data_dir: Option<PathBuf>, t
     // Other members may be writing although none is linked yet.
     peers.0.has_met_daemon.store(true, Ordering::SeqCst);
     let driver = Arc::new(Driver::new(peers.clone(), config));
+    let _ = peers.0.mesh.set(Arc::downgrade(&driver));
     // Whoever dials a daemon grants it everything. So with tokens, it offers its address only once a member has
     // confirmed that its own token grants as much.
     if !driver.requires_tokens() {
@@ -83,15 +85,51 @@ impl Driver {
                 platform::store_of(config.id).to_string()
             }
         };
+        let mesh = Mesh::new(name, reserved::strip(&config.interest));
+        let store = MemberStatus::id_of(config.id).unwrap_or_default();
         Driver {
             peers,
             address,
             started: Instant::now(),
-            mesh: Mutex::new(Mesh::new(name, reserved::strip(&config.interest))),
+            mesh: Mutex::new(mesh.with_identity(store, config.name.clone())),
             changed: Notify::new(),
             cursor: watch::Sender::new(0),
             wires: Mutex::default(),
         }
+    }
+
+    /// The members with a store that offer an address, sorted by their ids.
+    pub(crate) fn offered(&self) -> Vec<MemberStatus> {
+        let mut members = SortedMap::new();
+        for offer in
+            self.mesh().directory().since(0).filter(|offer| !offer.is_retired && !offer.store.is_empty())
+        {
+            let member = MemberStatus {
+                id: offer.store.clone(),
+                name: offer.name.clone(),
+                address: offer.address.clone(),
+                ..MemberStatus::default()
+            };
+            members.insert(offer.store.clone(), member);
+        }
+        members.into_values().collect()
+    }
+
+    pub(crate) fn retire(&self, member: &MemberStatus) {
+        self.change(|mesh| mesh.retire(&member.id));
+    }
+
+    pub(crate) fn is_retired(&self, member: &MemberStatus) -> bool {
+        self.mesh().directory().is_retired(&member.address)
+    }
+
+    pub(crate) fn set_missed(&self, addresses: Vec<String>) {
+        self.change(|mesh| mesh.set_missed(self.now(), addresses));
+    }
+
+    /// Tells when an offer has changed.
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
+        self.cursor.subscribe()
     }
 
     fn mesh(&self) -> MutexGuard<'_, Mesh> {
@@ -152,16 +190,13 @@ impl Driver {
     }
 
     async fn run(self: Arc<Self>) {
-        let mut missed = self.peers.0.missed.subscribe();
         loop {
-            self.mesh().set_missed(self.now(), missed.borrow().clone());
             let deadline = self.poll();
             let pause = Duration::from_millis(deadline.unwrap_or(0).saturating_sub(self.now()));
             tokio::select! {
                 biased; // deterministic, so that simulations are reproducible
                 () = self.changed.notified() => {}
                 () = self.peers.0.dialed.replaced() => {}
-                Ok(()) = missed.changed() => {}
                 () = sleep(pause), if deadline.is_some() => {}
             }
         }

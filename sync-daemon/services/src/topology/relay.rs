@@ -16,8 +16,8 @@ use super::{MAX_MESSAGE_BYTES, Topology};
 const WATCH: Topic<Vec<Watch>, ()> = Topic::new("watch");
 const REPORTS: Topic<Vec<Report>, ()> = Topic::new("reports");
 
-/// A new link carries this many bytes of reports although nobody watches. In a small network, a daemon that is then cut
-/// off can still show what lay behind the link.
+/// While somebody watches, each link carries this many bytes of reports away from the watcher, once. In a small network, a
+/// daemon that is then cut off can still show what lay behind the link.
 const UNASKED_BYTES: usize = 6 << 10;
 /// A watch is renewed once that adds this much time, or doubles what is left.
 const MIN_EXTENSION: Duration = Duration::from_secs(25);
@@ -106,7 +106,7 @@ impl Relay {
         let link = self.neighbour.link();
         let is_asked = self.topology.watches().leads_to_watcher(Instant::now(), link);
         let room = if is_asked { MAX_MESSAGE_BYTES } else { self.unasked_room };
-        if room == 0 || !self.neighbour.granted().may_read_status() {
+        if room == 0 || !self.topology.is_watched() || !self.neighbour.granted().may_read_status() {
             return Vec::new();
         }
         let known = self.topology.reports();

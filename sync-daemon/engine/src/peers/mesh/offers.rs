@@ -21,13 +21,16 @@ struct Json {
     address: String,
     prefixes: Vec<String>,
     seeds: Vec<u64>,
+    store: String,
+    name: String,
+    is_retired: bool,
 }
 
 impl Offers {
     pub(super) fn since(cursor: u64, directory: &Directory, cluster: Option<&str>) -> Self {
         let members = directory.since(cursor).map(|offer| {
-            let Offer { serial, address, prefixes, seeds } = Offer::clone(offer);
-            Json { serial, address, prefixes, seeds }
+            let Offer { serial, address, prefixes, seeds, store, name, is_retired } = Offer::clone(offer);
+            Json { serial, address, prefixes, seeds, store, name, is_retired }
         });
         Offers { cluster: cluster.map(str::to_owned), members: members.collect() }
     }
@@ -37,7 +40,15 @@ impl Offers {
         if self.cluster.as_deref() != cluster {
             return Vec::new();
         }
-        let offer = |Json { serial, address, prefixes, seeds }| Offer { serial, address, prefixes, seeds };
+        let offer = |Json { serial, address, prefixes, seeds, store, name, is_retired }| Offer {
+            serial,
+            address,
+            prefixes,
+            seeds,
+            store,
+            name,
+            is_retired,
+        };
         self.members.into_iter().map(offer).collect()
     }
 

@@ -110,7 +110,15 @@ impl Survey {
                 unseen.push((status.name.clone(), member.clone()));
             }
         }
-        unseen.sort_by_cached_key(|(_, member)| natural::key(&member.name));
+        // The neighbours of a member of a mesh may have died with it.
+        for status in self.statuses().take(1).filter(|_| self.limited.is_empty()) {
+            for member in status.mesh.iter().filter(|member| !stores.contains(&member.id)) {
+                if unseen.iter().all(|(_, known)| known.id != member.id) {
+                    unseen.push((status.name.clone(), member.clone()));
+                }
+            }
+        }
+        unseen.sort_by_cached_key(|(_, member)| (natural::key(&member.name), member.id.clone()));
         unseen
     }
 
@@ -373,8 +381,11 @@ impl Survey {
     fn print(&self) -> Result<(), WriteError> {
         self.print_table()?;
         self.print_notes()?;
-        for (name, member) in &self.missing {
-            outln!("{name}: {}", peers::describe_missing(member))?;
+        for reports in self.missing.chunk_by(|(_, a), (_, b)| a.id == b.id) {
+            let observers = Vec::from_iter(reports.iter().map(|(name, _)| name.as_str()));
+            if let Some((_, member)) = reports.iter().max_by_key(|(_, member)| member.last_seen_ms) {
+                outln!("{}: {}", observers.join(", "), peers::describe_missing(member))?;
+            }
         }
         if !self.missing.is_empty() {
             outln!("{}", peers::RETIRE_HINT)?;

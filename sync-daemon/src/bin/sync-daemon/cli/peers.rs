@@ -173,6 +173,9 @@ pub(super) fn show_missing(members: &[MemberStatus]) -> anyhow::Result<()> {
 }
 
 pub(super) fn describe_missing(member: &MemberStatus) -> String {
+    if member.last_seen_ms == 0 {
+        return format!("{} is missing (it has offered {}, id {})", member.name, member.address, member.id);
+    }
     let away = describe_duration(sync_daemon::wall_clock_ms().saturating_sub(member.last_seen_ms));
     format!("{} is missing (last seen {away} ago, id {})", member.name, member.id)
 }
