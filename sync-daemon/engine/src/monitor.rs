@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crdt::sync::{Interest, Role};
+use crdt::sync::Interest;
 use futures_util::future::BoxFuture;
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::reserved;
@@ -97,9 +97,7 @@ impl Monitor {
         status.devices = self.peers.device_statuses();
         status.read_only = self.documents.is_read_only();
         status.withheld = self.documents.metrics().withheld().names();
-        if self.documents.config().role == Role::Daemon {
-            self.documents.lanes().neighbours().count_bytes(&mut status);
-        }
+        self.documents.lanes().neighbours().count_bytes(&mut status);
         let (clients, gateway_traffic) = self.clients.totals();
         Ok(status.complete(clients, gateway_traffic))
     }

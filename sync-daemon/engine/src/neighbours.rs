@@ -178,15 +178,14 @@ impl Neighbours {
         serving.await
     }
 
-    /// Replaces the bytes that the lanes have counted with those of the sockets. These are compressed, and include pings and
-    /// questions.
+    /// Adds the bytes of the sockets to a status. The lanes count only their own messages, before compression.
     pub(crate) fn count_bytes(&self, status: &mut Status) {
         let linked = self.linked.borrow();
-        status.daemon_traffic.bytes_in = linked.bytes_in;
-        status.daemon_traffic.bytes_out = linked.bytes_out;
+        status.link_bytes_in = linked.bytes_in;
+        status.link_bytes_out = linked.bytes_out;
         for neighbour in linked.all.values() {
-            status.daemon_traffic.bytes_in += neighbour.wire().bytes_in();
-            status.daemon_traffic.bytes_out += neighbour.wire().bytes_out();
+            status.link_bytes_in += neighbour.wire().bytes_in();
+            status.link_bytes_out += neighbour.wire().bytes_out();
         }
         for link in &mut status.links {
             if let Some(neighbour) = linked.all.get(&LinkId(link.link)) {

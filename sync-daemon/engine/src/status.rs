@@ -145,8 +145,14 @@ pub struct Status {
     pub compaction: Compaction,
     /// Its documents, sorted by name. At most 1,000 are listed, unless a request asks for more.
     pub docs: Vec<DocStatus>,
-    /// Traffic on all links to daemons since it started.
+    /// The sync messages on all links to daemons since it started, before compression.
     pub daemon_traffic: Traffic,
+    /// All bytes that have arrived on those links, with pings and questions but without TLS.
+    #[serde(default)]
+    pub link_bytes_in: u64,
+    /// The same for the bytes that it has sent.
+    #[serde(default)]
+    pub link_bytes_out: u64,
     /// Traffic with clients of all protocols since it started.
     pub client_traffic: Traffic,
 }
@@ -267,7 +273,7 @@ pub struct LinkStatus {
     /// How many documents the peer has been offered and cannot read until it is upgraded, because they have moves.
     #[serde(default)]
     pub unreadable: usize,
-    /// Traffic on the link.
+    /// Traffic on the link. For a link to a daemon, the bytes are those of [`Status::link_bytes_in`].
     pub traffic: Traffic,
     /// Identifies the link when the reports of all lanes are combined.
     #[serde(skip)]
@@ -296,6 +302,11 @@ impl Status {
         let devices = self.devices.iter().map(DeviceStatus::as_peer);
         let members = self.members.iter().map(PeerStatus::of_member);
         self.peers.iter().cloned().chain(devices).chain(members).collect()
+    }
+
+    /// The traffic with daemons, with the bytes that have crossed the links.
+    pub fn link_traffic(&self) -> Traffic {
+        Traffic { bytes_in: self.link_bytes_in, bytes_out: self.link_bytes_out, ..self.daemon_traffic }
     }
 
     /// Adds the report of another lane.
@@ -471,6 +482,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         compaction: Compaction::default(),
         links: links.collect(),
         docs: docs.collect(),
+        link_bytes_in: 0,
+        link_bytes_out: 0,
         daemon_traffic: node.traffic(Role::Daemon),
         client_traffic: node.traffic(Role::Client),
     }

@@ -32,7 +32,7 @@ async fn pair(settings: Settings) -> (Running, Running, Neighbour) {
 }
 
 async fn bytes_of(peer: &Running) -> u64 {
-    let traffic = peer.status(0).await.daemon_traffic;
+    let traffic = peer.status(0).await.link_traffic();
     traffic.bytes_in + traffic.bytes_out
 }
 

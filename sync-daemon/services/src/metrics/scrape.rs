@@ -213,7 +213,7 @@ impl Scrape {
     }
 
     fn traffic(&mut self, status: &Status) {
-        let roles = [("daemon", &status.daemon_traffic), ("client", &status.client_traffic)];
+        let roles = [("daemon", &status.link_traffic()), ("client", &status.client_traffic)];
         let both_ways: [(&str, &str, [Read; 2]); 3] = [
             (
                 "bytes",

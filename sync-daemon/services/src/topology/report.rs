@@ -64,7 +64,7 @@ impl Report {
     pub(super) async fn of(monitor: &Monitor, store: &StoreHandle) -> Result<Report, PeerError> {
         let status = monitor.brief_status().await?;
         let expected = status.expected_peers();
-        let mut traffic = status.daemon_traffic;
+        let mut traffic = status.link_traffic();
         traffic += status.client_traffic;
         let figures = Figures {
             age_ms: 0,

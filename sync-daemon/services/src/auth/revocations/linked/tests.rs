@@ -58,7 +58,7 @@ impl Daemon {
     }
 
     async fn bytes(&self) -> u64 {
-        let traffic = self.running.status(0).await.daemon_traffic;
+        let traffic = self.running.status(0).await.link_traffic();
         traffic.bytes_in + traffic.bytes_out
     }
 }
