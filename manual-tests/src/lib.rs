@@ -84,6 +84,7 @@ pages! {
     writers: "docs/writers.md",
     hosting: "docs/hosting.md",
     modeling: "docs/modeling.md",
+    sites: "docs/sites.md",
     sizing: "docs/sizing.md",
     stability: "docs/stability.md",
     troubleshooting: "docs/troubleshooting.md",
