@@ -21,14 +21,20 @@ const RESOLVE_REMOTE_EVERY: Duration = Duration::from_secs(900);
 /// Waits until it is time for the next lookup.
 pub(super) async fn until_due(dialed: &Dialed, neighbours: &Neighbours) {
     let began = Instant::now();
-    let is_local = |neighbour: &Neighbour| neighbour.url().is_some() && !neighbour.wire().is_remote();
     while began.elapsed() < RESOLVE_REMOTE_EVERY {
         sleep(RESOLVE_EVERY).await;
         let lacks_link = !dialed.targets(|status| !status.connected).is_empty();
-        if lacks_link || neighbours.all().iter().any(is_local) {
+        if lacks_link || neighbours.all().iter().any(needs_quick_lookups) {
             return;
         }
     }
+}
+
+fn needs_quick_lookups(neighbour: &Neighbour) -> bool {
+    let Some(url) = neighbour.url() else { return false };
+    // A name with several addresses stands for a cluster whose members change, however slow their links look.
+    let is_one_of_several = url.contains('#');
+    neighbour.wire().keepalive().is_none() && (is_one_of_several || !neighbour.wire().is_slow())
 }
 
 /// Looks up each name once, and returns whether there is any. A name whose lookup fails keeps its addresses.

@@ -45,9 +45,9 @@ impl Wire {
         self.terms.get()?.keepalive.filter(|_| self.has_channel())
     }
 
-    /// Whether the line is slow, limited or metered.
-    pub(crate) fn is_remote(&self) -> bool {
-        !self.throttle.is_fast() || self.keepalive().is_some()
+    /// Whether the line is long, narrow or limited.
+    pub(crate) fn is_slow(&self) -> bool {
+        !self.throttle.is_fast()
     }
 
     pub(crate) fn set_daemon(&self, peer: &PeerInfo) {
