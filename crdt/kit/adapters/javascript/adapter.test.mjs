@@ -1,11 +1,14 @@
 // Tests of the adapter itself. For an example to copy, see flag.test.mjs.
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { check } from './crdt-fuzz.mjs'
 
+const ADAPTER = fileURLToPath(new URL('crdt-fuzz.mjs', import.meta.url))
 const SET = `
   command(pick) { return pick.below(12) }
   edit(now, item) { this.items.add(item) }
@@ -13,11 +16,37 @@ const SET = `
   view() { return new Map([['items', this.items]]) }
 `
 
-async function fuzz(t, body) {
+const PRIVATE = '#items = new Set(); get items() { return this.#items }'
+const SAVES = `
+  save() { return [...this.items] }
+  static load(items) { const set = new Type(); set.merge({ items }); return set }
+`
+
+async function writeClass(t, body) {
   const dir = await mkdtemp(join(tmpdir(), 'a folder '))
   t.after(() => rm(dir, { recursive: true }))
-  await writeFile(join(dir, 'type.mjs'), `class Items extends Set {}\nexport class Type { ${body} }`)
-  return check(join(dir, 'type.mjs'), 'Type', '--schedules', '64', '--threads', '1', '--out', dir)
+  const file = join(dir, 'type.mjs')
+  await writeFile(file, `class Items extends Set {}\nexport class Type { ${body} }`)
+  return file
+}
+
+async function fuzz(t, body) {
+  const file = await writeClass(t, body)
+  return check(file, 'Type', '--schedules', '64', '--threads', '1', '--out', dirname(file))
+}
+
+const ref = ($ref) => ({ $ref })
+const ask = (call, ...args) => ({ call, args })
+const keep = (number, call, ...args) => ({ call, keep: number, args })
+const [A, B, COMMAND] = [0, 1, 2].map(ref)
+
+/** The replies to requests, which may use the replicas `A` and `B`, and a `COMMAND` of `A`. */
+async function talk(t, body, ...requests) {
+  const setup = [keep(0, 'create', 0), keep(1, 'create', 1), keep(2, 'command', A, [7, 0, 0, 0, 0])]
+  const input = [...setup, ...requests].map((request) => `${JSON.stringify(request)}\n`).join('')
+  const file = await writeClass(t, body)
+  const output = execFileSync(process.execPath, [ADAPTER, file, 'Type'], { input, encoding: 'utf8' })
+  return output.trim().split('\n').slice(setup.length).map((line) => JSON.parse(line))
 }
 
 test('sets in a view have no order, and the class may print', async (t) => {
@@ -35,12 +64,14 @@ test('an exception is shrunk, and reported with its place', async (t) => {
   await assert.rejects(fuzz(t, SET), /law broken: no-panic[^]*TypeError: .* \(type\.mjs:\d+:\d+\)/)
 })
 
-test('a state that cannot be copied needs save and load', async (t) => {
-  const hidden = `#items = new Set(); get items() { return this.#items } ${SET}`
-  await assert.rejects(fuzz(t, hidden), /private fields cannot be copied/)
-  await assert.rejects(fuzz(t, `items = new Items(); ${SET}`), /contains an instance of a class/)
-  const copies = 'save() { return [...this.items] } static load(items) { const set = new Type(); set.merge({ items }); return set }'
-  assert.match(await fuzz(t, hidden + copies), / ok /)
+test('a class with private fields passes, with and without save and load', async (t) => {
+  assert.match(await fuzz(t, PRIVATE + SET), / ok /)
+  assert.match(await fuzz(t, PRIVATE + SET + SAVES), / ok /)
+})
+
+test('a crash is shrunk', async (t) => {
+  const edit = 'edit(now, item) { if (item > 5) process.exit(7); this.items.add(item) }'
+  await assert.rejects(fuzz(t, PRIVATE + SET + edit), { name: 'Error', message: /shrunk to/ })
 })
 
 for (const [mistake, message] of [
@@ -66,4 +97,85 @@ test('a command keeps its identity, prepare may count, and options may be in cam
     view() { return this.ids }
   `
   assert.match(await fuzz(t, body), / ok /)
+})
+
+for (const [place, members] of Object.entries({
+  'a private field': PRIVATE,
+  'an instance of a class': 'items = new Items();',
+  'a WeakMap': `
+    static all = new WeakMap()
+    constructor() { Type.all.set(this, new Set()) }
+    get items() { return Type.all.get(this) }`,
+  'a hidden symbol': `
+    doc = Object.defineProperty({}, Symbol.for('items'), { value: new Set() })
+    get items() { return this.doc[Symbol.for('items')] }`,
+})) {
+  test(`protocol: a replica with state in ${place} is merged without a copy`, async (t) => {
+    const changes = [ask('edit', A, 0, COMMAND), ask('merge', B, A)]
+    const questions = [ask('view', B), ask('fingerprint', A), keep(3, 'export_state', A)]
+    const [, , view, fingerprint, exported] = await talk(t, members + SET, ...changes, ...questions)
+    assert.deepEqual(view.result, { items: [7] })
+    assert.equal(fingerprint.result, null)
+    assert.match(exported.fatal, /give the class `exportState/)
+  })
+}
+
+const ADOPTS = `
+  items = []
+  command(pick) { return pick.below(12) }
+  edit(now, item) { this.items.push(item) }
+  merge(other) { this.items = other.items }
+  exportState() { return this.items }
+  mergeState(items) { this.items = items }
+  view() { return this.items }
+`
+
+test('protocol: merge may adopt the objects of a plain replica', async (t) => {
+  const replies = await talk(t, ADOPTS, ask('merge', B, A), ask('edit', A, 0, COMMAND), ask('view', B))
+  assert.deepEqual(replies.at(-1).result, [])
+})
+
+test('protocol: neither its author nor a receiver changes a kept state', async (t) => {
+  const merge = ask('merge_state', B, ref(3))
+  const edits = [ask('edit', A, 0, COMMAND), ask('edit', B, 0, COMMAND)]
+  const replies = await talk(t, ADOPTS, keep(3, 'export_state', A), merge, ...edits, merge, ask('view', B))
+  assert.deepEqual(replies.at(-1).result, [])
+})
+
+test('protocol: a packed state reaches another process', async (t) => {
+  const body = PRIVATE + SET + SAVES
+  const sent = await talk(t, body, ask('edit', A, 0, COMMAND), keep(3, 'export_state', A), ask('pack', ref(3)))
+  const replies = await talk(t, body, keep(3, 'unpack', sent.at(-1).result), ask('merge_state', B, ref(3)), ask('view', B))
+  assert.deepEqual(replies.at(-1).result, { items: [7] })
+})
+
+test('protocol: spec sees a command as it was chosen', async (t) => {
+  const body = 'command() { return [1] } edit(now, list) { list.push(2) } static spec([edit]) { return edit.command }'
+  const replies = await talk(t, body, ask('edit', A, 0, COMMAND), ask('spec', [{ command: COMMAND }]))
+  assert.deepEqual(replies.at(-1).result, [1])
+})
+
+test('protocol: a version may be native, and deltas are combined', async (t) => {
+  const deltas = `
+    version() { return new Items() }
+    deltaSince(version) { return [version instanceof Items] }
+    combineDeltas(deltas) { return deltas.flat() }
+    applyDelta(items) { this.items = items }
+  `
+  const makes = [keep(3, 'version', B), keep(4, 'delta_since', A, ref(3)), keep(5, 'combine_deltas', A, ref(4), ref(4))]
+  const replies = await talk(t, ADOPTS + deltas, ...makes, ask('apply_delta', B, ref(5)), ask('view', B))
+  assert.deepEqual(replies.at(-1).result, [true, true])
+})
+
+test('protocol: a dropped replica is disposed of once', async (t) => {
+  const body = `${ADOPTS} static count = 0; disposeReplica() { Type.count++ } view() { return Type.count }`
+  const replies = await talk(t, body, ask('drop', 0, 0, 2, 99), ask('view', B))
+  assert.deepEqual(replies, [{ result: null }, { result: 1 }])
+})
+
+test('protocol: long lines and all kinds of arguments arrive, also if the class touches standard input', async (t) => {
+  const items = ['🍓'.repeat(100_000), -1, 0.5, 1e21, 2 ** 63, [], [1, [2, 'x']], null, false]
+  const edits = [...items, { ...COMMAND, $label: '}]}' }].map((item) => ask('edit', A, 0, item))
+  const replies = await talk(t, `static input = process.stdin; ${ADOPTS}`, ...edits, ask('view', A))
+  assert.deepEqual(replies.at(-1).result, [...items, 7])
 })

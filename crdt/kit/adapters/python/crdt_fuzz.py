@@ -1,6 +1,7 @@
 """Connects a Python class to `crdt-fuzz external`, which tests that its replicas converge.
 
 The class needs `__init__(replica)`, `command(pick)`, `edit(now, command)`, `merge(other)` and `view()`.
+`export_state()` and `merge_state(state)` can replace `merge`.
 Call `check(YourClass)` in a test, or run:
 
     crdt-fuzz external -- python3 crdt_fuzz.py your_module.py YourClass
@@ -34,15 +35,24 @@ from collections.abc import Set as AbstractSet
 from contextlib import contextmanager
 from enum import Enum
 from pathlib import Path
+from time import monotonic
 from types import FunctionType
-from typing import Any, NoReturn, TypeVar
+from typing import Any, BinaryIO, NoReturn, TypeVar
 
 T = TypeVar("T")
 _Functions = dict[str, Callable[..., Any]]
 
-_COPY_HINT = "For states, give the class `save()` and a class method `load(saved)`, which convert a replica to plain data and back."
-# A state that begins with this holds the result of `save`. Base64 has no colon.
-_SAVED = "saved:"
+# The methods that are offered to the kit whenever a class has them.
+_METHODS = (
+    "command", "edit", "view", "version", "delta_since", "apply_delta", "combine_deltas", "prepare", "effect",
+    "combine_ops", "invariant", "reborn", "encode", "decode", "spec",
+)
+_STATE_METHODS = ("export_state", "merge_state")
+_NO_RESULT = b'{"result":null}\n'
+# How long replies may wait. The kit takes a long silence for a hang.
+_FLUSH_SECONDS = 0.05
+# How many merges are checked for changing their argument. Checking all of them would be slow.
+_CHECKED_MERGES = 200
 
 _reached: list[str] = []
 _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
@@ -82,7 +92,10 @@ def reach(situation: str) -> None:
 
 
 def check(crdt: type, *options: str) -> None:
-    """Tests a class, and raises AssertionError with the picture if it is wrong. `options` go to `crdt-fuzz external`."""
+    """Tests a class, and raises AssertionError with the picture if it is wrong. `options` go to `crdt-fuzz external`.
+
+    A crash, a hang or a mistake in the class raises RuntimeError with the report.
+    """
     __tracebackhide__ = True  # pytest then shows the caller instead of this function
     module = crdt.__module__ if "." in crdt.__module__ else inspect.getfile(crdt)
     program = os.environ.get("CRDT_FUZZ_BIN", "crdt-fuzz")
@@ -99,19 +112,27 @@ def check(crdt: type, *options: str) -> None:
     print(run.stdout, end="")
 
 
+class _Mistake(Exception):
+    """The reason why a class cannot be tested."""
+
+
 def _fail(message: str) -> NoReturn:
-    """Ends the run because the class cannot be tested. No schedule is to blame, so there is nothing to shrink."""
-    sys.exit(f"crdt_fuzz: {message}")
+    """Ends the run. No schedule is to blame, so there is nothing to shrink."""
+    raise _Mistake(message)
 
 
 @contextmanager
-def _ignoring_errors() -> Iterator[None]:
+def _aside() -> Iterator[None]:
+    """Runs a check and ignores an exception of the class, which the kit finds again and shrinks."""
+    count = len(_reached)
     try:
         yield
-    except (SystemExit, KeyboardInterrupt):
+    except (SystemExit, KeyboardInterrupt, _Mistake):
         raise
     except BaseException:  # noqa: BLE001 - a panic in a Rust extension is no Exception
         return
+    finally:
+        del _reached[count:]
 
 
 def _load_lambda(code: bytes, module: str, defaults: Any) -> FunctionType:
@@ -127,25 +148,81 @@ class _LambdaPickler(pickle.Pickler):
         return NotImplemented
 
 
-def _pickle(value: object) -> str:
+class _WholePickler(_LambdaPickler):
+    """Refuses an object that chooses what to pickle, because it may leave out a cache or a buffer."""
+
+    def reducer_override(self, value: Any) -> Any:
+        for name in ("__getstate__", "__reduce__", "__reduce_ex__"):
+            module = getattr(getattr(type(value), name, None), "__module__", None)
+            if module not in (None, "collections", "dataclasses", "enum", "fractions", "uuid"):
+                raise pickle.PicklingError(f"{type(value).__name__} has its own {name}")
+        return super().reducer_override(value)
+
+
+@dataclasses.dataclass
+class _Native:
+    """A value that pickle cannot copy."""
+
+    value: object
+    reason: str
+
+
+def _pickle_with(pickler: type[pickle.Pickler], value: object) -> bytes | _Native:
+    buffer = io.BytesIO()
     try:
-        data = pickle.dumps(value)
-    except (pickle.PicklingError, AttributeError, TypeError):
-        buffer = io.BytesIO()
-        _LambdaPickler(buffer).dump(value)
-        data = buffer.getvalue()
+        pickler(buffer).dump(value)
+    except Exception as error:  # noqa: BLE001 - native objects refuse with all kinds of exceptions
+        return _Native(value, str(error))
+    return buffer.getvalue()
+
+
+def _try_freeze(value: object) -> bytes | _Native:
+    try:
+        return pickle.dumps(value)
+    except Exception:  # noqa: BLE001 - the slower pickler reports it, unless a lambda was the cause
+        return _pickle_with(_LambdaPickler, value)
+
+
+def _freeze(value: object) -> bytes:
+    """Values are kept as pickles, so that neither their author nor a receiver can change them."""
+    frozen = _try_freeze(value)
+    if isinstance(frozen, _Native):
+        _fail(f"states, commands, deltas and operations must be bytes or work with pickle: {frozen.reason}")
+    return frozen
+
+
+def _thaw(kept: Any) -> Any:
+    if isinstance(kept, bytes):
+        return pickle.loads(kept)
+    if isinstance(kept, _Native):
+        return kept.value
+    return tuple(kept) if isinstance(kept, list) else kept  # a command that the kit has chosen
+
+
+def _base64(data: bytes) -> str:
     return b2a_base64(data, newline=False).decode()
 
 
-def _pack(value: object) -> str:
+def _pack(kept: bytes | _Native) -> list[str]:
+    """Bytes have the same form in JavaScript's adapter."""
+    if isinstance(kept, _Native):
+        _fail(f"a version cannot reach a second build: {kept.reason}; use bytes or plain data")
+    value = _thaw(kept)
+    return ["bytes", _base64(value)] if type(value) is bytes else ["pickle", _base64(kept)]
+
+
+def _unpack(packed: list[str]) -> bytes:
+    form, text = packed
+    data = a2b_base64(text)
+    if form == "bytes":
+        return _freeze(data)
+    if form != "pickle":
+        _fail("builds in different languages can only exchange bytes")
     try:
-        return _pickle(value)
-    except (pickle.PicklingError, AttributeError, TypeError) as error:
-        _fail(f"states, commands, deltas and operations must work with pickle: {error}. {_COPY_HINT}")
-
-
-def _unpack(text: str) -> Any:
-    return pickle.loads(a2b_base64(text))
+        pickle.loads(data)
+    except (ImportError, AttributeError) as error:
+        _fail(f"this build lacks a class of the other: {error}; use plain data, with `export_state` and `merge_state`")
+    return data
 
 
 def _plain(value: Any) -> Any:
@@ -180,17 +257,6 @@ def _plain(value: Any) -> Any:
     _fail(f"a view or a command contains a value of the type {kind.__name__}; use plain data, an enum or a dataclass")
 
 
-def _pack_command(command: object) -> dict[str, object]:
-    """A picture shows the label, and the pickle keeps the types."""
-    return {"pickle": _pack(command), "$label": _plain(command)}
-
-
-def _unpack_command(command: Any) -> Any:
-    if isinstance(command, dict):
-        return _unpack(command["pickle"])
-    return tuple(command) if isinstance(command, list) else command  # the kit has chosen it
-
-
 class _Internals(reprlib.Repr):
     """Shows the attributes of objects that have no `repr` of their own."""
 
@@ -215,7 +281,7 @@ def _sample_choices() -> Iterable[list[int]]:
     return (list(numbers.randbytes(5)) if step else [0] * 5 for step in range(1000))
 
 
-def _describe(crdt: type, functions: Iterable[str]) -> object:
+def _describe(crdt: type, functions: Iterable[str]) -> dict[str, object]:
     settings = {name: _plain(getattr(crdt, name)) for name in ("situations", "options") if hasattr(crdt, name)}
     spec = getattr(crdt, "spec", None)
     return {"name": crdt.__name__, "functions": list(functions), **settings, **({} if spec is None or callable(spec) else {"spec": spec})}
@@ -240,119 +306,241 @@ def _check_members(crdt: type, methods: Iterable[str], may_be_async: bool = Fals
         _fail("situations must be a list of strings, not one string")
 
 
-def _check_edits_show(call: _Functions) -> None:
-    """Makes edits until the view changes, because a constant view would obey every law."""
-    states = [call["create"](replica) for replica in range(4)]
-    first, empty = states[0], call["view"](states[0])
-    for step, choices in enumerate(_sample_choices()):
-        me, now = step % 4, 1000 * (step + 1)
-        command = call["command"](states[me], choices)
-        if "edit" in call:
-            edited = call["edit"](states[me], now, command)
-        else:
-            op = call["prepare"](states[me], now, command)
-            states = [call["effect"](state, op) for state in states]
-            edited = states[me]
-        if call["view"](first) != empty:
-            _fail("the view of an untouched replica has changed; keep the state in self, not in class attributes or globals")
-        if call["view"](edited) != empty:
+def _has(crdt: type, *methods: str) -> bool:
+    return all(callable(getattr(crdt, method, None)) for method in methods)
+
+
+def _accepts(function: Callable[..., object], count: int) -> bool:
+    try:
+        inspect.signature(function).bind(*range(count))
+    except TypeError:
+        return False
+    except ValueError:  # a native function need not have a signature
+        return True
+    return True
+
+
+def _dispose(replica: Any) -> None:
+    if _has(type(replica), "dispose_replica"):
+        replica.dispose_replica()
+
+
+@dataclasses.dataclass
+class _Slot:
+    """Holds a replica, which a method may replace by returning a new instance."""
+
+    crdt: type
+    replica: Any
+
+    def change(self, method: str, *args: object) -> None:
+        result = getattr(self.replica, method)(*args)
+        if result is None or isinstance(result, bool):
             return
-        states[me] = call["merge"](edited, states[me - 1]) if "edit" in call else edited
-        if call["view"](states[me]) != empty:
+        if not isinstance(result, self.crdt):
+            remedy = f"it must change self and return nothing, or return a {self.crdt.__name__}"
+            _fail(f"{method} returned a value of the type {type(result).__name__}; {remedy}")
+        self.replica = result
+
+
+class _States:
+    """Works on whole states. `merge` may adopt the objects of its argument, so it gets a copy where one can be made."""
+
+    def __init__(self, crdt: Any) -> None:
+        self.crdt = crdt
+        self.exports = _has(crdt, *_STATE_METHODS)
+        self.saves = _has(crdt, "save", "load") and _accepts(crdt.save, 1)
+        self.loads_in_place = inspect.isfunction(inspect.getattr_static(crdt, "load", None))
+        self.checked_merges = 0
+
+    def can_restart(self) -> bool:
+        """A class that works with pickle may have `save` and `load` for its own files, which hold less than a replica."""
+        if not self.saves:
+            return False
+        with _aside():
+            replicas = [self.crdt(0), self.crdt(1)]
+            is_for_kit = self.saves_whole(*replicas)
+            for replica in replicas:
+                _dispose(replica)
+            return is_for_kit
+        return True
+
+    def saves_whole(self, first: Any, second: Any) -> bool:
+        frozen = _try_freeze(first)
+        if isinstance(frozen, _Native):
+            return True
+        if self.loads_in_place or inspect.signature(first.save).parameters or not _accepts(self.crdt.load, 1):
+            return False
+        if frozen != _try_freeze(second) and _try_freeze(first.save()) == _try_freeze(second.save()):
+            print("crdt_fuzz: save() leaves out the replica's number, so it is not tested", file=sys.stderr)
+            return False
+        return True
+
+    def load(self, saved: object) -> Any:
+        if self.loads_in_place:
+            _fail("load must be a class method")
+        replica = self.crdt.load(saved)
+        if not isinstance(replica, self.crdt):
+            _fail(f"load returned a value of the type {type(replica).__name__}; it must return a {self.crdt.__name__}")
+        return replica
+
+    def snapshot(self, replica: Any) -> bytes | _Native:
+        state = _try_freeze(("replica", replica))
+        if isinstance(state, _Native) and self.saves:
+            return _freeze(("saved", replica.save()))
+        return state
+
+    def restore(self, state: bytes) -> tuple[Any, bool]:
+        """A replica, and whether to dispose of it. An unpickled one was never constructed, so it owns nothing."""
+        form, value = _thaw(state)
+        return (self.load(value), True) if form == "saved" else (value, False)
+
+    def merge_snapshot(self, slot: _Slot, state: bytes) -> None:
+        other, is_loaded = self.restore(state)
+        slot.change("merge", other)
+        if self.checked_merges < _CHECKED_MERGES:
+            self.checked_merges += 1
+            with _aside():
+                self.check_unchanged(other, state)
+        if is_loaded and other is not slot.replica:
+            _dispose(other)
+
+    def check_unchanged(self, other: Any, state: bytes) -> None:
+        before, is_loaded = self.restore(state)
+        if _plain(other.view()) != _plain(before.view()):
+            _fail("merge must not change the other replica")
+        if is_loaded:
+            _dispose(before)
+
+    def merge(self, slot: _Slot, other: _Slot) -> None:
+        state = self.snapshot(other.replica)
+        if isinstance(state, _Native):
+            slot.change("merge", other.replica)
+        else:
+            self.merge_snapshot(slot, state)
+
+    def export_state(self, slot: _Slot) -> bytes:
+        if self.exports:
+            return _freeze(slot.replica.export_state())
+        state = self.snapshot(slot.replica)
+        if isinstance(state, _Native):
+            remedy = "give the class `export_state()` and `merge_state(state)`"
+            _fail(f"a replica cannot be copied to a second build: {state.reason}; {remedy}")
+        return state
+
+    def merge_state(self, slot: _Slot, state: bytes) -> None:
+        if self.exports:
+            slot.change("merge_state", _thaw(state))
+        else:
+            self.merge_snapshot(slot, state)
+
+    def internals(self, slot: _Slot) -> str:
+        if self.saves and isinstance(_try_freeze(slot.replica), _Native):
+            return _Internals().repr(slot.replica.save())
+        return _Internals().attributes(slot.replica, 6)
+
+
+def _fingerprint(slot: _Slot) -> str | None:
+    frozen = _pickle_with(_WholePickler, slot.replica)
+    return None if isinstance(frozen, _Native) else hashlib.sha256(frozen).hexdigest()
+
+
+def _check_edits_show(call: _Functions, untouched: _Slot, slots: list[_Slot]) -> None:
+    """Makes edits until the view changes, because a constant view would obey every law."""
+    empty = call["view"](untouched)
+    for step, choices in enumerate(_sample_choices()):
+        me = slots[step % len(slots)]
+        neighbour = slots[step % len(slots) - 1]
+        now = 1000 * (step + 1)
+        command = _freeze(call["command"](me, choices))
+        if "edit" in call:
+            call["edit"](me, now, command)
+        else:
+            op = call["prepare"](me, now, command)
+            for slot in slots:
+                call["effect"](slot, op)
+        if call["view"](untouched) != empty:
+            _fail("the view of an untouched replica has changed; keep the state in self, not in class attributes or globals")
+        if call["view"](me) != empty:
+            return
+        if "merge" in call:
+            call["merge"](me, neighbour)
+        elif "merge_state" in call:
+            call["merge_state"](me, call["export_state"](neighbour))
+        if call["view"](me) != empty:
             return
     _fail(f"the view is still {empty!r} after 1000 edits; view must return the value, and an edit must change it")
 
 
-def _functions(crdt: Any) -> _Functions:
-    """The functions of the protocol. Each works on a copy, so the methods may change `self`."""
-    checked_merges = 0
-    has_save = callable(getattr(crdt, "save", None)) and callable(getattr(crdt, "load", None))
+def _describe_class(crdt: type, states: _States, functions: _Functions) -> object:
+    merges = _has(crdt, "merge")
+    # Beside `merge`, a method such as `merge_state` may be a helper.
+    methods = _METHODS if merges else _METHODS + _STATE_METHODS
+    _check_members(crdt, [*methods, "merge", "dispose_replica"])
+    offered = [method for method in methods if _has(crdt, method)]
+    offered += ["create", "drop", "internals", "fingerprint", "pack", "unpack"]
+    if states.can_restart():
+        offered += ["save", "load"]
+    if merges:
+        offered += _STATE_METHODS
+    if merges and (states.exports or "save" not in offered):
+        offered.append("merge")
+    with _aside():
+        untouched, *slots = [functions["create"](number) for number in (0, 0, 1, 2, 3)]
+        for name in ("situations", "spec"):
+            if not hasattr(crdt, name) and hasattr(untouched.replica, name):
+                _fail(f"{name} must be a class attribute")
+        if not isinstance(getattr(crdt, "spec", None), str):  # a specification reports an edit without effect itself
+            _check_edits_show({name: functions[name] for name in offered}, untouched, slots)
+        for slot in [untouched, *slots]:
+            _dispose(slot.replica)
+    return {"protocol": 2, **_describe(crdt, offered)}
 
-    def save(replica: Any) -> str:
-        if not has_save:
-            return _pack(replica)
-        # Pickle comes first, because a class may have these methods for its own files, which need not hold a whole replica.
-        with _ignoring_errors():
-            return _pickle(replica)
-        return _SAVED + _pack(replica.save())
 
-    def load(state: str) -> Any:
-        if not state.startswith(_SAVED):
-            return _unpack(state)
-        if inspect.isfunction(inspect.getattr_static(crdt, "load")):
-            _fail("load must be a class method")
-        replica = crdt.load(_unpack(state.removeprefix(_SAVED)))
-        if not isinstance(replica, crdt):
-            _fail(f"load returned a value of the type {type(replica).__name__}; it must return a {crdt.__name__}")
-        return replica
+def _functions(crdt: Any, table: dict[int, object]) -> _Functions:
+    """The functions of the protocol. `table` has the values that the kit refers to by number."""
+    states = _States(crdt)
 
-    def change(method: str, state: str, *args: object) -> str:
-        replica = load(state)
-        result = getattr(replica, method)(*args)
-        if result is None or isinstance(result, bool):
-            return save(replica)
-        if not isinstance(result, crdt):
-            _fail(f"{method} returned a value of the type {type(result).__name__}; it must change self and return nothing, or return a {crdt.__name__}")
-        return save(result)
+    def drop(*numbers: int) -> None:
+        for number in numbers:
+            value = table.pop(number, None)
+            if isinstance(value, _Slot):
+                _dispose(value.replica)
 
-    def merge(state: str, other_state: str) -> str:
-        nonlocal checked_merges
-        other = load(other_state)
-        merged = change("merge", state, other)
-        if checked_merges < 200:  # checking all of them would be slow
-            checked_merges += 1
-            count = len(_reached)
-            with _ignoring_errors():  # the kit reports it when it asks for the view
-                if _plain(other.view()) != _plain(load(other_state).view()):
-                    _fail("merge must not change the other replica")
-            del _reached[count:]
-        return merged
+    def with_command(edit: dict[str, Any]) -> object:
+        command = edit["command"]
+        kept = table[command["$ref"]] if isinstance(command, dict) else command
+        return {**edit, "command": _thaw(kept)}
 
-    # The protocol's `prepare` cannot change the state, so the operation carries the change to its author's `effect`.
-    def prepare(state: str, now: int, command: object) -> list[str]:
-        replica = load(state)
-        op, after = _pack(replica.prepare(now, _unpack_command(command))), save(replica)
-        return [op] if after == state else [op, state, after]
-
-    def effect(state: str, op: list[str]) -> str:
-        return change("effect", op[2] if op[1:2] == [state] else state, _unpack(op[0]))
-
-    def internals(state: str) -> str:
-        if state.startswith(_SAVED):
-            return _Internals().repr(_unpack(state.removeprefix(_SAVED)))
-        return _Internals().attributes(_unpack(state), 6)
-
-    def describe(_protocol: int) -> object:
-        _check_members(crdt, methods)
-        with _ignoring_errors():  # the kit finds it again, and shrinks its schedule
-            for name in ("situations", "spec"):
-                if not hasattr(crdt, name) and hasattr(crdt(0), name):
-                    _fail(f"{name} must be a class attribute")
-            if not isinstance(getattr(crdt, "spec", None), str):  # a specification reports an edit without effect itself
-                _check_edits_show(functions)
-        _reached.clear()
-        return _describe(crdt, functions)
-
-    methods: _Functions = {
-        "command": lambda state, choices: _pack_command(load(state).command(Pick(choices))),
-        "edit": lambda state, now, command: change("edit", state, now, _unpack_command(command)),
-        "merge": merge,
-        "view": lambda state: _plain(load(state).view()),
-        "version": lambda state: _pack(load(state).version()),
-        "delta_since": lambda state, version: _pack(load(state).delta_since(_unpack(version))),
-        "apply_delta": lambda state, delta: change("apply_delta", state, _unpack(delta)),
-        "prepare": prepare,
-        "effect": effect,
-        "invariant": lambda state: _plain(load(state).invariant()),
-        "reborn": lambda state, replica: change("reborn", state, replica),
-        "encode": lambda state: list(load(state).encode()),
-        "decode": lambda replica, data: save(crdt.decode(replica, bytes(data))),
-        "spec": lambda history: _plain(crdt.spec([{**edit, "command": _unpack_command(edit["command"])} for edit in history])),
+    functions: _Functions = {
+        "describe": lambda _protocol: _describe_class(crdt, states, functions),
+        "create": lambda number: _Slot(crdt, crdt(number)),
+        "drop": drop,
+        "command": lambda slot, choices: slot.replica.command(Pick(choices)),
+        "edit": lambda slot, now, command: slot.change("edit", now, _thaw(command)),
+        "view": lambda slot: _plain(slot.replica.view()),
+        "merge": states.merge,
+        "export_state": states.export_state,
+        "merge_state": states.merge_state,
+        "version": lambda slot: _try_freeze(slot.replica.version()),
+        "delta_since": lambda slot, version: _freeze(slot.replica.delta_since(_thaw(version))),
+        "apply_delta": lambda slot, delta: slot.change("apply_delta", _thaw(delta)),
+        "combine_deltas": lambda slot, *deltas: _freeze(slot.replica.combine_deltas(list(map(_thaw, deltas)))),
+        "prepare": lambda slot, now, command: _freeze(slot.replica.prepare(now, _thaw(command))),
+        "effect": lambda slot, op: slot.change("effect", _thaw(op)),
+        "combine_ops": lambda slot, *ops: _freeze(slot.replica.combine_ops(list(map(_thaw, ops)))),
+        "invariant": lambda slot: _plain(slot.replica.invariant()),
+        "reborn": lambda slot, number: slot.change("reborn", number),
+        "save": lambda slot: _freeze(slot.replica.save()),
+        "load": lambda saved: _Slot(crdt, states.load(_thaw(saved))),
+        "encode": lambda slot: list(slot.replica.encode()),
+        "decode": lambda number, data: _Slot(crdt, crdt.decode(number, bytes(data))),
+        "spec": lambda history: _plain(crdt.spec(list(map(with_command, history)))),
+        "internals": states.internals,
+        "fingerprint": _fingerprint,
+        "pack": _pack,
+        "unpack": _unpack,
     }
-    functions = {name: function for name, function in methods.items() if callable(getattr(crdt, name, None))}
-    functions["create"] = lambda replica: save(crdt(replica))
-    functions["internals"] = internals
-    return {**functions, "describe": describe}
+    return functions
 
 
 def _live_functions(crdt: Any) -> _Functions:
@@ -378,12 +566,15 @@ def _live_functions(crdt: Any) -> _Functions:
         return _plain(await call(replica, "view"))
 
     async def command(replica: int, choices: list[int]) -> object:
-        return _pack_command(await call(replica, "command", Pick(choices)))
+        chosen = await call(replica, "command", Pick(choices))
+        # A picture shows the label, and the pickle keeps the types.
+        return {"pickle": _base64(_freeze(chosen)), "$label": _plain(chosen)}
 
     async def edit(replica: int, command: object, expected: object) -> bool:
         if await view(replica) != expected:
             return False
-        await call(replica, "edit", _unpack_command(command))
+        kept = a2b_base64(command["pickle"]) if isinstance(command, dict) else command
+        await call(replica, "edit", _thaw(kept))
         return True
 
     def in_loop(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -407,24 +598,73 @@ def _live_functions(crdt: Any) -> _Functions:
     return {**functions, "describe_live": describe}
 
 
-def _answer(functions: _Functions, request: dict[str, Any]) -> str:
-    _reached.clear()
-    try:
-        reply = '{"result":' + _encode(functions[request["call"]](*request["args"]))
-    except (SystemExit, KeyboardInterrupt):
-        raise
-    except BaseException as error:  # noqa: BLE001 - a panic in a Rust extension is no Exception, and is shrunk like one
-        frame = traceback.extract_tb(error.__traceback__)[-1]
-        place = f"{Path(frame.filename).name}:{frame.lineno}, in {frame.name}"
-        return _encode({"error": f"{type(error).__name__}: {error} ({place})"})
-    return f'{reply},"reached":{_encode(_reached)}}}' if _reached else reply + "}"
+def _handler(crdt: type, first_call: str) -> Callable[[dict[str, Any]], object]:
+    """A function that carries out a request, and returns the result for its reply."""
+    if first_call in ("describe_live", "start"):
+        live = _live_functions(crdt)
+        return lambda request: live[request["call"]](*request["args"])
+    table: dict[int, object] = {}
+    functions = _functions(crdt, table)
+
+    def handle(request: dict[str, Any]) -> object:
+        args = [table[arg["$ref"]] if type(arg) is dict else arg for arg in request["args"]]
+        result = functions[request["call"]](*args)
+        if "keep" not in request:
+            return result
+        if request["call"] == "command":
+            table[request["keep"]] = _freeze(result)
+            return _plain(result)
+        table[request["keep"]] = result
+        return None
+
+    return handle
 
 
-def _serve(module: str, name: str) -> None:
-    # Only replies may reach standard output, so whatever the class prints goes to standard error.
-    replies = os.fdopen(os.dup(1), "wb")
-    os.dup2(2, 1)
-    sys.stdout = sys.stderr
+def _line(reply: object) -> bytes:
+    return _encode(reply).encode(errors="backslashreplace") + b"\n"
+
+
+def _result_reply(result: object) -> bytes:
+    if _reached:
+        return _line({"result": result, "reached": _reached})
+    return _NO_RESULT if result is None else _line({"result": result})
+
+
+def _error_reply(error: BaseException) -> bytes:
+    if isinstance(error, _Mistake):
+        return _line({"fatal": str(error)})
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    place = f"{Path(frame.filename).name}:{frame.lineno}, in {frame.name}"
+    return _line({"error": f"{type(error).__name__}: {error} ({place})"})
+
+
+def _answer(handle: Callable[[dict[str, Any]], object], requests: list[Any], replies: BinaryIO) -> None:
+    flush_at = monotonic() + _FLUSH_SECONDS
+    for request in requests:
+        _reached.clear()
+        try:
+            reply = _result_reply(handle(request))
+        except (SystemExit, KeyboardInterrupt):
+            raise
+        except BaseException as error:  # noqa: BLE001 - a panic in a Rust extension is no Exception, and is shrunk like one
+            reply = _error_reply(error)
+            flush_at = -math.inf  # the next call may crash on the damaged replica, which must not hide this error
+        replies.write(reply)
+        if monotonic() >= flush_at:
+            replies.flush()
+            flush_at = monotonic() + _FLUSH_SECONDS
+    replies.flush()
+
+
+def _read_requests() -> Iterator[list[Any]]:
+    unfinished = b""
+    while chunk := os.read(0, 1 << 16):
+        lines, _, unfinished = (unfinished + chunk).rpartition(b"\n")
+        if lines:
+            yield json.loads(b"[" + lines.replace(b"\n", b",") + b"]")
+
+
+def _import_class(module: str, name: str) -> Any:
     sys.modules["crdt_fuzz"] = sys.modules[__name__]
     if module.endswith(".py"):
         if not Path(module).is_file():
@@ -436,14 +676,22 @@ def _serve(module: str, name: str) -> None:
     crdt: Any = importlib.import_module(module)
     for part in name.split("."):
         crdt = getattr(crdt, part, None) or _fail(f"{module} has no class {name} at its top level")
-    functions: _Functions = {}
-    unfinished = b""
-    while chunk := os.read(0, 1 << 16):
-        *lines, unfinished = (unfinished + chunk).split(b"\n")
-        requests = json.loads(b"[" + b",".join(lines) + b"]")
-        if requests and not functions:
-            functions = _live_functions(crdt) if requests[0]["call"] in ("describe_live", "start") else _functions(crdt)
-        replies.write("".join([_answer(functions, request) + "\n" for request in requests]).encode(errors="backslashreplace"))
+    return crdt
+
+
+def _serve(module: str, name: str) -> None:
+    # Only replies may reach standard output, so whatever the class prints goes to standard error.
+    replies = os.fdopen(os.dup(1), "wb", buffering=1 << 16)
+    os.dup2(2, 1)
+    sys.stdout = sys.stderr
+    handle = None
+    try:
+        for requests in _read_requests():
+            if handle is None:
+                handle = _handler(_import_class(module, name), requests[0]["call"])
+            _answer(handle, requests, replies)
+    except _Mistake as mistake:
+        replies.write(_error_reply(mistake))
         replies.flush()
 
 

@@ -1,11 +1,15 @@
 """Tests of the adapter itself. For an example to copy, see test_cart.py."""
 
+import json
 import os
+import subprocess
+import sys
 import threading
 from collections import defaultdict
 from dataclasses import dataclass
 from enum import Enum
 
+import crdt_fuzz
 import pytest
 from crdt_fuzz import check
 
@@ -159,12 +163,85 @@ class SavesToFiles(Tally):
         raise NotImplementedError
 
 
+class SavesCountsOnly(Tally):
+    def save(self):
+        return dict(self.counts)
+
+    @classmethod
+    def load(cls, saved):
+        raise NotImplementedError
+
+
+class PicklesCountsOnly(Tally):
+    def __getstate__(self):
+        return {"counts": self.counts}
+
+
+class Adopts(Tally):
+    def merge(self, other):
+        self.counts = other.counts
+
+    def export_state(self):
+        return self.counts
+
+    def merge_state(self, state):
+        self.counts = state
+
+
+class HasNativeVersion(Tally):
+    def version(self):
+        return threading.Lock()
+
+    def delta_since(self, version):
+        return [version.locked()]
+
+    def combine_deltas(self, deltas):
+        return [item for delta in deltas for item in delta]
+
+    def apply_delta(self, delta):
+        self.counts = delta
+
+
+class CountsDisposals(Tally):
+    disposals = 0
+
+    def dispose_replica(self):
+        CountsDisposals.disposals += 1
+
+    def view(self):
+        return self.disposals
+
+
+def ref(number):
+    return {"$ref": number}
+
+
+def ask(call, *args):
+    return {"call": call, "args": args}
+
+
+def keep(number, call, *args):
+    return {"call": call, "keep": number, "args": args}
+
+
+A, B, COMMAND = map(ref, range(3))
+
+
+def last_reply(crdt, *requests):
+    """The requests may use the replicas `A` and `B`, and a `COMMAND` of `A`."""
+    setup = [keep(0, "create", 0), keep(1, "create", 1), keep(2, "command", A, [0] * 5)]
+    lines = "".join(json.dumps(request) + "\n" for request in [*setup, *requests])
+    command = [sys.executable, crdt_fuzz.__file__, __file__, crdt.__name__]
+    output = subprocess.check_output(command, input=lines, text=True)
+    return json.loads(output.splitlines()[-1])
+
+
 @pytest.fixture
 def fuzz(tmp_path):
     return lambda crdt: check(crdt, "--threads", "1", "--schedules", "64", "--out", str(tmp_path))
 
 
-@pytest.mark.parametrize("crdt", [Tally, CountsInPrepare, SavesItself, SavesToFiles])
+@pytest.mark.parametrize("crdt", [Tally, CountsInPrepare, HoldsLock, SavesItself, SavesToFiles, SavesCountsOnly])
 def test_right_types_pass(fuzz, crdt):
     fuzz(crdt)
 
@@ -177,10 +254,8 @@ def test_right_types_pass(fuzz, crdt):
         (SharesState, "an untouched replica has changed"),
         (ChangesOther, "must not change the other replica"),
         (Misspelled, "call it invariant"),
-        (HoldsLock, r"cannot pickle .* give the class `save\(\)`"),
         (LoadsInPlace, "load must be a class method"),
         (LoadsNothing, "load returned a value of the type NoneType"),
-        (CrashesOnBlue, r'"call":"edit".*Color\.BLUE.*$'),
     ],
 )
 def test_mistakes_are_named(fuzz, crdt, message):
@@ -206,3 +281,50 @@ def test_a_command_can_make_many_choices(fuzz):
 def test_a_panic_of_a_rust_extension_breaks_a_law(fuzz):
     with pytest.raises(AssertionError, match=r"(?s)no-panic.*PanicException: index out of bounds"):
         fuzz(Panics)
+
+
+def test_a_crash_is_shrunk(fuzz):
+    with pytest.raises(RuntimeError, match=r"(?s)shrunk to 1\n.*Color\.BLUE"):
+        fuzz(CrashesOnBlue)
+
+
+@pytest.mark.parametrize(("crdt", "offered"), [(SavesItself, "save"), (SavesToFiles, "merge"), (SavesCountsOnly, "merge")])
+def test_protocol_offers_save_only_if_it_is_for_the_kit(crdt, offered):
+    functions = last_reply(crdt, ask("describe", 1))["result"]["functions"]
+    assert {"save", "merge"} & set(functions) == {offered}
+
+
+def test_protocol_lets_merge_adopt_objects():
+    assert last_reply(Adopts, ask("merge", B, A), ask("edit", A, 0, COMMAND), ask("view", B)) == {"result": {}}
+
+
+def test_protocol_keeps_a_state_unchanged():
+    merge = ask("merge_state", B, ref(3))
+    edits = [ask("edit", A, 0, COMMAND), ask("edit", B, 0, COMMAND)]
+    assert last_reply(Adopts, keep(3, "export_state", A), merge, *edits, merge, ask("view", B)) == {"result": {}}
+
+
+def test_protocol_carries_a_state_to_another_process():
+    packed = last_reply(SavesItself, ask("edit", A, 0, COMMAND), keep(3, "export_state", A), ask("pack", ref(3)))
+    view = last_reply(SavesItself, keep(3, "unpack", packed["result"]), ask("merge_state", B, ref(3)), ask("view", B))
+    assert list(view["result"].values()) == [1]
+
+
+def test_protocol_names_the_remedy_if_a_state_cannot_be_exported():
+    assert "give the class `export_state()`" in last_reply(HoldsLock, keep(3, "export_state", A))["fatal"]
+
+
+@pytest.mark.parametrize(("crdt", "is_whole"), [(Tally, True), (SavesItself, False), (PicklesCountsOnly, False)])
+def test_protocol_has_fingerprints_only_of_whole_states(crdt, is_whole):
+    reply = last_reply(crdt, ask("edit", A, 0, COMMAND), ask("fingerprint", A))
+    assert (reply["result"] is not None) == is_whole
+
+
+def test_protocol_keeps_a_native_version_and_combines_deltas():
+    makes = [keep(3, "version", B), keep(4, "delta_since", A, ref(3)), keep(5, "combine_deltas", A, ref(4), ref(4))]
+    view = last_reply(HasNativeVersion, *makes, ask("apply_delta", B, ref(5)), ask("view", B))
+    assert view == {"result": [False, False]}
+
+
+def test_protocol_disposes_of_a_replica_once():
+    assert last_reply(CountsDisposals, ask("drop", 0, 0, 2, 99), ask("view", B)) == {"result": 1}
