@@ -26,7 +26,8 @@ class Release:
 
     def install(self) -> Path:
         """Returns the release's folder, and installs it there the first time."""
-        platform = "node" if self.registry == "npm" else sys.implementation.cache_tag
+        # Outside site-packages, Hypothesis would spend its budget on searching the library for constants.
+        platform = "node" if self.registry == "npm" else f"{sys.implementation.cache_tag}/site-packages"
         folder = TARGET / platform / f"{self.package.replace('/', '-')}-{self.version}"
         with locked(folder):
             if not (folder / "installed").exists():

@@ -18,7 +18,8 @@ from releases import SOURCES
 REPLAY_SECONDS = 10
 # A limit on the wall time that leaves it to the CPU budget to end a search.
 DAY = 86_400
-INTERPRETERS = {"npm": "node", "pypi": sys.executable}
+# With -S, the packages of the machine cannot shadow those of a release.
+INTERPRETERS = {"npm": ["node"], "pypi": [sys.executable, "-S"]}
 
 
 class SetupError(Exception):
@@ -62,7 +63,7 @@ class Kit:
         language = "javascript" if registry == "npm" else "python"
         code = subprocess.check_output([self.program, "adapter", language])
         adapter = subject.release.place(f"crdt_fuzz{subject.module.suffix}", code)
-        return [self.program, "external", *options, "--", INTERPRETERS[registry], adapter, subject.module, "Replica"]
+        return [self.program, "external", *options, "--", *INTERPRETERS[registry], adapter, subject.module, "Replica"]
 
     def fuzz_command(self, subject: Subject, seed: int, wall_seconds: int, *options: str | Path) -> cpu.Command:
         limits = ["--threads", "1", "--seed", str(seed), "--for", f"{wall_seconds}s"]
@@ -91,7 +92,7 @@ class Baseline:
         framework = pinned(registry, "fast-check" if registry == "npm" else "hypothesis")
         source = SOURCES / f"baseline{subject.module.suffix}"
         script = framework.place(source.name, source.read_bytes())
-        return [INTERPRETERS[registry], script, subject.module, file]
+        return [*INTERPRETERS[registry], script, subject.module, file]
 
     def search(self, subject: Subject, seed: int, budget: float, wall_seconds: int = DAY) -> Search:
         with tempfile.TemporaryDirectory() as folder:
