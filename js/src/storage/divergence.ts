@@ -56,19 +56,23 @@ export function reportOvertaken(replica: Replica, outdated: readonly StoredRecor
   }
 }
 
-function loadWhatFits(replica: Replica, records: readonly StoredRecord[]): void {
+/** Returns the records that were not refused at once. */
+export function loadWhatFits<Item extends StoredRecord>(replica: Replica, records: readonly Item[]): Item[] {
+  const loaded: Item[] = []
   for (const record of records) {
     try {
       replica.load(record)
     } catch {
-      // The caller checks that the other side has this record.
+      // The caller decides what becomes of this record.
       continue
     }
     // This applies the records that have waited for this one.
     replica.announce()
+    loaded.push(record)
   }
+  return loaded
 }
 
-function hasRecord(replica: Replica, { delta }: StoredRecord): boolean {
+export function hasRecord(replica: Replica, { delta }: StoredRecord): boolean {
   return delta === undefined || replica.has(spansOf(delta))
 }

@@ -11,10 +11,13 @@ import {
   decodeRecord,
   encodeRecord,
   epochOf,
+  isOfLaterFormat,
   latestEpoch,
   newKey,
+  tooNew,
   type StoredRecord,
 } from './record.js'
+import { damagedKey, listSetAside, restoreSetAside } from './set-aside.js'
 import type { Change } from './store.js'
 
 /** What a record costs to load, in addition to its bytes. */
@@ -66,6 +69,7 @@ export class Log {
   #note: Note = {}
   /** What the last compaction has left, so that one that fails or cannot remove much is not repeated after every edit. */
   #left = { weight: 0, records: 0 }
+  #hasReviewedSetAside = false
 
   /** `onLoss` is called when records turn out to be gone or damaged. */
   constructor(name: string, place: Place, replica: Replica, onLoss: (error: StatusError) => void) {
@@ -95,8 +99,23 @@ export class Log {
     )
   }
 
-  /** Applies the records that others have written, and finds out which are gone. */
+  /** Applies the records that others have written, and finds out which are gone. The first call also restores records that were set aside. */
   async read(): Promise<void> {
+    if (this.#hasReviewedSetAside) return this.#readRecords()
+    const { partition } = this.#place
+    // The listing runs during the read, so that opening does not wait for it. Its failure is thrown below.
+    const listing = listSetAside(partition, this.#name)
+    listing.catch(() => undefined)
+    await this.#readRecords()
+    const setAside = await listing
+    const added = await restoreSetAside(partition, this.#name, setAside)
+    this.#hasReviewedSetAside = true
+    if (added.length === 0) return
+    this.#place.announce({ name: this.#name, added, removed: [] }, this.#replica)
+    await this.#readRecords()
+  }
+
+  async #readRecords(): Promise<void> {
     const { partition, catalogue } = this.#place
     const listed = catalogue.keysOf(this.#name)
     const found = await partition.read(
@@ -219,7 +238,7 @@ export class Log {
     if (refused.length === 0) return
 
     const refusedKeys = new Set(refused.map(({ key }) => key))
-    if (await this.#resolveDivergence(refusedKeys)) return this.read()
+    if (await this.#resolveDivergence(refusedKeys)) return this.#readRecords()
 
     // The catalogue may never have counted these edits, so the note has to record the loss.
     const deltas = refused.flatMap(({ bytes }) => decodeRecord(bytes).delta ?? [])
@@ -237,7 +256,7 @@ export class Log {
       message: `the record ${key} of the local copy was set aside: ${reason}`,
     })
     await partition.write([
-      { key: ['damaged', this.#name, key], value: bytes },
+      { key: [...damagedKey(this.#name), key], value: bytes },
       { key: [...recordsKey(this.#name), key] },
     ])
     this.#place.announce({ name: this.#name, added: [], removed: [key], isDamage: true }, this.#replica)
@@ -306,6 +325,7 @@ export class Log {
       return undefined
     } catch (error) {
       if (error instanceof SyncError) throw error
+      if (isOfLaterFormat(error)) throw tooNew()
       return { key, bytes, reason: messageOf(error) }
     }
   }

@@ -1,7 +1,7 @@
 // The bytes and the key of a stored record. `docs/javascript-storage.md` describes the format.
 
 import { crc32, spansOf } from '../generated/bindings.js'
-import { SyncError } from '../status.js'
+import { messageOf, SyncError } from '../status.js'
 import type { Note } from './note.js'
 
 /** The formats of the first layout have no note. The delta of the second one is in blocks. */
@@ -84,6 +84,11 @@ export function decodeIfIntact(bytes: Uint8Array): StoredRecord | undefined {
   }
 }
 
+/** Whether the engine has refused a delta for its later format. Only the message of `DecodeError::Version` tells that. */
+export function isOfLaterFormat(error: unknown): boolean {
+  return /format or type \d+ is newer than/.test(messageOf(error))
+}
+
 export function tooNew(): SyncError {
   return new SyncError({
     code: 'storage-too-new',
@@ -104,6 +109,11 @@ let writer: string | undefined
 export function newKey(epoch: string): string {
   lastTime = Math.max(lastTime + 1, Date.now())
   return `${epoch}-${lastTime.toString(16).padStart(12, '0')}-${(writer ??= randomHex(2))}`
+}
+
+/** The keys of the first layout have only a time and a writer. */
+export function hasEpoch(key: string): boolean {
+  return key.split('-').length > 2
 }
 
 export function epochOf(key: string): string {

@@ -7,6 +7,7 @@ import { endAccount, removeAccount, type Account } from '../storage/accounts.js'
 import { recordsKey } from '../storage/catalogue.js'
 import { VAULT_DATA, VAULT_KEYS } from '../storage/nested.js'
 import { decodeRecord, epochOf, latestEpoch } from '../storage/record.js'
+import { damagedKey, listSetAside, restoreSetAside } from '../storage/set-aside.js'
 import type { OldCopy, Store } from '../storage/store.js'
 import { forEach } from '../tasks.js'
 import { newReplica } from '../storage/replica.js'
@@ -58,12 +59,14 @@ export async function moveOldCopy(target: LocalData, name: string, old: OldCopy)
   await addRecords(target, name, records)
   if (damaged.size > 0)
     await target.partition.write(
-      Array.from(damaged, ([key, value]) => ({ key: ['damaged', name, key], value })),
+      Array.from(damaged, ([key, value]) => ({ key: [...damagedKey(name), key], value })),
     )
   await old.remove()
 }
 
 async function moveDocument(source: LocalData, target: LocalData, name: string): Promise<string[]> {
+  const setAside = await listSetAside(source.partition, name)
+  await restoreSetAside(source.partition, name, setAside)
   const found = (await source.partition.read(recordsKey(name), () => false)) as Map<string, Uint8Array>
   const epoch = latestEpoch(found.keys())
   await addRecords(
@@ -112,7 +115,9 @@ export function adoptLocal(target: LocalData, account: Account, interest: Intere
       async (name) => {
         const removed = await moveDocument(source, target, name)
         source.announceMove(name, target.account)
-        await source.partition.write(removed.map((key) => ({ key: [...recordsKey(name), key] })))
+        const removals = removed.map((key) => ({ key: [...recordsKey(name), key] }))
+        // The name starts in the first epoch again, so what was set aside would pass for part of its next document.
+        await source.partition.write([{ key: damagedKey(name), isTree: true }, ...removals])
         source.copies.announce({ name, added: [], removed })
         source.states.noteDiscard(name)
         await source.files.removeAll(name)
