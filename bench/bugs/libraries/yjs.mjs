@@ -15,7 +15,8 @@ import * as Y from 'yjs'
  */
 
 const VERBS = ['insert', 'delete', 'set', 'nest', 'replace']
-const KINDS = [...VERBS, 'transaction', 'undo', 'redo', 'undo and redo', 'snapshot']
+const KINDS = [...VERBS, 'transaction', 'transaction and undo', 'undo', 'redo', 'undo and redo', 'snapshot']
+const KEYS = ['x', 'y']
 const VALUES = [1, 2, 'a', '', 0, false, true, -0.5, [3], { b: 4 }]
 const STRINGS = ['a', 'bc', 'def', '\n', '😀', 'é', '']
 const MARKS = [{ bold: true }, { bold: null }, { color: 'red' }, { color: 'blue' }, { bold: true, color: null }]
@@ -26,8 +27,8 @@ export class Replica {
 
   /** What the events have said of each type. @type {Map<Shared, Content>} */
   mirror = new Map()
-  /** The value to which an entry of the undo or redo stack leads, until a remote change. @type {Map<unknown, string>} */
-  restores = new Map()
+  /** The steps in the history at the last remote change, which may have overtaken them. */
+  floor = 0
   /** @type {{ snapshot: Uint8Array, value: string } | undefined} */
   past
 
@@ -52,7 +53,7 @@ export class Replica {
     /** @type {(verb: string) => Change} */
     const change = (verb) => [verb, pick.below(12), pick.below(60), 1 + pick.below(3), pick.below(210)]
     if (VERBS.includes(kind)) return [kind, root, [change(kind)]]
-    const length = kind === 'transaction' ? 2 + pick.below(3) : 0
+    const length = kind.startsWith('transaction') ? 2 + pick.below(5) : 0
     return [kind, root, Array.from({ length }, () => change(pick.oneOf(VERBS)))]
   }
 
@@ -61,33 +62,37 @@ export class Replica {
     if (kind === 'snapshot') {
       this.#snapshot()
     } else if (kind === 'undo' || kind === 'redo') {
-      this.#travel(kind)
+      this.history[kind]()
     } else if (kind === 'undo and redo') {
-      const steps = Math.min(this.history.undoStack.length, 4)
-      for (let step = 0; step < steps; step++) this.#travel('undo')
-      for (let step = 0; step < steps; step++) this.#travel('redo')
-    } else {
+      this.#undoAndRedo()
+    } else if (kind === 'transaction and undo') {
       const before = this.view()
-      const height = this.history.undoStack.length
-      this.doc.transact(() => {
-        for (const change of changes) apply(this.roots[root], change)
-      }, 'user')
-      if (this.history.undoStack.length > height) this.restores.set(this.history.undoStack[height], before)
+      this.#transact(root, changes)
+      // Yjs would skip a step without effect, and undo the one before it.
+      if (this.view() === before) return
+      this.history.undo()
+      compare(this.view(), before, 'undo does not restore the value')
+    } else {
+      this.#transact(root, changes)
     }
   }
 
-  /** @param {'undo' | 'redo'} direction */
-  #travel(direction) {
+  /** @param {number} root @param {Change[]} changes */
+  #transact(root, changes) {
+    this.doc.transact(() => {
+      for (const change of changes) apply(this.roots[root], change)
+    }, 'user')
+  }
+
+  #undoAndRedo() {
+    const { history } = this
     const before = this.view()
-    const from = this.history[`${direction}Stack`]
-    const to = direction === 'undo' ? this.history.redoStack : this.history.undoStack
-    const [entries, height] = [[...from], to.length]
-    this.history[direction]()
-    // Yjs skips entries without effect, so the last one that it took counts.
-    const expected = this.restores.get(entries[from.length])
-    if (expected === undefined) return this.restores.clear()
-    compare(this.view(), expected, `${direction} does not restore the value`)
-    if (to.length > height) this.restores.set(to[height], before)
+    const height = history.redoStack.length
+    const floor = Math.max(this.floor, history.undoStack.length - 8)
+    while (history.undoStack.length > floor) history.undo()
+    const onlyOwn = history.undoStack.length >= this.floor
+    while (history.redoStack.length > height) history.redo()
+    if (onlyOwn && history.redoStack.length === height) compare(this.view(), before, 'redo does not restore the value')
   }
 
   #snapshot() {
@@ -103,7 +108,8 @@ export class Replica {
   #follow(events) {
     for (const event of events) {
       const { target, transaction } = event
-      if (transaction.origin === 'remote') this.restores.clear()
+      const { undoStack, redoStack } = this.history
+      if (transaction.origin === 'remote') this.floor = undoStack.length + redoStack.length
       const content = this.mirror.get(target)
       if (content) {
         patch(content, target instanceof Y.Text ? event.delta : event.changes.delta)
@@ -217,15 +223,17 @@ function apply(root, change) {
 
 /** @param {Y.Map<unknown> | Y.XmlElement<any>} type @param {Content} expected @param {Change} change */
 function changeField(type, { fields }, [verb, , at, count, value]) {
-  const key = 'xyz'[at % 3]
-  if (verb === 'delete' || (verb === 'set' && count === 3)) {
-    delete fields[key]
-    if (type instanceof Y.Map) type.delete(key)
-    else type.removeAttribute(key)
-  } else {
-    fields[key] = create(verb, value)
-    if (type instanceof Y.Map) type.set(key, fields[key])
-    else type.setAttribute(key, fields[key])
+  // An app often writes all fields of a nested record at once.
+  for (const key of type.parent && verb !== 'delete' && count < 3 ? KEYS : [KEYS[at % KEYS.length]]) {
+    if (verb === 'delete' || (verb === 'set' && count === 3)) {
+      delete fields[key]
+      if (type instanceof Y.Map) type.delete(key)
+      else type.removeAttribute(key)
+    } else {
+      fields[key] = create(verb, value)
+      if (type instanceof Y.Map) type.set(key, fields[key])
+      else type.setAttribute(key, fields[key])
+    }
   }
 }
 
@@ -241,6 +249,7 @@ function changeList(list, expected, [verb, , at, count, value]) {
   if (verb === 'set' && start === list.length && list.push) list.push(insert)
   else if (insert.length > 0) list.insert(start, insert)
   compare(list.length, expected.items.length, 'the length is wrong')
+  if (list.get && start < list.length) compare(list.get(start), expected.items[start][0], 'an index has the wrong item')
 }
 
 /** @param {Y.Text} text @param {Content} expected @param {Change} change */
@@ -280,7 +289,11 @@ function changeText(text, expected, [verb, , at, count, value]) {
 
 /** @param {string} verb @param {number} value */
 function create(verb, value) {
-  return verb === 'nest' ? new [Y.Map, Y.Array, Y.Text][value % 3]() : VALUES[value % VALUES.length]
+  if (verb !== 'nest') return VALUES[value % VALUES.length]
+  if (value % 2 === 1) return value % 4 === 1 ? new Y.Array() : new Y.Text('t')
+  const record = new Y.Map()
+  for (const key of KEYS) record.set(key, value)
+  return record
 }
 
 /** @param {Content} content @param {Delta} delta */
