@@ -12,7 +12,10 @@
 /// - `CRDT_FUZZ_OUT` names the folder of saved failures, which is `target/crdt-fuzz` by default.
 /// - `CRDT_FUZZ_INTERNALS=1` draws the replicas' [internal states](crate::testkit::Model::internals).
 /// - `CRDT_FUZZ` sets the number of random schedules.
+/// - `CRDT_FUZZ_STEPS` sets their greatest length, up to 256.
 /// - `CRDT_FUZZ_SEED` sets their seed, which is 1 by default.
+/// - `CRDT_FUZZ_ISOLATE=2` runs the random schedules in child processes first. A crash, such as a stack overflow, or a
+///   schedule that takes over two seconds, is then shrunk and saved like any failure.
 /// - `CRDT_FUZZ_REPLAY` names a replay file to run instead.
 ///
 /// ```

@@ -59,7 +59,7 @@
 //! | use Yjs documents | `YjsDoc`, feature `yjs` |
 //! | sync over your own connections | `sync::Node`, feature `sync` |
 //! | write your own CRDT | [`dots::DotStore`] |
-//! | test that it converges | `testkit`, feature `testkit` |
+//! | test that it converges | `testkit`, feature `kit` |
 //! | generate documents, versions and replicas in property tests and fuzz targets | `strategy`, feature `proptest`; `Arbitrary`, feature `arbitrary` |
 //!
 //! # Guarantees
@@ -99,7 +99,8 @@
 //! | `derive` | `#[derive(Crdt)]`, `#[derive(Encode, Decode)]`; for documents `#[derive(Schema)]`, `#[derive(Plain)]` |
 //! | `serde` | `put_value`, `reconcile` and `hydrate`; module `plain`: serde support for the visible content |
 //! | `json` | `Value::to_json`, `from_json` and `parse_json`: JSON without loss. It enables `serde` |
-//! | `testkit` | module `testkit`: the convergence kit for any type, and the network simulator |
+//! | `kit` | module `testkit`: the convergence kit for your own types, without documents |
+//! | `testkit` | `kit`, its models of documents, and the network simulator |
 //! | `proptest` | module `strategy`: strategies for property tests |
 //! | `arbitrary` | `Arbitrary` for plain values, versions and schedules, for use in fuzz targets |
 //!

@@ -43,7 +43,7 @@
 
 #[cfg(feature = "doc")]
 pub mod doc;
-#[cfg(feature = "testkit")]
+#[cfg(feature = "kit")]
 mod fuzz_crdt;
 pub mod guide;
 pub mod internal;
@@ -77,7 +77,7 @@ pub use crdt_interop::yjs;
 #[cfg(feature = "sync")]
 #[doc(inline)]
 pub use crdt_sync as sync;
-#[cfg(feature = "testkit")]
+#[cfg(feature = "kit")]
 #[doc(inline)]
 pub use crdt_testkit as testkit;
 #[cfg(feature = "arbitrary")]

@@ -4,26 +4,33 @@
 //! |---|---|
 //! | `process` | starts the processes, carries their bytes, and makes sure that they end |
 //! | `connection` | exchanges requests and replies, and explains what went wrong |
-//! | `calls` | caches the results of calls, and makes the calls of many schedules at once |
-//! | `json` | the values that are passed around |
-//! | `description` | checks what a process says about its type |
-//! | `model` | presents the type to the kit |
+//! | `crash` | remembers why a process has ended or hung |
+//! | `description`, `program` | check and keep what a process says about its type |
+//! | `running` | queues the calls of a program that keeps its replicas alive |
+//! | `pure` | caches the calls of a program without state, and makes those of many schedules at once |
+//! | `json`, `value` | the values that are passed around |
+//! | `replica`, `model` | present the type to the kit |
 //! | `standard` | translates commands and views for the ready-made specifications |
 //! | `probe` | finds out whether a map or register takes only integers |
 //! | `live`, `server` | present a live system to the kit, and run its server |
 //! | `proxy` | delays and cuts the link between a replica and that server |
 
-mod calls;
 mod connection;
+mod crash;
 mod description;
 mod json;
 mod live;
 mod model;
 mod probe;
 mod process;
+mod program;
 mod proxy;
+mod pure;
+mod replica;
+mod running;
 mod server;
 mod standard;
+mod value;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -32,26 +39,25 @@ use std::time::Duration;
 use crdt::testkit::Cli;
 
 use connection::Target;
-use description::Description;
+use program::Program;
 
 const ACTIONS: [&str; 4] = ["fuzz", "exhaust", "replay", "draw"];
+const SHRINK_TIME: Duration = Duration::from_secs(120);
 
 /// Runs `crdt-fuzz external` with the arguments after that word. A program can do so only once.
 ///
-/// On Linux, it kills all child processes of the program when it is done. If the other process crashes, hangs or breaks the protocol, this one prints the reason and exits with status 2.
+/// On Linux, it kills all child processes of the program when it is done. If the other process breaks the protocol, this
+/// one prints the reason and exits with status 2. It does the same for a crash or a hang, once that is shrunk and saved.
 pub fn run(args: &[String]) -> ExitCode {
-    let Arguments { action, options, own_options, live, target } =
+    let Arguments { action, options, own_options, live, builds, shrink_time } =
         parse(args).unwrap_or_else(|error| process::abort(&format!("{error}; see crdt-fuzz --help")));
-    let command = shell_words::join(&target.command);
+    let command = shell_words::join(&builds[0].command);
     process::supervise();
-    let target = calls::connect_to(target);
-    let description = Description::parse(&calls::describe(live.is_some()), live.is_some())
-        .unwrap_or_else(|error| process::abort(&format!("`{command}` cannot be tested: {error}")));
-    description.semantics().into_iter().for_each(standard::select);
+    let tested = Program::select(builds, live.is_some());
     let mode = live.is_some().then_some("live");
     let subject = match live {
-        Some(options) => live::subject(target, &description, options),
-        None => model::subject(target, description),
+        Some(options) => live::subject(&tested.builds()[0], tested.description(), options, shrink_time),
+        None => model::subject(tested.description(), shrink_time),
     };
 
     let replay = |file: &Path| {
@@ -62,6 +68,9 @@ pub fn run(args: &[String]) -> ExitCode {
     };
     let args = Vec::from_iter([action, subject.name()].map(str::to_owned).into_iter().chain(options));
     let status = Cli::new(&[subject]).replay_command(&replay).run(&args);
+    if let Some(details) = crash::take_last() {
+        process::abort(&details);
+    }
     process::end_all();
     status
 }
@@ -73,29 +82,35 @@ struct Arguments {
     /// The options that were handled here, which a replay needs too.
     own_options: Vec<String>,
     live: Option<live::Options>,
-    target: Target,
+    builds: Vec<Target>,
+    shrink_time: Duration,
 }
 
 fn parse(args: &[String]) -> Result<Arguments, String> {
     let split = args.iter().position(|arg| arg == "--").filter(|at| at + 1 < args.len());
     let split = split
         .ok_or("external needs a command after --, as in: external -- python3 crdt_fuzz.py cart.py Cart")?;
-    let mut target = Target { command: args[split + 1..].to_vec(), timeout: None };
+    let mut commands = vec![args[split + 1..].to_vec()];
+    let mut timeout = None;
+    let mut shrink_time = SHRINK_TIME;
     let (mut action, mut options, mut own_options) = (None, Vec::new(), Vec::new());
     let (mut is_live, mut live, mut live_option) = (false, live::Options::default(), None);
     let mut args = args[..split].iter();
     while let Some(arg) = args.next() {
         match arg.as_str() {
-            "--timeout" | "--server" | "--patience" | "--latency" | "--shrink-for" => {
+            "--timeout" | "--with" | "--server" | "--patience" | "--latency" | "--shrink-for" => {
                 let value = args.next().ok_or_else(|| format!("{arg} needs a value"))?;
                 match arg.as_str() {
-                    "--timeout" => target.timeout = Some(seconds(arg, value)?),
+                    "--timeout" => timeout = Some(seconds(arg, value)?),
+                    "--with" => commands.push(second_build(value)?),
                     "--server" => live.server = Some(value.clone()),
                     "--patience" => live.patience = seconds(arg, value)?,
                     "--latency" => live.latency = seconds(arg, value)?,
-                    _ => live.shrink_time = seconds(arg, value)?,
+                    _ => shrink_time = seconds(arg, value)?,
                 }
-                live_option = live_option.or((arg != "--timeout").then_some(arg));
+                if ["--server", "--patience", "--latency"].contains(&arg.as_str()) {
+                    live_option.get_or_insert(arg);
+                }
                 own_options.extend([arg.clone(), value.clone()]);
             }
             "--json" | "--quiet" | "--allow-unreached" | "--fresh" | "--internals" => {
@@ -113,6 +128,9 @@ fn parse(args: &[String]) -> Result<Arguments, String> {
     if let Some(option) = live_option.filter(|_| !is_live) {
         return Err(format!("{option} is an option of `external live`"));
     }
+    if commands.len() > if is_live { 1 } else { 2 } {
+        return Err("--with can be given only once, and not for a live system".to_owned());
+    }
     live.check()?;
     if is_live && action == Some("exhaust") {
         return Err("a live system cannot be searched exhaustively, because it cannot be rewound".to_owned());
@@ -122,8 +140,17 @@ fn parse(args: &[String]) -> Result<Arguments, String> {
         options,
         own_options,
         live: is_live.then_some(live),
-        target,
+        builds: commands.into_iter().map(|command| Target { command, timeout }).collect(),
+        shrink_time,
     })
+}
+
+fn second_build(text: &str) -> Result<Vec<String>, String> {
+    let words = shell_words::split(text).map_err(|error| format!("--with is not a command: {error}"))?;
+    if words.is_empty() {
+        return Err("--with needs a command".to_owned());
+    }
+    Ok(words)
 }
 
 fn seconds(option: &str, text: &str) -> Result<Duration, String> {

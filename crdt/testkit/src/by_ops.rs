@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crdt_core::testkit::Pick;
 
-use super::model::{Model, Ops};
+use super::model::{Model, Ops, Reload};
 
 /// A purely operation-based type. [`ByOps`] delivers its operations exactly once and in causal order.
 ///
@@ -177,6 +177,12 @@ impl<T: OpModel + 'static> Ops for ByOps<T> {
 
     fn effect(&mut self, op: &TaggedOp<T::Op>) {
         self.take(&op.0);
+    }
+}
+
+impl<T: OpModel + Reload> Reload for ByOps<T> {
+    fn reload(&self) -> Self {
+        ByOps { me: self.me, inner: self.inner.reload(), log: self.log.clone(), seen: self.seen.clone() }
     }
 }
 

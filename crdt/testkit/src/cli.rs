@@ -9,11 +9,11 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use super::files;
-use super::kit::ReplayError;
 use super::report::Report;
 use super::schedule::Choices;
-use super::story::Counterexample;
+use super::story::{Counterexample, ReplayError};
 use super::subject::Subject;
+use super::time::now;
 use options::{HELP, Options};
 use output::{clear, print_search, print_summary, progress, quoted, say};
 
@@ -153,18 +153,15 @@ fn list(subjects: &[Subject], json: bool) -> bool {
     true
 }
 
-/// Reads the clock, for progress and time limits. Nothing else in this crate does.
-#[allow(clippy::disallowed_methods)] // The schedules themselves use only virtual time.
-fn now() -> Instant {
-    Instant::now()
-}
-
 fn fuzz(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
     let all = chosen(cli.subjects, &options.names)?;
     let (mut good, mut found) = (true, Vec::new());
     let wrong = all.iter().filter(|subject| subject.is_wrong()).count();
     for subject in all {
         check_reader()?;
+        let no_steps = "a live system takes the length of its schedules from its option `steps`";
+        let resized = options.steps.map(|most| subject.with_steps(most).ok_or(no_steps)).transpose()?;
+        let subject = resized.as_ref().unwrap_or(subject);
         let start = now();
         // A type with a known bug tests the kit's search, which a saved failure would skip.
         let saved = match subject.is_wrong() || options.fresh {

@@ -10,13 +10,14 @@ mod space;
 
 use std::fmt;
 
-use super::kit::{Kit, caught};
+use super::faces::Faces;
 use super::law::Broken;
-use super::model::{Known, Model};
+use super::model::Known;
+use super::panics::caught;
 use super::schedule::{Schedule, Step};
 use super::story::Counterexample;
 use search::Search;
-use space::{Space, States as _};
+use space::Space;
 
 /// The bounds of an exhaustive search.
 ///
@@ -33,7 +34,7 @@ pub struct Scope {
     /// The maximum number of edits in total. If it is less than `replicas * edits`, every way to divide the
     /// edits among the replicas is tried.
     pub total: u8,
-    /// The number of commands to try. They come from [`Model::command`] with a first byte of 0, 1, 2 and so
+    /// The number of commands to try. They come from [`Model::command`](crate::Model::command) with a first byte of 0, 1, 2 and so
     /// on.
     pub commands: u8,
 }
@@ -78,7 +79,7 @@ pub struct ExhaustiveReport {
     /// The number of states of the whole system in which the laws were checked.
     pub states: u64,
     /// The number of edits that changed a replica's view. Zero means that the search tested nothing, because
-    /// the first [commands](Model::command) have no effect.
+    /// the first [commands](crate::Model::command) have no effect.
     pub edits: u64,
     /// The first failure, after shrinking.
     pub failure: Option<Box<Counterexample>>,
@@ -95,6 +96,7 @@ pub struct Coverage {
     commands: u8,
     has_fingerprints: bool,
     has_skipped_op: bool,
+    has_skipped_early_ops: bool,
 }
 
 impl Coverage {
@@ -105,7 +107,10 @@ impl Coverage {
 
     /// Whether every order of edits and deliveries was searched, with any delays, losses and duplicates.
     pub fn has_every_order(&self) -> bool {
-        self.is_complete && self.edits_with_detour.is_none() && !self.has_skipped_op
+        self.is_complete
+            && self.edits_with_detour.is_none()
+            && !self.has_skipped_op
+            && !self.has_skipped_early_ops
     }
 
     /// Describes each kind of schedule that was not searched.
@@ -131,6 +136,9 @@ impl Coverage {
                 "what follows the second message that is a duplicate, out of date or {delta}{first}, because {reason}"
             ));
         }
+        if self.has_skipped_early_ops {
+            all.push("operations that arrive early, unless `buffers` is turned off".to_owned());
+        }
         if self.has_skipped_op {
             all.push("operations that overtake four or more others".to_owned());
         }
@@ -143,53 +151,41 @@ impl Coverage {
     }
 }
 
-impl<T: Model + 'static> Kit<T> {
-    /// Runs every schedule in which each of `replicas` replicas (2 to 8) makes up to `edits` edits.
-    ///
-    /// Each edit is one of `commands` commands, which come from [`Model::command`] with a first byte of 0, 1,
-    /// 2 and so on. Any replica can receive any state, delta or operation that another could have sent, at any later
-    /// time. The clocks stand still, and no replica restarts. [`exhaust`](Self::exhaust) reports what else was left out.
-    ///
-    /// The search grows quickly with its scope. It is much smaller, and leaves out less, if the type implements
-    /// [`Model::internals`], because it can then merge equal states.
-    pub fn exhaustive(&self, replicas: u8, edits: u8, commands: u8) -> ExhaustiveReport {
-        self.exhaustive_while(Scope::new(replicas, edits, commands), |_| true)
-    }
+/// Makes a counterexample of the first of these schedules that fails, or else of the failure that the search has seen.
+type Explain<'a> = &'a dyn Fn(&[Schedule; 3], Box<Broken>) -> Box<Counterexample>;
 
-    /// Like [`exhaustive`](Self::exhaustive), but for any scope. Continues while `more`, which receives the
-    /// number of states checked so far, returns `true`.
-    pub fn exhaustive_while(&self, scope: Scope, more: impl FnMut(u64) -> bool) -> ExhaustiveReport {
-        self.exhaust(scope, more).0
-    }
+pub(super) fn search(
+    faces: &Faces,
+    scope: Scope,
+    more: &mut dyn FnMut(u64) -> bool,
+    explain: Explain<'_>,
+) -> (ExhaustiveReport, Coverage) {
+    let replicas = scope.replicas.clamp(2, Schedule::MAX_REPLICAS);
+    let edits = scope.edits.min((Known::MAX / usize::from(Schedule::MAX_REPLICAS)) as u8);
+    let total = scope.total.min(replicas.saturating_mul(edits));
+    let scope = Scope { replicas, edits, total, commands: scope.commands.max(1) };
 
-    /// Like [`exhaustive_while`](Self::exhaustive_while), and also returns what the search has covered.
-    pub fn exhaust(&self, scope: Scope, mut more: impl FnMut(u64) -> bool) -> (ExhaustiveReport, Coverage) {
-        let replicas = scope.replicas.clamp(2, Schedule::MAX_REPLICAS);
-        let edits = scope.edits.min((Known::MAX / usize::from(Schedule::MAX_REPLICAS)) as u8);
-        let total = scope.total.min(replicas.saturating_mul(edits));
-        let scope = Scope { replicas, edits, total, commands: scope.commands.max(1) };
-
-        let mut space = Space::new(self.faces(), replicas);
-        let mut search = Search::new(&mut space, scope, &mut more);
-        let mut coverage = Coverage { commands: scope.commands, ..Coverage::default() };
-        let no_sides: &[(&str, String)] = &[];
-        let found =
-            caught(|| search.run(&mut coverage).map_or(Ok(()), |law| Err(Broken::new(law, &[], no_sides))));
-        let failure = found.err().map(|broken| {
-            let schedule = |stop_clocks| Schedule {
-                replicas,
-                steps: search.steps(stop_clocks),
-                ..Schedule::from_bytes(&[])
-            };
-            // The final exchange of every schedule can often take the place of a last step.
-            let mut shorter = schedule(false);
-            if let Some(&Step::Sync { form, .. }) = shorter.steps.last() {
-                shorter.steps.pop();
-                shorter.form = form;
-            }
-            self.first_failure(&[shorter, schedule(false), schedule(true)], *broken)
-        });
-        let (states, schedules) = search.counts();
-        (ExhaustiveReport { schedules, states, edits: space.effective_edits(), failure }, coverage)
-    }
+    let mut space = Space::new(faces, replicas);
+    let mut search = Search::new(&mut space, scope, more);
+    let has_skipped_early_ops = faces.buffers && faces.has_early_ops();
+    let mut coverage = Coverage { commands: scope.commands, has_skipped_early_ops, ..Coverage::default() };
+    let no_sides: &[(&str, String)] = &[];
+    let found =
+        caught(|| search.run(&mut coverage).map_or(Ok(()), |law| Err(Broken::new(law, &[], no_sides))));
+    let failure = found.err().map(|broken| {
+        let schedule = |stop_clocks| Schedule {
+            replicas,
+            steps: search.steps(stop_clocks),
+            ..Schedule::from_bytes(&[])
+        };
+        // The final exchange of every schedule can often take the place of a last step.
+        let mut shorter = schedule(false);
+        if let Some(&Step::Sync { form, .. }) = shorter.steps.last() {
+            shorter.steps.pop();
+            shorter.form = form;
+        }
+        explain(&[shorter, schedule(false), schedule(true)], broken)
+    });
+    let (states, schedules) = search.counts();
+    (ExhaustiveReport { schedules, states, edits: space.effective_edits(), failure }, coverage)
 }

@@ -1,70 +1,111 @@
-//! [`Faces`] holds the optional traits that a kit uses as function pointers, so that `World` needs no bounds
-//! for them.
+//! [`Faces`] holds the traits that a kit uses as functions of [erased](crate::erased) values.
 
-use std::rc::Rc;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 
-use super::model::{Codec, Deltas, History, Known, Model, Ops, Spec};
-use super::semantics::{Action, Record, Semantics, Shown, Violation};
+use crate::erased::{Command, Packet, State, View};
+use crate::model::{
+    Codec, CombineDeltas, CombineOps, Deltas, Event, History, Known, Model, Ops, Reload, Spec,
+};
+use crate::schedule::{Form, Schedule};
+use crate::semantics::{Action, Record, Semantics, Shown, Violation};
 
-/// The effect of a message on its receiver.
-pub(super) type Packet<T> = Rc<dyn Fn(&mut T)>;
+/// Makes one packet of several, for this receiver.
+pub(super) type Combine = fn(&State, &[Packet]) -> Packet;
 
-/// Computes the expected view from a history.
-type SpecFn<T> = fn(&History<'_, <T as Model>::Command>) -> <T as Model>::View;
+/// Is told when a schedule begins, and how many events a traced run has begun.
+pub(super) type Observer = Arc<dyn Fn(&Schedule, usize) + Send + Sync + RefUnwindSafe>;
 
-pub(super) struct OpFace<T: Model> {
+/// If it returns `None`, the check is skipped.
+type Translate<A, B> = Arc<dyn Fn(&A) -> Option<B> + Send + Sync + RefUnwindSafe>;
+
+#[derive(Clone, Copy)]
+pub(super) struct OpFace {
     /// Makes an edit and returns its operation.
-    pub(super) prepare: fn(&mut T, u64, &T::Command) -> Packet<T>,
+    pub(super) prepare: fn(&mut State, u64, &Command) -> Packet,
     pub(super) causal: bool,
     pub(super) once: bool,
 }
 
-pub(super) struct CodecFace<T> {
-    pub(super) write: fn(&T) -> Vec<u8>,
-    pub(super) read: fn(u8, &[u8]) -> Result<T, String>,
+#[derive(Clone, Copy)]
+pub(super) struct CodecFace {
+    pub(super) write: fn(&State) -> Vec<u8>,
+    pub(super) read: fn(u8, &[u8]) -> Result<State, String>,
     pub(super) canonical: bool,
 }
 
-/// A ready-made specification, with the translations that it needs. If one returns `None`, the check is skipped.
-pub(super) struct SemanticsFace<T: Model> {
+/// A ready-made specification, with the translations that it needs.
+#[derive(Clone)]
+pub(super) struct SemanticsFace {
     pub(super) semantics: Semantics,
-    pub(super) action: fn(&T::Command) -> Option<Action>,
-    pub(super) shown: fn(&T::View) -> Option<Shown>,
+    action: Translate<Command, Action>,
+    shown: Translate<View, Shown>,
 }
 
-pub(super) struct Faces<T: Model> {
+#[derive(Clone)]
+pub(super) struct Faces {
+    pub(super) create: fn(u8) -> State,
     /// Computes the delta that the first replica has and the second lacks.
-    pub(super) delta: Option<fn(&T, &T) -> Packet<T>>,
-    pub(super) op: Option<OpFace<T>>,
-    pub(super) codec: Option<CodecFace<T>>,
-    pub(super) spec: Option<SpecFn<T>>,
-    pub(super) semantics: Option<SemanticsFace<T>>,
+    pub(super) delta: Option<fn(&State, &State) -> Packet>,
+    pub(super) op: Option<OpFace>,
+    pub(super) combine_deltas: Option<Combine>,
+    pub(super) combine_ops: Option<Combine>,
+    pub(super) codec: Option<CodecFace>,
+    pub(super) reload: Option<fn(&State) -> State>,
+    /// Computes the expected view from a history.
+    pub(super) spec: Option<fn(&History<'_, Command>) -> View>,
+    pub(super) semantics: Option<SemanticsFace>,
+    pub(super) allows_interleaving: bool,
+    pub(super) buffers: bool,
+    pub(super) flush: Option<fn()>,
+    pub(super) observer: Option<Observer>,
 }
 
-impl<T: Model> Default for Faces<T> {
-    fn default() -> Self {
-        Faces { delta: None, op: None, codec: None, spec: None, semantics: None }
+impl Faces {
+    /// Waits for the calls that the type has put off, and panics if one has failed.
+    pub(super) fn flush(&self) {
+        if let Some(flush) = self.flush {
+            flush();
+        }
     }
-}
 
-impl<T: Model> Faces<T> {
     pub(super) fn has_specification(&self) -> bool {
         self.spec.is_some() || self.semantics.is_some()
     }
 
+    /// Whether operations can arrive before their dependencies.
+    pub(super) fn has_early_ops(&self) -> bool {
+        self.op.is_some_and(|op| !op.causal)
+    }
+
+    pub(super) fn takes_ops_once(&self) -> bool {
+        self.op.is_some_and(|op| op.once)
+    }
+
+    /// Falls back to whole states if a form is not enabled.
+    pub(super) fn form(&self, form: Form) -> Form {
+        match form {
+            Form::Delta if self.delta.is_none() => Form::State,
+            Form::Op if self.op.is_none() => Form::State,
+            form => form,
+        }
+    }
+
+    pub(super) fn combine(&self, form: Form) -> Option<Combine> {
+        match form {
+            Form::State => None,
+            Form::Delta => self.combine_deltas,
+            Form::Op => self.combine_ops,
+        }
+    }
+
     /// Encodes a state, if equal states must have equal bytes.
-    pub(super) fn canonical(&self, state: &T) -> Option<Vec<u8>> {
-        self.codec.as_ref().filter(|codec| codec.canonical).map(|codec| (codec.write)(state))
+    pub(super) fn canonical(&self, state: &State) -> Option<Vec<u8>> {
+        self.codec.filter(|codec| codec.canonical).map(|codec| (codec.write)(state))
     }
 
     /// Describes an edit for the ready-made specification, if there is one.
-    pub(super) fn record(
-        &self,
-        id: usize,
-        command: &T::Command,
-        before: &T::View,
-        saw: Known,
-    ) -> Option<Record> {
+    pub(super) fn record(&self, id: usize, command: &Command, before: &View, saw: Known) -> Option<Record> {
         let face = self.semantics.as_ref()?;
         Some(Record::exact(id, (face.action)(command)?, (face.shown)(before)?, saw))
     }
@@ -73,50 +114,105 @@ impl<T: Model> Faces<T> {
     pub(super) fn violation<'a>(
         &self,
         edits: impl Iterator<Item = Option<&'a Record>>,
-        view: &T::View,
+        view: &View,
     ) -> Option<(Semantics, Violation)> {
         let SemanticsFace { semantics, shown, .. } = self.semantics.as_ref()?;
-        let violation = semantics.check(&edits.collect::<Option<Vec<_>>>()?, &shown(view)?).err()?;
+        let edits = edits.collect::<Option<Vec<_>>>()?;
+        let violation = semantics.check(&edits, &shown(view)?, self.allows_interleaving).err()?;
         Some((*semantics, violation))
     }
 }
 
-impl<T: Model + 'static> Faces<T> {
-    pub(super) fn deltas(&mut self)
-    where
-        T: Deltas,
-    {
-        self.delta = Some(|from, to| {
-            let delta = from.delta_since(&to.version());
-            Rc::new(move |to: &mut T| to.apply_delta(&delta))
+/// Only these functions are compiled for each type.
+impl Faces {
+    pub(super) fn of<T: Model + 'static>() -> Self {
+        Faces {
+            create: |me| State::new(T::new(me)),
+            delta: None,
+            op: None,
+            combine_deltas: None,
+            combine_ops: None,
+            codec: None,
+            reload: None,
+            spec: None,
+            semantics: None,
+            allows_interleaving: false,
+            buffers: false,
+            flush: None,
+            observer: None,
+        }
+    }
+
+    pub(super) fn add_deltas<T: Deltas + 'static>(&mut self) {
+        self.delta = Some(|sender, receiver| {
+            let version = receiver.get::<T>().version();
+            delta_packet::<T>(sender.get::<T>().delta_since(&version))
         });
     }
 
-    pub(super) fn ops(&mut self)
-    where
-        T: Ops,
-    {
+    pub(super) fn add_ops<T: Ops + 'static>(&mut self, causal: bool, once: bool) {
         self.op = Some(OpFace {
-            prepare: |state, now, command| {
-                let op = state.prepare(now, command);
-                Rc::new(move |to: &mut T| to.effect(&op))
-            },
-            causal: T::CAUSAL,
-            once: T::ONCE,
+            prepare: |state, now, command| op_packet::<T>(state.get_mut::<T>().prepare(now, command.get())),
+            causal,
+            once,
         });
     }
 
-    pub(super) fn codec(&mut self)
-    where
-        T: Codec,
-    {
-        self.codec = Some(CodecFace { write: T::to_bytes, read: T::from_bytes, canonical: T::CANONICAL });
+    pub(super) fn add_combined_deltas<T: CombineDeltas + 'static>(&mut self) {
+        self.combine_deltas =
+            Some(|state, packets| delta_packet::<T>(state.get::<T>().combine_deltas(contents(packets))));
     }
 
-    pub(super) fn spec(&mut self)
-    where
-        T: Spec,
-    {
-        self.spec = Some(|history| T::spec(history));
+    pub(super) fn add_combined_ops<T: CombineOps + 'static>(&mut self) {
+        self.combine_ops =
+            Some(|state, packets| op_packet::<T>(state.get::<T>().combine_ops(contents(packets))));
     }
+
+    pub(super) fn add_codec<T: Codec + 'static>(&mut self, canonical: bool) {
+        self.codec = Some(CodecFace {
+            write: |state| state.get::<T>().to_bytes(),
+            read: |me, bytes| T::from_bytes(me, bytes).map(State::new),
+            canonical,
+        });
+    }
+
+    pub(super) fn add_reload<T: Model + Reload + 'static>(&mut self) {
+        self.reload = Some(|state| State::new(state.get::<T>().reload()));
+    }
+
+    pub(super) fn add_spec<T: Spec + 'static>(&mut self) {
+        self.spec = Some(|history| {
+            let all = typed_events::<T::Command>(history);
+            View::new(T::spec(&History { all: &all, known: history.known }))
+        });
+    }
+
+    pub(super) fn add_semantics<C: 'static, V: 'static>(
+        &mut self,
+        semantics: Semantics,
+        action: fn(&C) -> Option<Action>,
+        shown: fn(&V) -> Option<Shown>,
+    ) {
+        self.semantics = Some(SemanticsFace {
+            semantics,
+            action: Arc::new(move |command| action(command.get())),
+            shown: Arc::new(move |view| shown(view.get())),
+        });
+    }
+}
+
+fn delta_packet<T: Deltas + 'static>(delta: T::Delta) -> Packet {
+    Packet::new(delta, |receiver, packet| receiver.get_mut::<T>().apply_delta(packet.get()))
+}
+
+fn op_packet<T: Ops + 'static>(op: T::Op) -> Packet {
+    Packet::new(op, |receiver, packet| receiver.get_mut::<T>().effect(packet.get()))
+}
+
+fn contents<C: Clone + 'static>(packets: &[Packet]) -> Vec<C> {
+    packets.iter().map(|packet| packet.get::<C>().clone()).collect()
+}
+
+fn typed_events<C: Clone + 'static>(history: &History<'_, Command>) -> Vec<Event<C>> {
+    history.all.iter().map(|event| event.with_command(event.command.get::<C>().clone())).collect()
 }

@@ -1,11 +1,12 @@
 //! The files that a failure leaves behind. Later runs try its replay file first.
 
 use std::fmt::Write as _;
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use super::kit::ReplayError;
-use super::story::{self, Counterexample};
-use super::subject::Play;
+use super::play::Play;
+use super::story::{self, Counterexample, ReplayError};
 use super::trace::Mark;
 
 const EDIT: &str = "# edit ";
@@ -24,6 +25,41 @@ fn edits(story: &Counterexample) -> String {
     labels.map(|label| format!("{EDIT}{}\n", label.trim())).collect()
 }
 
+/// Writes the replay file under the first name that no other failure has, and returns its path.
+fn write_replay(failure: &Counterexample, name: &str, dir: &Path) -> io::Result<PathBuf> {
+    let law = failure.outcome();
+    let text = format!("# {name}: {law}\n{}{}\n", edits(failure), failure.replay());
+    std::fs::create_dir_all(dir)?;
+    let mut path = dir.join(format!("{}{law}.replay", prefix(name)));
+    for next in 2.. {
+        // Another run may be saving a failure at the same time.
+        match File::create_new(&path) {
+            Ok(mut file) => return file.write_all(text.as_bytes()).map(|()| path),
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+            Err(_) => {}
+        }
+        let saved = std::fs::read_to_string(&path).unwrap_or_default();
+        let is_same = story::parse(&saved) == story::parse(&text);
+        if is_same || law == story::HOLDS {
+            break;
+        }
+        path = dir.join(format!("{}{law}-{next}.replay", prefix(name)));
+    }
+    std::fs::write(&path, text)?;
+    Ok(path)
+}
+
+fn write_all(failure: &Counterexample, name: &str, source: Option<&str>, dir: &Path) -> io::Result<PathBuf> {
+    let replay = write_replay(failure, name, dir)?;
+    std::fs::write(replay.with_extension("svg"), failure.svg())?;
+    std::fs::write(replay.with_extension("html"), failure.html(name))?;
+    if let Some(source) = source {
+        let short = name.rsplit("::").next().unwrap_or(name);
+        std::fs::write(replay.with_extension("rs"), failure.regression_test(short, source))?;
+    }
+    Ok(replay)
+}
+
 /// Writes the diagram, the HTML page, the replay and a regression test into `dir`, and returns a message with
 /// their paths. `source` is the expression that builds the kit, without which there is no test, and
 /// `again` formats the replay command.
@@ -34,20 +70,11 @@ pub(super) fn write(
     dir: &Path,
     again: impl Fn(&Path) -> String,
 ) -> String {
-    let law = failure.outcome();
-    let path = |ending: &str| dir.join(format!("{}{law}.{ending}", prefix(name)));
-    let short = name.rsplit("::").next().unwrap_or(name);
-    let mut files = vec![
-        (path("svg"), failure.svg()),
-        (path("html"), failure.html(name)),
-        (path("replay"), format!("# {name}: {law}\n{}{}\n", edits(failure), failure.replay())),
-    ];
-    files.extend(source.map(|source| (path("rs"), failure.regression_test(short, source))));
-    let written = std::fs::create_dir_all(dir)
-        .and_then(|()| files.iter().try_for_each(|(path, content)| std::fs::write(path, content)));
-    if let Err(error) = written {
-        return format!("(no files: cannot write to {}: {error})\n", dir.display());
-    }
+    let replay = match write_all(failure, name, source, dir) {
+        Ok(replay) => replay,
+        Err(error) => return format!("(no files: cannot write to {}: {error})\n", dir.display()),
+    };
+    let path = |extension: &str| replay.with_extension(extension);
     let mut message = format!("picture: {} (and .html)\n", path("svg").display());
     let _ = writeln!(message, "again:   {}", again(&path("replay")));
     if source.is_some() {

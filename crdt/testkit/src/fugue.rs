@@ -46,7 +46,7 @@ struct Node {
 }
 
 /// A reference implementation of FugueMax, which stores a text as a tree of characters. Compare your own
-/// sequence CRDT with it, as this crate does with [`Text`](crdt_doc::text::Text).
+/// sequence CRDT with it, as this crate does with `Text`.
 ///
 /// It follows the paper directly and traverses the whole tree for each operation. An edit takes `O(n)` time,
 /// or `O(n²)` when many replicas type at one position. Source: Weidner and Kleppmann, "The Art of the Fugue:

@@ -8,8 +8,10 @@ use std::sync::Arc;
 
 use crdt_core::testkit::situation::Reached;
 
-use super::schedule::{Kind, Schedule, Step};
-use super::sim::{Rng, mix};
+use super::plan::Plan;
+use super::rng::{Rng, mix};
+use super::schedule::{Schedule, Step};
+use super::world::Checks;
 
 /// The number of schedules in a batch.
 pub(super) const BATCH: u64 = 64;
@@ -30,20 +32,22 @@ pub(super) struct Batch {
     pub(super) guide: Arc<Guide>,
 }
 
+/// A schedule that is yet to be run.
+pub(super) struct Case {
+    pub(super) schedule: Schedule,
+    pub(super) checks: Checks,
+    pub(super) is_variation: bool,
+}
+
 impl Batch {
-    /// Generates the schedules, and says of each whether it is a variation.
-    pub(super) fn schedules(
-        &self,
-        replicas: (u8, u8),
-        max_steps: usize,
-        kinds: &[Kind],
-    ) -> Vec<(Schedule, bool)> {
+    pub(super) fn cases(&self, plan: &Plan) -> Vec<Case> {
         let generate = |index: u64| {
             // Each schedule has its own seed. Mixing keeps runs with adjacent seeds from sharing schedules.
             let mut rng = Rng::new(Rng::new(mix(self.seed).wrapping_add(self.number * BATCH + index)).next());
-            let generate = if index % 3 == 2 { Schedule::colliding } else { Schedule::random };
-            let random = generate(&mut rng, replicas, max_steps, kinds);
-            self.guide.vary(&random, max_steps, &mut rng).map_or((random, false), |varied| (varied, true))
+            let recipe = plan.recipe(self.number, index);
+            let random = plan.generate(&recipe, &mut rng);
+            let varied = self.guide.vary(&random, recipe.max_steps, &mut rng);
+            Case { is_variation: varied.is_some(), schedule: varied.unwrap_or(random), checks: recipe.checks }
         };
         (0..self.len).map(generate).collect()
     }

@@ -22,7 +22,7 @@ use std::fmt;
 use crdt_core::{ReplicaId, Replicated};
 use crdt_doc::{Conflict, Doc, UndoManager, UndoOptions};
 
-use crate::sim::Rng;
+use crate::rng::Rng;
 use app::{Action, App};
 use places::{Place, Places};
 

@@ -1,27 +1,22 @@
 //! [`Kit`] configures and runs the tests of one type.
 
-use std::cell::Cell;
 use std::fmt;
+use std::marker::PhantomData;
 use std::ops::RangeInclusive;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
-use crdt_core::messages;
-use crdt_core::testkit::situation::{self, Situations};
+use crdt_core::testkit::situation::Situations;
 
-use super::faces::{Faces, SemanticsFace};
-use super::guide::{BATCH, Batch, Guides, Outcome};
-use super::law::{Broken, Law};
-use super::model::{Codec, Deltas, Model, Ops, Spec};
-use super::report::{Counts, Report};
-use super::schedule::{Choices, Kind, Schedule};
-use super::semantics::{Action, Semantics, Shown};
-use super::sim::Rng;
-use super::story::{BadReplay, Counterexample};
-use super::trace::Trace;
-use super::world::{Checked, World};
-
-/// See [`Kit::rehearse`].
-type Rehearse = fn(&dyn Fn());
+use crate::engine::Engine;
+use crate::exhaustive::{Coverage, ExhaustiveReport, Scope};
+use crate::faces::Faces;
+use crate::model::{Codec, CombineDeltas, CombineOps, Deltas, Model, Ops, Reload, Spec};
+use crate::plan::Plan;
+use crate::play::Play;
+use crate::report::Report;
+use crate::schedule::{Choices, Schedule};
+use crate::semantics::{Action, Semantics, Shown};
+use crate::story::{Counterexample, ReplayError};
 
 /// The test runner for one type, configured with the interfaces and faults to test.
 ///
@@ -67,21 +62,14 @@ type Rehearse = fn(&dyn Fn());
 /// println!("{failure}"); // draws the counterexample
 /// ```
 pub struct Kit<T: Model> {
-    faces: Faces<T>,
-    rollback: bool,
-    copies: bool,
-    skew: bool,
-    /// The user's limits. Without them, random schedules are small and schedules from bytes are run
-    /// unchanged.
-    replicas: Option<(u8, u8)>,
-    steps: Option<usize>,
-    situations: Situations,
-    rehearse: Option<Rehearse>,
+    engine: Engine,
+    model: PhantomData<fn() -> T>,
 }
 
 impl<T: Model> fmt::Debug for Kit<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Kit").field("kinds", &self.kinds()).field("replicas", &self.replicas).finish()
+        let plan = &self.engine.plan;
+        f.debug_struct("Kit").field("kinds", &plan.kinds()).field("replicas", &plan.replicas).finish()
     }
 }
 
@@ -91,79 +79,46 @@ impl<T: Model + 'static> Default for Kit<T> {
     }
 }
 
-impl<T: Model> Kit<T> {
-    /// Returns the kinds of step that are enabled.
-    fn kinds(&self) -> Vec<Kind> {
-        let may = |kind: &Kind| match kind {
-            Kind::Save | Kind::Rollback => self.rollback,
-            Kind::Copy => self.copies,
-            Kind::Skew => self.skew,
-            _ => true,
-        };
-        Kind::ALL.into_iter().filter(may).collect()
-    }
-
-    /// Returns a Rust expression that builds this kit, for use where the type is in scope.
-    pub(super) fn source(&self) -> String {
-        let Faces { delta, op, codec, spec, semantics } = &self.faces;
-        let options = [
-            delta.is_some().then(|| "deltas()".to_owned()),
-            op.is_some().then(|| "ops()".to_owned()),
-            codec.is_some().then(|| "codec()".to_owned()),
-            spec.is_some().then(|| "spec()".to_owned()),
-            semantics.as_ref().map(|face| format!("{}()", face.semantics).replace('-', "_")),
-            self.rollback.then(|| "rollback()".to_owned()),
-            self.copies.then(|| "copies()".to_owned()),
-            (!self.skew).then(|| "true_clocks()".to_owned()),
-            self.replicas.map(|(low, high)| format!("replicas({low}..={high})")),
-            self.steps.map(|most| format!("steps({most})")),
-        ];
-        let options: String = options.into_iter().flatten().map(|option| format!(".{option}")).collect();
-        // Keep only the last segment of each path, because the modules may be private.
-        let name = std::any::type_name::<T>();
-        let paths = name.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
-        let name: String = paths.filter_map(|path| path.rsplit("::").next()).collect();
-        format!("crdt::testkit::Kit::<{name}>::new(){options}")
-    }
-
-    pub(super) fn faces(&self) -> &Faces<T> {
-        &self.faces
-    }
-
-    /// Whether a schedule has only faults that the type claims to tolerate, and no more replicas or steps than it allows.
-    pub(super) fn allows(&self, schedule: &Schedule) -> bool {
-        self.fitted(schedule.clone()) == *schedule
-    }
-
-    /// Restricts a schedule to the kinds of step, the replicas and the length that this kit allows.
-    fn fitted(&self, mut schedule: Schedule) -> Schedule {
-        let kinds = self.kinds();
-        schedule.steps.retain(|step| kinds.contains(&step.kind()));
-        schedule.steps.truncate(self.steps.unwrap_or(Schedule::MAX_STEPS));
-        let mut bytes = schedule.to_bytes();
-        if let (Some((low, high)), Some(replicas)) = (self.replicas, bytes.first_mut())
-            && !(low..=high).contains(&schedule.replicas)
-        {
-            // Decoding the bytes again maps the steps onto the new number of replicas.
-            *replicas = low - 2 + *replicas % (high - low + 1);
-        }
-        Schedule::from_bytes(&bytes)
-    }
-}
-
 impl<T: Model + 'static> Kit<T> {
     /// Creates a kit that merges whole states. Its random schedules have 2 to 4 replicas and up to 40 steps.
     pub fn new() -> Self {
-        Kit {
-            faces: Faces::default(),
-            rollback: false,
-            copies: false,
-            skew: true,
-            replicas: None,
-            steps: None,
+        let engine = Engine {
+            type_name: std::any::type_name::<T>(),
+            faces: Faces::of::<T>(),
+            plan: Plan::default(),
             situations: Situations::new(T::SITUATIONS.iter().copied()),
             rehearse: None,
-        }
+            shrink_time: None,
+        };
+        Kit { engine, model: PhantomData }
+    }
+
+    pub(super) fn engine(&self) -> &Engine {
+        &self.engine
+    }
+
+    /// Tests the replicas as an app runs them. Use it for a whole library, and for any type that is slow to clone, such as
+    /// one with a [`Replayed`](crate::Replayed) value.
+    ///
+    /// Schedules have up to 160 steps. The laws that need clones are checked on a sample of short schedules, and many
+    /// schedules read the replicas only at the end. This also turns on [`buffers`](Self::buffers).
+    pub fn running(mut self) -> Self {
+        self.engine.plan.is_running = true;
+        self.buffers(true)
+    }
+
+    /// Makes a [running](Self::running) kit check the laws that need clones on a third of its schedules. That suits a small
+    /// type, whose mistakes are in the rules of its merge.
+    pub fn thorough(mut self) -> Self {
+        self.engine.plan.is_thorough = true;
+        self
+    }
+
+    /// Sets whether a replica may hold an early operation back until its dependencies arrive. It then need not show, send
+    /// or save that operation, but must apply it in the end. This matters only if [`Ops::CAUSAL`] is `false`.
+    pub fn buffers(mut self, may_buffer: bool) -> Self {
+        self.engine.faces.buffers = may_buffer;
+        self
     }
 
     /// Also exchanges deltas, and checks that they have the same effect as whole states.
@@ -171,26 +126,71 @@ impl<T: Model + 'static> Kit<T> {
     where
         T: Deltas,
     {
-        self.faces.deltas();
+        self.engine.faces.add_deltas::<T>();
         self
     }
 
     /// Also exchanges operations, and checks that they have the same effect as whole states.
-    pub fn ops(mut self) -> Self
+    pub fn ops(self) -> Self
     where
         T: Ops,
     {
-        self.faces.ops();
+        self.ops_with(T::CAUSAL, T::ONCE)
+    }
+
+    /// Like [`ops`](Self::ops), for a type whose needs are known only at run time.
+    #[doc(hidden)]
+    pub fn ops_with(mut self, causal: bool, once: bool) -> Self
+    where
+        T: Ops,
+    {
+        self.engine.faces.add_ops::<T>(causal, once);
+        self
+    }
+
+    /// Like [`deltas`](Self::deltas), and half of the schedules combine deltas that are in flight to the same replica.
+    pub fn combine_deltas(mut self) -> Self
+    where
+        T: CombineDeltas,
+    {
+        self.engine.faces.add_combined_deltas::<T>();
+        self.deltas()
+    }
+
+    /// Like [`ops`](Self::ops), and half of the schedules combine several operations into one.
+    pub fn combine_ops(mut self) -> Self
+    where
+        T: CombineOps,
+    {
+        self.engine.faces.add_combined_ops::<T>();
+        self.ops()
+    }
+
+    /// Also saves and loads a replica when it restarts, and checks that it shows the same afterwards.
+    pub fn reload(mut self) -> Self
+    where
+        T: Reload,
+    {
+        self.engine.faces.add_reload::<T>();
         self
     }
 
     /// Also tests the encoding: states are sent and stored as bytes, and corrupt bytes must not cause a
     /// panic.
-    pub fn codec(mut self) -> Self
+    pub fn codec(self) -> Self
     where
         T: Codec,
     {
-        self.faces.codec();
+        self.codec_with(T::CANONICAL)
+    }
+
+    /// Like [`codec`](Self::codec), for a type whose promise is known only at run time.
+    #[doc(hidden)]
+    pub fn codec_with(mut self, canonical: bool) -> Self
+    where
+        T: Codec,
+    {
+        self.engine.faces.add_codec::<T>(canonical);
         self
     }
 
@@ -200,7 +200,7 @@ impl<T: Model + 'static> Kit<T> {
     where
         T: Spec,
     {
-        self.faces.spec();
+        self.engine.faces.add_spec::<T>();
         self
     }
 
@@ -212,46 +212,53 @@ impl<T: Model + 'static> Kit<T> {
         action: fn(&T::Command) -> Option<Action>,
         shown: fn(&T::View) -> Option<Shown>,
     ) -> Self {
-        self.faces.semantics = Some(SemanticsFace { semantics, action, shown });
+        self.engine.faces.add_semantics(semantics, action, shown);
+        self
+    }
+
+    /// Lets a [`list`](Self::list) or a [`text`](Self::text) interleave concurrent runs of insertions, as fractional
+    /// indexes do. Each element must still be where its author put it.
+    pub fn allow_interleaving(mut self) -> Self {
+        self.engine.faces.allows_interleaving = true;
         self
     }
 
     /// Also restores replicas from old backups. The kit calls [`Model::reborn`] after each restore.
     pub fn rollback(mut self) -> Self {
-        self.rollback = true;
+        self.engine.plan.has_rollbacks = true;
         self
     }
 
     /// Also clones replicas, so that two write under the same id. Few types tolerate this.
     pub fn copies(mut self) -> Self {
-        self.copies = true;
+        self.engine.plan.has_clones = true;
         self
     }
 
     /// Turns off clock skew, so that all replicas read the same time.
     #[doc(alias = "no_clock_skew")]
     pub fn true_clocks(mut self) -> Self {
-        self.skew = false;
+        self.engine.plan.has_true_clocks = true;
         self
     }
 
     /// Sets the range for the number of replicas. It is clamped to `2..=8`.
     pub fn replicas(mut self, replicas: RangeInclusive<u8>) -> Self {
         let [low, high] = [replicas.start(), replicas.end()].map(|n| *n.clamp(&2, &Schedule::MAX_REPLICAS));
-        self.replicas = Some((low, high.max(low)));
+        self.engine.plan.replicas = Some((low, high.max(low)));
         self
     }
 
     /// Sets the maximum number of steps in a schedule, up to [`Schedule::MAX_STEPS`].
     pub fn steps(mut self, most: usize) -> Self {
-        self.steps = Some(most);
+        self.engine.plan.steps = Some(most);
         self
     }
 
     /// Names situations that a run must [reach](super::reach), in addition to [`Model::SITUATIONS`].
     pub fn situations(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        let known = self.situations.counts().map(|(name, _)| name.to_owned());
-        self.situations = Situations::new(known.chain(names.into_iter().map(Into::into)));
+        let known = self.engine.situations.counts().map(|(name, _)| name.to_owned());
+        self.engine.situations = Situations::new(known.chain(names.into_iter().map(Into::into)));
         self
     }
 
@@ -261,7 +268,20 @@ impl<T: Model + 'static> Kit<T> {
     /// ignores the results. During that function the type can return placeholders that are equal to everything, and
     /// note the calls. It can then fetch all answers at once, before the batch is played in earnest.
     pub fn rehearse(mut self, rehearse: fn(&dyn Fn())) -> Self {
-        self.rehearse = Some(rehearse);
+        self.engine.rehearse = Some(rehearse);
+        self
+    }
+
+    /// Lets a type send its calls ahead of their results. `flush` waits for them, and panics if one has failed.
+    #[doc(hidden)]
+    pub fn flush_with(mut self, flush: fn()) -> Self {
+        self.engine.faces.flush = Some(flush);
+        self
+    }
+
+    /// Limits the time for shrinking a failure. The counterexample then depends on the speed of the machine.
+    pub fn shrink_for(mut self, time: Duration) -> Self {
+        self.engine.shrink_time = Some(time);
         self
     }
 
@@ -274,48 +294,7 @@ impl<T: Model + 'static> Kit<T> {
     /// Like [`run`](Self::run), but continues while `more` returns `true`. Use it for progress reports and
     /// time limits.
     pub fn run_while(&self, seed: u64, mut more: impl FnMut(&Report) -> bool) -> Report {
-        let mut report = self.empty_report();
-        let mut guides = Guides::new(!self.situations.is_empty());
-        for number in 0.. {
-            let Some(guide) = guides.for_batch(number) else { break };
-            let batch = Batch { seed, number, len: BATCH, guide };
-            let Some(outcomes) = self.run_batch(&batch, &mut report, &mut more) else { break };
-            guides.push(outcomes);
-        }
-        report
-    }
-
-    pub(super) fn empty_report(&self) -> Report {
-        Report::new(self.situations.clone(), self.faces.has_specification())
-    }
-
-    /// Runs a batch, and adds it to `report`. Returns `None` after a failure, or if `more` has ended the run.
-    pub(super) fn run_batch(
-        &self,
-        batch: &Batch,
-        report: &mut Report,
-        more: &mut dyn FnMut(&Report) -> bool,
-    ) -> Option<Vec<Outcome>> {
-        let schedules =
-            batch.schedules(self.replicas.unwrap_or((2, 4)), self.steps.unwrap_or(40), &self.kinds());
-        let mut outcomes = Vec::new();
-        for (index, (schedule, is_variation)) in schedules.iter().enumerate() {
-            if !more(report) {
-                return None;
-            }
-            if let Some(rehearse) = self.rehearse.filter(|_| index == 0) {
-                rehearse(&|| schedules.iter().for_each(|(schedule, _)| drop(self.play(schedule))));
-            }
-            let (played, reached) = report.situations.observe_steps(|| self.play(schedule));
-            report.schedules += 1;
-            report.counts.add(&played.counts);
-            if let Some((step, broken)) = played.broken {
-                report.failure = Some(self.failure(schedule.clone(), step, *broken));
-                return None;
-            }
-            outcomes.push(Outcome { schedule: schedule.clone(), is_variation: *is_variation, reached });
-        }
-        Some(outcomes)
+        self.engine.run_while(seed, &mut more)
     }
 
     /// Decodes any bytes as a schedule and runs it. Call this from fuzz targets and property tests.
@@ -332,11 +311,7 @@ impl<T: Model + 'static> Kit<T> {
     /// # Errors
     /// Returns the shrunk counterexample if a law fails.
     pub fn check_schedule(&self, schedule: Schedule) -> Result<(), Box<Counterexample>> {
-        let schedule = self.fitted(schedule);
-        match self.play(&schedule).broken {
-            None => Ok(()),
-            Some((step, broken)) => Err(self.failure(schedule, step, *broken)),
-        }
+        self.engine.check(schedule)
     }
 
     /// Runs a line from [`Counterexample::replay`] exactly as recorded, without shrinking.
@@ -344,146 +319,34 @@ impl<T: Model + 'static> Kit<T> {
     /// # Errors
     /// Fails if the text is not a valid replay, or if a law fails.
     pub fn replay(&self, text: &str) -> Result<(), ReplayError> {
-        let (schedule, choices) = super::story::parse(text)?;
-        let story = self.draw_with(schedule, choices);
-        story.law().map_or(Ok(()), |_| Err(ReplayError::Failed(Box::new(story))))
+        self.engine.replay(text)
     }
 
     /// Runs a schedule and returns its trace, whether or not a law fails.
     pub fn draw(&self, schedule: Schedule) -> Counterexample {
-        self.draw_with(schedule, Choices::WithPalette)
+        self.engine.draw(schedule, Choices::WithPalette)
     }
 
-    pub(super) fn draw_with(&self, schedule: Schedule, choices: Choices) -> Counterexample {
-        let Played { trace, needed_choices, .. } = self.play_with(&schedule, choices, true);
-        Counterexample::new(schedule, needed_choices, trace)
+    /// Runs every schedule in which each of `replicas` replicas (2 to 8) makes up to `edits` edits.
+    ///
+    /// Each edit is one of `commands` commands, which come from [`Model::command`] with a first byte of 0, 1,
+    /// 2 and so on. Any replica can receive any state, delta or operation that another could have sent, at any later
+    /// time. The clocks stand still, and no replica restarts. [`exhaust`](Self::exhaust) reports what else was left out.
+    ///
+    /// The search grows quickly with its scope. It is much smaller, and leaves out less, if the type implements
+    /// [`Model::internals`], because it can then merge equal states.
+    pub fn exhaustive(&self, replicas: u8, edits: u8, commands: u8) -> ExhaustiveReport {
+        self.exhaustive_while(Scope::new(replicas, edits, commands), |_| true)
     }
 
-    /// Generates a short schedule to draw, from every enabled kind of step except cloning.
-    pub(super) fn example(&self, seed: u64) -> Schedule {
-        let kinds: Vec<Kind> = self.kinds().into_iter().filter(|kind| *kind != Kind::Copy).collect();
-        self.fitted(Schedule::random(&mut Rng::new(seed), (3, 3), 24, &kinds))
+    /// Like [`exhaustive`](Self::exhaustive), but for any scope. Continues while `more`, which receives the
+    /// number of states checked so far, returns `true`.
+    pub fn exhaustive_while(&self, scope: Scope, more: impl FnMut(u64) -> bool) -> ExhaustiveReport {
+        self.exhaust(scope, more).0
     }
 
-    /// Shrinks the first of these schedules that fails. `expected` is the failure that one of them has had before.
-    pub(super) fn first_failure(&self, schedules: &[Schedule; 3], expected: Broken) -> Box<Counterexample> {
-        match schedules.iter().find_map(|schedule| Some((schedule, self.play(schedule).broken?))) {
-            Some((schedule, (step, broken))) => self.failure(schedule.clone(), step, *broken),
-            None => self.failure(schedules[0].clone(), usize::MAX, expected),
-        }
+    /// Like [`exhaustive_while`](Self::exhaustive_while), and also returns what the search has covered.
+    pub fn exhaust(&self, scope: Scope, mut more: impl FnMut(u64) -> bool) -> (ExhaustiveReport, Coverage) {
+        self.engine.exhaust(scope, &mut more)
     }
-
-    /// Shrinks a schedule that failed at `step`, and traces the result.
-    fn failure(&self, mut schedule: Schedule, step: usize, broken: Broken) -> Box<Counterexample> {
-        let from = schedule.steps.len();
-        schedule.steps.truncate(step.saturating_add(1));
-        let fails =
-            |schedule: &Schedule| self.play(schedule).broken.is_some_and(|(_, b)| b.law == broken.law);
-        let small = super::shrink::shrink(schedule, 20_000, &fails);
-        let mut failure = self.draw(small);
-        failure.from = from;
-        let again = ("on a second run".to_owned(), "the law holds: the type is not deterministic".to_owned());
-        failure.trace.broken.get_or_insert_with(|| {
-            let sides = broken.sides.into_iter().chain([again]).collect();
-            Broken { sides, ..broken }
-        });
-        Box::new(failure)
-    }
-
-    fn play(&self, schedule: &Schedule) -> Played {
-        self.play_with(schedule, Choices::WithPalette, false)
-    }
-
-    fn play_with(&self, schedule: &Schedule, choices: Choices, traced: bool) -> Played {
-        let at = Cell::new(0);
-        let mut world = None;
-        let broken = caught(|| {
-            let world = world.insert(World::new(&self.faces, schedule, choices, traced));
-            for step in &schedule.steps {
-                world.step(step)?;
-                at.set(at.get() + 1);
-                situation::begin_step(at.get());
-            }
-            world.settle(schedule.form)
-        })
-        .err();
-        let needed_choices = world.as_ref().map_or(Choices::Five, |world| world.needed_choices);
-        let ends = || world.as_ref().map(World::ends).unwrap_or_default();
-        let ends = if traced { quietly(ends).unwrap_or_default() } else { Vec::new() };
-        // There is no world if the type panicked in its constructor.
-        let (trace, counts) = world.map(|world| (world.trace, world.counts)).unwrap_or_default();
-        let trace = trace.unwrap_or(Trace::new(schedule.replicas));
-        Played {
-            trace: Trace { ends, broken: broken.as_deref().cloned(), ..trace },
-            broken: broken.map(|broken| (at.get(), broken)),
-            counts,
-            needed_choices,
-        }
-    }
-}
-
-/// Why a replay failed.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum ReplayError {
-    /// The text is not a valid replay.
-    Text(BadReplay),
-    /// A law does not hold.
-    Failed(Box<Counterexample>),
-}
-
-messages! { ReplayError {
-    Self::Text(error) => "{error}",
-    Self::Failed(story) => "{story}",
-} }
-
-impl From<BadReplay> for ReplayError {
-    fn from(error: BadReplay) -> Self {
-        Self::Text(error)
-    }
-}
-
-struct Played {
-    broken: Option<(usize, Box<Broken>)>,
-    counts: Counts,
-    needed_choices: Choices,
-    /// Empty unless tracing was requested.
-    trace: Trace,
-}
-
-thread_local! {
-    static QUIET: Cell<bool> = const { Cell::new(false) };
-    /// The location of the last panic while `QUIET` was set.
-    static PLACE: Cell<Option<String>> = const { Cell::new(None) };
-}
-
-/// Runs `play`, and turns a panic into a failure of [`Law::NoPanic`].
-pub(super) fn caught<R>(play: impl FnOnce() -> Checked<R>) -> Checked<R> {
-    quietly(play).unwrap_or_else(|message| Err(Broken::new(Law::NoPanic, &[], &[("panic message", message)])))
-}
-
-/// Runs `play`. If it panics, returns the message and location instead of printing them.
-fn quietly<R>(play: impl FnOnce() -> R) -> Result<R, String> {
-    static HOOK: std::sync::Once = std::sync::Once::new();
-    HOOK.call_once(|| {
-        let usual = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| {
-            if QUIET.get() {
-                PLACE.set(info.location().map(ToString::to_string));
-            } else {
-                usual(info);
-            }
-        }));
-    });
-    QUIET.set(true);
-    let result = catch_unwind(AssertUnwindSafe(play));
-    QUIET.set(false);
-    result.map_err(|message| {
-        let message = message
-            .downcast::<String>()
-            .map(|message| *message)
-            .or_else(|message| message.downcast::<&'static str>().map(|message| (*message).to_owned()));
-        let message = message.unwrap_or_else(|_| "(the panic payload is not a string)".to_owned());
-        PLACE.take().map_or_else(|| message.clone(), |place| format!("{message} (at {place})"))
-    })
 }

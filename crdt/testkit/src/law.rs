@@ -29,7 +29,7 @@ pub enum Law {
     Spec,
     /// The type's own [invariant](super::Model::invariant) holds.
     Invariant,
-    /// The type never panics.
+    /// The type never panics. In another process, it also never raises an error, crashes or hangs.
     NoPanic,
     /// In a live system, an edit that was reported as saved survives when processes are killed.
     Durability,
@@ -101,6 +101,8 @@ impl fmt::Display for Law {
         f.write_str(self.name())
     }
 }
+
+pub(super) type Checked<R = ()> = Result<R, Box<Broken>>;
 
 /// A violation of a law, with the evidence.
 #[derive(Clone, PartialEq, Eq, Debug)]

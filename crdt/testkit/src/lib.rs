@@ -50,39 +50,58 @@ pub mod arbitrary;
 mod by_ops;
 mod cli;
 mod damage;
+mod engine;
+mod erased;
 mod exhaustive;
 mod faces;
 mod files;
+#[cfg(feature = "documents")]
 mod frames;
 mod fugue;
 mod guide;
 #[cfg(feature = "json")]
 pub mod intent;
+mod isolate;
 mod kit;
 mod law;
 #[doc(hidden)]
 pub mod live;
 mod model;
 mod own;
+mod panics;
 mod picture;
+mod plan;
+mod play;
 #[cfg(feature = "proptest")]
 pub mod strategy;
 pub mod reading {
     #![doc = include_str!("reading.md")]
 }
 pub mod internal;
+mod replayed;
 mod report;
+mod rng;
 mod schedule;
 pub mod semantics;
 mod shrink;
+#[cfg(feature = "documents")]
 pub mod sim;
+#[cfg(not(feature = "documents"))]
+pub mod sim {
+    //! The topologies of schedules. The network simulator needs the feature `testkit`.
+
+    pub use crate::topology::{BadTopology, Topology};
+}
 mod specified;
 mod story;
 mod subject;
 pub mod tasks;
 mod tester;
 mod threads;
+mod time;
+mod topology;
 mod trace;
+mod two_builds;
 mod world;
 
 pub use by_ops::{ByOps, OpModel, TaggedOp};
@@ -93,17 +112,21 @@ pub use crdt_core::testkit::situation::{Situations, reach, reach_if};
 pub use crdt_core::testkit::{Edited, Pick};
 pub use damage::damaged;
 pub use exhaustive::{Coverage, ExhaustiveReport, Scope};
+#[cfg(feature = "documents")]
 pub use frames::frames;
 pub use fugue::{FugueMax, FugueOp, FugueSide};
-pub use kit::{Kit, ReplayError};
+pub use kit::Kit;
 pub use law::Law;
-pub use model::{Codec, Deltas, Event, History, Model, Ops, Spec};
+pub use model::{Codec, CombineDeltas, CombineOps, Deltas, Event, History, Model, Ops, Reload, Spec};
+#[cfg(feature = "documents")]
 pub use own::edit_doc;
+pub use replayed::Replayed;
 pub use report::Report;
 pub use schedule::{Form, Kind, Schedule, Step};
-pub use story::{BadReplay, Counterexample};
+pub use story::{BadReplay, Counterexample, ReplayError};
 pub use subject::Subject;
 pub use tester::test;
+pub use two_builds::TwoBuilds;
 
 /// The former name of [`TaggedOp`].
 #[deprecated(since = "0.4.0", note = "use `TaggedOp`")]

@@ -16,15 +16,15 @@ use crdt_core::testkit::situation::Situations;
 
 use crate::exhaustive::{Coverage, ExhaustiveReport, Scope};
 use crate::guide::{Batch, Outcome};
-use crate::kit::ReplayError;
 use crate::law::{Broken, Law};
+use crate::play::{More, Play};
 use crate::report::Report;
+use crate::rng::{Rng, mix};
 use crate::schedule::{Choices, Kind, Schedule};
 use crate::semantics::{Action, Semantics, Shown};
 use crate::shrink::shrink;
-use crate::sim::{Rng, mix};
-use crate::story::{self, Counterexample};
-use crate::subject::{More, Play, Subject};
+use crate::story::{self, Counterexample, ReplayError};
+use crate::subject::Subject;
 use crate::trace::Trace;
 use run::Finished;
 
@@ -140,6 +140,8 @@ pub struct Extras {
     pub can_close_view: bool,
     /// The delay that most schedules pass to [`System::set_latency`]. This needs a server.
     pub latency: Duration,
+    /// See [`Kit::allow_interleaving`](crate::Kit::allow_interleaving).
+    pub allows_interleaving: bool,
 }
 
 impl Extras {

@@ -1,5 +1,4 @@
-//! The traits that a type under test implements: [`Model`], and optionally [`Deltas`], [`Ops`], [`Codec`] and
-//! [`Spec`].
+//! The traits that a type under test implements: [`Model`], and optionally the others.
 
 use std::fmt::Debug;
 
@@ -7,7 +6,8 @@ use crdt_core::testkit::Pick;
 
 /// A replicated type under test. The type does not need to use anything else from this crate.
 ///
-/// The kit clones states to make backups, and to check laws without disturbing the run.
+/// The kit clones states to make backups, and to check laws without disturbing the run. If your type cannot be cloned,
+/// hold it in a [`Replayed`](crate::Replayed).
 ///
 /// ```
 /// use crdt::testkit::{Kit, Model, Pick};
@@ -148,6 +148,29 @@ pub trait Ops: Model {
     fn effect(&mut self, op: &Self::Op);
 }
 
+/// A type that can make one delta of several. Enable it with [`Kit::combine_deltas`](super::Kit::combine_deltas).
+pub trait CombineDeltas: Deltas {
+    /// Returns a delta with the effect of all these, which may overlap and come from different replicas.
+    /// `self` is their receiver.
+    fn combine_deltas(&self, deltas: Vec<Self::Delta>) -> Self::Delta;
+}
+
+/// A type that can make one operation of several. Enable it with [`Kit::combine_ops`](super::Kit::combine_ops).
+pub trait CombineOps: Ops {
+    /// Returns an operation with the effect of all these, which are in an order in which they could arrive.
+    /// `self` is their receiver.
+    fn combine_ops(&self, ops: Vec<Self::Op>) -> Self::Op;
+}
+
+/// A type that survives a restart. Enable it with [`Kit::reload`](super::Kit::reload). Unlike [`Codec`], it never gets
+/// damaged bytes.
+///
+/// Law: the loaded replica shows the same, and goes on to converge.
+pub trait Reload {
+    /// Saves this replica, and returns what the same replica is after loading that.
+    fn reload(&self) -> Self;
+}
+
 /// A type with a binary encoding. Enable it with [`Kit::codec`](super::Kit::codec).
 ///
 /// Laws: an encoded state decodes to an equal state, and no input makes the decoder panic.
@@ -199,6 +222,10 @@ impl Known {
         self.0.iter_mut().zip(other.0).for_each(|(a, b)| *a |= b);
     }
 
+    pub(super) fn without(&self, other: Known) -> Known {
+        Known(std::array::from_fn(|word| self.0[word] & !other.0[word]))
+    }
+
     /// Whether `other` is a subset of this set.
     pub(super) fn includes(&self, other: &Known) -> bool {
         self.0.iter().zip(other.0).all(|(a, b)| b & !a == 0)
@@ -242,6 +269,11 @@ impl<C> Event<C> {
     /// Whether `other` happened before this edit, that is, whether this edit's author had seen it.
     pub fn saw(&self, other: &Event<C>) -> bool {
         self.saw.contains(other.id)
+    }
+
+    pub(super) fn with_command<D>(&self, command: D) -> Event<D> {
+        let Event { replica, me, now, id, saw, causal, .. } = *self;
+        Event { replica, me, now, command, id, saw, causal }
     }
 }
 
@@ -311,8 +343,7 @@ impl<'a, C> History<'a, C> {
             if command.is_some() && self.known.contains(event.id) {
                 known.insert(event.id);
             }
-            let Event { replica, me, now, id, saw, causal, .. } = *event;
-            Event { replica, me, now, command: command.unwrap_or_default(), id, saw, causal }
+            event.with_command(command.unwrap_or_default())
         };
         (self.all.iter().map(event).collect(), known)
     }

@@ -8,10 +8,12 @@ use crdt_core::traits::StateCrdt;
 
 use crate::model::{Codec, Deltas, Model, Ops};
 
+#[cfg(feature = "documents")]
 pub use doc::edit_doc;
 
 /// Implements `Deltas` and `Ops` for a [`Replicated`](crdt_core::Replicated) document. An operation is the delta of one edit.
 /// A document refuses a delta that arrives early, so operations need causal delivery.
+#[cfg(feature = "documents")]
 macro_rules! by_deltas {
     ($doc:ty) => {
         impl crate::model::Deltas for $doc {
@@ -50,6 +52,7 @@ macro_rules! by_deltas {
 
 #[cfg(feature = "automerge")]
 mod automerge;
+#[cfg(feature = "documents")]
 mod doc;
 mod meaning;
 

@@ -3,9 +3,12 @@
 //! Any eight bytes decode to a valid step, so a fuzzer can mutate any byte and the shrinker can drop any
 //! step. The first eight bytes give the number of replicas and their topology.
 
+mod faults;
+mod session;
+
 use std::fmt;
 
-use super::sim::{Rng, Topology};
+use crate::topology::Topology;
 
 /// The form in which replicas exchange edits. If the kit has not enabled a form, the whole state is sent
 /// instead.
@@ -216,7 +219,8 @@ pub struct Schedule {
     pub replicas: u8,
     /// How the replicas are linked.
     pub topology: Topology,
-    /// The seed for a random topology. It also selects which values the [ready-made commands](crate::semantics) write.
+    /// The seed for a random topology. It also selects which values the [ready-made commands](crate::semantics) write,
+    /// and whether messages are [combined](crate::CombineDeltas).
     pub graph_seed: u8,
     /// The number of replicas that join late. They are the last ones, and join by [`Step::Join`] or at the
     /// end.
@@ -267,73 +271,22 @@ impl Schedule {
         self.topology.edges(usize::from(self.replicas), u64::from(self.graph_seed))
     }
 
-    /// Generates a random schedule. Each schedule omits a random subset of `kinds`, because some bugs appear
-    /// only when other faults are absent (Groce and others, "Swarm testing", 2012).
-    ///
-    /// Reordering needs several messages in flight, which rarely happens by chance. Some schedules therefore
-    /// replace each immediate exchange with a send, mostly of operations, followed by a random delivery.
-    pub(super) fn random(rng: &mut Rng, replicas: (u8, u8), max_steps: usize, kinds: &[Kind]) -> Self {
-        let swarm = rng.next() | rng.next();
-        let kept = |kind: Kind| kind <= Kind::Sync || swarm >> (kind as u32) & 1 == 1;
-        let kinds: Vec<Kind> = kinds.iter().copied().filter(|kind| kept(*kind)).collect();
-        let most = 2 + rng.below(max_steps.clamp(3, Self::MAX_STEPS) - 2);
-        let (delays, steps) = (swarm >> 32 & 1 == 0, 2 + rng.below(most - 1));
-        let steps = if delays { most } else { steps };
-        let mut bytes = Vec::with_capacity(8 * (steps + 1));
-        let (low, high) = replicas;
-        let [_, topology, graph_seed, late, form, ..] = rng.next().to_le_bytes();
-        let late = if kinds.contains(&Kind::Join) { late } else { 0 };
-        let replicas = low + (rng.below(usize::from(high - low) + 1)) as u8;
-        bytes.extend([replicas - 2, topology, graph_seed, late, form, 0, 0, 0]);
-        while bytes.len() < 8 * (steps + 1) {
-            let step = rng.next().to_le_bytes();
-            let [what, link, way, form, pick, ..] = step;
-            if delays && Kind::of(what) == Kind::Sync {
-                let form = if form < 128 { Form::Op as u8 } else { form };
-                bytes.extend([Kind::Send.byte(), link, way, form, 0, 0, 0, 0]);
-                bytes.extend([Kind::Deliver.byte(), pick, 0, 0, 0, 0, 0, 0]);
-            } else if kinds.contains(&Kind::of(what)) {
-                bytes.extend(step);
-            }
-        }
-        bytes.truncate(8 * (steps + 1));
-        Self::from_bytes(&bytes)
+    /// Parses the value of an option that limits the length of schedules.
+    pub(super) fn parse_steps(option: &str, value: &str) -> Result<usize, String> {
+        let steps = value.trim().parse().ok().filter(|steps| (1..=Self::MAX_STEPS).contains(steps));
+        steps.ok_or_else(|| format!("{option} must be between 1 and {}, not {value}", Self::MAX_STEPS))
     }
 
-    /// Generates a schedule in which a few fully linked replicas keep editing the same thing.
-    ///
-    /// Many bugs of merges need several conflicting edits of one element, and a replica that only listens. Independent
-    /// commands rarely give that. Here each writer cycles through commands that differ in one choice, which often
-    /// means that it adds and removes one element in turn.
-    pub(super) fn colliding(rng: &mut Rng, (low, high): (u8, u8), max_steps: usize, kinds: &[Kind]) -> Self {
-        let replicas = (3 + rng.below(2) as u8).clamp(low, high);
-        let writers = if rng.below(4) == 0 { replicas } else { 2 };
-        let first_writer = rng.below(usize::from(replicas)) as u8;
-        let [a, b, c, d, e, form, graph_seed, _] = rng.next().to_le_bytes();
-        let varied = [0, 0, 0, 0, 1, 1, 1, 2, 3, 4][rng.below(10)];
-        let period = if rng.below(4) == 0 { 3 } else { 2 };
-        let delays = kinds.contains(&Kind::Send) && rng.below(4) == 0;
+    pub(super) fn sends_ops(&self) -> bool {
+        let has_ops = |step: &Step| {
+            matches!(step, Step::Sync { form: Form::Op, .. } | Step::Send { form: Form::Op, .. })
+        };
+        self.form == Form::Op || self.steps.iter().any(has_ops)
+    }
 
-        let mut edits = [0; Self::MAX_REPLICAS as usize];
-        let mut steps = Vec::new();
-        while steps.len() < max_steps.min(Self::MAX_STEPS) {
-            let from = rng.below(usize::from(replicas)) as u8;
-            let to = (from + 1 + rng.below(usize::from(replicas) - 1) as u8) % replicas;
-            let form = if rng.below(4) == 0 { form_of(form) } else { Form::State };
-            steps.push(match rng.below(8) {
-                0..4 => {
-                    let at = (first_writer + rng.below(usize::from(writers)) as u8) % replicas;
-                    let mut bytes = [a, b, c, d, e];
-                    bytes[varied] = bytes[varied].wrapping_add(edits[usize::from(at)]);
-                    edits[usize::from(at)] = (edits[usize::from(at)] + 1) % period;
-                    Step::Edit { at, bytes }
-                }
-                4 if delays => Step::Send { from, to, form },
-                5 if delays => Step::Deliver { pick: rng.next() as u8, again: false },
-                _ => Step::Sync { from, to, form },
-            });
-        }
-        Schedule { replicas, graph_seed, form: form_of(form), steps, ..Schedule::from_bytes(&[]) }
+    /// Whether deltas and operations are combined, if the type can do that. Replay files depend on this rule.
+    pub(super) fn combines(&self) -> bool {
+        self.graph_seed >= 128
     }
 }
 

@@ -80,7 +80,8 @@ pub enum Semantics {
     /// Each key follows one of its writes and removals that no other has seen.
     Map,
     /// The list has the elements that were inserted and not deleted, in the order in which their authors saw them.
-    /// Elements that were inserted one after the other are not interleaved with concurrent insertions.
+    /// Elements that were inserted one after the other are not interleaved with concurrent insertions, unless the kit
+    /// [allows that](crate::Kit::allow_interleaving).
     List,
     /// A list of characters.
     Text,
@@ -117,11 +118,16 @@ impl Semantics {
     }
 
     /// Checks a view against the edits that it must or may include.
-    pub(crate) fn check(self, edits: &[&Record], shown: &Shown) -> Result<(), Violation> {
+    pub(crate) fn check(
+        self,
+        edits: &[&Record],
+        shown: &Shown,
+        may_interleave: bool,
+    ) -> Result<(), Violation> {
         match shown {
             Shown::Number(number) => check_counter(edits, *number),
             Shown::Entries(entries) => keyed::check(self, edits, entries),
-            Shown::Sequence(items) => sequence::check(edits, items),
+            Shown::Sequence(items) => sequence::check(edits, items, may_interleave),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Zeller, Hildebrandt, "Simplifying and isolating failure-inducing input", 2002.
 
 use super::schedule::{Form, Schedule, Step};
-use super::sim::Topology;
+use super::topology::Topology;
 
 /// Returns the smallest schedule for which `fails` holds that it finds in `tries` runs.
 pub(super) fn shrink(schedule: Schedule, tries: usize, fails: &dyn Fn(&Schedule) -> bool) -> Schedule {
@@ -170,7 +170,7 @@ fn simpler(step: &Step) -> Vec<Step> {
 mod tests {
     use super::*;
     use crate::Kind;
-    use crate::sim::Rng;
+    use crate::rng::Rng;
 
     #[test]
     fn every_candidate_survives_its_encoding() {

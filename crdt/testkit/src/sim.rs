@@ -28,7 +28,6 @@
 //! ```
 
 mod backlog;
-mod graph;
 mod ledger;
 mod line;
 mod mesh;
@@ -41,9 +40,10 @@ use crdt_core::testkit::situation::reach_if;
 use crdt_core::{Replicated, VersionVector, messages};
 use crdt_sync::{DocId, Interest, Role, Traffic};
 
+use crate::rng::{Rng, mix};
+use crate::topology::distances;
+pub use crate::topology::{BadTopology, Topology};
 pub use backlog::{Backlog, CatchUp, catch_up};
-use graph::distances;
-pub use graph::{BadTopology, Topology};
 pub use line::Line;
 pub use mesh::{Healing, self_heal};
 use net::{Crash, Hardware, Micros, Net, Spread};
@@ -570,44 +570,6 @@ impl<'a> Run<'a> {
         };
         self.docs.iter().map(|doc| all(doc).total()).sum()
     }
-}
-
-/// A small deterministic random number generator (SplitMix64, Steele, Lea and Flood 2014).
-#[derive(Clone, Debug)]
-pub(crate) struct Rng(u64);
-
-impl Rng {
-    pub(crate) fn new(seed: u64) -> Self {
-        Rng(seed)
-    }
-
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        mix(self.0)
-    }
-
-    /// Returns a number below `n`, or 0 if `n` is 0.
-    pub(crate) fn below(&mut self, n: usize) -> usize {
-        (self.next() % (n.max(1) as u64)) as usize
-    }
-
-    /// Returns `k` distinct numbers below `n`, or all of them if `k` exceeds `n`.
-    pub(crate) fn sample(&mut self, n: usize, k: usize) -> Vec<usize> {
-        let mut all: Vec<usize> = (0..n).collect();
-        for i in 0..k.min(n) {
-            let j = i + self.below(n - i);
-            all.swap(i, j);
-        }
-        all.truncate(k);
-        all
-    }
-}
-
-/// Scrambles the bits of a number with the finalizer of SplitMix64.
-pub(crate) fn mix(z: u64) -> u64 {
-    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }
 
 #[cfg(test)]

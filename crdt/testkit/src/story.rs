@@ -33,6 +33,27 @@ messages! { BadReplay {
     BadReplay => "invalid replay: expected `{VERSION}` followed by hexadecimal bytes (lines that start with # are ignored)",
 } }
 
+/// Why a replay failed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum ReplayError {
+    /// The text is not a valid replay.
+    Text(BadReplay),
+    /// A law does not hold.
+    Failed(Box<Counterexample>),
+}
+
+messages! { ReplayError {
+    Self::Text(error) => "{error}",
+    Self::Failed(story) => "{story}",
+} }
+
+impl From<BadReplay> for ReplayError {
+    fn from(error: BadReplay) -> Self {
+        Self::Text(error)
+    }
+}
+
 /// The outcome of a run without a failure.
 pub(super) const HOLDS: &str = "holds";
 /// The first word of a replay.
@@ -88,15 +109,7 @@ impl Counterexample {
     /// Returns a line of text from which [`Kit::replay`](super::Kit::replay) reproduces the run on any
     /// machine.
     pub fn replay(&self) -> String {
-        let steps = self.schedule.to_bytes();
-        let steps =
-            steps.chunks(8).map(|step| step.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
-        let version = match self.choices {
-            Choices::Five => VERSION,
-            Choices::Unlimited => VERSION_UNLIMITED,
-            Choices::WithPalette => VERSION_WITH_PALETTE,
-        };
-        format!("{version} {}", steps.collect::<Vec<_>>().join(" "))
+        replay_line(&self.schedule, self.choices)
     }
 
     /// Returns the source code of a test that replays the run. `kit` is a Rust expression that builds the
@@ -134,6 +147,17 @@ impl fmt::Display for Counterexample {
         f.write_str(&picture::text::draw(&self.trace, self.shows_internals))?;
         writeln!(f, "\nreplay: {}", self.replay())
     }
+}
+
+pub(super) fn replay_line(schedule: &Schedule, choices: Choices) -> String {
+    let steps = schedule.to_bytes();
+    let steps = steps.chunks(8).map(|step| step.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+    let version = match choices {
+        Choices::Five => VERSION,
+        Choices::Unlimited => VERSION_UNLIMITED,
+        Choices::WithPalette => VERSION_WITH_PALETTE,
+    };
+    format!("{version} {}", steps.collect::<Vec<_>>().join(" "))
 }
 
 /// Parses the output of [`Counterexample::replay`].

@@ -3,12 +3,12 @@
 use std::fmt;
 
 use super::exhaustive::{Coverage, ExhaustiveReport, Scope};
-use super::guide::{Batch, Outcome};
-use super::kit::{Kit, ReplayError};
+use super::kit::Kit;
 use super::model::Model;
+use super::play::Play;
 use super::report::Report;
 use super::schedule::{Choices, Schedule};
-use super::story::Counterexample;
+use super::story::{Counterexample, ReplayError};
 
 /// A named [`Kit`] for [`cli`](super::cli()) to list and run.
 ///
@@ -33,73 +33,10 @@ impl fmt::Debug for Subject {
     }
 }
 
-/// Decides whether a run goes on.
-pub(super) type More<'a> = &'a mut dyn FnMut(&Report) -> bool;
-
-/// The object-safe interface of a kit or a live system.
-pub(super) trait Play: Sync {
-    fn run_while(&self, seed: u64, more: More<'_>) -> Report;
-    fn empty_report(&self) -> Report;
-    fn run_batch(&self, batch: &Batch, report: &mut Report, more: More<'_>) -> Option<Vec<Outcome>>;
-    fn check(&self, schedule: Schedule) -> Result<(), Box<Counterexample>>;
-    fn replay(&self, text: &str) -> Result<(), ReplayError>;
-    fn draw(&self, schedule: Schedule, choices: Choices) -> Counterexample;
-    fn allows(&self, schedule: &Schedule) -> bool;
-    fn exhaust(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> (ExhaustiveReport, Coverage);
-    fn example(&self, seed: u64) -> Schedule;
-    fn source(&self) -> String;
-    /// Whether its schedules must run one at a time, and not in batches.
-    fn is_live(&self) -> bool {
-        false
-    }
-}
-
-impl<T: Model + 'static> Play for Kit<T> {
-    fn run_while(&self, seed: u64, more: More<'_>) -> Report {
-        Kit::run_while(self, seed, more)
-    }
-
-    fn empty_report(&self) -> Report {
-        Kit::empty_report(self)
-    }
-
-    fn run_batch(&self, batch: &Batch, report: &mut Report, more: More<'_>) -> Option<Vec<Outcome>> {
-        Kit::run_batch(self, batch, report, more)
-    }
-
-    fn check(&self, schedule: Schedule) -> Result<(), Box<Counterexample>> {
-        self.check_schedule(schedule)
-    }
-
-    fn replay(&self, text: &str) -> Result<(), ReplayError> {
-        Kit::replay(self, text)
-    }
-
-    fn draw(&self, schedule: Schedule, choices: Choices) -> Counterexample {
-        self.draw_with(schedule, choices)
-    }
-
-    fn allows(&self, schedule: &Schedule) -> bool {
-        Kit::allows(self, schedule)
-    }
-
-    fn exhaust(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> (ExhaustiveReport, Coverage) {
-        Kit::exhaust(self, scope, more)
-    }
-
-    fn example(&self, seed: u64) -> Schedule {
-        Kit::example(self, seed)
-    }
-
-    fn source(&self) -> String {
-        Kit::source(self)
-    }
-}
-
 impl Subject {
     /// Creates a subject with a name and a one-line description.
     pub fn new<T: Model + 'static>(name: &'static str, about: &'static str, kit: Kit<T>) -> Self {
-        Self::of(name, about, Box::new(kit))
+        Self::of(name, about, Box::new(kit.engine().clone()))
     }
 
     pub(super) fn of(name: &'static str, about: &'static str, kit: Box<dyn Play>) -> Self {
@@ -124,6 +61,11 @@ impl Subject {
     /// Whether the subject has a known bug.
     pub fn is_wrong(&self) -> bool {
         self.wrong
+    }
+
+    /// See [`Play::with_steps`].
+    pub(super) fn with_steps(&self, most: usize) -> Option<Subject> {
+        Some(Subject { kit: self.kit.with_steps(most)?, ..*self })
     }
 
     pub(super) fn kit(&self) -> &dyn Play {

@@ -1,4 +1,4 @@
-//! The call for each task, and what the kit cannot catch.
+//! The call for each task.
 //!
 //! | To | Use |
 //! |---|---|
@@ -6,6 +6,9 @@
 //! | test its deltas, operations and encoding | [`Deltas`], [`Ops`], [`Codec`]; `fuzz_crdt!(name: Type, deltas, ops, codec)` |
 //! | check it against a specification or an invariant | [`semantics`], [`Spec`], [`Model::invariant`] |
 //! | make sure that the schedules reach the hard cases | [`Model::SITUATIONS`], [`reach`] |
+//! | test a type that cannot be cloned, and its restarts | [`Replayed`], [`Kit::running`], [`Reload`] |
+//! | test combined messages | [`CombineDeltas`], [`CombineOps`] |
+//! | test a release against the last | [`TwoBuilds`] |
 //! | test a purely operation-based type | [`ByOps`] |
 //! | compare a text CRDT with a reference implementation | [`FugueMax`] |
 //! | run every schedule up to a small size | [`Kit::exhaustive`] |
@@ -20,9 +23,8 @@
 //! Every byte string is a valid [`Schedule`], with eight bytes per step. Seeds, fuzzers, property tests and
 //! replay files therefore share one generator, and differ only in where the bytes come from.
 //!
-//! The kit catches panics and reports them as failures. It cannot catch a crash of the process, such as a
-//! stack overflow or a fault in unsafe code. To capture the schedule behind a crash, call [`Kit::check`] from
-//! a `fuzz_target!`.
+//! The kit catches panics and reports them as failures. To shrink a hang or a crash of the process, such as a stack
+//! overflow, run a test of `fuzz_crdt!` with `CRDT_FUZZ_ISOLATE=2`.
 
 #[cfg(doc)]
 use crate::*;

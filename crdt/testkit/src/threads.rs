@@ -4,10 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, mpsc};
 use std::thread;
+use std::time::Duration;
 
 use super::guide::{BATCH, Batch, Guides};
 use super::report::Report;
 use super::subject::Subject;
+
+/// A batch of a slow type can take much longer than the time limit of the run, so that is checked this often.
+const POLL: Duration = Duration::from_millis(200);
 
 impl Subject {
     /// Runs up to `schedules` random schedules on `threads` threads, while `more` returns `true`. It reports
@@ -58,10 +62,18 @@ impl Subject {
                         start.send(Batch { seed, number, len: BATCH.min(schedules - number * BATCH), guide });
                     (number, running) = (number + 1, running + 1);
                 }
-                let Some(Ok((ended, result))) = (running > 0).then(|| results.recv()) else { return all };
-                running -= 1;
+                if running == 0 {
+                    return all;
+                }
+                match results.recv_timeout(POLL) {
+                    Ok((ended, result)) => {
+                        running -= 1;
+                        early.insert(ended, result);
+                    }
+                    Err(mpsc::RecvTimeoutError::Timeout) => {}
+                    Err(mpsc::RecvTimeoutError::Disconnected) => return all,
+                }
                 // Combine the reports in order, so that the earliest failing schedule is the one reported.
-                early.insert(ended, result);
                 while let Some((report, outcomes)) = early.remove(&expected).filter(|_| all.failure.is_none())
                 {
                     all.add(report);

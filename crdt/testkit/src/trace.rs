@@ -49,7 +49,7 @@ pub(super) enum Mark {
     Rule(&'static str),
     /// The faults end, and all replicas exchange everything.
     Settle,
-    /// A live replica is read. Only its view is drawn.
+    /// A replica is read. Only its view is drawn.
     Read {
         at: u8,
     },

@@ -676,7 +676,9 @@ function errorReply(error) {
   reached.clear()
   if (error instanceof Mistake) return `${JSON.stringify({ fatal: error.message })}\n`
   const place = error instanceof Error ? /^ +at (?:.*[/\\])?(.*?)\)?$/m.exec(error.stack ?? '')?.[1] : undefined
-  return `${JSON.stringify({ error: place ? `${error} (${place})` : String(error) })}\n`
+  // After a trap, a WebAssembly module may fail on everything, and shrinking would blame the wrong steps.
+  const poisoned = (error instanceof Error && error.name === 'RuntimeError') || undefined
+  return `${JSON.stringify({ error: place ? `${error} (${place})` : String(error), poisoned })}\n`
 }
 
 /** Writes at once, since a stream might still hold the replies when the next call crashes. @param {string} replies */

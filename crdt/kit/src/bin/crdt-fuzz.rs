@@ -11,13 +11,14 @@ const MORE_HELP: &str = "\
                                              Test a type in another process, in any language. ACTION is
                                              fuzz (the default), exhaust, replay FILE or draw [FILE].
                                              --timeout 30s sets the time for a reply [default: 10s].
-                                             If the process crashes or hangs, the exit status is 2
+                                             --with 'COMMAND' runs every other replica in an older build.
+                                             --shrink-for 1m limits shrinking [default: 2m].
+                                             A crash or a hang is shrunk too, and the exit status is 2
        crdt-fuzz external live [ACTION] [OPTIONS] -- COMMAND...
                                              Test running replicas, such as clients and their server.
                                              --server 'COMMAND' starts and kills a server with $PORT and $DATA_DIR.
                                              --patience 5s sets how long replicas may stay wrong [default: 10s].
                                              --latency 50ms delays the messages from and to the server.
-                                             --shrink-for 1m limits shrinking [default: 2m].
                                              The default is 30 schedules
        crdt-fuzz adapter python|javascript   Print the file that connects a class to `external`
 ";

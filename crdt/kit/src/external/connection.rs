@@ -1,10 +1,12 @@
 //! [`Connection`]: requests to a process and its replies, one line of JSON each.
 
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use super::crash::Crash;
 use super::json::printable;
 use super::process::{self, Process, Silence};
 
@@ -12,6 +14,8 @@ use super::process::{self, Process, Silence};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for its first reply. The command may have to compile the program.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Shrinking a hang waits for it many times, so it takes a fifth of the timeout, but at least this.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_LINE_BYTES: usize = 64 << 20;
 /// How many characters of a line an error shows.
 const SHOWN_CHARS: usize = 2_000;
@@ -30,6 +34,10 @@ pub(super) struct Reply<'a> {
     #[serde(borrow, default, deserialize_with = "even_null")]
     result: Option<&'a RawValue>,
     error: Option<String>,
+    /// A mistake in the setup, for which no schedule is to blame.
+    fatal: Option<String>,
+    #[serde(default)]
+    poisoned: bool,
     reached: Option<Vec<String>>,
 }
 
@@ -43,11 +51,17 @@ impl<'a> Reply<'a> {
             return Err("it is not a JSON object".to_owned());
         }
         match serde_json::from_slice(line).map_err(|error| printable(&error.to_string()))? {
+            Reply { fatal: Some(message), .. } => process::abort(&printable(&message)),
             Reply { result: None, error: None, .. } => {
                 Err(r#"it has neither "result" nor "error""#.to_owned())
             }
             reply => Ok(reply),
         }
+    }
+
+    /// Whether the error has left the whole process unusable, as a trap of WebAssembly does.
+    pub(super) fn is_poisoned(&self) -> bool {
+        self.poisoned
     }
 
     /// The JSON text of the result or the error's message, and the situations that the call has reached.
@@ -58,6 +72,8 @@ impl<'a> Reply<'a> {
     }
 }
 
+type Receive<'a> = &'a mut dyn FnMut(Reply<'_>) -> ControlFlow<()>;
+
 /// How a process has broken the protocol.
 enum Fault {
     Silent(Silence),
@@ -65,7 +81,7 @@ enum Fault {
     Unexpected(Vec<u8>, String),
 }
 
-/// A running process. If it breaks the protocol, the whole program [aborts](process::abort).
+/// A running process. If it prints anything but replies, the whole program [aborts](process::abort).
 pub(super) struct Connection {
     target: &'static Target,
     process: Process,
@@ -74,8 +90,7 @@ pub(super) struct Connection {
     consumed: usize,
     /// The last request that was answered, and its reply.
     last_exchange: Option<(String, Vec<u8>)>,
-    /// Whether requests are sent before earlier ones are answered.
-    pipelines: bool,
+    has_hung: bool,
 }
 
 impl Connection {
@@ -83,53 +98,56 @@ impl Connection {
         let (program, args) = (&target.command[0], &target.command[1..]);
         let process = Process::start(program, args)
             .unwrap_or_else(|error| process::abort(&format!("cannot start {program}: {error}")));
-        Connection { target, process, output: Vec::new(), consumed: 0, last_exchange: None, pipelines: true }
+        Connection { target, process, output: Vec::new(), consumed: 0, last_exchange: None, has_hung: false }
     }
 
-    /// Sends requests, and passes their replies to `receive` in order.
-    pub(super) fn exchange(&mut self, requests: &[String], receive: &mut dyn FnMut(Reply<'_>)) {
+    /// Replaces the process.
+    pub(super) fn restart(&mut self) {
+        self.process.kill();
+        *self = Connection { has_hung: self.has_hung, ..Connection::open(self.target) };
+    }
+
+    /// Sends requests, and passes their replies to `receive` in order. If that breaks off, or after a crash, the process
+    /// is of no further use.
+    pub(super) fn exchange(&mut self, requests: &[String], receive: Receive<'_>) -> Result<(), Crash> {
+        if requests.is_empty() {
+            return Ok(());
+        }
         let mut answered = 0;
-        if self.pipelines && requests.len() > 1 {
-            let counting = &mut |reply: Reply<'_>| {
-                answered += 1;
-                receive(reply);
-            };
-            let Err(fault) = self.try_exchange(requests, counting) else { return };
-            // The process may have held back replies, so any of the other requests can be the cause. A new process
-            // gets them one at a time.
-            let error = self.explain(&fault, requests.get(answered));
-            *self = Connection { pipelines: false, ..Connection::open(self.target) };
-            self.exchange(&requests[answered..], receive);
-            // After a timeout, the process was only slow to answer so many.
-            if !matches!(fault, Fault::Silent(Silence::TimedOut)) {
-                process::abort(&format!(
-                    "{error}\nThis did not happen again when a new process got the open requests."
-                ));
-            }
-            return;
-        }
-        for request in requests {
-            if let Err(fault) = self.try_exchange(std::slice::from_ref(request), receive) {
-                process::abort(&self.explain(&fault, Some(request)));
-            }
-        }
+        let counting = &mut |reply: Reply<'_>| {
+            answered += 1;
+            receive(reply)
+        };
+        let Err(fault) = self.try_exchange(requests, counting) else { return Ok(()) };
+        let (what, details) = self.explain(&fault, requests.get(answered));
+        let Fault::Silent(silence) = fault else { process::abort(&details) };
+        let is_hang = matches!(silence, Silence::TimedOut);
+        // The process may have held replies back, so any of several open requests can be the cause.
+        let is_exact = requests.len() == 1;
+        self.has_hung |= is_hang && is_exact;
+        Err(Crash { what, details, is_hang, is_exact })
     }
 
-    /// The result of one request. `None` if it fails in any way, after which the connection is of no use.
-    pub(super) fn try_request(&mut self, request: String) -> Option<String> {
-        let mut result = None;
-        let mut receive = |reply: Reply<'_>| result = reply.into_parts().0.ok().map(str::to_owned);
-        self.try_exchange(&[request], &mut receive).ok()?;
-        result
+    /// The JSON text of one request's result, or the message of its error.
+    pub(super) fn request(&mut self, request: String) -> Result<Result<String, String>, Crash> {
+        let mut answer = Ok(String::new());
+        self.exchange(&[request], &mut |reply| {
+            answer = reply.into_parts().0.map(str::to_owned);
+            ControlFlow::Continue(())
+        })?;
+        Ok(answer)
     }
 
-    fn try_exchange(&mut self, requests: &[String], receive: &mut dyn FnMut(Reply<'_>)) -> Result<(), Fault> {
+    fn try_exchange(&mut self, requests: &[String], receive: Receive<'_>) -> Result<(), Fault> {
         self.process.write((requests.join("\n") + "\n").into_bytes());
         for request in requests {
             let line = self.read_line()?;
-            match Reply::parse(&line) {
+            let next = match Reply::parse(&line) {
                 Ok(reply) => receive(reply),
                 Err(reason) => return Err(Fault::Unexpected(line, reason)),
+            };
+            if next.is_break() {
+                return Ok(());
             }
             let (last_request, last_reply) = self.last_exchange.get_or_insert_default();
             last_request.clone_from(request);
@@ -162,7 +180,7 @@ impl Connection {
                 return Err(Fault::Unexpected(line, "it is longer than 64 MiB".to_owned()));
             }
             let left =
-                deadline.get_or_insert_with(|| now() + self.timeout()).saturating_duration_since(now());
+                deadline.get_or_insert_with(|| now() + self.patience()).saturating_duration_since(now());
             self.output.extend(self.process.read(left).map_err(Fault::Silent)?);
         }
     }
@@ -172,8 +190,14 @@ impl Connection {
         self.target.timeout.unwrap_or(usual)
     }
 
-    /// Describes a fault, with the last exchange and the request that has no reply.
-    fn explain(&self, fault: &Fault, open: Option<&String>) -> String {
+    fn patience(&self) -> Duration {
+        let timeout = self.timeout();
+        let has_started = self.last_exchange.is_some();
+        if self.has_hung && has_started { (timeout / 5).max(SHORT_TIMEOUT).min(timeout) } else { timeout }
+    }
+
+    /// Describes a fault briefly, and then with the last exchange and the request that has no reply.
+    fn explain(&self, fault: &Fault, open: Option<&String>) -> (String, String) {
         let unfinished = self.output.get(self.consumed..).filter(|rest| !rest.is_empty());
         let (what, printed) = match fault {
             Fault::Silent(Silence::Exited(status)) => {
@@ -197,7 +221,9 @@ impl Connection {
         let lines = last.chain(open).chain(printed.map(|line| ("received", line)));
         let lines =
             String::from_iter(lines.map(|(label, line)| format!("\n  {label:<8}  {}", shorten(line))));
-        format!("`{}` {what}.\nThe last exchange:{lines}", shell_words::join(&self.target.command))
+        let details =
+            format!("`{}` {what}.\nThe last exchange:{lines}", shell_words::join(&self.target.command));
+        (what, details)
     }
 }
 

@@ -12,6 +12,12 @@ const OPS: &[&str] = &["prepare", "effect"];
 const CODEC: &[&str] = &["encode", "decode"];
 const OPTIONAL: &[&str] = &["command", "invariant", "reborn", "spec", "internals"];
 
+const EXPORTS: &[&str] = &["export_state", "merge_state"];
+const FILES: &[&str] = &["save", "load"];
+const PACKS: &[&str] = &["pack", "unpack"];
+const RUNNING_ALWAYS: &[&str] = &["create", "view", "drop"];
+const RUNNING_OPTIONAL: &[&str] = &["combine_deltas", "combine_ops", "fingerprint"];
+
 const LIVE: &[&str] = &["start", "edit", "view"];
 const CONNECTIONS: &[&str] = &["disconnect", "reconnect"];
 const VIEWS: &[&str] = &["close_view", "open_view"];
@@ -23,9 +29,12 @@ const LIVE_OPTIONAL: &[&str] = &["command", "kill", "saved"];
 pub(super) struct Description {
     #[serde(default)]
     name: String,
+    protocol: Option<u32>,
     functions: Vec<String>,
     /// The name of a ready-made specification.
     spec: Option<String>,
+    #[serde(skip)]
+    semantics: Option<Semantics>,
     #[serde(default)]
     situations: Vec<String>,
     #[serde(default)]
@@ -42,6 +51,9 @@ pub(super) struct Options {
     pub(super) causal: bool,
     pub(super) once: bool,
     pub(super) canonical: bool,
+    pub(super) buffers: Option<bool>,
+    pub(super) thorough: Option<bool>,
+    interleaving: Option<bool>,
     pub(super) new_device: bool,
     pub(super) must_report_saved: bool,
 }
@@ -55,6 +67,9 @@ impl Default for Options {
             causal: true,
             once: false,
             canonical: true,
+            buffers: None,
+            thorough: None,
+            interleaving: None,
             new_device: true,
             must_report_saved: false,
         }
@@ -63,8 +78,12 @@ impl Default for Options {
 
 impl Description {
     pub(super) fn parse(json: &str, is_live: bool) -> Result<Self, String> {
-        let description: Self = serde_json::from_str(json)
+        let mut description: Self = serde_json::from_str(json)
             .map_err(|error| format!("its description is invalid: {}", printable(&error.to_string())))?;
+        if let Some(protocol) = description.protocol.filter(|protocol| !(1..=2).contains(protocol)) {
+            return Err(format!("it speaks protocol {protocol}, and this kit speaks 1 and 2"));
+        }
+        description.semantics = description.spec.as_deref().map(Semantics::named).transpose()?;
         description.check_functions(is_live)?;
         description.check_spec()?;
         description.check_options()?;
@@ -72,19 +91,29 @@ impl Description {
     }
 
     fn check_functions(&self, is_live: bool) -> Result<(), String> {
-        let (groups, optional) = match is_live {
-            true => (&[LIVE, CONNECTIONS, VIEWS][..], LIVE_OPTIONAL),
-            false => (&[ALWAYS, STATES, DELTAS, OPS, CODEC][..], OPTIONAL),
+        let (groups, optional) = if is_live {
+            (&[LIVE, CONNECTIONS, VIEWS][..], LIVE_OPTIONAL.to_vec())
+        } else if self.is_running() {
+            let groups = &[RUNNING_ALWAYS, STATES, EXPORTS, DELTAS, OPS, CODEC, FILES, PACKS];
+            (&groups[..], [OPTIONAL, RUNNING_OPTIONAL].concat())
+        } else {
+            (&[ALWAYS, STATES, DELTAS, OPS, CODEC][..], OPTIONAL.to_vec())
         };
-        let known = [&groups.concat(), optional].concat();
+        let known = [groups.concat(), optional].concat();
         if let Some(unknown) = self.functions.iter().find(|function| !known.contains(&function.as_str())) {
             return Err(format!("the function {unknown:?} is not one of {}", known.join(", ")));
         }
-        let uses = |group: &[&str]| group.iter().any(|function| self.has(function));
-        let needs_states = !uses(OPS) || uses(DELTAS) || uses(CODEC) || self.has("spec");
+        let has = |function: &str| self.has(function) || function == "merge" && self.has("merge_state");
+        let uses = |group: &[&str]| group.iter().any(|function| has(function));
         for &group in groups {
-            let is_needed = uses(group) || group == groups[0] || group == STATES && needs_states;
-            if let Some(missing) = group.iter().find(|function| is_needed && !self.has(function)) {
+            let is_implied = match group {
+                STATES => !uses(OPS) || uses(DELTAS) || uses(CODEC) || uses(&["spec", "combine_ops"]),
+                DELTAS => has("combine_deltas"),
+                OPS => has("combine_ops"),
+                _ => group == groups[0],
+            };
+            let is_needed = is_implied || uses(group);
+            if let Some(missing) = group.iter().find(|function| is_needed && !has(function)) {
                 return Err(format!(
                     "its type has no function `{missing}`; it needs all of {}",
                     group.join(", ")
@@ -95,7 +124,7 @@ impl Description {
     }
 
     fn check_spec(&self) -> Result<(), String> {
-        match self.spec.as_deref().map(Semantics::named).transpose()? {
+        match self.semantics {
             None if !self.has("command") => {
                 Err("its type needs a function `command`, or the name of a `spec`".to_owned())
             }
@@ -112,7 +141,7 @@ impl Description {
             "the option `replicas` must be the least and the greatest number of replicas, from 2 to 8"
         } else if steps.is_some_and(|steps| !(1..=256).contains(&steps)) {
             "the option `steps` must be between 1 and 256"
-        } else if !causal && !self.has("merge") {
+        } else if !causal && !self.has("merge") && !self.has("merge_state") {
             "operations can only be delivered out of causal order if the type also has `edit` and `merge`"
         } else if self.options.must_report_saved && !self.has("saved") {
             "the option `must_report_saved` needs a live system with the function `saved`"
@@ -122,6 +151,29 @@ impl Description {
             return Ok(());
         };
         Err(error.to_owned())
+    }
+
+    /// Checks that the replicas of another build can take part in the same schedules.
+    pub(super) fn check_second_build(&self, second: &Description) -> Result<(), String> {
+        if !self.has("pack") || !second.has("pack") {
+            return Err("both need a current adapter, or protocol 2 with `pack` and `unpack`".to_owned());
+        }
+        if self.has("edit") && !self.has("export_state") {
+            return Err("they need `export_state` and `merge_state`".to_owned());
+        }
+        match self.functions.iter().find(|function| *function != "merge" && !second.has(function)) {
+            Some(missing) => Err(format!("the one after --with has no function `{missing}`")),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.protocol == Some(2)
+    }
+
+    /// Lists are often ordered by fractional indexes, which interleave. In a text that would garble words.
+    pub(super) fn allows_interleaving(&self) -> bool {
+        self.options.interleaving.unwrap_or(self.semantics == Some(Semantics::List))
     }
 
     /// A name that is safe as an argument, in a file name and on a terminal.
@@ -136,7 +188,7 @@ impl Description {
     }
 
     pub(super) fn semantics(&self) -> Option<Semantics> {
-        Semantics::named(self.spec.as_deref()?).ok()
+        self.semantics
     }
 
     pub(super) fn situations(&self) -> &[String] {

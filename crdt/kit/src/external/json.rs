@@ -14,6 +14,10 @@ use serde_json::value::RawValue;
 pub(super) struct Json(Rc<str>);
 
 impl Json {
+    pub(super) fn new(text: &str) -> Self {
+        Json(text.into())
+    }
+
     pub(super) fn text(&self) -> &str {
         &self.0
     }

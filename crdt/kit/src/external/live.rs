@@ -9,6 +9,7 @@ use crdt::testkit::{Pick, Subject};
 use serde_json::{Value, json};
 
 use super::connection::{Connection, START_TIMEOUT, Target, now};
+use super::crash::Crash;
 use super::description::Description;
 use super::json::{canonical, printable};
 use super::process::{self, Scratch};
@@ -29,17 +30,11 @@ pub(super) struct Options {
     pub(super) patience: Duration,
     /// Unless it is zero, each replica reaches the server through a proxy.
     pub(super) latency: Duration,
-    pub(super) shrink_time: Duration,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Options {
-            server: None,
-            patience: Duration::from_secs(10),
-            latency: Duration::ZERO,
-            shrink_time: Duration::from_secs(120),
-        }
+        Options { server: None, patience: Duration::from_secs(10), latency: Duration::ZERO }
     }
 }
 
@@ -69,7 +64,12 @@ struct Abilities {
     has_disconnect: bool,
 }
 
-pub(super) fn subject(target: &'static Target, description: &Description, options: Options) -> Subject {
+pub(super) fn subject(
+    target: &'static Target,
+    description: &Description,
+    options: Options,
+    shrink_time: Duration,
+) -> Subject {
     let has_server = options.server.is_some();
     let (least, most) = description.options().replicas.unwrap_or((2, 3));
     let most = most.min(8 - u8::from(has_server));
@@ -82,12 +82,13 @@ pub(super) fn subject(target: &'static Target, description: &Description, option
         replicas: (least.min(most), most),
         steps: description.options().steps.map_or(16, usize::from),
         patience: options.patience,
-        shrink_time: options.shrink_time,
+        shrink_time,
     };
     let mut extras = Extras::default();
     extras.has_new_device = description.options().new_device;
     extras.must_report_saved = description.options().must_report_saved;
     extras.can_close_view = description.has("close_view");
+    extras.allows_interleaving = description.allows_interleaving();
     extras.latency = options.latency;
     let abilities = Abilities {
         has_semantics: settings.semantics.is_some(),
@@ -132,11 +133,9 @@ impl Deployment {
     }
 
     fn call(&mut self, function: &str, args: &Value) -> Result<Value, String> {
-        let mut result = Ok(Value::Null);
-        self.adapter.exchange(&[json!({"call": function, "args": args}).to_string()], &mut |reply| {
-            result = reply.into_parts().0.map(parse);
-        });
-        result
+        let request = json!({"call": function, "args": args}).to_string();
+        let answer = self.adapter.request(request).map_err(Crash::record)?;
+        Ok(parse(&answer?))
     }
 
     fn start_replica(&mut self, replica: u8) -> Result<(), String> {

@@ -1,18 +1,29 @@
-//! Finds out whether a map or register takes only integers, by trying a few commands before the run.
+//! Learns about a type by making a few calls before the run.
 
 use crdt::testkit::semantics::Semantics;
+use crdt::testkit::{Codec, Deltas, Model, Ops, Reload};
 
-use super::connection::{Connection, Target};
 use super::description::Description;
+use super::program::has;
+use super::replica::Replica;
+use super::value::Value;
+use super::{crash, running};
 
 /// No value is empty or zero, because a type that fails only on those has a fault that the run must report.
 const STRINGS: [&str; 2] = [r#""b""#, r#""c""#];
 const INTEGERS: [&str; 2] = ["7", "8"];
 /// All edits have the same time, so that concurrent ones tie.
-const NOW: &str = "1000";
+const NOW: u64 = 1_000;
+
+/// Whether a replica has a fingerprint. A small type of plain data has one, and the document of a library has none.
+pub(super) fn is_plain_data() -> bool {
+    // If a call fails, the run will find that too.
+    let probe = std::thread::spawn(|| Replica::new(0).fingerprint().is_some());
+    probe.join().unwrap_or(false)
+}
 
 /// Only an error or an exit counts as a refusal. A type that silently loses strings has a fault.
-pub(super) fn takes_only_integers(target: &'static Target, description: &Description) -> bool {
+pub(super) fn takes_only_integers(description: &Description) -> bool {
     if description.has("command") {
         return false;
     }
@@ -28,69 +39,57 @@ pub(super) fn takes_only_integers(target: &'static Target, description: &Descrip
         if is_map {
             others.push(r#"["remove","a"]"#.to_owned());
         }
-        // A program with static types may end when it cannot parse a command, so this takes a process of its own.
-        let mut probe = Probe { connection: Connection::open(target), description };
-        others.iter().all(|other| probe.try_pair(&first, other).is_some())
+        // A thread has processes of its own, and ends if a call fails.
+        let probe = std::thread::spawn(move || others.iter().try_for_each(|other| try_pair(&first, other)));
+        matches!(probe.join(), Ok(Ok(())))
     };
-    !takes(STRINGS) && takes(INTEGERS)
+    let takes_only_integers = !takes(STRINGS) && takes(INTEGERS);
+    // A program with static types may end when it cannot parse a command, which is no finding.
+    crash::take_last();
+    takes_only_integers
 }
 
-/// Any function that handles a value may be the one that needs an integer, so this calls them all. Each method
-/// returns `None` if a call fails.
-struct Probe<'a> {
-    connection: Connection,
-    description: &'a Description,
+/// Gives the second command both concurrently with the first and after it. Any function that handles a value may be the
+/// one that needs an integer, so this calls them all.
+fn try_pair(first: &str, second: &str) -> Result<(), String> {
+    let mut a = Replica::new(0);
+    let mut b = Replica::new(1);
+    edit_and_send(&mut a, first, &mut b);
+    inspect(&a)?;
+    for mut writer in [Replica::new(1), b] {
+        let mut reader = a.clone();
+        edit_and_send(&mut writer, second, &mut reader);
+        inspect(&reader)?;
+    }
+    Ok(())
 }
 
-impl Probe<'_> {
-    fn call(&mut self, function: &str, args: &[&str]) -> Option<String> {
-        let args = args.join(",");
-        self.connection.try_request(format!(r#"{{"call":"{function}","args":[{args}]}}"#))
+fn edit_and_send(writer: &mut Replica, command: &str, reader: &mut Replica) {
+    let command = Value::of(command);
+    if !has("edit") {
+        return reader.effect(&writer.prepare(NOW, &command));
     }
+    if has("prepare") {
+        let op = writer.clone().prepare(NOW, &command);
+        reader.clone().effect(&op);
+    }
+    writer.edit(NOW, &command);
+    if has("version") {
+        let delta = writer.delta_since(&reader.version());
+        reader.clone().apply_delta(&delta);
+    }
+    reader.merge(writer);
+}
 
-    /// Gives the second command both concurrently with the first and after it.
-    fn try_pair(&mut self, first: &str, second: &str) -> Option<()> {
-        let empty_a = self.call("create", &["0"])?;
-        let empty_b = self.call("create", &["1"])?;
-        let (a, b) = self.edit_and_send(&empty_a, first, &empty_b)?;
-        self.inspect(&a)?;
-        for writer in [&empty_b, &b] {
-            let (_, merged) = self.edit_and_send(writer, second, &a)?;
-            self.inspect(&merged)?;
-        }
-        Some(())
+/// Calls the functions that read a state of replica 0.
+fn inspect(replica: &Replica) -> Result<(), String> {
+    if has("encode") {
+        Replica::from_bytes(0, &replica.to_bytes())?;
     }
-
-    /// The states of the writer and the reader once both have the edit.
-    fn edit_and_send(&mut self, writer: &str, command: &str, reader: &str) -> Option<(String, String)> {
-        if self.description.has("prepare") {
-            let op = self.call("prepare", &[writer, NOW, command])?;
-            let edited = self.call("effect", &[writer, &op])?;
-            let received = self.call("effect", &[reader, &op])?;
-            if !self.description.has("merge") {
-                return Some((edited, received));
-            }
-        }
-        let edited = self.call("edit", &[writer, NOW, command])?;
-        if self.description.has("version") {
-            let version = self.call("version", &[reader])?;
-            let delta = self.call("delta_since", &[&edited, &version])?;
-            self.call("apply_delta", &[reader, &delta])?;
-        }
-        let received = self.call("merge", &[reader, &edited])?;
-        Some((edited, received))
+    if has("save") {
+        replica.reload();
     }
-
-    /// Calls the functions that read a state of replica 0.
-    fn inspect(&mut self, state: &str) -> Option<()> {
-        if self.description.has("encode") {
-            let bytes = self.call("encode", &[state])?;
-            self.call("decode", &["0", &bytes])?;
-        }
-        if self.description.has("invariant") {
-            self.call("invariant", &[state])?;
-        }
-        self.call("view", &[state])?;
-        Some(())
-    }
+    replica.view();
+    running::flush();
+    replica.invariant()
 }

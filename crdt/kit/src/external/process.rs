@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ const GRACE_POLLS: u32 = 25;
 /// How much output is read at a time, and how many such chunks may wait.
 const CHUNK_BYTES: usize = 64 << 10;
 const CHUNKS: usize = 16;
+/// What a pipe holds on every system.
+const PIPE_BYTES: usize = 4 << 10;
 /// The exit status after Ctrl-C.
 const INTERRUPTED: i32 = 130;
 
@@ -55,14 +57,18 @@ impl Group {
     pub(super) fn status(&self) -> Option<ExitStatus> {
         children().get_mut(&self.0)?.try_wait().ok()?
     }
-}
 
-impl Drop for Group {
-    fn drop(&mut self) {
+    fn kill(&self) {
         // Exiting drops the thread-local values of the thread that holds the lock.
         if !IS_EXITING.load(Ordering::Relaxed) {
             children().remove(&self.0).into_iter().for_each(kill);
         }
+    }
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        self.kill();
     }
 }
 
@@ -90,7 +96,8 @@ impl Drop for Scratch {
 /// A child process that exchanges bytes with this one.
 pub(super) struct Process {
     group: Group,
-    input: Option<mpsc::Sender<Vec<u8>>>,
+    /// The pipe, and the thread that writes to it.
+    input: Option<(Arc<ChildStdin>, mpsc::Sender<Vec<u8>>)>,
     output: mpsc::Receiver<Vec<u8>>,
 }
 
@@ -114,10 +121,11 @@ impl Process {
 
         // Each pipe has a thread, so that neither a full nor a silent one can block the caller.
         let ((input, to_write), (read, output)) = (mpsc::channel::<Vec<u8>>(), mpsc::sync_channel(CHUNKS));
-        let process = Process { group, input: Some(input), output };
-        let (mut stdin, mut stdout) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
+        let (stdin, mut stdout) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
+        let stdin = Arc::new(stdin);
+        let process = Process { group, input: Some((Arc::clone(&stdin), input)), output };
         thread::Builder::new()
-            .spawn(move || to_write.iter().try_for_each(|bytes| stdin.write_all(&bytes)))?;
+            .spawn(move || to_write.iter().try_for_each(|bytes| stdin.as_ref().write_all(&bytes)))?;
         thread::Builder::new().spawn(move || {
             let mut chunk = vec![0; CHUNK_BYTES];
             while let Ok(len @ 1..) = stdout.read(&mut chunk)
@@ -127,10 +135,14 @@ impl Process {
         Ok(process)
     }
 
-    /// Queues input. If the process no longer reads it, [`read`](Self::read) reports why.
+    /// Sends input, once the process has answered all earlier input. If it no longer reads, [`read`](Self::read) reports why.
     pub(super) fn write(&self, bytes: Vec<u8>) {
-        if let Some(input) = &self.input {
-            let _ = input.send(bytes);
+        let Some((pipe, writer)) = &self.input else { return };
+        // A little input cannot fill the empty pipe, and waking the thread would cost more than the write.
+        if bytes.len() <= PIPE_BYTES {
+            let _ = pipe.as_ref().write_all(&bytes);
+        } else {
+            let _ = writer.send(bytes);
         }
     }
 
@@ -151,6 +163,10 @@ impl Process {
             }
         }
         Err(Silence::TimedOut)
+    }
+
+    pub(super) fn kill(&self) {
+        self.group.kill();
     }
 
     fn wait_briefly(&self) -> Option<ExitStatus> {

@@ -1,6 +1,6 @@
 //! The commands and views of the ready-made specifications, as JSON.
 
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crdt::testkit::Pick;
 use crdt::testkit::internal::{Action, Palette, Shown};
@@ -9,19 +9,37 @@ use serde_json::{Value, json};
 
 use super::json::{canonical, printable};
 use super::process;
+use super::program::Program;
 
-static SEMANTICS: OnceLock<Semantics> = OnceLock::new();
+static WRITES_ONLY_INTEGERS: AtomicBool = AtomicBool::new(false);
 
-/// Sets the specification that the functions of this module use.
-pub(super) fn select(semantics: Semantics) {
-    SEMANTICS.get_or_init(|| semantics);
+pub(super) fn write_only_integers() {
+    WRITES_ONLY_INTEGERS.store(true, Ordering::Relaxed);
+}
+
+/// Replaces a palette whose values the type does not take.
+pub(super) fn usable(palette: Palette) -> Palette {
+    match palette {
+        Palette::Strings | Palette::Booleans if WRITES_ONLY_INTEGERS.load(Ordering::Relaxed) => {
+            Palette::Distinct
+        }
+        palette => palette,
+    }
 }
 
 fn selected() -> Semantics {
-    *SEMANTICS.get().unwrap_or_else(|| process::abort("the type has no specification"))
+    Program::get()
+        .description()
+        .semantics()
+        .unwrap_or_else(|| process::abort("the type has no specification"))
 }
 
-/// Chooses a command for a type that has no `command` of its own. Only lists and texts need the view.
+/// Whether [`command`] needs the view.
+pub(super) fn needs_view() -> bool {
+    matches!(selected(), Semantics::List | Semantics::Text)
+}
+
+/// Chooses a command for a type that has no `command` of its own.
 pub(super) fn command(pick: &mut Pick<'_>, view: Option<&str>) -> String {
     let len = || if let Some(Shown::Sequence(items)) = view.map(shown) { items.len() } else { 0 };
     let palette = pick.palette();

@@ -349,3 +349,86 @@ fn frozen_replays_still_write_their_values() {
         }
     }
 }
+
+const RUNNING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/running.py");
+
+#[test]
+fn faults_of_running_replicas_are_found_and_replayed() {
+    if !has_python() {
+        return;
+    }
+    for class in ["Log", "Cards"] {
+        let (status, out, err) =
+            run(&mut User::new().external("--schedules 48", &adapter_for(RUNNING, class)));
+        assert_eq!(status, 0, "{class}: {out}{err}");
+    }
+    for (class, expected) in [
+        ("KeepsAStaleView", "law broken: "),
+        ("DropsEarlyOps", "law broken: "),
+        ("SavesOnlyItsOwn", "law broken: "),
+        ("CombinesToTheLast", "combines 2 ops"),
+        ("CardsThatMustNotInterleave", "concurrent runs are interleaved"),
+        ("CardsThatAppend", "but was before it"),
+    ] {
+        let user = User::new();
+        for options in ["--threads 1", "--schedules 0"] {
+            let (status, out, err) = run(&mut user.external(options, &adapter_for(RUNNING, class)));
+            assert_eq!(status, 1, "{class}: {out}{err}");
+            assert!(out.contains(expected), "{class}: {out}");
+        }
+    }
+}
+
+#[test]
+fn two_builds_run_in_one_schedule() {
+    if !has_python() {
+        return;
+    }
+    for (new, old, expected) in [("Reversed", "Reversed", 0), ("Log", "Reversed", 1)] {
+        let user = User::new();
+        let mut command = user.command(PROGRAM);
+        command.args([
+            "external",
+            "--schedules",
+            "16",
+            "--with",
+            &shell_words::join(adapter_for(RUNNING, old)),
+            "--",
+        ]);
+        let (status, out, err) = run(command.args(adapter_for(RUNNING, new)));
+        assert_eq!(status, expected, "{out}{err}");
+    }
+}
+
+#[test]
+fn the_user_sets_the_length_of_schedules() {
+    if !has_python() {
+        return;
+    }
+    let edits = |steps: u32| {
+        let (_, out, _) = User::new().python(&format!("--json --schedules 16 --steps {steps}"), "Sum");
+        serde_json::from_str::<Value>(&out).unwrap()["steps"]["edit"].as_u64().unwrap()
+    };
+    assert!(edits(4) <= 16 * 4);
+    assert!(edits(256) > 16 * 20);
+}
+
+#[test]
+fn a_released_adapter_still_works_and_its_crashes_are_shrunk() {
+    if !has_python() {
+        return;
+    }
+    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/crdt_fuzz.py");
+    for (class, expected, text) in [
+        ("Counter", 0, " ok "),
+        ("Sum", 0, " ok "),
+        ("EncodedInOrderOfArrival", 1, "law broken: equal-bytes"),
+        ("OpsInAnyOrder", 1, "law broken: op-is-state"),
+        ("Crashes", 2, "shrunk to 1\n"),
+    ] {
+        let command = adapter_for(TYPES, class).map(|word| if word == ADAPTER { released } else { word });
+        let (status, out, err) = run(&mut User::new().external("--schedules 64", &command));
+        assert_eq!(status, expected, "{class}: {out}{err}");
+        assert!(out.contains(text), "{class}: {out}");
+    }
+}

@@ -8,6 +8,9 @@ use crdt::testkit::{Deltas, Model, Pick};
 /// If this environment variable is set, [`Flag`] has a bug.
 const NO_TIE_BREAK: &str = "FLAG_WITHOUT_TIE_BREAK";
 
+/// If this one is `abort` or `hang`, a merge of two concurrent writes does that.
+const ON_CONFLICT: &str = "FLAG_ON_CONFLICT";
+
 /// A last-writer-wins flag. Of two writes with the same time, `true` wins.
 #[derive(Clone, Default)]
 struct Flag {
@@ -32,6 +35,15 @@ impl Model for Flag {
     }
 
     fn merge(&mut self, other: &Self) {
+        if other.at == self.at && other.on != self.on {
+            match std::env::var(ON_CONFLICT).as_deref() {
+                Ok("abort") => std::process::abort(),
+                Ok("hang") => loop {
+                    std::thread::park();
+                },
+                _ => {}
+            }
+        }
         let wins_ties = std::env::var_os(NO_TIE_BREAK).is_some() || other.on;
         if other.at > self.at || other.at == self.at && wins_ties {
             *self = other.clone();
@@ -121,4 +133,24 @@ fn a_failure_leaves_a_picture_a_replay_and_a_test() {
     let test = file("rs");
     assert!(test.contains("fn flag_commutative()") && test.contains(&schedule), "{test}");
     assert!(test.contains("crdt::testkit::Kit::<Flag>::new().deltas().replicas(2..=3)"), "{test}");
+}
+
+#[test]
+fn an_isolated_crash_or_hang_is_shrunk_and_saved() {
+    for (fault, seconds, message) in
+        [("abort", "60", "the process crashed"), ("hang", "3", "the process hung")]
+    {
+        let dir = tempfile::tempdir().unwrap();
+        let mut env = vec![(ON_CONFLICT, fault), ("CRDT_FUZZ_ISOLATE", seconds)];
+        // Each hang uses up the patience, so this one starts from a short schedule.
+        let start = dir.path().join("start");
+        std::fs::write(&start, "crdt-fuzz/1 0000000000000000 0000000000000000 0001000100000000").unwrap();
+        if fault == "hang" {
+            env.push(("CRDT_FUZZ_REPLAY", start.to_str().unwrap()));
+        }
+        let text = printed(&run(dir.path(), &env));
+        for part in [message, "shrunk to 2\n", "● 2: ", "-no-panic.replay"] {
+            assert!(text.contains(part), "{part} is not in {text}");
+        }
+    }
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::exhaustive::Scope;
+use crate::schedule::Schedule;
 use crate::story::Counterexample;
 
 pub(super) const HELP: &str = "\
@@ -29,6 +30,7 @@ Options:
 
 Options for fuzz:
   --schedules N   Schedules for each type [default: 10000, or unlimited with --for]
+  --steps N       The most steps in a schedule, up to 256 [default: the type's own limit]
   --seed N        Seed for the schedules; the same seed gives the same run [default: 1]
   --threads N     Worker threads; the result does not depend on them [default: one per processor]
   --fresh         Do not first try the failures that earlier runs have saved in --out
@@ -54,6 +56,7 @@ pub(super) struct Options {
     pub(super) names: Vec<String>,
     pub(super) schedules: Option<u64>,
     pub(super) time: Option<Duration>,
+    pub(super) steps: Option<usize>,
     pub(super) seed: u64,
     pub(super) threads: usize,
     pub(super) scope: Scope,
@@ -76,6 +79,7 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
         names: Vec::new(),
         schedules: None,
         time: None,
+        steps: None,
         seed: 1,
         threads: std::thread::available_parallelism().map_or(1, usize::from),
         scope: Scope::new(2, 3, 2),
@@ -108,6 +112,7 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
                 };
                 match name {
                     "--schedules" => options.schedules = Some(number()?),
+                    "--steps" => options.steps = Some(Schedule::parse_steps(name, value)?),
                     "--seed" => options.seed = number()?,
                     "--threads" => options.threads = small(255)?.into(),
                     "--for" => options.time = Some(duration(value)?),

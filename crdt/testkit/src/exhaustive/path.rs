@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::space::{Change, EditId, Local, States};
+use super::space::{Change, EditId, Local, Space};
 use crate::schedule::{Form, Step};
 use crate::world::{OPS_AT_ONCE, START_TIME, clock};
 
@@ -124,12 +124,7 @@ impl Path {
     /// Translates the path and an attempt into steps. With `stop_clocks`, they also cancel the passing of time.
     ///
     /// Returns `None` if an operation overtakes more others than a schedule can send at once.
-    pub(super) fn steps(
-        &self,
-        states: &dyn States,
-        attempt: Attempt,
-        stop_clocks: bool,
-    ) -> Option<Vec<Step>> {
+    pub(super) fn steps(&self, states: &Space<'_>, attempt: Attempt, stop_clocks: bool) -> Option<Vec<Step>> {
         let mut changes = Vec::from_iter(self.moves.iter().map(|step| (step.at, step.change)));
         if let Attempt::Change { at, change } = attempt {
             changes.push((at, change));
@@ -186,7 +181,7 @@ impl Path {
     }
 
     /// Finds the latest moment at which the message for a change can have been sent.
-    fn origin(&self, states: &dyn States, moments: &[Vec<Local>], at: u8, change: Change) -> Option<Origin> {
+    fn origin(&self, states: &Space<'_>, moments: &[Vec<Local>], at: u8, change: Change) -> Option<Origin> {
         let known = |moment: &[Local], at: u8| states.info(moment[usize::from(at)]).outcome.known;
         let (of, since, form) = match change {
             Change::Edit(choice) => return Some(Origin::Edit(choice)),

@@ -10,7 +10,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::path::{Attempt, Path};
-use super::space::{Change, Forms, Local, Outcome, States};
+use super::space::{Change, Forms, Local, Outcome, Space};
 use super::{Coverage, Scope};
 use crate::law::Law;
 use crate::schedule::{Form, Step};
@@ -28,8 +28,8 @@ pub(super) enum Stop {
     Limit,
 }
 
-pub(super) struct Search<'a> {
-    states: &'a mut dyn States,
+pub(super) struct Search<'a, 'f> {
+    states: &'a mut Space<'f>,
     forms: Forms,
     scope: Scope,
     more: &'a mut dyn FnMut(u64) -> bool,
@@ -51,12 +51,8 @@ pub(super) struct Search<'a> {
     ends: u64,
 }
 
-impl<'a> Search<'a> {
-    pub(super) fn new(
-        states: &'a mut dyn States,
-        scope: Scope,
-        more: &'a mut dyn FnMut(u64) -> bool,
-    ) -> Self {
+impl<'a, 'f> Search<'a, 'f> {
+    pub(super) fn new(states: &'a mut Space<'f>, scope: Scope, more: &'a mut dyn FnMut(u64) -> bool) -> Self {
         Search {
             forms: states.forms(),
             states,

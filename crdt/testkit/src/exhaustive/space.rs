@@ -1,15 +1,16 @@
-//! [`Space`] numbers the states that a replica can reach, so that the search needs no type parameter.
+//! [`Space`] numbers the states that a replica can reach, and remembers what each of them shows.
 
 use std::rc::Rc;
 
 use crdt_core::testkit::Pick;
 use rustc_hash::FxHashMap;
 
-use crate::faces::{Faces, Packet};
+use crate::erased::{Command, Packet, State, View};
+use crate::faces::Faces;
 use crate::law::Law;
-use crate::model::{Event, History, Known, Model};
+use crate::model::{Event, History, Known};
 use crate::semantics::Record;
-use crate::world::{START_TIME, unique_number, with};
+use crate::world::{START_TIME, unique_number};
 
 /// The number of a state of one replica.
 pub(super) type Local = u32;
@@ -45,7 +46,7 @@ pub(super) struct Outcome {
     pub(super) broken: Option<Law>,
 }
 
-/// The facts about a kept state that do not depend on its type.
+/// The facts about a kept state that the search needs.
 pub(super) struct Info {
     pub(super) at: u8,
     /// The number of edits that this replica has made.
@@ -56,7 +57,7 @@ pub(super) struct Info {
     edits: Rc<[EditId]>,
 }
 
-/// The facts about an edit that do not depend on its type.
+/// The facts about an edit that the search needs.
 #[derive(Clone, Copy)]
 pub(super) struct EditInfo {
     pub(super) author: u8,
@@ -75,33 +76,18 @@ pub(super) struct Forms {
     pub(super) once: bool,
 }
 
-/// The type-erased interface of [`Space`].
-pub(super) trait States {
-    fn forms(&self) -> Forms;
-    fn create(&mut self, at: u8) -> Local;
-    /// Applies a change to a copy of a state. A result without a fingerprint is kept only if `keep` is set.
-    fn apply(&mut self, to: Local, change: Change, keep: bool) -> Outcome;
-    fn info(&self, local: Local) -> &Info;
-    fn edit_info(&self, edit: EditId) -> EditInfo;
-    /// Whether equal states get the same number.
-    fn has_fingerprints(&self) -> bool;
-    fn len(&self) -> usize;
-    /// The number of edits that changed a view.
-    fn effective_edits(&self) -> u64;
-}
-
-struct Edit<T: Model> {
+struct Edit {
     info: EditInfo,
-    command: T::Command,
-    op: Option<Packet<T>>,
+    command: Command,
+    op: Option<Packet>,
     record: Option<Record>,
     /// Whether its author's history was causally complete.
     is_causal: bool,
 }
 
 /// One of the views that states with the same edits have had.
-struct SeenView<V> {
-    view: V,
+struct SeenView {
+    view: View,
     number: u32,
     breaks_spec: bool,
     /// Its encodings, each with its class.
@@ -111,19 +97,19 @@ struct SeenView<V> {
 /// The replica, the edits and the fingerprint of a state.
 type Identity = (u8, Rc<[EditId]>, String);
 
-pub(super) struct Space<'a, T: Model> {
-    faces: &'a Faces<T>,
+pub(super) struct Space<'a> {
+    faces: &'a Faces,
     replicas: u8,
-    states: Vec<(Info, T)>,
-    edits: Vec<Edit<T>>,
+    states: Vec<(Info, State)>,
+    edits: Vec<Edit>,
     by_identity: FxHashMap<Identity, Local>,
-    views: FxHashMap<Rc<[EditId]>, Vec<SeenView<T::View>>>,
+    views: FxHashMap<Rc<[EditId]>, Vec<SeenView>>,
     next_number: u32,
     effective_edits: u64,
 }
 
-impl<'a, T: Model> Space<'a, T> {
-    pub(super) fn new(faces: &'a Faces<T>, replicas: u8) -> Self {
+impl<'a> Space<'a> {
+    pub(super) fn new(faces: &'a Faces, replicas: u8) -> Self {
         Space {
             faces,
             replicas,
@@ -136,12 +122,12 @@ impl<'a, T: Model> Space<'a, T> {
         }
     }
 
-    fn state(&self, local: Local) -> &T {
+    fn state(&self, local: Local) -> &State {
         &self.states[local as usize].1
     }
 
     /// Records an edit. Returns the new state, and whether the edit's operation has had another effect than the edit.
-    fn edit(&mut self, local: Local, choice: u8) -> (T, bool) {
+    fn edit(&mut self, local: Local, choice: u8) -> (State, bool) {
         let (Info { at, own_edits, outcome, edits, .. }, before) = &self.states[local as usize];
         let unique = unique_number(*at, usize::from(*own_edits), self.replicas);
         let command = before.command(&mut Pick::unlimited(&[choice, 0, 0, 0, 0]).for_edit(unique));
@@ -162,24 +148,25 @@ impl<'a, T: Model> Space<'a, T> {
     }
 
     /// Returns the state after a message, and the edits that the message has brought.
-    fn receive(&self, to: Local, change: Change) -> Result<(T, Rc<[EditId]>), Law> {
+    fn receive(&self, to: Local, change: Change) -> Result<(State, Rc<[EditId]>), Law> {
         let state = self.state(to);
         let edits_of = |local| Rc::clone(&self.states[local as usize].0.edits);
         match (change, &self.faces.codec, self.faces.delta) {
             (Change::Decode(of), Some(codec), _) => {
                 let (Info { at, .. }, sent) = &self.states[of as usize];
                 let decoded = (codec.read)(*at, &(codec.write)(sent)).map_err(|_| Law::RoundTrip)?;
-                Ok((with(state, &|state: &mut T| state.merge(&decoded)), edits_of(of)))
+                Ok((state.with(&|state| state.merge(&decoded)), edits_of(of)))
             }
             (Change::Delta { of, since }, _, Some(delta)) => {
-                Ok((with(state, &&*delta(self.state(of), self.state(since))), edits_of(of)))
+                let delta = delta(self.state(of), self.state(since));
+                Ok((state.with(&|state| delta.apply_to(state)), edits_of(of)))
             }
             (Change::Merge(of) | Change::Decode(of) | Change::Delta { of, .. }, ..) => {
-                Ok((with(state, &|state: &mut T| state.merge(self.state(of))), edits_of(of)))
+                Ok((state.with(&|state| state.merge(self.state(of))), edits_of(of)))
             }
             (Change::Op(edit), ..) => {
                 let op = self.edits[edit as usize].op.as_ref().ok_or(Law::OpIsState)?;
-                Ok((with(state, &&**op), Rc::from([edit])))
+                Ok((state.with(&|state| op.apply_to(state)), Rc::from([edit])))
             }
             (Change::Edit(_), ..) => Ok((state.clone(), Rc::from([]))),
         }
@@ -190,7 +177,7 @@ impl<'a, T: Model> Space<'a, T> {
         edits.all(|edit| edit.is_causal && known.includes(&edit.info.saw))
     }
 
-    fn breaks_spec(&self, edits: &[EditId], known: &Known, view: &T::View) -> bool {
+    fn breaks_spec(&self, edits: &[EditId], known: &Known, view: &View) -> bool {
         if !self.faces.has_specification() || !self.is_causal(edits, known) {
             return false;
         }
@@ -204,7 +191,7 @@ impl<'a, T: Model> Space<'a, T> {
         let renumbered = |known: &Known| {
             Known::from_iter((0..edits.len()).filter(|index| known.contains(edits[*index].info.slot)))
         };
-        let event = |(id, edit): (usize, &&Edit<T>)| Event {
+        let event = |(id, edit): (usize, &&Edit)| Event {
             replica: edit.info.author,
             me: edit.info.author,
             now: START_TIME,
@@ -218,9 +205,10 @@ impl<'a, T: Model> Space<'a, T> {
     }
 
     /// Numbers the view and the encoding of a state, and checks the laws that concern it alone.
-    fn examine(&mut self, state: &T, edits: &Rc<[EditId]>) -> Outcome {
+    fn examine(&mut self, state: &State, edits: &Rc<[EditId]>) -> Outcome {
         let known = Known::from_iter(edits.iter().map(|edit| self.edits[*edit as usize].info.slot));
         let (view, bytes) = (state.view(), self.faces.canonical(state));
+        self.faces.flush();
         let mut views = self.views.remove(edits).unwrap_or_default();
         self.next_number += 1;
         let number = self.next_number;
@@ -242,7 +230,7 @@ impl<'a, T: Model> Space<'a, T> {
         outcome
     }
 
-    fn add(&mut self, at: u8, state: T, edits: Rc<[EditId]>, keep: bool) -> Outcome {
+    fn add(&mut self, at: u8, state: State, edits: Rc<[EditId]>, keep: bool) -> Outcome {
         let identity = state.fingerprint().map(|fingerprint| (at, Rc::clone(&edits), fingerprint));
         if let Some(local) = identity.as_ref().and_then(|identity| self.by_identity.get(identity)) {
             return self.info(*local).outcome;
@@ -258,25 +246,24 @@ impl<'a, T: Model> Space<'a, T> {
         }
         outcome
     }
-}
 
-impl<T: Model> States for Space<'_, T> {
-    fn forms(&self) -> Forms {
+    pub(super) fn forms(&self) -> Forms {
         let Faces { delta, op, codec, .. } = self.faces;
         Forms {
             has_deltas: delta.is_some(),
             has_codec: codec.is_some(),
             has_ops: op.is_some(),
-            causal: op.as_ref().is_none_or(|op| op.causal),
-            once: op.as_ref().is_some_and(|op| op.once),
+            causal: self.faces.buffers || !self.faces.has_early_ops(),
+            once: self.faces.takes_ops_once(),
         }
     }
 
-    fn create(&mut self, at: u8) -> Local {
-        self.add(at, T::new(at), Rc::from([]), true).local.unwrap_or_default()
+    pub(super) fn create(&mut self, at: u8) -> Local {
+        self.add(at, (self.faces.create)(at), Rc::from([]), true).local.unwrap_or_default()
     }
 
-    fn apply(&mut self, to: Local, change: Change, keep: bool) -> Outcome {
+    /// Applies a change to a copy of a state. A result without a fingerprint is kept only if `keep` is set.
+    pub(super) fn apply(&mut self, to: Local, change: Change, keep: bool) -> Outcome {
         let (state, new_edits, op_differs) = if let Change::Edit(choice) = change {
             let (state, op_differs) = self.edit(to, choice);
             (state, Rc::from([self.edits.len() as EditId - 1]), op_differs)
@@ -294,23 +281,25 @@ impl<T: Model> States for Space<'_, T> {
         Outcome { broken: op_differs.then_some(Law::OpIsState).or(outcome.broken), ..outcome }
     }
 
-    fn info(&self, local: Local) -> &Info {
+    pub(super) fn info(&self, local: Local) -> &Info {
         &self.states[local as usize].0
     }
 
-    fn edit_info(&self, edit: EditId) -> EditInfo {
+    pub(super) fn edit_info(&self, edit: EditId) -> EditInfo {
         self.edits[edit as usize].info
     }
 
-    fn has_fingerprints(&self) -> bool {
+    /// Whether equal states get the same number.
+    pub(super) fn has_fingerprints(&self) -> bool {
         !self.by_identity.is_empty()
     }
 
-    fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.states.len()
     }
 
-    fn effective_edits(&self) -> u64 {
+    /// The number of edits that changed a view.
+    pub(super) fn effective_edits(&self) -> u64 {
         self.effective_edits
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
 use super::places::{CREATOR, Places, unique_value};
-use crate::sim::Rng;
+use crate::rng::Rng;
 
 /// A board keeps some cards in a list, and some in a map.
 #[derive(Serialize, Deserialize)]

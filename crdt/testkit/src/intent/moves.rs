@@ -7,7 +7,7 @@ use crdt_doc::{Doc, Shape, UndoManager, UndoOptions};
 use serde::{Deserialize, Serialize};
 
 use super::{Checked, Law, Violation, require, unreadable};
-use crate::sim::Rng;
+use crate::rng::Rng;
 
 const STEPS: usize = 40;
 const FIRST_ITEMS: u32 = 5;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{Extras, PAUSE_UNIT, Settings};
+use crate::rng::Rng;
 use crate::schedule::{Form, Schedule, Step};
-use crate::sim::Rng;
 
 const WAIT_UNTIL_QUIET: Step = Step::Sync { from: 0, to: 1, form: Form::State };
 const WAIT_UNTIL_SAVED: Step = Step::Save { at: 0 };

@@ -117,6 +117,7 @@ impl Ledger {
     pub(super) fn check(
         &self,
         semantics: Semantics,
+        may_interleave: bool,
         view: &Shown,
         required: Required,
     ) -> Result<(), Violation> {
@@ -133,6 +134,6 @@ impl Ledger {
             Some(Record { is_optional: !is_required, ..entry.record.clone()? })
         };
         let records = Vec::from_iter(self.entries.iter().filter_map(record));
-        semantics.check(&Vec::from_iter(&records), view)
+        semantics.check(&Vec::from_iter(&records), view, may_interleave)
     }
 }

@@ -22,11 +22,11 @@ use crdt_core::testkit::Pick;
 
 use super::ledger::Ledger;
 use super::{Extras, Node, PAUSE_UNIT, Settings, System};
-use crate::law::{Broken, Law};
+use crate::law::{Broken, Checked, Law};
 use crate::report::Counts;
 use crate::schedule::{Schedule, Step};
 use crate::trace::{End, Mark, Snapshot, Trace};
-use crate::world::{Checked, unique_number};
+use crate::world::unique_number;
 
 /// How often an edit is tried again because its replica has changed since it was read.
 const RETRIES: usize = 20;

@@ -47,6 +47,13 @@ pub(crate) fn draw(trace: &Trace, with_internals: bool) -> String {
         out += &line(&Row { cells: cells.collect() }, width);
     }
     out.push('\n');
+    for (mark, _) in &trace.marks {
+        if let Mark::Edit { label, .. } = mark
+            && label.chars().count() > WIDEST
+        {
+            out += &format!("  edit {label}\n");
+        }
+    }
     for end in &trace.ends {
         out += &format!("  {} {}\n", end.caption(), end.view);
     }

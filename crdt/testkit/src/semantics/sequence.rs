@@ -1,7 +1,7 @@
 //! The specification of lists and texts. An element is identified by its value.
 //!
 //! It is the list specification of Attiya and others ("Specification and Complexity of Collaborative Text Editing",
-//! 2016), and it forbids forward interleaving (Weidner and Kleppmann, "The Art of the Fugue", 2023).
+//! 2016), and it can forbid forward interleaving (Weidner and Kleppmann, "The Art of the Fugue", 2023).
 
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ struct Check<'a> {
     positions: BTreeMap<&'a String, usize>,
 }
 
-pub(super) fn check(edits: &[&Record], shown: &[String]) -> Result<(), Violation> {
+pub(super) fn check(edits: &[&Record], shown: &[String], may_interleave: bool) -> Result<(), Violation> {
     let splices = Vec::from_iter(edits.iter().filter_map(|edit| Splice::of(edit)));
     let mut check = Check { splices: &splices, shown, origins: BTreeMap::new(), positions: BTreeMap::new() };
     for splice in &splices {
@@ -68,7 +68,12 @@ pub(super) fn check(edits: &[&Record], shown: &[String]) -> Result<(), Violation
             return Err(Violation(format!("{item} is there twice")));
         }
     }
-    check.contents().and_then(|()| check.order()).and_then(|()| check.runs()).map_err(Violation)
+    check.contents().map_err(Violation)?;
+    check.order().map_err(Violation)?;
+    if !may_interleave {
+        check.runs().map_err(Violation)?;
+    }
+    Ok(())
 }
 
 impl Check<'_> {
@@ -117,7 +122,8 @@ impl Check<'_> {
                     self.shown.get(from + 1..*to).unwrap_or_default().iter().find(is_concurrent)
                 {
                     return Err(format!(
-                        "concurrent runs are interleaved: {item} is between {first} and {second}"
+                        "concurrent runs are interleaved: {item} is between {first} and {second}; \
+                         if the type may do that, allow interleaving"
                     ));
                 }
             }

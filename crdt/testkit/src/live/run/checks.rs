@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use super::{Run, failed};
-use crate::law::{Broken, Law, letter};
+use crate::law::{Broken, Checked, Law, letter};
 use crate::live::ledger::Required;
 use crate::live::{Node, Reading};
 use crate::semantics::Violation;
-use crate::world::Checked;
 
 const POLL: Duration = Duration::from_millis(10);
 /// How long views must stay the same to count as quiet, besides the time that messages take.
@@ -198,8 +197,10 @@ impl Run<'_> {
         without_storage: Required,
     ) -> Option<(Law, (String, String))> {
         if let Some((semantics, shown)) = self.settings.semantics.zip(view.shown.as_ref()) {
-            let Violation(reason) = self.ledger.check(semantics, shown, required).err()?;
-            let is_loss = self.ledger.check(semantics, shown, without_storage).is_ok();
+            let Violation(reason) =
+                self.ledger.check(semantics, self.extras.allows_interleaving, shown, required).err()?;
+            let is_loss =
+                self.ledger.check(semantics, self.extras.allows_interleaving, shown, without_storage).is_ok();
             let law = if is_loss { Law::Durability } else { Law::Spec };
             return Some((law, (format!("as {semantics}"), reason)));
         }

@@ -1,23 +1,23 @@
-//! Calls the functions of the type under test. Each thread has a process and a cache of its own.
+//! Calls a program that keeps no state (protocol 1). Each thread has a process and a cache of its own.
 //!
 //! The functions are pure, so a call is made only once for the same arguments. Round trips would still dominate, so
 //! the kit [rehearses](rehearse) each batch of schedules: calls then return placeholders, and are afterwards sent in
 //! as few rounds as their dependencies allow. The real run finds all results in the cache.
 
 use std::cell::RefCell;
-use std::fmt;
+use std::ops::ControlFlow;
 use std::rc::Rc;
-use std::sync::OnceLock;
 
 use crdt::testkit::internal::Palette;
 use crdt::testkit::{Pick, reach};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::connection::{Connection, Target};
+use super::connection::Connection;
+use super::crash::{self, Crash};
 use super::json::{Interner, Json};
-use super::{process, standard};
+use super::program::Program;
+use super::standard;
 
-const PROTOCOL: u8 = 1;
 /// A function that the kit answers itself: it chooses a command of the specification. Its arguments are the choices,
 /// the edit's unique number and the view. As a call, it can wait for that view during a rehearsal.
 pub(super) const STANDARD_COMMAND: &str = "$command";
@@ -25,81 +25,31 @@ pub(super) const STANDARD_COMMAND: &str = "$command";
 const CACHE_BYTES: usize = 16 << 20;
 const BYTES_PER_CALL: usize = 200;
 
-static TARGET: OnceLock<Target> = OnceLock::new();
-
 thread_local! {
     static CALLER: RefCell<Caller> = RefCell::default();
 }
 
-/// A state, command, view or other value of the type under test.
+/// An argument or a result.
 #[derive(Clone)]
-pub(super) enum Value {
+pub(super) enum Term {
     Known(Json),
     /// During a rehearsal: the result of the call with this index.
     Placeholder(usize),
 }
 
-impl Value {
-    /// `json` must be valid JSON on one line.
-    pub(super) fn of(json: impl fmt::Display) -> Self {
-        Value::Known(CALLER.with_borrow_mut(|caller| caller.interner.intern(&json.to_string())))
-    }
-
-    pub(super) fn text(&self) -> Option<&str> {
-        match self {
-            Value::Known(json) => Some(json.text()),
-            Value::Placeholder(_) => None,
-        }
-    }
+pub(super) fn intern(text: &str) -> Json {
+    CALLER.with_borrow_mut(|caller| caller.interner.intern(text))
 }
 
-impl PartialEq for Value {
-    fn eq(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Value::Known(a), Value::Known(b)) => a.means_same(b),
-            _ => true,
-        }
-    }
-}
-
-impl fmt::Debug for Value {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Value::Known(json) => json.fmt(f),
-            Value::Placeholder(_) => f.write_str("?"),
-        }
-    }
-}
-
-/// Sets the program that all threads start.
-pub(super) fn connect_to(target: Target) -> &'static Target {
-    if TARGET.get().is_some() {
-        process::abort("a program can test only one external command");
-    }
-    TARGET.get_or_init(|| target)
-}
-
-/// Asks the program about its type. The process that answers is not needed afterwards.
-pub(super) fn describe(is_live: bool) -> String {
-    let description = try_call(if is_live { "describe_live" } else { "describe" }, &[&Value::of(PROTOCOL)]);
-    CALLER.take();
-    match description {
-        Ok(description) => description.text().unwrap_or_default().to_owned(),
-        Err(error) => process::abort(&format!("the program cannot describe its type: {error}")),
-    }
-}
-
-/// Calls a function. An error unwinds, which the kit reports as it does a panic.
-pub(super) fn call(function: &'static str, args: &[&Value]) -> Value {
-    try_call(function, args).unwrap_or_else(|error| std::panic::resume_unwind(Box::new(error)))
-}
-
-pub(super) fn try_call(function: &'static str, args: &[&Value]) -> Result<Value, String> {
+pub(super) fn call(function: &'static str, args: &[&Term]) -> Result<Term, String> {
     CALLER.with_borrow_mut(|caller| caller.call(function, args))
 }
 
 /// Runs `play` with placeholders, and then fetches the results of its calls. See [`Kit::rehearse`](crdt::testkit::Kit::rehearse).
 pub(super) fn rehearse(play: &dyn Fn()) {
+    if CALLER.with_borrow(|caller| caller.has_crashed) {
+        return;
+    }
     CALLER.with_borrow_mut(|caller| {
         caller.limit_cache(CACHE_BYTES);
         caller.rehearsal = Some(Vec::new());
@@ -118,14 +68,14 @@ impl Call {
     /// `None` if an argument is not known.
     fn new<'a>(
         function: &'static str,
-        args: impl IntoIterator<Item = &'a Value>,
+        args: impl IntoIterator<Item = &'a Term>,
         results: &[Option<Json>],
     ) -> Option<Self> {
         let mut call = Call { function, args: [None, None, None] };
         for (slot, arg) in call.args.iter_mut().zip(args) {
             *slot = Some(match arg {
-                Value::Known(json) => json.clone(),
-                Value::Placeholder(index) => results.get(*index)?.clone()?,
+                Term::Known(json) => json.clone(),
+                Term::Placeholder(index) => results.get(*index)?.clone()?,
             });
         }
         Some(call)
@@ -153,7 +103,7 @@ struct Answer {
 /// A call during a rehearsal.
 struct Planned {
     function: &'static str,
-    args: Vec<Value>,
+    args: Vec<Term>,
     /// How many rounds must pass before its arguments are known.
     round: usize,
 }
@@ -164,27 +114,32 @@ struct Caller {
     interner: Interner,
     answers: FxHashMap<Call, Answer>,
     rehearsal: Option<Vec<Planned>>,
+    /// After a crash, calls are made one at a time, so that the next crash can be blamed on one of them.
+    has_crashed: bool,
 }
 
 impl Caller {
-    fn call(&mut self, function: &'static str, args: &[&Value]) -> Result<Value, String> {
+    fn call(&mut self, function: &'static str, args: &[&Term]) -> Result<Term, String> {
         let call = Call::new(function, args.iter().copied(), &[]);
         if let Some(Answer { result, reached }) = call.as_ref().and_then(|call| self.answers.get(call)) {
             reached.iter().for_each(|situation| reach(situation));
-            return result.clone().map(Value::Known).map_err(|error| error.to_string());
+            return result.clone().map(Term::Known).map_err(|error| error.to_string());
         }
         if let Some(plan) = &mut self.rehearsal {
-            let round = |arg: &&Value| match arg {
-                Value::Known(_) => 0,
-                Value::Placeholder(index) => plan[*index].round + 1,
+            let round = |arg: &&Term| match arg {
+                Term::Known(_) => 0,
+                Term::Placeholder(index) => plan[*index].round + 1,
             };
             let round = args.iter().map(round).max().unwrap_or(0);
             plan.push(Planned { function, args: args.iter().copied().cloned().collect(), round });
-            return Ok(Value::Placeholder(plan.len() - 1));
+            return Ok(Term::Placeholder(plan.len() - 1));
         }
         // Exhaustive searches and shrinking have no batches between which the cache could be emptied.
         self.limit_cache(4 * CACHE_BYTES);
-        self.fetch(&[call.ok_or("a placeholder has outlived its rehearsal")?]);
+        let call = call.ok_or("a placeholder has outlived its rehearsal")?;
+        if let Err(crash) = self.fetch(&[call]) {
+            crash::fail(crash.record());
+        }
         self.call(function, args)
     }
 
@@ -203,7 +158,13 @@ impl Caller {
             let mut unique = FxHashSet::default();
             let is_new = |call: &&Call| !self.answers.contains_key(call) && unique.insert(Call::clone(call));
             let new = Vec::from_iter(calls.iter().map(|(_, call)| call).filter(is_new).cloned());
-            self.fetch(&new);
+            if let Err(crash) = self.fetch(&new) {
+                // The process may only have been slow to answer so many. If it hangs, the real run finds that.
+                if !crash.is_hang {
+                    crash.record();
+                }
+                return;
+            }
             for (index, call) in calls {
                 results[index] = self.answers.get(&call).and_then(|answer| answer.result.clone().ok());
             }
@@ -211,7 +172,7 @@ impl Caller {
     }
 
     /// Makes calls, and puts their answers into the cache.
-    fn fetch(&mut self, calls: &[Call]) {
+    fn fetch(&mut self, calls: &[Call]) -> Result<(), Crash> {
         let (own, calls): (Vec<_>, Vec<_>) = calls.iter().partition(|call| call.function == STANDARD_COMMAND);
         for call in own {
             let result = call.standard_command().map(|command| self.interner.intern(&command));
@@ -220,15 +181,20 @@ impl Caller {
                 Answer { result: result.ok_or("invalid choices".into()), reached: Vec::new() },
             );
         }
-        let Some(target) = TARGET.get() else { process::abort("there is no command to test") };
-        let connection = self.connection.get_or_insert_with(|| Connection::open(target));
+        let connection = self.connection.get_or_insert_with(|| Connection::open(&Program::get().builds()[0]));
         let (requests, mut calls) =
             (Vec::from_iter(calls.iter().map(|call| call.request())), calls.into_iter());
-        connection.exchange(&requests, &mut |reply| {
+        let exchanged = connection.exchange(&requests, &mut |reply| {
             let (result, reached) = reply.into_parts();
             let result = result.map(|text| self.interner.intern(text)).map_err(Rc::from);
             self.answers.extend(calls.next().map(|call| (call.clone(), Answer { result, reached })));
+            ControlFlow::Continue(())
         });
+        if exchanged.is_err() {
+            self.has_crashed = true;
+            connection.restart();
+        }
+        exchanged
     }
 
     fn limit_cache(&mut self, max_bytes: usize) {

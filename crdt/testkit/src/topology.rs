@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use crdt_core::messages;
 
-use super::Rng;
+use crate::rng::Rng;
 
 /// How the nodes of a simulated network are linked.
 ///
@@ -151,6 +151,7 @@ impl FromStr for Topology {
 }
 
 /// Returns the shortest distance from `from` to each node over weighted links, or `None` if there is no path.
+#[cfg_attr(not(feature = "documents"), allow(dead_code))] // Only the simulator needs it.
 pub(super) fn distances(links: &[Vec<(usize, u64)>], from: usize) -> Vec<Option<u64>> {
     let mut best = vec![None; links.len()];
     let mut queue = BinaryHeap::from([Reverse((0, from))]);

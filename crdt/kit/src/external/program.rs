@@ -1,0 +1,73 @@
+//! [`Program`]: the program under test. There is one for all threads, because `Model::new` takes no context.
+
+use std::sync::OnceLock;
+
+use super::connection::{Connection, Target};
+use super::description::Description;
+use super::process;
+
+/// The argument of `describe`. A program that speaks a later version of the protocol says so in its reply.
+const FIRST_PROTOCOL: u8 = 1;
+
+static PROGRAM: OnceLock<Program> = OnceLock::new();
+
+pub(super) struct Program {
+    /// One build of the program, or two.
+    builds: &'static [Target],
+    description: Description,
+}
+
+impl Program {
+    /// Asks the builds about their type, and makes them the program under test.
+    pub(super) fn select(builds: Vec<Target>, is_live: bool) -> &'static Program {
+        if PROGRAM.get().is_some() {
+            process::abort("a program can test only one external command");
+        }
+        let builds = &*builds.leak();
+        let description = describe(&builds[0], is_live);
+        if let Some(second) = builds.get(1)
+            && let Err(error) = description.check_second_build(&describe(second, is_live))
+        {
+            process::abort(&format!("the two builds cannot be tested together: {error}"));
+        }
+        PROGRAM.get_or_init(|| Program { builds, description })
+    }
+
+    pub(super) fn get() -> &'static Program {
+        PROGRAM.get().unwrap_or_else(|| process::abort("there is no command to test"))
+    }
+
+    pub(super) fn builds(&self) -> &'static [Target] {
+        self.builds
+    }
+
+    pub(super) fn description(&self) -> &Description {
+        &self.description
+    }
+}
+
+/// Whether the program has a function.
+pub(super) fn has(function: &str) -> bool {
+    Program::get().description.has(function)
+}
+
+/// Whether the program keeps its replicas alive, instead of having pure functions of their states.
+pub(super) fn is_running() -> bool {
+    Program::get().description.is_running()
+}
+
+/// The process that answers is not needed afterwards.
+fn describe(target: &'static Target, is_live: bool) -> Description {
+    let function = if is_live { "describe_live" } else { "describe" };
+    let reply =
+        Connection::open(target).request(format!(r#"{{"call":"{function}","args":[{FIRST_PROTOCOL}]}}"#));
+    let json = match reply {
+        Ok(Ok(json)) => json,
+        Ok(Err(error)) => process::abort(&format!("the program cannot describe its type: {error}")),
+        Err(crash) => process::abort(&crash.details),
+    };
+    Description::parse(&json, is_live).unwrap_or_else(|error| {
+        let command = shell_words::join(&target.command);
+        process::abort(&format!("`{command}` cannot be tested: {error}"))
+    })
+}

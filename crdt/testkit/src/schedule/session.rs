@@ -1,0 +1,134 @@
+//! Generates schedules that resemble a session of an app: mostly edits, in bursts, with a mix of commands that changes.
+//!
+//! With independent choices, a type that has twenty commands would hardly ever get three undos in a row, or ten edits of
+//! one list. Each phase of a session therefore draws its choices from a few values. The kit need not know what they mean.
+
+use super::{Form, Kind, Schedule, Step};
+use crate::rng::Rng;
+
+impl Schedule {
+    /// Each doubling of the length, from an eighth of `max_steps` upwards, is about equally likely.
+    pub(crate) fn session(rng: &mut Rng, replicas: (u8, u8), max_steps: usize, kinds: &[Kind]) -> Self {
+        let most = (max_steps.min(Self::MAX_STEPS) >> rng.below(3)).max(1);
+        let len = most - rng.below(most / 2);
+
+        // An ordinary schedule provides the replicas, their links and the faults.
+        let mut schedule = Schedule::random(rng, replicas, len, kinds);
+        let mut faults = std::mem::take(&mut schedule.steps);
+        faults.retain(|step| step.kind() > Kind::Sync);
+        // A replica that joins only at the end shows what a new device gets.
+        schedule.late = schedule.late.min(1).min(schedule.replicas - 2);
+        let forms: &[Form] = rng.one_of(&[
+            &[Form::Delta][..],
+            &[Form::Delta],
+            &[Form::Op],
+            &[Form::State, Form::Delta, Form::Delta, Form::Op],
+        ]);
+        schedule.form = rng.one_of(forms);
+
+        let mut session = Session {
+            writers: schedule.replicas - schedule.late,
+            links: schedule.links(),
+            forms,
+            faults,
+            edits_per_exchange: rng.one_of(&[1, 3, 6, 16]),
+            burst: rng.one_of(&[1, 1, 3, 8]),
+            phase: rng.one_of(&[8, 32, 256]),
+            delays: rng.one_in(3),
+            mix: Mix::new(rng),
+            writer: 0,
+            steps: Vec::new(),
+        };
+        while session.steps.len() < len {
+            session.extend(rng);
+        }
+        session.steps.truncate(len);
+        Schedule { steps: session.steps, ..schedule }
+    }
+}
+
+struct Session {
+    writers: u8,
+    links: Vec<(usize, usize)>,
+    forms: &'static [Form],
+    faults: Vec<Step>,
+    edits_per_exchange: usize,
+    /// The average number of edits before a writer is chosen again.
+    burst: usize,
+    /// The average number of edits with one mix.
+    phase: usize,
+    /// Whether exchanges are messages that can overtake each other.
+    delays: bool,
+    mix: Mix,
+    writer: u8,
+    steps: Vec<Step>,
+}
+
+impl Session {
+    fn extend(&mut self, rng: &mut Rng) {
+        if !rng.one_in(self.edits_per_exchange + 1) {
+            self.edit(rng);
+        } else if !self.faults.is_empty() && rng.one_in(6) {
+            self.fault(rng);
+        } else {
+            self.exchange(rng);
+        }
+    }
+
+    fn edit(&mut self, rng: &mut Rng) {
+        if rng.one_in(self.burst) {
+            self.writer = rng.below(self.writers.into()) as u8;
+        }
+        if rng.one_in(self.phase) {
+            self.mix = Mix::new(rng);
+        }
+        self.steps.push(Step::Edit { at: self.writer, bytes: self.mix.choices(rng) });
+    }
+
+    fn fault(&mut self, rng: &mut Rng) {
+        let mut fault = rng.one_of(&self.faults);
+        if let Step::Send { form, .. } = &mut fault {
+            *form = rng.one_of(self.forms);
+        }
+        self.steps.push(fault);
+    }
+
+    fn exchange(&mut self, rng: &mut Rng) {
+        let (a, b) = rng.one_of(&self.links);
+        let (from, to) = if rng.one_in(2) { (a as u8, b as u8) } else { (b as u8, a as u8) };
+        let form = rng.one_of(self.forms);
+        if self.delays && !rng.one_in(4) {
+            self.steps.push(Step::Send { from, to, form });
+            for _ in 0..rng.below(3) {
+                self.steps.push(Step::Deliver { pick: rng.next() as u8, again: false });
+            }
+            return;
+        }
+        self.steps.push(Step::Sync { from, to, form });
+        if rng.one_in(3) {
+            self.steps.push(Step::Sync { from: to, to: from, form });
+        }
+    }
+}
+
+/// The values that each of the first four choices of a command can have. An empty list allows all.
+/// The fifth choice is always free, because further ones are derived from it.
+struct Mix([Vec<u8>; 4]);
+
+impl Mix {
+    fn new(rng: &mut Rng) -> Self {
+        Mix(std::array::from_fn(|choice| {
+            // The first choice usually selects the kind of command, and the later ones its target.
+            let sizes = if choice == 0 { [0, 0, 2, 3, 4, 8] } else { [0, 0, 0, 0, 1, 3] };
+            let size = rng.one_of(&sizes);
+            (0..size).map(|_| rng.next() as u8).collect()
+        }))
+    }
+
+    fn choices(&self, rng: &mut Rng) -> [u8; 5] {
+        std::array::from_fn(|choice| match self.0.get(choice) {
+            Some(values) if !values.is_empty() => rng.one_of(values),
+            _ => rng.next() as u8,
+        })
+    }
+}
