@@ -73,7 +73,7 @@ class Kit:
         return self.command(subject, "replay", file)
 
     def search(self, subject: Subject, seed: int, budget: float, wall_seconds: int = DAY) -> Search:
-        command = self.fuzz_command(subject, seed, wall_seconds, "--json", "--shrink-for", "1ms")
+        command = self.fuzz_command(subject, seed, wall_seconds, "--json", "--shrink-for", "0")
         with tempfile.TemporaryDirectory() as folder:
             run = cpu.run(command, budget, Path(folder))
         if run.status is None:

@@ -106,6 +106,7 @@ fn parse(args: &[String]) -> Result<Arguments, String> {
                     "--server" => live.server = Some(value.clone()),
                     "--patience" => live.patience = seconds(arg, value)?,
                     "--latency" => live.latency = seconds(arg, value)?,
+                    _ if value == "0" => shrink_time = Duration::ZERO,
                     _ => shrink_time = seconds(arg, value)?,
                 }
                 if ["--server", "--patience", "--latency"].contains(&arg.as_str()) {

@@ -7,7 +7,7 @@ use crdt_core::testkit::situation::{self, Situations};
 use crate::exhaustive::{self, Coverage, ExhaustiveReport, Scope};
 use crate::faces::Faces;
 use crate::guide::{BATCH, Batch, Guides, Outcome};
-use crate::law::Broken;
+use crate::law::{Broken, Law};
 use crate::panics::{caught, quietly};
 use crate::plan::{Plan, SHORT_STEPS};
 use crate::play::{More, Play};
@@ -21,8 +21,8 @@ use crate::trace::Trace;
 use crate::world::{Checks, Pace, World};
 
 const SHRINK_TRIES: usize = 20_000;
-const NEEDS_COPIES: &str = "this failure shows only in a copy that repeats a replica's calls, \
-    so make sure that the type uses no random ids and no system clock";
+const NEEDS_COPIES: &str = "this law was checked on copies that repeat a replica's calls; \
+    if the type uses random ids or the system clock, declare it `nondeterministic`";
 const NEEDS_NO_READS: &str = "this failure shows only if the replicas are not read after each step";
 
 /// See [`Kit::rehearse`](crate::Kit::rehearse).
@@ -73,32 +73,13 @@ impl Engine {
         // If calls were sent ahead, only a traced run tells the step that has failed.
         let traced = self.play_with(&schedule, Choices::WithPalette, found_by, Pace::Traced);
         let failure = traced.failure.unwrap_or(failure);
-        let deadline = self.shrink_time.and_then(|time| now().checked_add(time));
-        let has_time = || deadline.is_none_or(|deadline| now() < deadline);
-        let shrunk = |mut schedule: Schedule, checks, failure: &Failure| {
-            schedule.steps.truncate(failure.step.saturating_add(1));
-            let is_same = |other: Failure| other.broken.law == failure.broken.law;
-            let fails = |candidate: &Schedule| {
-                has_time() && self.play(candidate, checks).failure.is_some_and(is_same)
-            };
-            shrink(schedule, SHRINK_TRIES, &fails)
-        };
-        schedule = shrunk(schedule, found_by, &failure);
-        // More checks notice a fault earlier and name its law more exactly. Now the schedule is short enough for them.
-        for checks in [Checks::Steps, Checks::Copies] {
-            let is_worthwhile =
-                checks > found_by && has_time() && self.checks_for(&schedule).contains(&checks);
-            if is_worthwhile && let Some(earlier) = self.play(&schedule, checks).failure {
-                schedule = shrunk(schedule, checks, &earlier);
-            }
-        }
+        schedule.steps.truncate(failure.step.saturating_add(1));
 
-        let has_finished = has_time();
-        let mut story = self.draw(schedule, Choices::WithPalette);
+        let mut story = match self.shrink_time {
+            Some(Duration::ZERO) => Counterexample::new(schedule, traced.needed_choices, traced.trace),
+            _ => self.shrunk(schedule, found_by, failure.broken.law),
+        };
         story.from = from;
-        if !has_finished {
-            story.remark.get_or_insert_with(|| "the time for shrinking ran out".to_owned());
-        }
         if story.trace.broken.is_none() {
             let mut broken = *failure.broken;
             let again = "the law holds: the type is not deterministic";
@@ -106,6 +87,31 @@ impl Engine {
             story.trace.broken = Some(broken);
         }
         Box::new(story)
+    }
+
+    fn shrunk(&self, mut schedule: Schedule, found_by: Checks, law: Law) -> Counterexample {
+        let deadline = self.shrink_time.and_then(|time| now().checked_add(time));
+        let has_time = || deadline.is_none_or(|deadline| now() < deadline);
+        let smallest = |schedule, checks, law| {
+            let is_same = |failure: Failure| failure.broken.law == law;
+            let fails = |candidate: &Schedule| {
+                has_time() && self.play(candidate, checks).failure.is_some_and(is_same)
+            };
+            shrink(schedule, SHRINK_TRIES, &fails)
+        };
+        schedule = smallest(schedule, found_by, law);
+        // More checks notice a fault earlier and name its law more exactly. Now the schedule is short enough for them.
+        for checks in [Checks::Steps, Checks::Copies] {
+            let is_worthwhile =
+                checks > found_by && has_time() && self.checks_for(&schedule).contains(&checks);
+            if is_worthwhile && let Some(earlier) = self.play(&schedule, checks).failure {
+                schedule = smallest(schedule, checks, earlier.broken.law);
+            }
+        }
+        let unfinished = (!has_time()).then(|| "the time for shrinking ran out".to_owned());
+        let mut story = self.draw(schedule, Choices::WithPalette);
+        story.remark = story.remark.or(unfinished);
+        story
     }
 
     /// Says what is special about a failure of running replicas that only these checks find.
@@ -152,13 +158,17 @@ impl Engine {
             self.faces.flush();
             Ok(())
         });
-        let broken = result.and(flushed).err();
 
         let ends =
             if pace == Pace::Traced { quietly(|| world.ends()).unwrap_or_default() } else { Vec::new() };
         let counts = world.counts();
         let needed_choices = world.needed_choices();
-        let trace = world.into_trace().unwrap_or(Trace::new(schedule.replicas));
+        let trace = world.take_trace().unwrap_or(Trace::new(schedule.replicas));
+        let dropped = caught(|| {
+            drop(world);
+            Ok(())
+        });
+        let broken = result.and(flushed).and(dropped).err();
         let trace = Trace { ends, broken: broken.as_deref().cloned(), ..trace };
         Played { failure: broken.map(|broken| Failure { step, broken }), counts, needed_choices, trace }
     }
@@ -240,10 +250,16 @@ impl Play for Engine {
     }
 
     fn allows(&self, schedule: &Schedule) -> bool {
-        self.plan.fitted(schedule.clone()) == *schedule
+        // Shrinking may leave fewer replicas than random schedules have.
+        let replicas = self.plan.replicas.map(|(_, most)| (2, most));
+        let plan = Plan { replicas, ..self.plan };
+        plan.fitted(schedule.clone()) == *schedule
     }
 
     fn exhaust(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> (ExhaustiveReport, Coverage) {
+        if !self.faces.is_deterministic {
+            return Default::default();
+        }
         exhaustive::search(&self.faces, scope, more, &|schedules, broken| {
             for schedule in schedules {
                 if let Some(failure) = self.play(schedule, Checks::Copies).failure {
@@ -266,6 +282,7 @@ impl Play for Engine {
         let switches = [
             (plan.is_running, "running"),
             (plan.is_thorough, "thorough"),
+            (!faces.is_deterministic, "nondeterministic"),
             (faces.delta.is_some(), "deltas"),
             (faces.op.is_some(), "ops"),
             (faces.combine_deltas.is_some(), "combine_deltas"),

@@ -57,6 +57,8 @@ pub(super) struct Faces {
     pub(super) semantics: Option<SemanticsFace>,
     pub(super) allows_interleaving: bool,
     pub(super) buffers: bool,
+    /// Whether a copy that repeats the calls of a replica is equal to it.
+    pub(super) is_deterministic: bool,
     pub(super) flush: Option<fn()>,
     pub(super) observer: Option<Observer>,
 }
@@ -76,6 +78,11 @@ impl Faces {
     /// Whether operations can arrive before their dependencies.
     pub(super) fn has_early_ops(&self) -> bool {
         self.op.is_some_and(|op| !op.causal)
+    }
+
+    /// Whether a state can be kept for later, in a message or a backup.
+    pub(super) fn can_keep_states(&self) -> bool {
+        self.is_deterministic || self.reload.is_some() || self.codec.is_some()
     }
 
     pub(super) fn takes_ops_once(&self) -> bool {
@@ -138,6 +145,7 @@ impl Faces {
             semantics: None,
             allows_interleaving: false,
             buffers: false,
+            is_deterministic: true,
             flush: None,
             observer: None,
         }

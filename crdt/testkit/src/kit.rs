@@ -114,6 +114,13 @@ impl<T: Model + 'static> Kit<T> {
         self
     }
 
+    /// Declares that the same calls can give another state, as with random ids or the undo of yrs. The kit then makes no
+    /// copies: it leaves out the laws that need them and the exhaustive search, and a replay may not fail every time.
+    pub fn nondeterministic(mut self) -> Self {
+        self.engine.faces.is_deterministic = false;
+        self
+    }
+
     /// Sets whether a replica may hold an early operation back until its dependencies arrive. It then need not show, send
     /// or save that operation, but must apply it in the end. This matters only if [`Ops::CAUSAL`] is `false`.
     pub fn buffers(mut self, may_buffer: bool) -> Self {

@@ -76,7 +76,7 @@ impl<T: 'static> Replayed<T> {
     }
 
     /// Changes the value by a call that reads another replica, such as `merge(&mut self, other: &mut Self)`.
-    /// Copies are faster if you [`read`](Self::read) a message from the other replica instead.
+    /// The call must not change that replica. Copies are faster if you [`read`](Self::read) a message from the other replica instead.
     pub fn change_with<R>(&mut self, other: &Self, change: impl Fn(&mut T, &mut T) -> R + 'static) -> R {
         let result = change(&mut self.value(), &mut other.value());
         // The other replica moves on, and a later copy of this one needs it as it is now.
@@ -86,6 +86,7 @@ impl<T: 'static> Replayed<T> {
     }
 
     /// Reads the value. Copies repeat the call, because a library may commit a transaction or fill a cache when it is read.
+    /// Between two changes, they repeat only the first call from each place in the source.
     pub fn read<R>(&self, read: impl Fn(&mut T) -> R + 'static) -> R {
         let result = read(&mut self.value());
         let mut journal = self.journal.borrow_mut();

@@ -283,11 +283,6 @@ impl Schedule {
         };
         self.form == Form::Op || self.steps.iter().any(has_ops)
     }
-
-    /// Whether deltas and operations are combined, if the type can do that. Replay files depend on this rule.
-    pub(super) fn combines(&self) -> bool {
-        self.graph_seed >= 128
-    }
 }
 
 const TOPOLOGIES: [Topology; 6] =

@@ -57,7 +57,8 @@ fn run(mut kit: Engine, name: &str, dir: &str) {
         None => {
             let saved = files::retry(kit, name, &out).unwrap_or_else(|error| panic!("{error}"));
             // The exhaustive search has no current schedule that could be blamed for a crash.
-            let small = || if patience.is_zero() { search_small(kit, name) } else { None };
+            let can_exhaust = patience.is_zero() && kit.faces.is_deterministic;
+            let small = || if can_exhaust { search_small(kit, name) } else { None };
             saved.or_else(small).or_else(|| search(kit, name, seed, schedules))
         }
     };

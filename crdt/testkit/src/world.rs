@@ -3,6 +3,7 @@
 //! Each replica is one value that is changed in place from the first step to the last. Laws that ask what else could have
 //! happened, such as the merge in the other direction, are checked on copies.
 
+mod bundle;
 mod edits;
 mod exchange;
 mod laws;
@@ -115,6 +116,7 @@ impl<'a> World<'a> {
         checks: Checks,
         pace: Pace,
     ) -> Self {
+        let checks = if faces.is_deterministic { checks } else { checks.min(Checks::Steps) };
         let postpones = faces.flush.is_some() && pace == Pace::Bulk;
         World {
             faces,
@@ -180,7 +182,9 @@ impl<'a> World<'a> {
             Step::Restart { at, damage } if self.is_here(at) && self.may_export(at) => {
                 self.restart(at, damage)?
             }
-            Step::Save { at } if self.is_here(at) && self.may_export(at) => self.back_up(at),
+            Step::Save { at } if self.is_here(at) && self.may_export(at) && self.faces.can_keep_states() => {
+                self.back_up(at)?
+            }
             Step::Rollback { at } if self.is_here(at) => self.rollback(at)?,
             Step::Copy { at, of } if at != of && self.is_here(at) && self.is_here(of) => self.copy(at, of)?,
             Step::Skew { at, ms } => {
@@ -250,7 +254,7 @@ impl<'a> World<'a> {
 
     /// Whether a replica may be holding an operation back. How much of it the view shows is then up to the type.
     fn is_buffering(&self, at: u8) -> bool {
-        self.edits.buffered(self.node(at).known) != Known::default()
+        self.edits.has_buffered(self.node(at).known)
     }
 
     fn checks_copies(&self, at: u8) -> bool {
@@ -439,8 +443,8 @@ impl<'a> World<'a> {
         self.needed_choices
     }
 
-    pub(super) fn into_trace(self) -> Option<Trace> {
-        self.trace
+    pub(super) fn take_trace(&mut self) -> Option<Trace> {
+        self.trace.take()
     }
 }
 

@@ -22,7 +22,7 @@ import { deserialize, serialize } from 'node:v8'
 const SELF = fileURLToPath(import.meta.url)
 const OPTIONS = [
   'replicas', 'steps', 'true_clocks', 'causal', 'once', 'canonical', 'buffers', 'interleaving', 'new_device',
-  'must_report_saved',
+  'must_report_saved', 'thorough', 'nondeterministic',
 ]
 /** The methods that are offered to the kit whenever a class has them. */
 const METHODS = [
@@ -574,7 +574,14 @@ function describeClass(Crdt, functions) {
       for (const { replica } of slots) replica.disposeReplica?.()
     })
   }
-  return { protocol: 2, ...descriptionOf(Crdt, offered) }
+  const description = descriptionOf(Crdt, offered)
+  aside(() => {
+    // A replica of plain data is a small type, and not the document of a library.
+    const slot = functions.create(0)
+    description.options.thorough ??= typeof functions.fingerprint(slot) === 'string'
+    slot.replica.disposeReplica?.()
+  })
+  return { protocol: 2, ...description }
 }
 
 /**

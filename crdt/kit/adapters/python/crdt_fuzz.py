@@ -484,8 +484,10 @@ def _describe_class(crdt: type, states: _States, functions: _Functions) -> objec
         offered += _STATE_METHODS
     if merges and (states.exports or "save" not in offered):
         offered.append("merge")
+    is_plain = False
     with _aside():
         untouched, *slots = [functions["create"](number) for number in (0, 0, 1, 2, 3)]
+        is_plain = functions["fingerprint"](untouched) is not None
         for name in ("situations", "spec"):
             if not hasattr(crdt, name) and hasattr(untouched.replica, name):
                 _fail(f"{name} must be a class attribute")
@@ -493,7 +495,12 @@ def _describe_class(crdt: type, states: _States, functions: _Functions) -> objec
             _check_edits_show({name: functions[name] for name in offered}, untouched, slots)
         for slot in [untouched, *slots]:
             _dispose(slot.replica)
-    return {"protocol": 2, **_describe(crdt, offered)}
+    description = _describe(crdt, offered)
+    options = description.setdefault("options", {})
+    # A replica of plain data is a small type, and not the document of a library.
+    if isinstance(options, dict):
+        options.setdefault("thorough", is_plain)
+    return {"protocol": 2, **description}
 
 
 def _functions(crdt: Any, table: dict[int, object]) -> _Functions:

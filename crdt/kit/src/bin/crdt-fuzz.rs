@@ -12,7 +12,7 @@ const MORE_HELP: &str = "\
                                              fuzz (the default), exhaust, replay FILE or draw [FILE].
                                              --timeout 30s sets the time for a reply [default: 10s].
                                              --with 'COMMAND' runs every other replica in an older build.
-                                             --shrink-for 1m limits shrinking [default: 2m].
+                                             --shrink-for 1m limits shrinking, and 0 turns it off [default: 2m].
                                              A crash or a hang is shrunk too, and the exit status is 2
        crdt-fuzz external live [ACTION] [OPTIONS] -- COMMAND...
                                              Test running replicas, such as clients and their server.

@@ -91,6 +91,7 @@ pub(super) struct Connection {
     /// The last request that was answered, and its reply.
     last_exchange: Option<(String, Vec<u8>)>,
     has_hung: bool,
+    is_killed: bool,
 }
 
 impl Connection {
@@ -98,13 +99,26 @@ impl Connection {
         let (program, args) = (&target.command[0], &target.command[1..]);
         let process = Process::start(program, args)
             .unwrap_or_else(|error| process::abort(&format!("cannot start {program}: {error}")));
-        Connection { target, process, output: Vec::new(), consumed: 0, last_exchange: None, has_hung: false }
+        Connection {
+            target,
+            process,
+            output: Vec::new(),
+            consumed: 0,
+            last_exchange: None,
+            has_hung: false,
+            is_killed: false,
+        }
     }
 
-    /// Replaces the process.
+    /// Ends the process. The next exchange starts a new one.
     pub(super) fn restart(&mut self) {
         self.process.kill();
-        *self = Connection { has_hung: self.has_hung, ..Connection::open(self.target) };
+        self.is_killed = true;
+    }
+
+    /// Shortens the timeout after a hang.
+    pub(super) fn expect_hangs(&mut self) {
+        self.has_hung = true;
     }
 
     /// Sends requests, and passes their replies to `receive` in order. If that breaks off, or after a crash, the process
@@ -112,6 +126,9 @@ impl Connection {
     pub(super) fn exchange(&mut self, requests: &[String], receive: Receive<'_>) -> Result<(), Crash> {
         if requests.is_empty() {
             return Ok(());
+        }
+        if self.is_killed {
+            *self = Connection { has_hung: self.has_hung, ..Connection::open(self.target) };
         }
         let mut answered = 0;
         let counting = &mut |reply: Reply<'_>| {
@@ -124,7 +141,6 @@ impl Connection {
         let is_hang = matches!(silence, Silence::TimedOut);
         // The process may have held replies back, so any of several open requests can be the cause.
         let is_exact = requests.len() == 1;
-        self.has_hung |= is_hang && is_exact;
         Err(Crash { what, details, is_hang, is_exact })
     }
 

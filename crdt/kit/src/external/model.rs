@@ -44,11 +44,12 @@ fn configure<T>(mut kit: Kit<T>, description: &Description, shrink_time: Duratio
 where
     T: Model<Command = Value, View = Value> + Reload + 'static,
 {
-    let Options { replicas, steps, true_clocks, buffers, thorough, .. } = description.options();
+    let Options { replicas, steps, true_clocks, buffers, thorough, nondeterministic, .. } =
+        description.options();
     kit = kit.situations(description.situations()).shrink_for(shrink_time);
     if description.is_running() {
         kit = kit.running().flush_with(running::flush);
-        if thorough.unwrap_or_else(probe::is_plain_data) {
+        if thorough {
             kit = kit.thorough();
         }
     } else if !description.has("encode") {
@@ -71,6 +72,9 @@ where
     }
     if description.has("reborn") {
         kit = kit.rollback();
+    }
+    if nondeterministic {
+        kit = kit.nondeterministic();
     }
     if true_clocks {
         kit = kit.true_clocks();

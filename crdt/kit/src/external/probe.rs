@@ -1,4 +1,4 @@
-//! Learns about a type by making a few calls before the run.
+//! Finds out whether a map or register takes only integers, by trying a few commands before the run.
 
 use crdt::testkit::semantics::Semantics;
 use crdt::testkit::{Codec, Deltas, Model, Ops, Reload};
@@ -14,13 +14,6 @@ const STRINGS: [&str; 2] = [r#""b""#, r#""c""#];
 const INTEGERS: [&str; 2] = ["7", "8"];
 /// All edits have the same time, so that concurrent ones tie.
 const NOW: u64 = 1_000;
-
-/// Whether a replica has a fingerprint. A small type of plain data has one, and the document of a library has none.
-pub(super) fn is_plain_data() -> bool {
-    // If a call fails, the run will find that too.
-    let probe = std::thread::spawn(|| Replica::new(0).fingerprint().is_some());
-    probe.join().unwrap_or(false)
-}
 
 /// Only an error or an exit counts as a refusal. A type that silently loses strings has a fault.
 pub(super) fn takes_only_integers(description: &Description) -> bool {

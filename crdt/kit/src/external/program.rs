@@ -1,6 +1,6 @@
 //! [`Program`]: the program under test. There is one for all threads, because `Model::new` takes no context.
 
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 
 use super::connection::{Connection, Target};
 use super::description::Description;
@@ -15,6 +15,8 @@ pub(super) struct Program {
     /// One build of the program, or two.
     builds: &'static [Target],
     description: Description,
+    /// The process that has described the first build. Loading a library again can take a second.
+    spare: Mutex<Option<Connection>>,
 }
 
 impl Program {
@@ -24,17 +26,23 @@ impl Program {
             process::abort("a program can test only one external command");
         }
         let builds = &*builds.leak();
-        let description = describe(&builds[0], is_live);
+        let (description, connection) = describe(&builds[0], is_live);
         if let Some(second) = builds.get(1)
-            && let Err(error) = description.check_second_build(&describe(second, is_live))
+            && let Err(error) = description.check_second_build(&describe(second, is_live).0)
         {
             process::abort(&format!("the two builds cannot be tested together: {error}"));
         }
-        PROGRAM.get_or_init(|| Program { builds, description })
+        let spare = Mutex::new((description.is_running() && !is_live).then_some(connection));
+        PROGRAM.get_or_init(|| Program { builds, description, spare })
     }
 
     pub(super) fn get() -> &'static Program {
         PROGRAM.get().unwrap_or_else(|| process::abort("there is no command to test"))
+    }
+
+    pub(super) fn connect(&self, build: usize) -> Connection {
+        let spare = self.spare.lock().ok().and_then(|mut spare| spare.take_if(|_| build == 0));
+        spare.unwrap_or_else(|| Connection::open(&self.builds[build]))
     }
 
     pub(super) fn builds(&self) -> &'static [Target] {
@@ -56,18 +64,18 @@ pub(super) fn is_running() -> bool {
     Program::get().description.is_running()
 }
 
-/// The process that answers is not needed afterwards.
-fn describe(target: &'static Target, is_live: bool) -> Description {
+fn describe(target: &'static Target, is_live: bool) -> (Description, Connection) {
     let function = if is_live { "describe_live" } else { "describe" };
-    let reply =
-        Connection::open(target).request(format!(r#"{{"call":"{function}","args":[{FIRST_PROTOCOL}]}}"#));
+    let mut connection = Connection::open(target);
+    let reply = connection.request(format!(r#"{{"call":"{function}","args":[{FIRST_PROTOCOL}]}}"#));
     let json = match reply {
         Ok(Ok(json)) => json,
         Ok(Err(error)) => process::abort(&format!("the program cannot describe its type: {error}")),
         Err(crash) => process::abort(&crash.details),
     };
-    Description::parse(&json, is_live).unwrap_or_else(|error| {
+    let description = Description::parse(&json, is_live).unwrap_or_else(|error| {
         let command = shell_words::join(&target.command);
         process::abort(&format!("`{command}` cannot be tested: {error}"))
-    })
+    });
+    (description, connection)
 }

@@ -190,7 +190,10 @@ impl Caller {
             self.answers.extend(calls.next().map(|call| (call.clone(), Answer { result, reached })));
             ControlFlow::Continue(())
         });
-        if exchanged.is_err() {
+        if let Err(crash) = &exchanged {
+            if crash.is_hang && crash.is_exact {
+                connection.expect_hangs();
+            }
             self.has_crashed = true;
             connection.restart();
         }

@@ -161,8 +161,7 @@ impl Caller {
         }
         let requests = std::mem::take(&mut queue.requests);
         let mut promises = std::mem::take(&mut queue.promises).into_iter();
-        let connection =
-            queue.connection.get_or_insert_with(|| Connection::open(&Program::get().builds()[build]));
+        let connection = queue.connection.get_or_insert_with(|| Program::get().connect(build));
         let mut error = None;
         let mut is_poisoned = false;
         let exchanged = connection.exchange(&requests, &mut |reply| {
@@ -181,6 +180,9 @@ impl Caller {
             (None, Ok(())) => Ok(()),
             (None, Err(crash)) => {
                 self.has_crashed = true;
+                if crash.is_hang {
+                    connection.expect_hangs();
+                }
                 Err(crash.record())
             }
         }

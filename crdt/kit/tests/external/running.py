@@ -1,5 +1,6 @@
 """Types that keep more in memory than they save, and lists with fractional indexes."""
 
+import uuid
 from fractions import Fraction
 
 
@@ -53,6 +54,13 @@ class Log:
         loaded = cls(saved[0])
         loaded.effect(saved[1])
         return loaded
+
+
+class RandomAuthors(Log):
+    options = {"nondeterministic": True}  # noqa: RUF012
+
+    def __init__(self, replica):
+        super().__init__(uuid.uuid4().hex)
 
 
 class KeepsAStaleView(Log):

@@ -357,7 +357,7 @@ fn faults_of_running_replicas_are_found_and_replayed() {
     if !has_python() {
         return;
     }
-    for class in ["Log", "Cards"] {
+    for class in ["Log", "RandomAuthors", "Cards"] {
         let (status, out, err) =
             run(&mut User::new().external("--schedules 48", &adapter_for(RUNNING, class)));
         assert_eq!(status, 0, "{class}: {out}{err}");

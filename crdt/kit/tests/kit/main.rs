@@ -11,6 +11,8 @@ mod live_runs;
 mod pictures;
 mod programs;
 mod replay;
+mod running;
 mod semantics;
 mod situations;
 mod stories;
+mod yrs_document;

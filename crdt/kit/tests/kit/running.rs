@@ -337,7 +337,7 @@ impl<const VARIANT: u8> CombineDeltas for Counter<VARIANT> {
         let mut combined = Counts::new();
         for delta in deltas {
             match VARIANT {
-                COMBINES_WRONGLY => combined = delta,
+                COMBINES_WRONGLY => combined.extend(delta),
                 _ => join(&mut combined, &delta),
             }
         }

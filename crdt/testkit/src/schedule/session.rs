@@ -99,6 +99,11 @@ impl Session {
         let form = rng.one_of(self.forms);
         if self.delays && !rng.one_in(4) {
             self.steps.push(Step::Send { from, to, form });
+            // A second message on the same link can overtake the first, or be combined with it.
+            if rng.one_in(2) {
+                self.steps.push(Step::Edit { at: from, bytes: self.mix.choices(rng) });
+                self.steps.push(Step::Send { from, to, form });
+            }
             for _ in 0..rng.below(3) {
                 self.steps.push(Step::Deliver { pick: rng.next() as u8, again: false });
             }

@@ -65,6 +65,10 @@ impl<'a> Edits<'a> {
         known.without(applied)
     }
 
+    pub(super) fn has_buffered(&self, known: Known) -> bool {
+        self.buffered(known) != Known::default()
+    }
+
     /// Whether these edits, and those that their authors had seen, are causally complete. If operations arrive in any
     /// order, an edit can replace something that its author has not seen yet, which specifications do not cover.
     pub(super) fn is_causal(&self, known: Known) -> bool {

@@ -3,7 +3,6 @@
 use super::laws::{Exchange, Observed};
 use super::{OPS_AT_ONCE, World};
 use crate::erased::Packet;
-use crate::faces::Combine;
 use crate::law::Checked;
 use crate::model::Known;
 use crate::schedule::Form;
@@ -39,7 +38,7 @@ impl World<'_> {
             _ => Vec::new(),
         };
         if form != Form::State {
-            self.apply(to, form, &packets);
+            self.apply(to, form, packets.clone(), brings)?;
         } else if let Ok([sender, receiver]) = self.nodes.get_disjoint_mut([from, to].map(usize::from)) {
             sender.state.sender()(&mut receiver.state);
         }
@@ -64,30 +63,38 @@ impl World<'_> {
 
     pub(super) fn send(&mut self, from: u8, to: u8, form: Form) -> Checked {
         let form = self.form(from, form);
+        let known = self.node(from).known;
+        if form == Form::Op {
+            let lacking = known.without(self.node(to).known);
+            for (id, packet) in lacking.iter().zip(self.edits.ops(lacking)).take(OPS_AT_ONCE) {
+                let number = self.announce(from, to, form);
+                let (brings, needs) = (Known::from_iter([id]), self.edits.dependencies(id));
+                self.flight.push(Message { number, from, to, form, packet, brings, needs });
+            }
+            return Ok(());
+        }
+        if form == Form::State && !self.faces.can_keep_states() {
+            return self.sync(from, to, form);
+        }
+        if form == Form::State && self.faces.reload.is_some() {
+            self.note(from, '▣', || "saves a state to send".to_owned());
+        }
+        let number = self.announce(from, to, form);
         let (sender, receiver) = (self.node(from), self.node(to));
-        let mut contents = Vec::new();
-        match (form, self.faces.delta) {
-            (Form::Op, _) => {
-                let lacking = sender.known.without(receiver.known);
-                for (id, op) in lacking.iter().zip(self.edits.ops(lacking)).take(OPS_AT_ONCE) {
-                    contents.push((op, Known::from_iter([id]), self.edits.dependencies(id)));
-                }
-            }
-            (Form::Delta, Some(delta)) => {
-                contents.push((delta(&sender.state, &receiver.state), sender.known, Known::default()));
-            }
-            _ => {
-                let state = self.through_storage(from, &sender.state, sender.me)?;
-                contents.push((Packet::of_state(state), sender.known, Known::default()));
-            }
-        }
-        for (packet, brings, needs) in contents {
-            self.sent += 1;
-            let number = self.sent;
-            self.flight.push(Message { number, from, to, form, packet, brings, needs });
-            self.mark(|| Mark::Send { from, to, form, number });
-        }
+        let packet = match (form, self.faces.delta) {
+            (Form::Delta, Some(delta)) => delta(&sender.state, &receiver.state),
+            _ => Packet::of_state(self.through_storage(from, &sender.state, sender.me)?),
+        };
+        self.flight.push(Message { number, from, to, form, packet, brings: known, needs: Known::default() });
         Ok(())
+    }
+
+    /// Numbers a new message, and draws it.
+    fn announce(&mut self, from: u8, to: u8, form: Form) -> usize {
+        self.sent += 1;
+        let number = self.sent;
+        self.mark(|| Mark::Send { from, to, form, number });
+        number
     }
 
     /// Returns whether the message was delivered. Otherwise it stays in flight.
@@ -107,7 +114,7 @@ impl World<'_> {
             brings.join(&message.brings);
             packets.push(message.packet);
         }
-        self.apply(to, form, &packets);
+        self.apply(to, form, packets, brings)?;
         self.learn(to, form, brings);
         self.changed(to)?;
         Ok(true)
@@ -124,7 +131,15 @@ impl World<'_> {
         known.join(&first.brings);
         for other in &self.flight {
             let fits = other.number != first.number && other.to == first.to && other.form == first.form;
-            if fits && arriving.len() < COMBINED_MESSAGES && self.may_arrive(other, known) {
+            // A delta may lack what its sender was holding back, and then arrives alone.
+            let is_whole =
+                |message: &Message| message.form == Form::Op || !self.edits.has_buffered(message.brings);
+            if fits
+                && is_whole(first)
+                && is_whole(other)
+                && arriving.len() < COMBINED_MESSAGES
+                && self.may_arrive(other, known)
+            {
                 known.join(&other.brings);
                 arriving.push(other.clone());
             }
@@ -138,22 +153,6 @@ impl World<'_> {
         let is_duplicate = message.form == Form::Op && known.includes(&message.brings);
         let is_refused = is_too_early || is_duplicate && self.faces.takes_ops_once();
         self.joined(message.from, message.to) && !is_refused
-    }
-
-    fn combine(&self, form: Form) -> Option<Combine> {
-        self.faces.combine(form).filter(|_| self.schedule.combines())
-    }
-
-    fn apply(&mut self, to: u8, form: Form, packets: &[Packet]) {
-        if let Some(combine) = self.combine(form).filter(|_| packets.len() > 1) {
-            self.note(to, '⊕', || format!("combines {} {form}s", packets.len()));
-            let receiver = &mut self.node_mut(to).state;
-            combine(receiver, packets).apply_to(receiver);
-            return;
-        }
-        for packet in packets {
-            packet.apply_to(&mut self.node_mut(to).state);
-        }
     }
 
     /// Records that a replica has received these edits.

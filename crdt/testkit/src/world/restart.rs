@@ -59,10 +59,16 @@ impl World<'_> {
         }
     }
 
-    pub(super) fn back_up(&mut self, at: u8) {
-        let node = self.node_mut(at);
-        node.saved = Some((node.state.clone(), node.known));
+    pub(super) fn back_up(&mut self, at: u8) -> Checked {
         self.note(at, '▣', || "backup".to_owned());
+        let node = self.node(at);
+        let state = if self.faces.is_deterministic {
+            node.state.clone()
+        } else {
+            self.through_storage(at, &node.state, node.me)?
+        };
+        self.node_mut(at).saved = Some((state, node.known));
+        Ok(())
     }
 
     pub(super) fn rollback(&mut self, at: u8) -> Checked {
