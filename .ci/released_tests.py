@@ -9,6 +9,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -74,7 +75,6 @@ def unpack(release: str, tree: Path, *paths: str) -> None:
 
 def overlay(release: str, tree: Path, released_paths: list[str]) -> None:
     """Copies the current sources, and takes some paths from the release instead."""
-    shutil.rmtree(tree, ignore_errors=True)
     listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
     for name in subprocess.check_output(listing, cwd=ROOT, text=True).splitlines():
         if name.startswith(tuple(released_paths)) or not (ROOT / name).is_file():
@@ -132,11 +132,13 @@ def node_suites(release: str, tree: Path, package: str, pattern: str) -> list[Su
     return suites
 
 
-def suites_of(release: str, area: str, home: Path) -> list[Suite]:
+def suites_of(release: str, area: str, home: Path, scratch: Path) -> list[Suite]:
+    # Rust sources must lie outside the target folder. Cargo would go on watching a copy in there instead of the
+    # checkout, and later builds would miss edits.
     if area == "rust":
-        return rust_suites(release, home / "rust-tests")
+        return rust_suites(release, scratch)
     if area == "manual":
-        return manual_suites(release, home / "manual-tests")
+        return manual_suites(release, scratch)
     if area == "npm":
         return node_suites(release, home / "node-tests", "js", "tests/*.test.mjs")
     return node_suites(release, home / "node-tests", CLIENTS, "*.test.mjs")
@@ -180,7 +182,7 @@ def run_all(suites: list[Suite], listed: set[tuple[str, str]], logs: Path) -> bo
     return unexpected == 0
 
 
-def main() -> None:
+def main(scratch: Path) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("release", help="its commit")
     parser.add_argument("area", choices=["rust", "manual", "npm", "clients"])
@@ -189,7 +191,7 @@ def main() -> None:
 
     listed = listed_failures(arguments.release)
     home = TARGET / "released" / arguments.release
-    suites = suites_of(arguments.release, arguments.area, home)
+    suites = suites_of(arguments.release, arguments.area, home, scratch)
     selected = [suite for suite in suites if re.search(arguments.pattern, suite.name)]
     if not selected:
         sys.exit(f"no suite of {arguments.release} matches {arguments.pattern!r}")
@@ -198,4 +200,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    with tempfile.TemporaryDirectory() as temporary:
+        main(Path(temporary))

@@ -1,10 +1,10 @@
-"""Compares the CPU time for each edit of the kit and of fast-check, with the same Yjs class."""
+"""Compares the CPU time for each edit of the kit and of fast-check, with the same Yjs classes."""
 
 import math
 import statistics
 
 import table
-from catalog import Library, Subject, pinned
+from catalog import LIBRARIES, Subject, pinned
 from tools import Baseline, Kit, SetupError, Tool
 
 # How many seeds may end in a failure before the measurement is given up.
@@ -12,9 +12,15 @@ MAX_FAILURES = 10
 
 
 def compare(pairs: int, seed: int, seconds: float) -> None:
-    version = pinned("npm", "yjs").version
-    subject = Library("yjs").at(version)
-    table.heading(f"CPU for each edit of Yjs {version}", "kit", "fast-check", "ratio")
+    release = pinned("npm", "yjs")
+    for adapter in ("yjs-short.mjs", "yjs.mjs"):
+        module = release.place(adapter, (LIBRARIES / adapter).read_bytes())
+        table.heading(f"CPU for each edit of {adapter} with Yjs {release.version}", "kit", "fast-check", "ratio")
+        compare_with(Subject(release, module), pairs, seed, seconds)
+        print()
+
+
+def compare_with(subject: Subject, pairs: int, seed: int, seconds: float) -> None:
     ratios = []
     for pair in range(pairs):
         first_seed = seed + pair * MAX_FAILURES

@@ -69,6 +69,7 @@ pages! {
     summary: "docs/SUMMARY.md",
     syncing: "docs/syncing.md",
     testing: "docs/testing.md",
+    known_bugs: "docs/known-bugs.md",
     testing_external: "docs/testing-external.md",
     testing_live: "docs/testing-live.md",
     typed: "docs/typed.md",

@@ -9,7 +9,7 @@ use crate::faces::Faces;
 use crate::guide::{BATCH, Batch, Guides, Outcome};
 use crate::law::{Broken, Law};
 use crate::panics::{caught, quietly};
-use crate::plan::{Plan, SHORT_STEPS};
+use crate::plan::{COPIED_STEPS, Plan, SHORT_STEPS};
 use crate::play::{More, Play};
 use crate::report::{Counts, Report};
 use crate::rng::Rng;
@@ -23,6 +23,10 @@ use crate::world::{Checks, Pace, World};
 const SHRINK_TRIES: usize = 20_000;
 const NEEDS_COPIES: &str = "this law was checked on copies that repeat a replica's calls; \
     if the type uses random ids or the system clock, declare it `nondeterministic`";
+const NO_COPIES: &str =
+    "a `nondeterministic` type cannot be copied, which the laws of merge and exhaustive searches need";
+const FEW_COPIES: &str =
+    "the laws of merge were checked on a sample of short schedules; `thorough` checks more";
 const NEEDS_NO_READS: &str = "this failure shows only if the replicas are not read after each step";
 
 /// See [`Kit::rehearse`](crate::Kit::rehearse).
@@ -102,8 +106,8 @@ impl Engine {
         schedule = smallest(schedule, found_by, law);
         // More checks notice a fault earlier and name its law more exactly. Now the schedule is short enough for them.
         for checks in [Checks::Steps, Checks::Copies] {
-            let is_worthwhile =
-                checks > found_by && has_time() && self.checks_for(&schedule).contains(&checks);
+            let is_cheap = checks < Checks::Copies || schedule.steps.len() <= COPIED_STEPS;
+            let is_worthwhile = checks > found_by && is_cheap && has_time();
             if is_worthwhile && let Some(earlier) = self.play(&schedule, checks).failure {
                 schedule = smallest(schedule, checks, earlier.broken.law);
             }
@@ -188,7 +192,13 @@ impl Play for Engine {
     }
 
     fn empty_report(&self) -> Report {
-        Report::new(self.situations.clone(), self.faces.has_specification())
+        let mut report = Report::new(self.situations.clone(), self.faces.has_specification());
+        if !self.faces.is_deterministic {
+            report.caveats.push(NO_COPIES);
+        } else if self.plan.is_running && !self.plan.is_thorough {
+            report.caveats.push(FEW_COPIES);
+        }
+        report
     }
 
     fn run_batch(&self, batch: &Batch, report: &mut Report, more: More<'_>) -> Option<Vec<Outcome>> {

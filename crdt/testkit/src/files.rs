@@ -34,13 +34,24 @@ fn write_replay(failure: &Counterexample, name: &str, dir: &Path) -> io::Result<
     for next in 2.. {
         // Another run may be saving a failure at the same time.
         match File::create_new(&path) {
-            Ok(mut file) => return file.write_all(text.as_bytes()).map(|()| path),
+            Ok(mut file) => {
+                let written = file.write_all(text.as_bytes());
+                if written.is_err() {
+                    // Later runs would stop at a file that they cannot read.
+                    let _ = std::fs::remove_file(&path);
+                }
+                return written.map(|()| path);
+            }
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
             Err(_) => {}
         }
         let saved = std::fs::read_to_string(&path).unwrap_or_default();
-        let is_same = story::parse(&saved) == story::parse(&text);
-        if is_same || law == story::HOLDS {
+        // The same choices can mean other edits once the type has changed.
+        let is_same = saved.trim_start_matches('\u{feff}').lines().eq(text.lines());
+        if is_same {
+            return Ok(path);
+        }
+        if law == story::HOLDS {
             break;
         }
         path = dir.join(format!("{}{law}-{next}.replay", prefix(name)));

@@ -9,7 +9,7 @@ pub(super) const SHORT_STEPS: usize = 40;
 /// The default for running replicas, whose steps are cheap because they are seldom copied.
 const LONG_STEPS: usize = 160;
 /// The most steps of a random schedule that copies running replicas. Its cost grows with the square of its length.
-const COPIED_STEPS: usize = 12;
+pub(super) const COPIED_STEPS: usize = 12;
 
 type Generator = fn(&mut Rng, (u8, u8), usize, &[Kind]) -> Schedule;
 
@@ -58,12 +58,24 @@ impl Plan {
             };
         }
         let most = self.steps.unwrap_or(LONG_STEPS);
-        let (generator, max_steps, checks): (Generator, _, _) = match index % 16 {
-            0 | 2 | 7 | 10 | 14 if self.is_thorough => (faulty, SHORT_STEPS, Checks::Copies),
-            0 => (faulty, COPIED_STEPS, Checks::Copies),
-            1 | 5 | 9 | 13 => (faulty, SHORT_STEPS, Checks::Steps),
-            4 | 12 => (Schedule::session, 2 * SHORT_STEPS, Checks::Steps),
-            _ => (Schedule::session, most, Checks::End),
+        let (generator, max_steps, checks): (Generator, _, _) = if self.is_thorough {
+            match index % 16 {
+                0 | 10 => (faulty, SHORT_STEPS, Checks::Copies),
+                2 | 7 | 11 | 14 => (Schedule::colliding, SHORT_STEPS, Checks::Copies),
+                1 | 5 | 9 | 13 => (faulty, SHORT_STEPS, Checks::Steps),
+                4 => (Schedule::session, 2 * SHORT_STEPS, Checks::Steps),
+                12 => (Schedule::overtaking, SHORT_STEPS, Checks::Steps),
+                _ => (Schedule::session, most, Checks::End),
+            }
+        } else {
+            // Reading a library's document costs several edits, and most of its bugs need many edits.
+            match index % 32 {
+                7 => (faulty, COPIED_STEPS, Checks::Copies),
+                0 | 13 | 20 => (faulty, SHORT_STEPS, Checks::Steps),
+                5 | 16 | 27 => (Schedule::overtaking, SHORT_STEPS, Checks::Steps),
+                10 | 24 => (Schedule::session, SHORT_STEPS, Checks::Steps),
+                _ => (Schedule::session, most, Checks::End),
+            }
         };
         Recipe { generator, max_steps: max_steps.min(most), checks }
     }

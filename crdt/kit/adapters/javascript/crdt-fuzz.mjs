@@ -107,7 +107,7 @@ export async function check(module, name, ...options) {
   const law = Math.max(report.indexOf('law broken:'), 0)
   const message = (report.slice(law) + report.slice(0, law) + errors.slice(-10_000)).trim()
   if (status !== 0) throw status === 1 ? new AssertionError({ message }) : new Error(message)
-  return report
+  return report + (errors.match(/^.*\bnote: .*\n/gm) ?? []).join('')
 }
 
 /** The reason why a class cannot be tested. It is no `Error`, because a stack would be slow and of no use. */
@@ -287,6 +287,13 @@ function plainFields(object) {
 
 /** @param {unknown} value */
 const show = (value) => JSON.stringify(plain(value) ?? null)
+
+/** The fields and the saved form of a replica, unless it saves bytes, as a library does. @param {any} replica */
+function describeSmallType(replica) {
+  const whole = { depth: null, maxArrayLength: null, maxStringLength: null }
+  const saved = inspect(replica.save(), whole)
+  return /Uint8Array|Buffer/.test(saved) ? undefined : saved + inspect(replica, whole)
+}
 
 /** @param {number} step */
 const sampleChoices = (step) => (step === 0 ? [0, 0, 0, 0, 0] : [...createHash('sha256').update(`${step}`).digest()].slice(0, 5))
@@ -547,8 +554,8 @@ function stateFunctionsOf(Crdt) {
       else mergeSnapshot(slot, state)
     },
     fingerprint({ replica }) {
-      const fields = fieldsOf(replica)
-      return fields && createHash('sha256').update(serialize(fields)).digest('base64')
+      const state = fieldsOf(replica) ?? (saves ? describeSmallType(replica) : undefined)
+      return state && createHash('sha256').update(serialize(state)).digest('base64')
     },
     internals: ({ replica }) =>
       inspect(saves ? replica.save() : { ...replica }, { depth: 6, compact: true, breakLength: Infinity }),
@@ -777,6 +784,8 @@ async function serveClass(Crdt, input, first) {
         turnedAt = clock()
       }
     }
+    // A rejected promise must end the process during its own schedule.
+    await setImmediate()
     send(replies)
   }
 }

@@ -110,6 +110,7 @@ def check(crdt: type, *options: str) -> None:
         summary, law, picture = run.stdout.partition("law broken:")
         raise error(f"{law}{picture}{summary}{run.stderr[-10_000:]}".strip())
     print(run.stdout, end="")
+    print(run.stderr[-10_000:], end="", file=sys.stderr)
 
 
 class _Mistake(Exception):

@@ -155,18 +155,19 @@ impl Description {
         Err(error.to_owned())
     }
 
-    /// Checks that the replicas of another build can take part in the same schedules.
-    pub(super) fn check_second_build(&self, second: &Description) -> Result<(), String> {
+    /// Leaves out the functions that a second build lacks, and checks that the rest suffice.
+    pub(super) fn share_with(&mut self, second: &Description) -> Result<(), String> {
         if !self.has("pack") || !second.has("pack") {
             return Err("both need a current adapter, or protocol 2 with `pack` and `unpack`".to_owned());
         }
-        if self.has("edit") && !self.has("export_state") {
+        if self.has("edit") && !(self.has("export_state") && second.has("export_state")) {
             return Err("they need `export_state` and `merge_state`".to_owned());
         }
-        match self.functions.iter().find(|function| *function != "merge" && !second.has(function)) {
-            Some(missing) => Err(format!("the one after --with has no function `{missing}`")),
-            None => Ok(()),
+        for function in self.functions.extract_if(.., |function| !second.has(function)) {
+            eprintln!("note: the build after --with has no `{function}`, so neither build uses it");
         }
+        self.check_functions(false)?;
+        self.check_spec()
     }
 
     pub(super) fn is_running(&self) -> bool {

@@ -26,9 +26,9 @@ impl Program {
             process::abort("a program can test only one external command");
         }
         let builds = &*builds.leak();
-        let (description, connection) = describe(&builds[0], is_live);
+        let (mut description, connection) = describe(&builds[0], is_live);
         if let Some(second) = builds.get(1)
-            && let Err(error) = description.check_second_build(&describe(second, is_live).0)
+            && let Err(error) = description.share_with(&describe(second, is_live).0)
         {
             process::abort(&format!("the two builds cannot be tested together: {error}"));
         }

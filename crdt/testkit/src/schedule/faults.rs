@@ -37,6 +37,30 @@ impl Schedule {
         Self::from_bytes(&bytes)
     }
 
+    /// Generates a schedule in which messages of different forms overtake each other on one link.
+    ///
+    /// In each round, a replica catches up, makes a few edits, and sends a message after each. The receiver gets some of
+    /// them in any order. It then often has the same edits as the sender once had, so the two can be compared.
+    pub(crate) fn overtaking(rng: &mut Rng, (least, _): (u8, u8), max_steps: usize, _: &[Kind]) -> Self {
+        let mut steps = Vec::new();
+        for _ in 0..2 {
+            let from = rng.below(2) as u8;
+            let to = 1 - from;
+            steps.push(Step::Sync { from: to, to: from, form: Form::Delta });
+            let edits = 2 + rng.below(3);
+            for _ in 0..edits {
+                steps.push(Step::Edit { at: from, bytes: std::array::from_fn(|_| rng.next() as u8) });
+                let form = rng.one_of(&[Form::State, Form::Delta, Form::Delta, Form::Op, Form::Op]);
+                steps.push(Step::Send { from, to, form });
+            }
+            for _ in 0..edits {
+                steps.push(Step::Deliver { pick: rng.next() as u8, again: false });
+            }
+        }
+        steps.truncate(max_steps);
+        Schedule { replicas: least, graph_seed: rng.next() as u8, steps, ..Schedule::from_bytes(&[]) }
+    }
+
     /// Generates a schedule in which a few fully linked replicas keep editing the same thing.
     ///
     /// Many bugs of merges need several conflicting edits of one element, and a replica that only listens. Independent

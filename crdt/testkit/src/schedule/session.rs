@@ -5,25 +5,36 @@
 
 use super::{Form, Kind, Schedule, Step};
 use crate::rng::Rng;
+use crate::topology::Topology;
 
 impl Schedule {
-    /// Each doubling of the length, from an eighth of `max_steps` upwards, is about equally likely.
+    /// The length is between an eighth of `max_steps` and all of it.
     pub(crate) fn session(rng: &mut Rng, replicas: (u8, u8), max_steps: usize, kinds: &[Kind]) -> Self {
-        let most = (max_steps.min(Self::MAX_STEPS) >> rng.below(3)).max(1);
-        let len = most - rng.below(most / 2);
+        // Half of the sessions are crowded: at least three writers keep syncing with each other, which tangles the history.
+        let is_crowded = rng.one_in(2);
+        let (least, most) = replicas;
+        let least = if is_crowded { 3.clamp(least, most) } else { least };
+        let halvings = rng.below(if is_crowded { 2 } else { 3 });
+        let longest = (max_steps.min(Self::MAX_STEPS) >> halvings).max(1);
+        let len = longest - rng.below(longest / 2);
 
         // An ordinary schedule provides the replicas, their links and the faults.
-        let mut schedule = Schedule::random(rng, replicas, len, kinds);
+        let mut schedule = Schedule::random(rng, (least, most), len, kinds);
         let mut faults = std::mem::take(&mut schedule.steps);
         faults.retain(|step| step.kind() > Kind::Sync);
         // A replica that joins only at the end shows what a new device gets.
         schedule.late = schedule.late.min(1).min(schedule.replicas - 2);
-        let forms: &[Form] = rng.one_of(&[
-            &[Form::Delta][..],
-            &[Form::Delta],
-            &[Form::Op],
-            &[Form::State, Form::Delta, Form::Delta, Form::Op],
-        ]);
+        let all_forms: &[Form] = &[Form::State, Form::Delta, Form::Delta, Form::Op];
+        let mut forms = rng.one_of(&[all_forms, &[Form::Delta], &[Form::Op]]);
+        if is_crowded {
+            schedule.topology = Topology::Mesh;
+            schedule.late = 0;
+            faults.clear();
+            forms = rng.one_of(&[forms, &[Form::Delta]]);
+        }
+        if rng.one_in(2) {
+            faults.extend((0..schedule.replicas).map(|at| Step::Restart { at, damage: [0, 0] }));
+        }
         schedule.form = rng.one_of(forms);
 
         let mut session = Session {
@@ -31,10 +42,11 @@ impl Schedule {
             links: schedule.links(),
             forms,
             faults,
-            edits_per_exchange: rng.one_of(&[1, 3, 6, 16]),
-            burst: rng.one_of(&[1, 1, 3, 8]),
+            edits_per_exchange: rng.one_of(if is_crowded { &[2, 3] } else { &[1, 4, 8, 16] }),
+            burst: if is_crowded { 1 } else { rng.one_of(&[1, 3, 8]) },
             phase: rng.one_of(&[8, 32, 256]),
-            delays: rng.one_in(3),
+            delays: !is_crowded && rng.one_in(2),
+            answers: !is_crowded && rng.one_in(2),
             mix: Mix::new(rng),
             writer: 0,
             steps: Vec::new(),
@@ -59,6 +71,8 @@ struct Session {
     phase: usize,
     /// Whether exchanges are messages that can overtake each other.
     delays: bool,
+    /// Whether an immediate exchange goes both ways.
+    answers: bool,
     mix: Mix,
     writer: u8,
     steps: Vec<Step>,
@@ -110,7 +124,7 @@ impl Session {
             return;
         }
         self.steps.push(Step::Sync { from, to, form });
-        if rng.one_in(3) {
+        if self.answers {
             self.steps.push(Step::Sync { from: to, to: from, form });
         }
     }

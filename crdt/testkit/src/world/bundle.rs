@@ -22,6 +22,11 @@ impl World<'_> {
         self.faces.combine(form).filter(|_| self.does(COMBINES))
     }
 
+    /// Few deltas are in flight together, so some schedules combine that of an immediate exchange with its duplicate.
+    pub(super) fn doubles_delta(&self, from: u8) -> bool {
+        self.combine(Form::Delta).is_some() && self.does(NESTS) && !self.is_buffering(from)
+    }
+
     /// `brings` are the edits in the packets.
     pub(super) fn apply(&mut self, to: u8, form: Form, mut packets: Vec<Packet>, brings: Known) -> Checked {
         let is_bundle = packets.len() > 1;

@@ -34,7 +34,10 @@ impl World<'_> {
 
         let packets = match (form, self.faces.delta) {
             (Form::Op, _) => self.edits.ops(brings.without(self.node(to).known)),
-            (Form::Delta, Some(delta)) => vec![delta(&self.node(from).state, &self.node(to).state)],
+            (Form::Delta, Some(delta)) => {
+                let delta = delta(&self.node(from).state, &self.node(to).state);
+                vec![delta; if self.doubles_delta(from) { 2 } else { 1 }]
+            }
             _ => Vec::new(),
         };
         if form != Form::State {
